@@ -112,8 +112,8 @@ impl FigureLimit {
         }
     }
 
-    /// Checks the monthly cost `usd`. If the run's cost was uneven, its dearest third has to meet
-    /// the limit too.
+    /// Checks the monthly cost `usd`. If the cost varied during the run, the most expensive third
+    /// of the run has to meet the limit too.
     fn cost_failure(self, step: &StepReport, usd: f64) -> Option<String> {
         let includes_polling = step.polling_usd() > 0.0;
         if !self.allows(usd) {
@@ -417,7 +417,8 @@ impl Assertion {
         max_seconds < share * commit_interval.as_secs_f64() * HEADROOM
     }
 
-    /// The share of a commit interval that the limited figure includes, such as half for the mean.
+    /// The share of a commit interval that is part of the latency which this assertion limits. For
+    /// example, the mean latency includes half an interval of waiting.
     pub(super) fn share_of_interval(&self) -> Option<f64> {
         match self.upper_limit()?.figure {
             Figure::Percentile(percentile) => Some(percentile / 100.0),
@@ -427,8 +428,8 @@ impl Assertion {
         }
     }
 
-    /// The limited latency in seconds, at the upper end of its confidence interval if that end is
-    /// known.
+    /// The latency that this assertion limits, in seconds, plus the clocks' uncertainty. The upper
+    /// end of the latency's confidence interval is used if it is known.
     pub(super) fn highest_seconds(&self, step: &StepReport) -> Option<f64> {
         let measured = self.upper_limit()?.figure.value(step).ok()?;
         let high_us = self
@@ -516,8 +517,8 @@ pub(crate) fn failed_assertions(assertions: &[Assertion], steps: &[StepReport]) 
     lines
 }
 
-/// A warning if a rate passes a limit of `achieved`, and the whole objective, although it isn't
-/// sustained.
+/// Returns a warning if a rate isn't sustained, but still passes an objective that includes a limit
+/// on `achieved`.
 pub(crate) fn misleading_pass(objective: &[Assertion], step: &StepReport) -> Option<String> {
     let limits_achieved = objective
         .iter()

@@ -9,12 +9,12 @@ use crate::model::result::StepReport;
 use super::figure::latency;
 use super::floor::{overlapped_us, waiting_us};
 
-/// A latency is far above its floor if it exceeds that of an idle store both by this factor and by
-/// `MIN_EXCESS_US`. The idle store's requests are counted without any overlap.
+/// A latency is far above its floor if it exceeds the latency on an idle store both by this factor
+/// and by `MIN_EXCESS_US`. For the idle store, the requests are assumed not to overlap.
 const MIN_EXCESS_FACTOR: f64 = 2.0;
 const MIN_EXCESS_US: f64 = 20_000.0;
 
-/// Whether enough messages and batches were measured to advise from their times.
+/// Whether enough messages and batches were measured to base advice on their timings.
 pub(super) fn has_enough_samples(step: &StepReport) -> bool {
     let Some(latency) = &step.consumer.latency else {
         return false;
@@ -74,7 +74,8 @@ pub(super) fn blame(step: &StepReport, interval_us: f64, may_shorten: bool) -> V
             causes.extend(p99.blame_longest_stage(stages, round_trips_us));
         }
     } else {
-        // Without round trips there is no floor, but batches that stayed open too long still show.
+        // The floor is unknown if the round trips weren't measured. Batches that stayed open too
+        // long can still be detected.
         let held_open_share = (sealed.mean_us - waiting_us) / mean_us;
         if held_open_share > 0.5 {
             causes.push(Blame::HeldOpen(held_open_share));

@@ -1,4 +1,4 @@
-//! How fast a consumer works off a backlog, as its pause shows.
+//! How fast a consumer works off the backlog that built up while it was paused.
 
 use std::fmt;
 

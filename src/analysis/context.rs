@@ -1,4 +1,4 @@
-//! The settings of a run that its answer depends on, and their names within a sentence.
+//! The settings of a run that its answer depends on, and how the answer's sentences name them.
 
 use super::cost::kafka::{KafkaAssumptions, codec, compresses};
 use super::workload::Workload;
@@ -22,8 +22,8 @@ pub(crate) struct RunContext {
     pub(crate) kafka: Option<KafkaInfo>,
     /// The name of the price table.
     pub(crate) prices: String,
-    /// Whether the prices belong to the store that was measured. The user's own prices always count
-    /// as such.
+    /// Whether the prices belong to the store that was measured. Always true if the user supplied
+    /// the prices.
     pub(super) is_billed: bool,
     pub(super) store: StoreTraits,
     pub(super) region: Option<String>,
@@ -105,7 +105,7 @@ impl RunContext {
         }
     }
 
-    /// The name of what carried the messages, within a sentence.
+    /// The name of the store, or "Kafka", for use within a sentence.
     pub(super) fn name(&self, step: &StepReport) -> &'static str {
         match step.transport {
             TransportKind::Delta => self.store.kind.name(step.producer.store_server.as_deref()),
@@ -163,7 +163,7 @@ impl RunContext {
         !self.is_billed && discovery.notified > 0
     }
 
-    /// Estimates what the polls that the bill lacks would cost a month, for
+    /// Estimates the monthly cost of polling if the bill doesn't include it, for
     /// [`StepReport::polling_usd_per_month`].
     pub(crate) fn polling_usd(&self, step: &StepReport) -> Option<f64> {
         if !self.bill_lacks_polls(step) || step.producer.files == 0 {

@@ -1,4 +1,4 @@
-//! How sure the figures of a rate are, in words.
+//! Decides how reliable the figures of a rate are, and describes their uncertainty.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -9,11 +9,12 @@ use crate::measure::Bounds;
 use crate::model::config::MAX_UNTIL_DECIDED;
 use crate::model::result::{Outcome, StepReport};
 
-/// With fewer data files for each producer, a few requests of a run's start or end change its bill
-/// by a tenth or more.
+/// The number of data files that each producer must write for a reliable bill. With fewer files,
+/// the few requests at a run's start or end change the bill by a tenth or more.
 const FILES_FOR_A_BILL: u64 = 10;
 
-/// A run is steady if the bill of each third, and its rate, are off by at most this share.
+/// A run is steady if the bill of each third is within this share of the overall bill, and the
+/// achieved rate is within this share of the target rate.
 const STEADY_SHARE: f64 = 0.08;
 
 /// Whether the bill of a run is in doubt.
@@ -39,7 +40,7 @@ fn has_uneven_cost(step: &StepReport) -> bool {
     let has_uneven_third = step
         .thirds_usd_per_month
         .is_some_and(|thirds| thirds.iter().any(|&usd| is_off(usd, step.total_usd())));
-    // Random arrivals miss their rate in a run that ends early.
+    // With random arrivals, a run that ends early can deviate from its target rate.
     let misses_rate = step
         .producer
         .achieved_rate
@@ -54,7 +55,8 @@ pub(super) struct BillRange {
     pub(super) highest: f64,
 }
 
-/// The lowest and the highest bill of a run's thirds, if their difference is why its bill is rough.
+/// The lowest and the highest bill among the thirds of a run. `None` unless the run was long enough
+/// for a bill, but its cost was uneven.
 pub(super) fn uneven_bills(step: &StepReport) -> Option<BillRange> {
     if !has_uneven_cost(step) || is_too_short_for_a_bill(step) {
         return None;
@@ -65,9 +67,9 @@ pub(super) fn uneven_bills(step: &StepReport) -> Option<BillRange> {
     Some(BillRange { lowest, highest })
 }
 
-/// By how many dollars a month the dearest third of an uneven run exceeds its bill; 0 for a steady
-/// run. A limit is checked against that third, because a store that stalls gets fewer requests and
-/// so seems cheaper.
+/// By how many dollars a month the most expensive third of an uneven run exceeds the run's overall
+/// bill; 0 for a steady run. A limit is checked against that third, because a store that stalls
+/// gets fewer requests and so seems cheaper.
 pub(super) fn uneven_excess_usd(step: &StepReport) -> f64 {
     match step.thirds_usd_per_month {
         Some(thirds) if has_uneven_cost(step) => {
@@ -78,7 +80,7 @@ pub(super) fn uneven_excess_usd(step: &StepReport) -> f64 {
     }
 }
 
-/// Whether the real cost may be on the other side of `usd` than the measured bill. A run's start
+/// Whether `usd` may lie between the measured bill and the real cost. The requests at a run's start
 /// and end can double a rough bill, and polling can raise any bill.
 pub(super) fn cost_may_cross(step: &StepReport, usd: f64) -> bool {
     let measured = step.total_usd();
@@ -117,7 +119,7 @@ pub(crate) fn latency_mark(step: &StepReport, percentile: f64) -> &'static str {
     }
 }
 
-/// A percentile of the latency, given in seconds, with its mark.
+/// Formats a percentile of the latency, given in seconds, with a leading `~` if it is in doubt.
 pub(crate) fn marked_latency(step: &StepReport, percentile: f64, seconds: f64) -> String {
     format!("{}{}", latency_mark(step, percentile), latency(seconds))
 }
@@ -133,7 +135,7 @@ impl Figure {
     }
 }
 
-/// The bill of a month, with its mark.
+/// Formats the monthly bill, with a leading `~` if it is in doubt.
 pub(super) fn marked_cost(step: &StepReport) -> String {
     format!("{}{}", cost_mark(step), dollars(step.total_usd()))
 }
@@ -308,7 +310,7 @@ pub(super) fn range(low_us: u64, high_us: u64) -> String {
     format!("{low}-{high}")
 }
 
-/// A confidence interval, as far as it is known.
+/// A confidence interval as text. If its upper end is unknown, only the lower end is shown.
 pub(super) fn interval(bounds: &Bounds) -> String {
     match bounds.high_us {
         Some(high_us) => range(bounds.low_us, high_us),
@@ -339,8 +341,8 @@ pub(super) fn intervals_overlap(a: &StepReport, b: &StepReport, percentile: f64)
 }
 
 /// The confidence interval of a percentile; `None` if its lower end is unknown. A missing upper end
-/// is estimated by mirroring the lower end at the measured value, on a logarithmic scale. Otherwise
-/// a short run would overlap every slower run.
+/// is assumed to lie above the measured value by the same factor as the lower end lies below it.
+/// Without an upper end, a short run's interval would overlap that of every slower run.
 fn closed_interval_us(step: &StepReport, percentile: f64) -> Option<RangeInclusive<u64>> {
     let bounds = step.bounds(percentile)?;
     let seconds = Figure::Percentile(percentile).value(step).ok()?;

@@ -10,8 +10,8 @@ use crate::model::units::Rate;
 const USABLE_LATENCY: f64 = 0.9;
 
 impl RunContext {
-    /// The estimate that an answer shows; `None` unless the user asked about Kafka. Result files
-    /// always have it.
+    /// The estimated cost on Kafka, for the answer; `None` unless the user ran on Kafka or gave
+    /// Kafka's prices. Result files include the estimate regardless.
     pub(super) fn requested_estimate(&self, step: &StepReport) -> Option<KafkaCost> {
         let ran_on_kafka = !step.has_store();
         if ran_on_kafka || self.topic.prices.are_given() {
@@ -21,8 +21,8 @@ impl RunContext {
         }
     }
 
-    /// What a rate would cost on Kafka; `None` if a price was given, or the compressed bytes are
-    /// unknown.
+    /// What a rate would cost on Kafka; `None` if the user gave the broker's monthly cost, or the
+    /// compressed size of the messages is unknown.
     pub(crate) fn kafka_estimate(&self, step: &StepReport) -> Option<KafkaCost> {
         if self.broker_usd.is_some() {
             return None;
@@ -48,8 +48,8 @@ impl RunContext {
         } else if producer.data_bytes > 0 {
             sizes.push(producer.data_bytes as f64 / messages + self.key_bytes);
         }
-        // Files of uncompressed rows don't count, because even they are smaller than the JSON that
-        // Kafka would get.
+        // For uncompressed rows, the size of the data files is ignored. Kafka would get the rows as
+        // JSON, which is larger than even an uncompressed file.
         let has_uncompressed_rows = self.json_bytes.is_some() && !self.compresses;
         if producer.file_bytes > 0 && !has_uncompressed_rows {
             sizes.push(producer.file_bytes as f64 / messages);

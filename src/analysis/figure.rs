@@ -22,8 +22,8 @@ pub(super) enum Figure {
     Mean,
     /// `achieved`: messages sent a second.
     Achieved,
-    /// `cost`: requests, retention, storage and machines, in dollars a month. It includes the polls
-    /// that notifications have saved.
+    /// `cost`: requests, retention, storage and machines, in dollars a month. It includes the
+    /// estimated cost of the polls that notifications made unnecessary in the run.
     Cost,
     /// `lost`: committed messages that were not delivered.
     Lost,
@@ -262,7 +262,7 @@ pub(crate) fn latency(seconds: f64) -> String {
     }
 }
 
-/// US dollars as they are shown: with cents only below ten.
+/// Rounds US dollars for display: to cents below $10, and to whole dollars otherwise.
 pub(super) fn rounded_usd(usd: f64) -> f64 {
     if usd < 10.0 {
         (usd * 100.0).round() / 100.0

@@ -14,8 +14,9 @@ pub(super) fn waiting_us(step: &StepReport, interval_us: f64) -> Option<f64> {
         .iter()
         .find(|stage| stage.stage == Stage::Sealed)?;
 
-    // A batch stays open beyond its interval until the store has taken the earlier batches. The
-    // interval doesn't cause that wait, so only the usual half of an interval counts then.
+    // A batch stays open beyond its interval until the store has accepted the earlier batches. The
+    // interval doesn't cause this extra wait. If batches were held open, the result is therefore
+    // capped at the usual mean wait of half an interval.
     let was_held_open =
         sealed.p99_us as f64 > 1.1 * interval_us || step.producer.store_stalls.count > 0;
     let max_wait_us = if was_held_open {
@@ -38,7 +39,8 @@ impl RunContext {
     /// files were full earlier.
     pub(crate) fn file_interval_seconds(&self, step: &StepReport) -> f64 {
         let producers = step.producers.len() as u64;
-        // One file of each producer isn't counted, since its first and last may share an interval.
+        // One file is subtracted for each producer, because a producer's first and last file may
+        // together cover only one interval.
         let files = step.producer.files.saturating_sub(producers).max(1);
         let measured = step.producer.sending_seconds * producers as f64 / files as f64;
         match self.interval_ms {

@@ -36,7 +36,8 @@ impl RateResult {
     }
 }
 
-/// Which bench counts if a bench was interrupted before it had replaced an earlier bench's results.
+/// Which results to use if a bench was interrupted before it had replaced the results of an earlier
+/// bench.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Preference {
     /// The earlier bench counts, because it has finished rates.
@@ -86,8 +87,8 @@ pub(super) fn rates_and_notes(
         return Ok(DirectoryResults { rates, notes });
     }
 
-    // The interrupted run is ignored in a search, which counts only whole runs, and if a longer run
-    // of its rate exists.
+    // The interrupted run is ignored in two cases: the bench was a search, which uses only
+    // completed runs, or a longer run of the same rate exists.
     let attempts = Attempt::read_all(directory)?;
     let is_search = rates
         .iter()

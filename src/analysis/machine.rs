@@ -7,8 +7,8 @@ use crate::system::machine::ResourceUsage;
 
 /// A process is busy if it uses more than this share of a core.
 const BUSY_CORE: f64 = 0.9;
-/// A pause of at least this length counts against the harness. Shorter pauses are normal on a busy
-/// machine.
+/// A pause of at least this length is a sign that the machine was the limit. Shorter pauses are
+/// normal on a busy machine.
 const LONG_PAUSE_SECONDS: f64 = 0.5;
 /// Starting a process may already use up a small CPU quota, so a few throttled periods are
 /// accepted.

@@ -78,7 +78,7 @@ fn consumer_obstacles(consumer: &ConsumerSummary) -> Vec<String> {
         consumer.negative_latencies,
         "messages seem to have come before they were due (clock)",
     ));
-    // Waiting for new messages is no obstacle, so `idle_wait` reports that wait.
+    // Waiting for new messages isn't an obstacle. `idle_wait` reports it instead.
     if let Some(subscription) = &consumer.subscription
         && subscription.longest_wait() != Some(WaitReason::Data)
     {
@@ -164,7 +164,8 @@ fn stalls(step: &StepReport) -> Option<String> {
     if let Some(seconds) = step.consumer.recovery_seconds {
         note += &format!("; caught up {seconds:.1} s after its answer");
     } else if consumer.count > 0 && step.consumer.ended.has_all() {
-        // Only a consumer that noticed the stall and got everything can tell that nothing was due.
+        // No recovery time was recorded. This shows that no message was due after the stall only if
+        // the consumer noticed the stall and received all messages.
         note += "; nothing was due after its answer";
     }
     Some(note)

@@ -58,7 +58,7 @@ impl RunContext {
             }
         }
 
-        // A limit that is near a rough cost can be neither met nor missed.
+        // A cost limit stays undecided if the measured cost is too imprecise to compare with it.
         let (near_rough_cost, decidable): (Vec<_>, Vec<_>) = self
             .objective
             .iter()

@@ -30,7 +30,7 @@ pub(crate) struct Plan {
     pub(crate) place: &'static str,
     /// Whether the messages stay in the store after the bench.
     pub(crate) keeps_data: bool,
-    /// What the PUTs for ageing the tables of a rate cost.
+    /// The cost of the PUTs that preload the tables of one rate with versions.
     pub(crate) preload_usd: f64,
     pub(crate) broker_usd: Option<f64>,
     pub(crate) commit_seconds: f64,
@@ -91,7 +91,8 @@ pub(crate) struct Replay {
 }
 
 impl Replay {
-    /// What a consumer is assumed to reach while it reads ahead. docs/cost.md has the reasons.
+    /// The throughput that is assumed for a consumer that reads ahead. docs/cost.md explains the
+    /// values.
     pub(crate) const GETS_PER_SECOND: f64 = 2_000.0;
     pub(crate) const BYTES_PER_SECOND: f64 = 500e6;
 
@@ -129,8 +130,8 @@ const HAND_OVER_US: i64 = 1_000;
 // The following figures were counted on the embedded store and SeaweedFS, with commits every 20 ms
 // to 2 s.
 
-/// The lost commit PUTs that each producer of a table adds, except the first. Producers race when
-/// they create the table, and when they end their streams.
+/// The number of commit PUTs that lose a race, for each producer of a table beyond the first.
+/// Producers race when they create the table, and when they end their streams.
 const LOST_PUTS: f64 = 3.5;
 /// How often a consumer asks for a log entry that doesn't exist yet, while it starts and ends.
 const START_AND_END_MISSES: f64 = 40.0;
@@ -373,13 +374,13 @@ impl Planner<'_> {
         Some(share_of_interval * self.deployment.commit_seconds + store_seconds)
     }
 
-    /// The estimate for Kafka. It gets the bytes of the messages, or those of the data `files` if
-    /// compression makes them smaller.
+    /// The estimated cost on Kafka. It is based on the size of the messages, or on the size of the
+    /// data `files` if compression makes the files smaller.
     fn kafka_cost(&self, rate: Rate, files: Stored) -> KafkaCost {
         let info = self.info;
         let mut ingress = rate.per_second() * (info.mean_message_bytes() + info.mean_key_bytes());
-        // Files of uncompressed rows don't count, because even they are smaller than the JSON that
-        // Kafka would get.
+        // For uncompressed rows, the size of the data files is ignored. Kafka would get the rows as
+        // JSON, which is larger than even an uncompressed file.
         let has_uncompressed_rows =
             info.rows.is_some() && info.message.data_compression == DataCompression::None;
         if !has_uncompressed_rows {

@@ -13,8 +13,8 @@ use super::settings::{differing_settings, refit_note};
 use super::{MissingFields, ReadError, RunContext, Settings};
 use crate::model::result::{FormatError, RunInfo, StepReport};
 
-/// Gives the content of a `{rate}.json` the shape that this build writes, or says why it can't be
-/// read. A command passes in the one function that knows earlier formats.
+/// A function that converts the content of a `{rate}.json` to the current format, or fails if it
+/// can't. Only one function knows the earlier formats, and each command passes it in.
 pub(crate) type Upgrade = fn(&mut Value) -> Result<MissingFields, FormatError>;
 
 /// A rate of a finished sweep, as read from `{rate}.json`.

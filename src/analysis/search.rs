@@ -3,9 +3,10 @@
 //! confirms the result with a longer run. It only decides what to run next. The caller runs it and
 //! records the result.
 //!
-//! A stall or a cold server can make a good rate fail, and several runs in a row. So the search
-//! returns to the lowest rate that failed, and goes on upwards if that rate passes after all. Short
-//! runs can pass a rate that is too high, so only long runs decide, in both directions.
+//! A stall or a cold server can make a sustainable rate fail, even in several runs in a row. The
+//! search therefore retries the lowest rate that failed, and continues upwards if that rate now
+//! passes. A short run can also pass at a rate that is too high, so only long runs finally accept
+//! or reject a rate.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -20,8 +21,8 @@ use crate::model::units::Rate;
 
 /// In the end, the lowest rate that failed is at most this many times the highest that passed.
 const PRECISION: f64 = 1.05;
-/// The first step down from a rate that failed a long run. It stays within the precision after
-/// rounding.
+/// The divisor for the first step down from a rate that failed a long run. It is small enough that
+/// the two rates are within `PRECISION` of each other even after rounding.
 const STEP_DOWN: f64 = 1.04;
 /// A rate is beyond the capacity once it has failed this many long runs.
 const DECIDING_FAILURES: usize = 3;
@@ -110,7 +111,7 @@ pub(crate) struct Attempt {
     usd_per_month: f64,
     /// Why the rate doesn't meet the objective; empty if it does.
     unmet: String,
-    /// The whole bill, which a limit on the cost is checked against.
+    /// The total monthly bill. A limit on the cost is checked against this value.
     #[serde(default)]
     bill_usd_per_month: Option<f64>,
     /// Whether the run may have failed because of s3mq, its machine or a quota.
@@ -136,8 +137,8 @@ impl Attempt {
         unmet: Option<String>,
         context: &RunContext,
     ) -> Self {
-        // A verdict blames the harness only for a backlog, but busy processors raise the latency
-        // well before that.
+        // The verdict reports the harness as the limit only if there is a backlog. Busy processors
+        // raise the latency well before a backlog forms, so the load is checked too.
         let is_busy = step
             .machine_load
             .is_some_and(|load| load.busy_share >= BUSY_MACHINE);

@@ -22,7 +22,7 @@ pub(crate) struct MissingFields {
     pub(crate) settings: Vec<&'static str>,
     /// Whether the count of throttled requests is missing.
     pub(crate) throttled: bool,
-    /// Whether the recorded warm-up lacks its rounding to whole commit intervals.
+    /// Whether the warm-up was recorded without being rounded to whole commit intervals.
     pub(crate) rounded_warmup: bool,
 }
 
@@ -78,7 +78,8 @@ impl Settings {
             requests: defaults(),
             drain_timeout_seconds: Seconds::MAX,
         };
-        // The measured time follows from other settings, which the user knows better.
+        // The measured time is derived from other settings. A difference is reported for those
+        // settings instead, because they are more familiar to the user.
         self.info.run.measured_seconds = 0.0;
         self.server = None;
     }
@@ -130,7 +131,7 @@ impl Settings {
         info.zstd_share = None;
         // The prices themselves are compared, so it doesn't matter which store they are for.
         info.priced_store = None;
-        // Kafka's prices only serve an estimate, which is in no figure of a rate.
+        // Kafka's prices are used only for an estimate, and affect none of a rate's figures.
         info.kafka_prices = Default::default();
 
         // These three settings follow from the store, and older results lack them.
@@ -149,7 +150,8 @@ impl Settings {
         }
     }
 
-    /// Adds the defaults of Kafka's client that only the builds of other `runs` have.
+    /// Adds the Kafka client defaults that this run's build lacked, but that the builds of other
+    /// `runs` had.
     fn add_kafka_defaults_of(&mut self, runs: &[Self]) {
         if let Some(kafka) = &mut self.info.kafka {
             for other in runs.iter().filter_map(|run| run.info.kafka.as_ref()) {
@@ -251,7 +253,7 @@ pub(super) fn display_name(name: &str) -> String {
     }
 }
 
-/// The defaults of Kafka's client that only the builds of some runs have, as `KEY=VALUE`.
+/// The Kafka client defaults that the builds of some runs had and others lacked, as `KEY=VALUE`.
 pub(super) fn later_kafka_defaults(runs: &[Settings]) -> BTreeSet<String> {
     let clients: Vec<_> = runs
         .iter()

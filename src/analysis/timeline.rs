@@ -33,7 +33,7 @@ pub(crate) struct TimelineRow {
     /// Whether a consumer was paused, or still catching up after its pause, at the start or the end
     /// of the interval.
     pub(crate) is_paused: bool,
-    /// Delays from due to hand-over of the messages handed over in the interval.
+    /// For the messages handed over in the interval, the delays between due time and hand-over.
     pub(crate) send_delay: Option<LatencySummary>,
     /// Checkpoints that began in the interval.
     pub(crate) checkpoints: u64,

@@ -85,8 +85,8 @@ impl Comparison {
         }
     }
 
-    /// Fails the comparison if no new run sustains a rate that over three quarters of the old runs
-    /// sustained. Also notes if a limit on `achieved` may be misleading at this rate.
+    /// Fails the comparison if over three quarters of the old runs sustained a rate, but no new run
+    /// does. Also adds a note if a limit on `achieved` may be misleading at this rate.
     fn check_still_sustained(&mut self, runs: &RateRuns) {
         let rate = runs.rate;
         // This check isn't adjusted for the number of rates, because only a rate at the store's
@@ -113,8 +113,8 @@ impl Comparison {
         let LimitTest { rate, limit, .. } = test;
         let reason = match test.excess {
             Excess::Measured(ratio) => {
-                // The row is marked too, since one very slow run can hide the difference from the
-                // table's own test.
+                // The table's row is marked as worse too. The table uses Welch's test, which can
+                // miss the difference if one run is very slow.
                 for row in &mut self.rows {
                     if row.rate == rate && row.figure == Some(limit.figure) {
                         row.finding = Finding::Worse;
@@ -234,8 +234,9 @@ impl Limit {
         };
         let badness = |value: f64| sign * value.ln();
 
-        // The baseline is made as much worse as the limit allows. A difference that the clocks
-        // could hide counts against the new runs.
+        // The new runs are tested against the baseline's values, worsened by the share that the
+        // limit allows. The clocks' uncertainty is subtracted from that share, because it could
+        // hide a real difference.
         let allowed_ratio = (1.0 + sign * self.share - clock_share).max(f64::EPSILON);
         let before: Vec<_> = samples
             .before

@@ -236,7 +236,8 @@ impl Comparison {
         self.rows.iter().any(|row| row.finding == finding)
     }
 
-    /// The highest rate at which something is worse, or else better, or else the highest of all.
+    /// The highest rate at which a figure is worse. If none is worse, the highest rate at which a
+    /// figure is better. If nothing differs, the highest rate that was compared.
     pub(super) fn deciding_rate(&self) -> Option<Rate> {
         let last_worse = self.rows_with(Finding::Worse).last();
         let last_better = self.rows_with(Finding::Better).last();

@@ -8,11 +8,11 @@
 use statrs::distribution::{ContinuousCDF, Normal, StudentsT};
 use statrs::statistics::{Data, Median, Statistics};
 
-/// With more pairs of runs, the normal distribution takes the place of the exact one.
+/// Above this number of pairs of runs, the exact distribution is approximated by a normal one.
 const MAX_EXACT_PAIRS: usize = 2_500;
 
-/// The p-value of the hypothesis that the values `after` are no higher than those `before`. It
-/// never rises with a value of `after`.
+/// The p-value of the hypothesis that the values in `after` are no higher than the values in
+/// `before`. Raising a value in `after` never raises the p-value.
 pub(super) fn p_value(before: &[f64], after: &[f64]) -> f64 {
     let no_higher = after
         .iter()
@@ -20,8 +20,9 @@ pub(super) fn p_value(before: &[f64], after: &[f64]) -> f64 {
         .sum();
     let by_ranks = chance_of_at_most(no_higher, before.len(), after.len());
 
-    // If every new run is worse, the distance between the sets counts too. The ranks of five runs a
-    // side give 1 / 252 at best, so a gate of 13 checks could never fail by ranks alone.
+    // If every new run is worse, the distance between the sets is tested too. With five runs in
+    // each set, ranks give a p-value of at least 1 / 252. Adjusted for 13 checks, that value is no
+    // longer significant, so such a gate could never fail by ranks alone.
     if no_higher == 0 {
         by_ranks.min(by_distance(before, after))
     } else {

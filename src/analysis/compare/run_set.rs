@@ -17,7 +17,7 @@ pub(crate) struct RunSet {
     pub(super) runs: Vec<Vec<RateResult>>,
     /// The number of further runs that have no results.
     pub(super) unfinished: usize,
-    /// Whether some run is outdated: a later bench began there, but finished no rate.
+    /// Whether some run is outdated: a later bench began in its directory, but finished no rate.
     pub(super) is_outdated: bool,
     /// Notes on the results that were left out of the set.
     pub(super) notes: Vec<String>,
@@ -139,7 +139,8 @@ impl RunSet {
         lines
     }
 
-    /// Whether all runs of this set began before any run of `other`, as far as they record it.
+    /// Whether all runs of this set began before any run of `other`. Runs that record no start time
+    /// are ignored.
     pub(super) fn ran_before(&self, other: &Self) -> bool {
         match (self.start_times().max(), other.start_times().min()) {
             (Some(own_last), Some(other_first)) => own_last < other_first,

@@ -22,7 +22,7 @@ pub(crate) struct ExamplePrograms {
     shell: String,
     python: String,
     rust: String,
-    /// Whether the commands lack a flag for one of the options.
+    /// Whether the run used an option for which the shell commands have no flag.
     needs_library: bool,
     message: Message,
 }

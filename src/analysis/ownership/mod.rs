@@ -44,7 +44,8 @@ const OTHER_FILES: [(&str, &str); 5] = [
 /// How much of a file's start is searched for its signature.
 const HEAD_BYTES: u64 = 1_024;
 
-/// The marker file of a directory whose results are older than its latest command.
+/// The name of a marker file. It shows that the results in its directory are older than the latest
+/// command that ran there.
 pub(crate) const UNFINISHED: &str = "bench.partial";
 pub(crate) const UNFINISHED_TEXT: &str =
     "The latest bench of s3mq in this directory has finished no rate. The results are older.\n";
@@ -54,7 +55,7 @@ pub(crate) fn is_outdated(directory: &Path) -> bool {
     is_ours(&directory.join(UNFINISHED))
 }
 
-/// A file that has the name of one of a rate's files, whoever wrote it.
+/// A file that is named like a result file of a rate. It may not have been written by s3mq.
 pub(crate) struct RateFile {
     pub(crate) path: PathBuf,
     pub(crate) rate: Rate,

@@ -67,8 +67,9 @@ impl Origin {
         }
     }
 
-    /// The result's invocation, if that invocation created `subdirectory`. A copy under another
-    /// name belongs to the user, and so does a directory that was itself a bench's `--output-dir`.
+    /// The result's invocation, if that invocation created `subdirectory`. Returns `None` for
+    /// directories that belong to the user: a copy under another name, or a directory that was
+    /// itself a bench's `--output-dir`.
     pub(super) fn creator_of(&self, subdirectory: &Path) -> Option<&Invocation> {
         let invocation = self.invocation.as_ref()?;
         let created = invocation.subdirectory.as_deref()?;

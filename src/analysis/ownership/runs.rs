@@ -6,14 +6,14 @@ use super::{Origin, RateFile, entries, is_outdated, name_of, rates_in, why_no_re
 use crate::analysis::ReadError;
 use crate::model::result::Invocation;
 
-/// The runs that a directory stands for.
+/// The runs that were found in a directory or in its subdirectories.
 #[derive(Debug, Default)]
 pub(crate) struct RunDirectories {
     /// The directory itself, or subdirectories in the order of their numbers; at least one.
     pub(crate) directories: Vec<PathBuf>,
     /// The number of further runs that were planned or begun, and have no results.
     pub(crate) unfinished: usize,
-    /// Whether some run is outdated: a later bench began there, but finished no rate.
+    /// Whether some run is outdated: a later bench began in its directory, but finished no rate.
     pub(crate) is_outdated: bool,
     /// Which subdirectories are left out, and which results are outdated.
     pub(crate) notes: Vec<String>,
@@ -109,8 +109,9 @@ impl RunDirectories {
                 continue;
             }
 
-            // If the user later added a run with the next number, that run was meant to count too.
-            // A gate must not pass without it.
+            // If a later bench wrote the directory numbered one above the planned runs, the user
+            // meant to add a run. That is an error too, because `--fail-on` must not pass while the
+            // run is left out.
             let is_later = planned_runs > 0 && origin.key().order >= invocation.order;
             let last_number = if is_later {
                 planned_runs + 1
