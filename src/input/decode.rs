@@ -17,8 +17,8 @@ enum Encoding {
     Refused(&'static str),
 }
 
-/// The first bytes of each format. None can begin a length-prefixed record: as a length, each
-/// exceeds the largest message.
+/// The magic bytes that each format begins with. They can't be confused with a length-prefixed
+/// record: read as a length, each signature exceeds the maximum message size.
 const SIGNATURES: [(&[u8], Encoding); 17] = [
     (b"\x1f\x8b\x08", Encoding::Gzip),
     (b"\xef\xbb\xbf", Encoding::Utf8),
@@ -154,8 +154,8 @@ fn read_one_byte(source: &mut impl Read, bytes: &mut Vec<u8>) -> io::Result<usiz
     source.take(1).read_to_end(bytes)
 }
 
-/// Refuses lines that begin with two ASCII characters in UTF-16. Like [`sniff`], it reads only
-/// while a match is still possible.
+/// Refuses UTF-16 text without a byte order mark, which is recognized by two leading ASCII
+/// characters in UTF-16. Like [`sniff`], this reads only while a match is still possible.
 fn refuse_unmarked_utf16<'a>(mut source: Box<dyn Read + 'a>) -> io::Result<Box<dyn Read + 'a>> {
     let mut head = Vec::new();
     while may_be_ascii_in_utf16(&head) {
@@ -177,7 +177,7 @@ fn may_be_ascii_in_utf16(bytes: &[u8]) -> bool {
     bytes.is_ascii() && bytes.windows(2).all(has_one_zero)
 }
 
-/// Names gzip in the decoder's errors.
+/// Wraps the gzip decoder so that its errors mention gzip.
 struct Gzip<R>(MultiGzDecoder<R>);
 
 impl<R: Read> Read for Gzip<R> {
@@ -203,7 +203,7 @@ impl<R> Utf16<R> {
     fn decode_whole_characters(&mut self) -> io::Result<()> {
         let (byte_pairs, _) = self.raw.as_chunks();
         let mut units: Vec<u16> = byte_pairs.iter().copied().map(self.read_unit).collect();
-        // The first half of a surrogate pair waits for the second.
+        // A trailing first half of a surrogate pair stays in `raw` until its second half is read.
         units.pop_if(|last| (0xd800..0xdc00).contains(last));
         self.raw.drain(..2 * units.len());
 

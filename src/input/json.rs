@@ -33,8 +33,9 @@ fn begins_with_lone_bracket(file: &[u8]) -> bool {
     matches!(first_line.trim_ascii_end(), b"[" | b"{")
 }
 
-/// The elements of a file that is one array, or the values of a file whose first value takes
-/// several lines; `None` for other JSON.
+/// Parses the records of a JSON file. If the file is a single array, the records are its elements.
+/// If the first value spans several lines, they are the top-level values. Returns `None` for other
+/// JSON.
 fn parse_records(file: &[u8]) -> serde_json::Result<Option<Vec<&RawValue>>> {
     let mut values = Deserializer::from_slice(file)
         .into_iter::<&RawValue>()

@@ -1,8 +1,8 @@
 //! Tells from a single line that the input doesn't have one record a line, as with pretty-printed
 //! JSON, XML or binary data.
 
-/// What is wrong with input that begins with `line`, if its lines evidently aren't its records. The
-/// text completes the sentence "line 1 ...".
+/// Describes the problem if the first line shows that the input doesn't have one record per line.
+/// The text completes the sentence "line 1 ...".
 pub(super) fn first_line_problem(line: &[u8]) -> Option<&'static str> {
     match line.trim_ascii() {
         line @ [b'[', ..] if is_unfinished_json(line) => {
@@ -25,7 +25,8 @@ pub(super) fn first_line_problem(line: &[u8]) -> Option<&'static str> {
     }
 }
 
-/// Whether a line opens JSON or an XML element, and ends where a formatter would break it.
+/// Whether a line seems to begin a multi-line record: it opens a JSON value or an XML element, and
+/// ends where a pretty-printer would put a line break.
 #[inline]
 pub(super) fn begins_longer_record(line: &[u8]) -> bool {
     match line.trim_ascii() {
@@ -40,7 +41,8 @@ pub(super) fn begins_longer_record(line: &[u8]) -> bool {
     }
 }
 
-/// Whether a line begins an object, and doesn't end where a formatter would break it.
+/// Whether a line may be a truncated JSON object: it begins an object, and doesn't end where a
+/// pretty-printer would put a line break.
 pub(super) fn may_be_cut_object(line: &[u8]) -> bool {
     match line.trim_ascii() {
         [b'{', b'"' | b' ', .., last] => !b"{[,".contains(last),
@@ -50,8 +52,9 @@ pub(super) fn may_be_cut_object(line: &[u8]) -> bool {
 
 /// Whether a line is JSON that goes on in the next one.
 fn is_unfinished_json(line: &[u8]) -> bool {
-    // A line that ends within a string is a record that was cut short, and doesn't go on. The added
-    // line feed makes such a string a syntax error instead of an early end.
+    // A line that ends inside a string is a truncated record, and doesn't continue on the next
+    // line. Appending a line feed makes the parser report such a string as a syntax error, and not
+    // as an unexpected end of input.
     let json = [line, b"\n"].concat();
     serde_json::from_slice::<serde::de::IgnoredAny>(&json).is_err_and(|error| error.is_eof())
 }

@@ -1,6 +1,6 @@
-//! Reads what users give us in files and pipes. Text means the same however it was saved: with a
+//! Reads user input from files and pipes. Text gives the same result however it was saved: with a
 //! byte order mark, as UTF-16, with Windows line endings or compressed with gzip. Other well-known
-//! formats are refused by name.
+//! formats are refused with an error that names the format.
 
 mod csv;
 mod decode;
@@ -19,8 +19,8 @@ pub(crate) use rereadable::Rereadable;
 pub use split::PayloadFormat;
 pub(crate) use split::Splitter;
 
-/// The largest message. A message is stored in one data file, of which both roles hold several
-/// copies in memory.
+/// The maximum size of a message. A message is stored in a single data file, and both the producer
+/// and the consumer hold several copies of that file in memory.
 pub(crate) const MAX_MESSAGE_BYTES: usize = 32 << 20;
 
 /// The largest file of settings.

@@ -1,5 +1,5 @@
-//! Makes input readable more than once. A pipe can be read only once, and `/dev/stdin` is another
-//! file in each process.
+//! Makes input readable more than once. A pipe can be read only once, and `/dev/stdin` refers to a
+//! different file in each process.
 
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -15,8 +15,9 @@ pub(crate) enum Rereadable {
 }
 
 impl Rereadable {
-    /// The file at `path`, or a temporary copy. A copy is cut off just beyond `max_bytes`, so that
-    /// its reader still finds it too large.
+    /// Uses the file at `path` if it is a regular file, and otherwise makes a temporary copy. The
+    /// copy is truncated to `max_bytes` plus one byte, so that its reader can still detect input
+    /// that is too large.
     pub(crate) fn new(path: &Path, max_bytes: u64) -> io::Result<Self> {
         if let Ok(real_path) = path.canonicalize()
             && real_path.is_file()
@@ -25,7 +26,8 @@ impl Rereadable {
             return Ok(Self::Original(real_path));
         }
 
-        // Read first, so that Ctrl-C while the pipe is waited for leaves no file behind.
+        // Read everything before creating the temporary file, so that no file is left behind if the
+        // user presses Ctrl-C while we wait for the pipe.
         let mut content = Vec::new();
         File::open(path)?
             .take(max_bytes + 1)

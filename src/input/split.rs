@@ -33,7 +33,7 @@ enum FollowedBy {
     EndOfStream,
 }
 
-/// Takes a stream in chunks of any size, and holds no more of it than a chunk and a record.
+/// Splits a stream that arrives in chunks of any size. It buffers at most one chunk and one record.
 #[derive(Debug)]
 pub(crate) struct Splitter {
     format: PayloadFormat,
@@ -45,7 +45,7 @@ pub(crate) struct Splitter {
     blank_lines: u64,
     /// For each blank line of the last chunk, how many records came before it.
     recent_blanks: Vec<u64>,
-    /// Whether a line has come that is no comment, and so shows what kind of input this is.
+    /// Whether the kind of input is known. It is detected from the first line that isn't a comment.
     is_recognized: bool,
     /// The delimiter, if the first line that isn't a comment was a CSV header.
     csv_delimiter: Option<u8>,
@@ -73,7 +73,8 @@ impl Splitter {
         }
     }
 
-    /// Declares that lines begin with a key, so that its delimiter isn't taken as a sign of CSV.
+    /// Declares that lines begin with a key, so that the delimiter after the key isn't mistaken for
+    /// a sign of CSV.
     pub(crate) fn expect_keys(&mut self) {
         self.may_be_csv = false;
     }
@@ -83,8 +84,8 @@ impl Splitter {
         self.blank_lines
     }
 
-    /// The place of a record of the last chunk, such as "line 7". The record is identified by how
-    /// many records were taken after it.
+    /// Describes the position of a record of the last chunk, such as "line 7". `records_after` is
+    /// the number of records that were taken after that record.
     pub(crate) fn place(&self, records_after: usize) -> String {
         format!("{} {}", self.record_noun(), self.number(records_after))
     }
@@ -107,8 +108,8 @@ impl Splitter {
         }
     }
 
-    /// Takes a first line that seems to be an object which was cut short, instead of refusing the
-    /// input as pretty-printed.
+    /// Accepts a first line that looks like a truncated JSON object. By default, such input is
+    /// refused as pretty-printed JSON.
     pub(crate) fn allow_cut_first_line(&mut self) {
         self.allows_cut_first_line = true;
     }
@@ -118,8 +119,8 @@ impl Splitter {
         !self.pending.is_empty()
     }
 
-    /// Calls `take` with each record that ends in `chunk`. Like a read, an empty chunk is the end
-    /// of the stream. An error of `take` completes the sentence "line 7 ...".
+    /// Calls `take` with each record that ends in `chunk`. An empty chunk marks the end of the
+    /// stream. An error message from `take` must complete the sentence "line 7 ...".
     pub(crate) fn feed(
         &mut self,
         chunk: &[u8],
@@ -132,8 +133,9 @@ impl Splitter {
             FollowedBy::MoreInput
         };
 
-        // The head is copied, to complete the pending record. It is the first line of the chunk, or
-        // else the whole chunk.
+        // Copy the head of the chunk to complete the pending record. The head is the chunk's first
+        // line. If the chunk has no line feed, or records are length-prefixed, it is the whole
+        // chunk.
         let head_bytes = match (self.format, memchr(b'\n', chunk)) {
             (PayloadFormat::Lines, Some(line_feed)) => line_feed + 1,
             _ => chunk.len(),
@@ -152,7 +154,8 @@ impl Splitter {
         Ok(())
     }
 
-    /// Takes the whole records of `buffer`, and returns their length. An error names its record.
+    /// Passes each complete record of `buffer` to `take`, and returns the number of bytes consumed.
+    /// An error includes the number of the record that caused it.
     fn take_records(
         &mut self,
         buffer: &[u8],
@@ -170,8 +173,8 @@ impl Splitter {
         })
     }
 
-    /// Takes the whole lines of `buffer`, and returns their length. The first `searched_bytes` are
-    /// known to have no line feed.
+    /// Passes each complete line of `buffer` to `take`, and returns the number of bytes consumed.
+    /// The first `searched_bytes` are known to have no line feed.
     fn take_lines(
         &mut self,
         buffer: &[u8],
@@ -219,8 +222,8 @@ impl Splitter {
         Ok(start)
     }
 
-    /// Tells from the first line what kind of input this is, and refuses input whose lines aren't
-    /// its records. After a comment, the next line counts as a first line too.
+    /// Detects the kind of input from its first line, and refuses input that doesn't have one
+    /// record per line. If the line is a comment, the next line is checked in the same way.
     fn recognize_input(&mut self, line: &[u8], has_line_feed: bool) -> Result<(), &'static str> {
         if self.allows_cut_first_line && may_be_cut_object(line) {
             self.is_recognized = true;
@@ -263,7 +266,8 @@ impl Splitter {
         );
     }
 
-    /// Takes the whole length-prefixed records of `buffer`, and returns their length.
+    /// Passes each complete length-prefixed record of `buffer` to `take`, and returns the number of
+    /// bytes consumed.
     fn take_length_prefixed(
         &mut self,
         buffer: &[u8],

@@ -1,4 +1,5 @@
-//! Whether the bandwidth between the roles and the store is why a rate isn't sustained.
+//! Detects when a rate isn't sustained because of too little bandwidth between the roles and the
+//! store.
 
 use std::fmt;
 
@@ -11,11 +12,11 @@ pub(crate) struct Transfers {
     pub(crate) bytes: u64,
     /// The time in which at least one transfer was under way.
     pub(crate) seconds: f64,
-    /// The time in which the role's window was full, although more transfers at once might have
-    /// been faster.
+    /// How long the role was at its limit of bytes in flight, while more concurrent transfers might
+    /// have raised its throughput.
     pub(crate) held_back_seconds: f64,
-    /// The bytes a second of a single transfer, if that speed is the same however many are under
-    /// way.
+    /// The speed of a single transfer, in bytes per second. It is set only if the speed doesn't
+    /// depend on the number of concurrent transfers.
     pub(crate) connection_speed: Option<f64>,
 }
 
@@ -41,7 +42,8 @@ pub(crate) struct BandwidthLimit {
 }
 
 impl BandwidthLimit {
-    /// The limit, if one of the roles was busy with its transfers for clearly more than `seconds`.
+    /// Returns the bandwidth limit if any role's transfers took over 5 % longer than `seconds`, the
+    /// length of the schedule.
     pub(crate) fn find(direction: Direction, roles: &[Transfers], seconds: f64) -> Option<Self> {
         let busy_seconds = roles.iter().map(|role| role.seconds).fold(0.0, f64::max);
         let is_too_slow = busy_seconds > 1.05 * seconds;

@@ -21,8 +21,8 @@ pub use s3mq_queue::storage::{Purpose, RequestRow, StoreClock};
 pub use s3mq_queue::storage::{Requests, StoreStalls};
 pub use s3mq_queue::{Activity, Discovery, Maintained, ProducerEpoch, WaitReason};
 
-/// An event, which is one line. New facts of a role go here: the public types in it were released,
-/// and stay as they are.
+/// An event, which is written as one line of JSON. Add anything new that a role reports to this
+/// enum. The public types that it contains are part of the released API, and must not change.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(tag = "event", rename_all = "snake_case")]
 pub(crate) enum Event {
@@ -41,10 +41,10 @@ pub(crate) enum Event {
     Sent(Box<SentInterval>),
     /// An interval of a consumer's timeline is over.
     Received(ReceivedInterval),
-    /// How late the commits have come so far. Consumers of a bench report it about once a second,
-    /// and at their end.
+    /// The lateness of the commits so far. A consumer in a bench reports this about once a second,
+    /// and once more when it ends.
     Lateness { commits: Vec<Commit> },
-    /// Something other than messages happened that may affect their latency.
+    /// An event that may affect the latency of messages, such as a checkpoint.
     Mark(Mark),
     /// A checkpoint of a table was written.
     Checkpointed {
@@ -66,11 +66,12 @@ pub(crate) enum Event {
     Maintained(MaintenanceRound),
     /// The state of a consumer's subscription, about once a second.
     Subscription(Box<SubscriptionSummary>),
-    /// Kafka's client or a quota has slowed the role down. Its final report follows.
+    /// Kafka's client or a quota has slowed the role down. Sent before the role's final report.
     Limited(KafkaLimits),
-    /// The role's requests by what they are for. Its final report follows.
+    /// The role's requests, grouped by purpose. Sent before the role's final report.
     Loads(Box<RoleLoads>),
-    /// A producer's large uploads, or a consumer's large downloads. Its final report follows.
+    /// A producer's large uploads, or a consumer's large downloads. Sent before the role's final
+    /// report.
     Transfers(Transfers),
     /// A producer has finished.
     Produced(Box<Produced>),
@@ -105,7 +106,7 @@ impl Event {
         }
     }
 
-    /// The report of a role's `limits`, if it met any.
+    /// The event that reports `limits`; `None` if no limit slowed the role down.
     pub(crate) fn limited(limits: KafkaLimits) -> Option<Self> {
         if limits.is_empty() {
             return None;
@@ -489,7 +490,7 @@ impl SubscriptionSummary {
     }
 }
 
-/// Describes a reason, and what an engineer can do about it.
+/// Explains why consumers waited, and what the user can do about it.
 fn explanation(reason: WaitReason) -> &'static str {
     match reason {
         WaitReason::Data => "there were no messages: producers set the pace",

@@ -27,7 +27,7 @@ pub(crate) fn received_by_all(consumers: impl Iterator<Item = (Assignment, u64)>
         *received_by_assignment.entry(assignment).or_default() += messages;
     }
 
-    // On each table, the group that has received the fewest messages counts.
+    // For each table, take the count of the group that has received the fewest messages.
     let mut fewest_by_table = BTreeMap::new();
     for (assignment, messages) in received_by_assignment {
         let fewest = fewest_by_table.entry(assignment.table).or_insert(messages);
@@ -47,7 +47,7 @@ pub(crate) struct SubscriptionReport {
     pub(crate) summary: ConsumerSummary,
 }
 
-/// Says that a rate is lossy, and for which of its `subscriptions`.
+/// The reason to report for a lossy rate. It names the `subscriptions` that were affected.
 pub(crate) fn loss_reason(subscriptions: &[SubscriptionReport]) -> String {
     let names: Vec<_> = subscriptions
         .iter()

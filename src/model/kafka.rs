@@ -45,7 +45,8 @@ pub(crate) struct KafkaArgs {
     pub(crate) kafka_properties: Option<PathBuf>,
 }
 
-/// `KEY=VALUE`. clap doesn't check it, since its error would repeat a secret.
+/// A client property, as `KEY=VALUE`. clap doesn't validate it, because clap's error would print
+/// the value, which may be a secret.
 #[derive(Clone)]
 pub(crate) struct Property(String);
 
@@ -89,8 +90,8 @@ pub(crate) fn is_secret(key: &str) -> bool {
         .any(|word| key.contains(word))
 }
 
-/// The property that says how long messages without a key go to one partition. It follows from
-/// `linger.ms`.
+/// The property that sets how long messages without a key keep going to the same partition. Its
+/// value is derived from `linger.ms`.
 pub(crate) const STICKY_MS: &str = "sticky.partitioning.linger.ms";
 
 /// The client's defaults that are missing from the results of older builds, such as 1f31d85.
@@ -142,9 +143,10 @@ pub struct KafkaInfo {
 }
 
 impl KafkaInfo {
-    /// The default settings in `newer` that `self` lacks only because an older build recorded it.
+    /// The default settings that `newer` records, and that are missing from `self` only because
+    /// `self` was written by an older build.
     pub(crate) fn lacking_defaults_of(&self, newer: &Self) -> BTreeMap<String, String> {
-        // Users can't set `partitioner`, so only the build decides whether it is recorded.
+        // A missing `partitioner` identifies an older build, because users can't set that property.
         let is_older = !self.settings.contains_key("partitioner")
             && newer.settings.contains_key("partitioner");
         if !is_older {
@@ -185,8 +187,9 @@ impl KafkaLimits {
         }
     }
 
-    /// The most that these limits can have added to a latency. The client may hold a message longer
-    /// than usual, and the pauses of a quota add up.
+    /// The most that these limits can have added to a latency. `held_back_ms` is doubled, because
+    /// the client may hold a message longer than usual. A quota's pauses add up, so their total is
+    /// used.
     pub(crate) fn max_added_us(&self) -> u64 {
         1_000 * (2 * self.held_back_ms + self.throttled_total_ms)
     }

@@ -42,7 +42,7 @@ pub(crate) struct LostLease {
 }
 
 impl LeaseLoss {
-    /// `paused_within` says how long the process didn't run within a time that ends now.
+    /// `paused_within(time)` must return how long the process didn't run during the last `time`.
     pub(crate) fn new(
         at_us: i64,
         lease: Duration,

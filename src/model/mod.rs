@@ -1,5 +1,5 @@
-//! What a run is, what a role is told, what it reports, and the results. Each is written and read
-//! by the same type.
+//! The data model: a run's configuration, the instructions and reports of its roles, and its
+//! results. Each of these has a single type, which is used both to write and to read it.
 
 pub(crate) mod bandwidth;
 pub(crate) mod config;

@@ -1,7 +1,7 @@
 //! The result of one rate of a sweep, with its whole configuration.
 //!
-//! New facts and options go into [`RunInfo`] and [`StepReport`]. The public types in them were
-//! released, and stay as they are.
+//! Add new fields to [`RunInfo`] and [`StepReport`]. The public types that they contain are part of
+//! the released API, and must not change.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -300,7 +300,7 @@ impl RunInfo {
         }
     }
 
-    /// The options that give the recorded way of polling.
+    /// Reconstructs the polling options from the values that the result records.
     pub(crate) fn poll_options(&self) -> PollArgs {
         let mut options = self.poll.clone();
         if self.notifications {
@@ -313,7 +313,7 @@ impl RunInfo {
         options
     }
 
-    /// The time between two polls of a consumer to which nothing is sent.
+    /// The time between two polls of a consumer while no messages are sent.
     pub(crate) fn idle_pause(&self) -> Duration {
         match self.poll_options().policy(&self.run.commit) {
             Ok(poll) => poll.longest_pause(),
@@ -493,19 +493,21 @@ impl StepReport {
             .find(|bounds| bounds.percentile == percentile)
     }
 
-    /// Whether the cost leaves out the requests of every role's start and end.
+    /// Whether all roles reached a steady state. The cost then excludes the requests that they sent
+    /// while starting and stopping.
     pub(crate) fn has_steady_state(&self) -> bool {
         if self.producer.steady_load.is_none() {
             return false;
         }
         self.consumers.iter().all(|consumer| {
             let summary = &consumer.account.summary;
-            // A standby that got no messages needs no steady state, as it has little to leave out.
+            // A standby that received no messages is exempt, because it has few such requests to
+            // exclude.
             summary.received == 0 || summary.steady_load.is_some()
         })
     }
 
-    /// The whole cost of a month, as far as the result has it.
+    /// The total monthly cost. It is taken from `bill`, or from `cost` if the result has no bill.
     pub(crate) fn total_usd(&self) -> f64 {
         match &self.bill {
             Some(bill) => bill.usd_per_month,
@@ -518,7 +520,8 @@ impl StepReport {
         self.polling_usd_per_month.unwrap_or(0.0)
     }
 
-    /// The cost of a month that is held against a limit, a broker or another run.
+    /// The monthly cost plus the most that polling would add. This is the figure that is compared
+    /// with a cost limit, a broker's price or another run.
     pub(crate) fn usd_with_polling(&self) -> f64 {
         self.total_usd() + self.polling_usd()
     }
@@ -538,7 +541,8 @@ impl StepReport {
         }
     }
 
-    /// The processor time of the roles, in seconds. A checkpoint counts as if it never waited.
+    /// The processor time of the roles, in seconds. The whole duration of each checkpoint is
+    /// counted as processor time.
     pub(crate) fn cpu_seconds(&self) -> f64 {
         let producers = self
             .producers
@@ -559,8 +563,8 @@ impl StepReport {
             .map(|fleet| fleet.uncertainty_us as f64 / 1e6)
     }
 
-    /// The number of messages that all consumers together should receive: each consumer all
-    /// messages of its table or, with a subscription, its share of them.
+    /// The number of messages that all consumers together should receive. Each consumer should
+    /// receive all messages of its table, except that the consumers of a subscription share them.
     pub(crate) fn to_receive(&self) -> u64 {
         // Consumers of a subscription share the messages. Older results have one subscription, and
         // don't list it.
@@ -637,8 +641,8 @@ impl FaultCount {
     fn minus(self, earlier: &Self) -> Self {
         Self {
             matched: self.matched - earlier.matched,
-            // A fault that `earlier` has may have been withdrawn since, because it had no effect on
-            // its request.
+            // `fired` can decrease: a fault that was counted in `earlier` is withdrawn if it turns
+            // out to have had no effect on its request.
             fired: self.fired.saturating_sub(earlier.fired),
             ..self
         }

@@ -61,7 +61,7 @@ impl Kind {
     }
 }
 
-/// The part of one process in one rate. It names no server and has no secret.
+/// The task of one process during the run at one rate. It contains no server address and no secret.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Role {
     pub(crate) kind: Kind,
@@ -74,7 +74,7 @@ pub(crate) struct Role {
     pub(crate) topic: String,
     /// The version at which a consumer starts, if the table was preloaded.
     pub(crate) first_version: Option<u64>,
-    /// The clock of the stamps, and the origin of the timeline.
+    /// The clock from which message timestamps are taken, and the origin of the timeline.
     #[serde(with = "text")]
     pub(crate) anchor: Anchor,
     pub(crate) paths: Paths,
@@ -101,8 +101,9 @@ pub(crate) struct Paths {
 
 /// How long a child may take until it is ready.
 const READY_TIMEOUT: Duration = Duration::from_secs(30);
-/// The extra time for each preloaded version. Without a checkpoint, a child reads all of these
-/// versions, which was measured to take less than half of this time.
+/// Time that is added to `READY_TIMEOUT` for each preloaded version, because a child reads all of
+/// them if the table has no checkpoint. In measurements, reading a version took less than half of
+/// this time.
 const READY_TIMEOUT_PER_VERSION: Duration = Duration::from_millis(1);
 
 /// How long a role may take until it is ready. This includes the stall timeout, so that the role
@@ -115,7 +116,8 @@ pub(crate) fn ready_timeout(info: &RunInfo) -> Duration {
 }
 
 impl Role {
-    /// The role for another host, without the paths, addresses and notes of this one.
+    /// A copy of this role to send to another host. This host's paths, addresses and descriptive
+    /// text, such as tags, are cleared.
     pub(crate) fn portable(&self) -> Self {
         let mut role = Self {
             paths: Paths::default(),
@@ -227,7 +229,8 @@ impl Role {
         let tables = run.processes.tables;
         let messages_per_second = self.rate.per_second() / f64::from(tables);
         let poll = self.info.poll_options();
-        // Only the bench knows whether a consumer is idle or behind, so the bench ends it.
+        // The consumer has no timeouts of its own. The bench stops it, because only the bench knows
+        // whether a consumer is idle or behind.
         let no_timeout = Seconds::MAX.as_duration();
 
         Ok(ConsumerSettings {

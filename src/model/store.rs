@@ -1,5 +1,5 @@
-//! What kind of store a run measured. The analysis decides by these facts, and never by a store's
-//! description, which is only displayed.
+//! The kind and the traits of the store that a run measured. The analysis bases its decisions on
+//! these values. It never uses the store's text description, which is only for display.
 
 use std::net::IpAddr;
 
@@ -46,8 +46,8 @@ impl StoreKind {
     }
 }
 
-/// The stores that are named after their `Server` header. Any other name in that header may be the
-/// name of a proxy.
+/// The products that are recognized in a `Server` header, and then used as the store's name. Other
+/// names in that header are ignored, because they may belong to a proxy.
 const KNOWN_PRODUCTS: [&str; 7] = [
     "MinIO",
     "Silo",
@@ -106,8 +106,9 @@ impl StoreTraits {
         }
     }
 
-    /// Adds what a store says of itself in its `Server` header: `PRODUCT/VERSION`, and from s3mq's
-    /// server or proxy a comment such as `(modelled: s3-express; faults injected)`.
+    /// Adds the traits that the store's `Server` header reveals. The header has the form
+    /// `PRODUCT/VERSION`. s3mq's own server or proxy appends a comment such as
+    /// `(modelled: s3-express; faults injected)`.
     pub(crate) fn with_header(self, header: Option<&str>) -> Self {
         let header = header.unwrap_or_default();
         let product = header.split(['/', ' ']).next();
@@ -146,8 +147,8 @@ pub(crate) fn model_in_header(header: &str) -> Option<&str> {
     name.split([';', ')']).next()
 }
 
-/// The name of the latency model in a `Server` header, if that model has been refitted since the
-/// server's release. Servers before 0.1.7 have other models of S3 under the same names.
+/// The name of the latency model in a `Server` header, if the server has an outdated version of
+/// that model. The models of S3 were refitted in 0.1.7, but kept their names.
 pub(crate) fn refitted_model(header: &str) -> Option<&str> {
     let (patch, _) = header.strip_prefix("s3mq/0.1.")?.split_once(' ')?;
     let patch: u32 = patch.parse().ok()?;
@@ -157,8 +158,9 @@ pub(crate) fn refitted_model(header: &str) -> Option<&str> {
     model_in_header(header).filter(|name| ["s3-standard", "s3-express"].contains(name))
 }
 
-/// A `Server` header in the form in which runs are compared. The version of s3mq's own server is
-/// left out, since it changes with the build, unless its model has been refitted since.
+/// Normalizes a `Server` header for comparing runs. The version of s3mq's own server is removed,
+/// because it changes with the build. The version is kept if the server's latency model was
+/// refitted in a later release.
 pub(crate) fn comparable_header(header: &str) -> String {
     if refitted_model(header).is_some() {
         return header.to_owned();

@@ -15,7 +15,8 @@ const MICROS: u64 = 1_000_000;
 struct Unit {
     /// The unit's spellings, in lower case.
     names: &'static [&'static str],
-    /// The factor to the unit of plain numbers: 60 for minutes, as plain durations are seconds.
+    /// The factor that converts this unit to the default unit. It is 60 for minutes, because a
+    /// duration without a unit is in seconds.
     factor: f64,
 }
 
@@ -50,7 +51,8 @@ const SIZES: &[Unit] = &[
     Unit::new(&["gi", "gib"], 1073741824.0),
 ];
 
-/// Describes the accepted units in the help of an option, by the name of its value.
+/// The help text that lists the units which an option accepts. `value_name` is the option's
+/// placeholder, such as `SECONDS`.
 pub(crate) fn units_help(value_name: &str) -> Option<&'static str> {
     match value_name {
         "PER_SECOND" => Some("messages/second, or 20k, 2M"),
@@ -71,7 +73,8 @@ pub(crate) fn parse_number(text: &str) -> Option<f64> {
     text.replace([',', '_'], "").parse().ok()
 }
 
-/// Whether any commas or underscores before a number's point can only be meant to group digits.
+/// Whether all commas and underscores in `whole`, the part of a number before its decimal point,
+/// are unambiguously digit separators.
 fn has_clear_grouping(whole: &str) -> bool {
     let Some((first_group, other_groups)) = whole.split_once(',') else {
         return !whole.contains('_') || whole.split('_').all(is_digits);
@@ -110,7 +113,8 @@ fn round_to_millionths(value: f64) -> f64 {
     }
 }
 
-/// Parses a number with or without a unit. The result is in the unit of plain numbers.
+/// Parses a number with or without a unit, and converts it to the default unit, such as seconds or
+/// bytes.
 fn parse_quantity(text: &str, units: &[Unit]) -> Option<f64> {
     if let Some(plain) = parse_number(text) {
         return Some(plain);
@@ -195,7 +199,8 @@ fn parse_count(text: &str) -> Option<u64> {
     parse_quantity(text, COUNTS).and_then(to_exact_integer)
 }
 
-/// Converts a whole number that isn't negative. From 2^53 on, a float may have been rounded.
+/// Converts `value` to an integer if it is whole and not negative. Values of 2^53 or more are
+/// rejected, because such a float may have been rounded.
 fn to_exact_integer(value: f64) -> Option<u64> {
     let is_exact = (0.0..2f64.powi(53)).contains(&value) && value.fract() == 0.0;
     is_exact.then_some(value as u64)
@@ -250,7 +255,8 @@ impl Rate {
         self.per_second_micros as f64 / MICROS as f64
     }
 
-    /// The rate for people: `20,000`.
+    /// Formats a whole rate with thousands separators, such as `20,000`. A rate with a fraction
+    /// gets none.
     pub fn grouped(self) -> String {
         let is_whole = self.per_second_micros.is_multiple_of(MICROS);
         if is_whole {
@@ -267,8 +273,8 @@ impl Rate {
 
     /// When message `index` is due, in microseconds after the first: `index / rate`.
     pub fn due_us(self, index: u64) -> i64 {
-        // The rounding errors are far below a microsecond, as a year has less than 2^45 of them.
-        // Truncation may still make the result one microsecond too small.
+        // Floating-point errors are far below a microsecond, because a year has fewer than 2^45
+        // microseconds. Truncation may still make the result one microsecond too small.
         (index as f64 * 1e12 / self.per_second_micros as f64) as i64
     }
 
@@ -395,7 +401,7 @@ impl fmt::Display for Seconds {
     }
 }
 
-/// A count for people: `1234567` is `1,234,567`.
+/// Formats a count with thousands separators: `1234567` becomes `1,234,567`.
 pub fn grouped(count: u64) -> String {
     indicatif::HumanCount(count).to_string()
 }

@@ -1,6 +1,6 @@
-//! Runs s3mq as the first process of a container (process 1). That process becomes the parent of
-//! all orphaned processes and must wait for them, or they stay as zombies. So the command runs as a
-//! child, and this process waits for all.
+//! Runs s3mq as the first process of a container (process 1). Process 1 becomes the parent of all
+//! orphaned processes and must reap them, or they stay as zombies. It therefore runs the actual
+//! command as a child, and reaps both that child and any orphans.
 
 use std::io;
 use std::os::unix::process::CommandExt;

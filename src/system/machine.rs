@@ -105,7 +105,8 @@ impl MachineLoad {
     }
 
     /// Whether the processors were busy most of the time, mostly with the bench. The threshold is
-    /// lower, because the share includes the bench's idle start and end.
+    /// lower than in `is_overloaded_by_others`, because `busy_share` includes the bench's idle
+    /// start and end.
     pub(crate) fn is_overloaded_by_us(self) -> bool {
         self.busy_share >= 0.8 && self.busy_share - self.others_share > 0.5
     }

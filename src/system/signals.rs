@@ -16,22 +16,23 @@ use super::stop_signals::StopSignals;
 use crate::exit::{Exit, Failure};
 use crate::output::console::eprint_error;
 
-/// How long a role that has lost its parent may take to end in good order.
+/// How long a role may take to shut down cleanly after its parent process has ended.
 const ORPHAN_GRACE: Duration = Duration::from_secs(3);
 
 /// Signals within this time count as one request to stop, because the command `timeout` signals
 /// twice: first its child, and then the child's process group.
 const SAME_REQUEST_WINDOW: Duration = Duration::from_millis(500);
 
-/// How long writing the last message may take when the process ends at once.
+/// How long `exit_now` waits for its error message to be written.
 const LAST_MESSAGE_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// Returns a token that the first SIGINT or SIGTERM cancels. A later one ends the process at once.
 /// SIGHUP (the terminal was closed) cancels the token too, unless the process was started with
 /// SIGHUP ignored, as `nohup` does.
 ///
-/// With `exit_on_stdin_eof`, the end of standard input cancels the token too. A bench holds the
-/// other end of its children's standard input, which is closed however the bench ends.
+/// With `exit_on_stdin_eof`, the end of standard input cancels the token too. A child uses this to
+/// notice that its bench has ended: the bench holds the other end of the pipe, which is closed no
+/// matter how the bench ends.
 pub fn watch(exit_on_stdin_eof: bool) -> Result<CancellationToken, Failure> {
     watch_and_read(exit_on_stdin_eof, std::iter::empty())
 }
@@ -42,7 +43,8 @@ pub(crate) fn stop_token() -> Result<CancellationToken, Failure> {
     watch(exit_on_stdin_eof)
 }
 
-/// Like [`watch`], and sends the first lines of standard input to `lines`, one to each.
+/// Like [`watch`], but also reads one line of standard input for each sender in `lines`, and sends
+/// the line to it.
 pub(crate) fn watch_and_read(
     exit_on_stdin_eof: bool,
     lines: impl IntoIterator<Item = oneshot::Sender<String>>,
@@ -53,8 +55,8 @@ pub(crate) fn watch_and_read(
     }
 
     let signals = StopSignals::listen().map_err(cannot_watch)?;
-    // With a handler for SIGXFSZ, writing to a file that may not grow any further (`ulimit -f`) is
-    // an error, as with a full disk, and doesn't end the process.
+    // Handle SIGXFSZ so that it doesn't end the process. A write beyond the file size limit
+    // (`ulimit -f`) then returns an error, as it does on a full disk.
     let _ignored = signal(SignalKind::from_raw(Signal::XFSZ.as_raw())).map_err(cannot_watch)?;
 
     let stop = CancellationToken::new();
@@ -116,15 +118,15 @@ struct StopRequests {
 }
 
 impl StopRequests {
-    /// Notes a signal, and returns whether it asks a second time.
+    /// Records a signal, and returns whether it counts as a second request to stop.
     fn is_repeated(&mut self, now: Instant) -> bool {
         let first = *self.first.get_or_insert(now);
         now - first > SAME_REQUEST_WINDOW
     }
 }
 
-/// The maximum length of a line, in bytes. The process that writes a checkpoint gets log entries in
-/// one line.
+/// The maximum length of a line of standard input, in bytes. It is large because the process that
+/// writes a checkpoint receives its log entries in a single line.
 const MAX_LINE_BYTES: u64 = 64 << 20;
 
 /// Sends the first lines of standard input to `lines`, and discards the rest. With `stop_at_eof`,
@@ -160,8 +162,8 @@ fn watch_stdin(stop_at_eof: Option<CancellationToken>, lines: Vec<oneshot::Sende
     }
 }
 
-/// Ends the process at once. Only a second signal leads here, or the end of standard input if the
-/// process doesn't end in time after it.
+/// Ends the process at once. This happens on a second signal, or if the process is still running
+/// `ORPHAN_GRACE` after the end of its standard input.
 fn exit_now() -> ! {
     // The message is written by another thread, since writing to standard error may block.
     let (written_sender, written) = mpsc::channel();

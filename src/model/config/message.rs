@@ -1,4 +1,4 @@
-//! The options that say what a message is.
+//! The options for the size, content and encoding of messages.
 
 use std::path::PathBuf;
 
@@ -59,8 +59,8 @@ impl MessageArgs {
         }
     }
 
-    /// A warning if data files would be smaller than with real traffic. `records` are those of the
-    /// payload file.
+    /// Returns a warning if repetition in the messages would make data files smaller than with real
+    /// traffic. `records` is the content of the payload file, if there is one.
     pub(crate) fn repetition_warning(&self, records: Option<&Records>) -> Option<String> {
         let stats = records.map(|records| RecordStats {
             count: records.count(),
@@ -75,8 +75,9 @@ impl MessageArgs {
             return self.compression_warning("--data-compression", records);
         }
 
-        // An encoding shares a prefix only with the previous message. So it shrinks the data too
-        // much only if one record is repeated, and then it does so whatever the record's size.
+        // An encoding only removes the prefix that a message shares with the previous message. It
+        // therefore shrinks the data unrealistically only if the file has a single record, whatever
+        // that record's size.
         let count = records?.count;
         if count == 1 && self.data_encoding != DataEncoding::Plain {
             return Some(repeated_records_warning(count, "--data-encoding"));
@@ -91,7 +92,7 @@ impl MessageArgs {
         setting: &str,
         records: Option<RecordStats>,
     ) -> Option<String> {
-        // No compressor here finds repetitions that are further apart.
+        // None of the supported compressors finds repetitions that are further apart than this.
         const WINDOW_BYTES: f64 = (1 << 20) as f64;
         match records {
             Some(RecordStats { count, mean_bytes })

@@ -116,15 +116,15 @@ pub struct RunArgs {
     pub measured_seconds: f64,
 }
 
-/// The most versions that a table can be aged by. At 1,700 versions a second, adding them takes
-/// more than an hour and a half.
+/// The upper limit of `--preload-versions`. At 1,700 versions a second, adding this many takes more
+/// than an hour and a half.
 pub const MAX_PRELOADED_VERSIONS: u64 = 10_000_000;
 
-/// The longest that a rate streams with `--duration auto`.
+/// The longest time for which messages are sent at one rate with `--duration auto`.
 pub(crate) const MAX_UNTIL_DECIDED: Seconds = Seconds::whole(600);
 
-// The released groups of flags are named after their main flag. These methods spare the callers
-// paths such as `keys.keys`.
+// In the public API, each group of flags is named after its main flag, which leads to field paths
+// such as `keys.keys`. These accessors hide that repetition.
 impl RunArgs {
     pub(crate) fn arrival(&self) -> Arrival {
         self.arrival.arrival
@@ -162,8 +162,8 @@ impl RunArgs {
         }
     }
 
-    /// How many times each message is delivered: once to each subscription or, without any, to each
-    /// consumer, which is then a group of its own.
+    /// The number of consumer groups, which is how many times each message is delivered. Each
+    /// subscription is a group. Without subscriptions, each consumer is a group of its own.
     pub(crate) fn consumer_groups(&self) -> u16 {
         match self.subscription.names().count() {
             0 => self.processes.consumers,
@@ -171,7 +171,7 @@ impl RunArgs {
         }
     }
 
-    /// The consumers of a group on each table, which share its messages.
+    /// How many consumers one group has on each table. They share that table's messages.
     fn members(&self) -> u16 {
         if self.has_subscription() {
             self.processes.consumers
@@ -225,7 +225,7 @@ const MAX_PROCESSES: u32 = 10_000;
 pub(crate) const MAX_LOCAL_PROCESSES: u32 = 64;
 
 impl ProcessArgs {
-    /// The table of a producer or a consumer, all counted from 1.
+    /// The number of the table that producer or consumer `number` uses. Both numbers count from 1.
     pub fn table_of(&self, number: u16) -> u16 {
         (number - 1) % self.tables + 1
     }

@@ -219,7 +219,8 @@ fn with_name_option(command: Command) -> Command {
         .arg(option)
 }
 
-/// Lets `--subscription` be repeated: a consumer has one, a bench any number.
+/// Lets `--subscription` be repeated. A single consumer reads only one subscription, but a bench
+/// can have any number of them.
 pub(super) fn repeatable(option: Arg) -> Arg {
     if option.get_id() != NAMES {
         return option;
@@ -228,7 +229,8 @@ pub(super) fn repeatable(option: Arg) -> Arg {
                 group) and acknowledge them. May be repeated, or a list with commas: each \
                 subscription has that many consumers and gets all messages [default: none; each \
                 consumer gets all messages and saves nothing]";
-    // Negative numbers are allowed so that `-1` is a name, as it is for options with one value.
+    // Allow negative numbers, so that `-1` is parsed as a subscription's name and not as a flag.
+    // Options that take a single value behave the same way.
     option
         .action(ArgAction::Append)
         .value_delimiter(',')
@@ -255,7 +257,7 @@ pub(crate) struct Subscribed {
     pub receiver_queue_size: usize,
     /// How long a handler works on a message.
     pub work_time: WorkTime,
-    /// The share of messages that a handler refuses.
+    /// The fraction of messages that a handler rejects (nacks).
     pub nack_rate: f64,
 }
 
@@ -297,7 +299,7 @@ impl SubscriptionArgs {
             .flat_map(|first| std::iter::once(first).chain(&self.more_names.0))
     }
 
-    /// The options of each subscription alone.
+    /// Returns a copy of these options for each subscription, with only that subscription's name.
     pub(crate) fn each(&self) -> impl Iterator<Item = Self> {
         self.names().map(|name| Self {
             subscription: Some(name.clone()),
@@ -365,8 +367,8 @@ impl SubscriptionArgs {
         )
     }
 
-    /// PUTs, GETs and LISTs a second that this many consumers of a table send for the state of one
-    /// subscription.
+    /// The PUTs, GETs and LISTs per second that are needed to maintain the state of one
+    /// subscription, if it has `consumers` consumers on a table.
     pub(crate) fn requests_per_second(&self, consumers: u16) -> Load {
         let Some(subscribed) = self.settings(ConsumerSettings::default()) else {
             return Load::default();

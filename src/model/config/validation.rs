@@ -78,7 +78,8 @@ impl RunArgs {
         Ok(())
     }
 
-    /// Decides whether producers commit together, unless the user has, and checks the choice.
+    /// Turns group commit on or off if the user hasn't set `--group-commit`, and checks that the
+    /// setting fits the commit interval.
     fn resolve_group_commit(&mut self) -> Result<(), String> {
         if !self.group_commit.is_set() {
             let producers_per_table = self.processes.producers / self.processes.tables;
@@ -108,7 +109,8 @@ impl RunArgs {
         Ok(())
     }
 
-    /// Checks that a consumer has time to catch up after its pause, and loses no messages by it.
+    /// Checks that a consumer has time to catch up after its pause, and that retention doesn't
+    /// expire its messages during the pause.
     fn check_consumer_pause(&self) -> Result<(), String> {
         let Some(pause) = self.consumer_pause else {
             return Ok(());
@@ -135,10 +137,10 @@ impl RunArgs {
 
 /// Whether this many producers of a table gain by committing together.
 ///
-/// With P producers, an interval then costs P + 2 PUTs and LISTs instead of 2 P, which is a quarter
-/// less for four producers. But each producer waits for the slowest one. So fewer producers gain
-/// only if their separate commits would come closer together than a slow conditional PUT takes on
-/// S3.
+/// With P producers, group commit costs P + 2 PUTs and LISTs per interval instead of 2 P, which is
+/// a quarter less for four producers. The drawback is that each producer waits for the slowest one.
+/// Two or three producers therefore gain only if the time between their separate commits would be
+/// shorter than a slow conditional PUT on S3.
 fn group_commit_pays(producers: u16, commit_interval: Duration) -> bool {
     const SLOW_PUT: Duration = Duration::from_millis(100);
     match producers {

@@ -1,4 +1,4 @@
-//! A month's bill by what it pays for, and the requests behind it.
+//! The monthly bill and the requests that it is calculated from, both broken down by purpose.
 
 use std::iter::Sum;
 

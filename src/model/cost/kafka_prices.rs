@@ -50,8 +50,8 @@ pub(crate) struct KafkaPrices {
 impl KafkaPrices {
     pub(crate) const REPLICAS: NonZeroU16 = NonZeroU16::new(3).unwrap();
 
-    /// Whether the user described a topic on Kafka, by a profile or a price file. `--retention`
-    /// alone doesn't.
+    /// Whether the user described a Kafka topic, with a profile or a price file. Setting only
+    /// `--retention` doesn't count as a description.
     pub(crate) fn are_given(&self) -> bool {
         let only_retention = Self {
             retention_days: self.retention_days,

@@ -32,10 +32,11 @@ impl Load {
             let billed = row.attempts.saturating_sub(row.failed) as f64;
             match row.purpose {
                 Purpose::DataPut | Purpose::HedgedPut | Purpose::CommitPut => load.puts += billed,
-                // A producer with a long commit interval reads `_last_checkpoint` for each commit.
-                // Attempts that sent no body were all reads.
+                // If no checkpoint request sent a body, all of them were reads. This happens
+                // because a producer with a long commit interval reads `_last_checkpoint` for each
+                // commit.
                 Purpose::Checkpoint if row.bytes_sent == 0 => load.gets += billed,
-                // These purposes mix reads and writes, and get the higher price.
+                // These purposes mix reads and writes, and are billed at the higher price, as PUTs.
                 Purpose::Checkpoint | Purpose::Other => load.puts += billed,
                 Purpose::CommitGetHit
                 | Purpose::CommitGetMiss
@@ -46,7 +47,8 @@ impl Load {
                 Purpose::Delete => continue,
             }
 
-            // A failed attempt sends its whole body, and receives next to nothing.
+            // A failed attempt sends its whole body but isn't billed, so the bytes sent are scaled
+            // down. It receives almost nothing, so the bytes received need no correction.
             load.bytes_sent += row.bytes_sent as f64 * billed / row.attempts.max(1) as f64;
             load.bytes_received += row.bytes_received as f64;
         }

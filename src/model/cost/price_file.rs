@@ -14,7 +14,7 @@ const KMS_PER_MILLION: f64 = 3.0;
 /// What MSK charges in `PRICED_REGION` for a gigabyte of disk for a month.
 const MSK_DISK_GB_MONTH: f64 = 0.1;
 
-/// All that `--prices` may give.
+/// All prices that can be set with `--prices`.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct PriceFile {
@@ -62,8 +62,8 @@ impl PriceFile {
             }
         }
 
-        // The remaining keys are the prices of a store. An empty file is read as such prices too,
-        // so that its error names a missing key.
+        // The remaining keys are the prices of a store. An empty file is also parsed as a store's
+        // prices, so that the error names a missing key.
         let has_other_prices = kms_price.is_some() || file.has_kafka;
         if !table.get_ref().is_empty() || !has_other_prices {
             let prices = Prices::deserialize(table.into_deserializer()).map_err(describe)?;
@@ -114,8 +114,8 @@ impl PriceFile {
         })
     }
 
-    /// The price of a million calls to KMS, if `priced_store` sends the bill. Only S3 Standard has
-    /// a default price.
+    /// The price of a million calls to KMS for a run that is billed at the prices of
+    /// `priced_store`. Only S3 Standard has a default price.
     pub(crate) fn kms_per_million(&self, priced_store: StoreKind) -> Option<f64> {
         match self.kms_per_million {
             Some(price) => Some(price),

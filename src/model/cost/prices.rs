@@ -39,7 +39,7 @@ pub struct Prices {
     pub machines_hour: f64,
 }
 
-/// The start of the name that prices a store on the user's own machines.
+/// The prefix of a `--prices` value for a self-hosted store, as in `own-machines=4x0.35`.
 const OWN_MACHINES: &str = "own-machines";
 
 /// The region of the price tables of AWS.

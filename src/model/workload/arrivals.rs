@@ -54,7 +54,7 @@ pub(crate) struct Arrivals {
     length_us: i64,
     arrival: Arrival,
     share: Share,
-    /// The distance between two messages that may be in this share.
+    /// The step from the number of one message that may be in this share to the number of the next.
     step: u64,
     /// How many messages of this share were taken.
     pub(crate) taken: u64,
@@ -94,8 +94,9 @@ impl Arrivals {
         arrivals
     }
 
-    /// [Spreads](Spread) the messages over commit intervals that begin `ahead_ns` before the
-    /// schedule. Returns whether they are sparse enough to need it.
+    /// [Spreads](Spread) the messages within their commit intervals, if the messages are sparse
+    /// enough to need it, and returns whether they are. The first interval begins `ahead_ns` before
+    /// the schedule.
     pub(crate) fn spread_over(&mut self, interval_ns: u64, ahead_ns: u64) -> bool {
         let mut gap_seconds = self.step as f64 / self.rate.per_second();
         let mut producers_in_turn = self.step;
@@ -125,7 +126,8 @@ impl Arrivals {
     pub(crate) fn end_after(&mut self, max: u64) -> i64 {
         if max < self.messages {
             self.length_us = self.length_us.min(self.rate.due_us(max));
-            // Poisson arrivals end by time alone, since more or fewer than `max` may be due in it.
+            // A Poisson schedule is cut by time and not by count, because more or fewer than `max`
+            // messages may be due in the shortened time.
             if self.arrival != Arrival::Poisson {
                 self.messages = max;
             }

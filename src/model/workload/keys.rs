@@ -84,8 +84,8 @@ impl Keys {
         f64::from(digits) / f64::from(SAMPLES)
     }
 
-    /// Sets the key of the message that was pushed last, as text. Not inlined, as that would slow
-    /// down messages without keys.
+    /// Sets the key of the last message in `batch`, as text. This function isn't inlined, because
+    /// inlining would slow down messages without keys.
     #[inline(never)]
     pub(crate) fn push(&self, number: u64, batch: &mut Batch) {
         batch.push_key(self.key_at(number));
@@ -143,7 +143,7 @@ impl Zipf {
     #[inline]
     fn draw(&self, mut random_bits: u64) -> u32 {
         loop {
-            // The share takes 53 bits, as many as a double's significand has.
+            // Make a fraction from 0 to 1 out of 53 bits, which is the precision of an `f64`.
             let share = (random_bits >> 11) as f64 / (1u64 << 53) as f64;
             let integral = self.max_integral + share * (self.min_integral - self.max_integral);
             let x = integral.exp();

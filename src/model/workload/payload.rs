@@ -39,7 +39,8 @@ pub struct Payload {
     stamp: [u8; STAMP_BYTES],
 }
 
-/// The end of each message, which is drawn anew so that it doesn't compress.
+/// Random bytes at the end of a message. They are generated anew for each message, so that they
+/// don't compress.
 #[derive(Debug)]
 struct Noise {
     bytes: usize,
@@ -49,12 +50,14 @@ struct Noise {
 /// The pool is larger than the window in which compressors usually look for repetitions.
 const RANDOM_POOL_BYTES: usize = 8 << 20;
 
-/// The highest ratio that may be asked for. Compressors reach no more if messages differ at all.
+/// The highest compression ratio that the user may request. Compressors don't exceed it unless the
+/// messages are identical.
 pub(crate) const MAX_COMPRESSION_RATIO: f64 = 1000.0;
-/// The approximate compressed size of a message's stamp and its reference to the repeated part.
+/// The approximate compressed size of a message without its noise: the stamp, and the compressor's
+/// back-reference to the padding that all messages share.
 const COMPRESSED_STAMP_BYTES: f64 = 6.0;
-/// Padding with a compression ratio repeats after so many bytes, well within every compressor's
-/// window.
+/// With a compression ratio, the shared padding repeats after this many bytes, which is well within
+/// every compressor's window.
 const PERIOD_BYTES: usize = 1024;
 
 impl Payload {
@@ -79,9 +82,9 @@ impl Payload {
 
     /// As [`new`](Self::new), unless there is a `compression_ratio`.
     ///
-    /// With a ratio, the padding consists of a part that all messages share, as real ones share
-    /// their field names, and random bytes. Every codec removes the shared part from all but one
-    /// message of a batch, and none shrinks the random bytes.
+    /// With a ratio, the padding has two parts. The first is the same in all messages, like the
+    /// field names of real messages, and every codec stores it only once per batch. The second is
+    /// random bytes, which no codec can shrink.
     pub(crate) fn with_ratio(
         size: Option<usize>,
         padding: Padding,
@@ -102,7 +105,8 @@ impl Payload {
             random: SmallRng::seed_from_u64(!seed),
         };
 
-        // The shared part is the same for all producers, whose messages may meet in one file.
+        // A fixed seed gives all producers the same shared part, because their messages may end up
+        // in the same file.
         let mut shared = [0; PERIOD_BYTES];
         fill_with_noise(&mut SmallRng::seed_from_u64(0), &mut shared);
         let repeated = shared.into_iter().cycle();
@@ -153,7 +157,8 @@ impl Payload {
         into.extend_from_slice(&self.stamp);
     }
 
-    /// Appends a space and a slice of the pool, whose end is overwritten with any noise.
+    /// Appends a space and a slice of the pool. If `noise` is set, random bytes then overwrite the
+    /// end of the message.
     #[inline]
     fn write_padding(&mut self, into: &mut Vec<u8>) {
         into.push(b' ');
@@ -182,7 +187,8 @@ fn random_symbols(random: &mut SmallRng, count: usize) -> Vec<u8> {
     symbols
 }
 
-/// Fills with random bytes, but no line breaks: a message stays one line of `s3mq receive`.
+/// Fills `bytes` with random bytes other than line breaks, so that `s3mq receive` still prints each
+/// message on one line.
 #[inline(never)]
 fn fill_with_noise(random: &mut SmallRng, bytes: &mut [u8]) {
     random.fill_bytes(bytes);

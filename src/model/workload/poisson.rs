@@ -1,9 +1,9 @@
 //! The due times of independent senders, for a schedule with a given length and number of messages.
 //!
-//! Summing exponential gaps would give the right number of messages in a random time: 60 messages
-//! at one a second can all be due within 34 s. So the times are those of a Poisson process that is
-//! known to have this many arrivals within the length. They are independent and uniform over the
-//! length, and are drawn in ascending order.
+//! Summing exponential gaps would give the right number of messages, but a schedule of random
+//! length: 60 messages at one a second can all be due within 34 s. Instead, the times come from a
+//! Poisson process that is conditioned on the number of arrivals within the schedule. Such times
+//! are independent and uniformly distributed over the schedule. They are drawn in ascending order.
 
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
@@ -37,8 +37,9 @@ impl Poisson {
     /// from call to call. A number beyond the schedule gets the time of the last message.
     pub(super) fn due_us(&mut self, number: u64) -> i64 {
         while self.drawn <= number && self.drawn < self.messages {
-            // The earliest of n uniform times lies at the share 1 - u^(1/n) of their range. The
-            // random number may be 0, which has no logarithm, but 1 minus it never is.
+            // The earliest of n uniform times lies at the fraction 1 - u^(1/n) of their range. u is
+            // 1 minus the random number, because the random number may be 0, which has no
+            // logarithm.
             let remaining = (self.messages - self.drawn) as f64;
             let uniform = 1.0 - self.random.random::<f64>();
             let share = -(uniform.ln() / remaining).exp_m1();

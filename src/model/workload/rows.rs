@@ -69,8 +69,8 @@ pub(crate) enum KeyColumn {
 }
 
 impl RowTable {
-    /// The table with the columns of a user's schema file, and the same columns for due times and
-    /// keys as a table of bytes.
+    /// Builds a table from a user's schema file. The columns for due times and keys are added, and
+    /// are the same as in a table whose messages are plain bytes.
     pub(crate) fn new(schema: &str, key_column: KeyColumn) -> Result<Self, RowTableError> {
         let given = Schema::from_json(schema)?;
         given.check_new_table()?;
@@ -148,8 +148,8 @@ impl RowTable {
         Ok(file_bytes.saturating_sub(row_bytes))
     }
 
-    /// Adds a record's JSON object as a row. It is parsed anew each time, as for a program that
-    /// sends JSON.
+    /// Adds a record's JSON object as a row. The record is parsed each time it is sent, as it would
+    /// be in a program that sends JSON.
     pub(crate) fn push(
         &self,
         batch: &mut Batch,
@@ -160,7 +160,7 @@ impl RowTable {
         batch.try_push(&row_json(record, due_us, key))
     }
 
-    /// The JSON of a row much like the one that a bench makes of message `number`.
+    /// The JSON of the row for message `number`, with a made-up due time and key.
     pub(super) fn sample(&self, records: &Records, number: u64) -> Vec<u8> {
         const START_US: i64 = 1_800_000_000_000_000;
         let due_us = START_US + 100 * number as i64;
@@ -190,7 +190,8 @@ fn add_column(
 /// A record's JSON object with the fields that a bench adds.
 fn row_json(record: &[u8], due_us: i64, key: Option<u32>) -> Vec<u8> {
     let Some(fields) = record.trim_ascii_end().strip_suffix(b"}") else {
-        // The record isn't a JSON object, and the parser will say so.
+        // The record isn't a JSON object. Return it unchanged, so that the parser reports the
+        // error.
         return record.to_vec();
     };
     let mut row = Vec::with_capacity(record.len() + 64);

@@ -5,9 +5,9 @@ use std::str::FromStr;
 
 use super::keys::{Keys, producer_of};
 
-/// A producer's share of a schedule: every `of`-th message, starting with the `number`-th, or all
-/// messages of some of the keys. The shares of `of` producers together are the schedule of a single
-/// one.
+/// The part of a schedule that one producer sends. It is either every `of`-th message, starting
+/// with the `number`-th, or all messages of some of the keys. Together, the `of` producers send
+/// exactly what a single producer would send.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Share {
     /// The producer's number, counted from 1.
@@ -45,8 +45,8 @@ impl Share {
         Self { keys, ..self }
     }
 
-    /// The number of messages in this share, of a schedule with `messages`; `None` if keys decide,
-    /// since all of them would have to be drawn.
+    /// How many of a schedule's `messages` are in this share. Returns `None` if the schedule is
+    /// divided by key, because counting would then need the key of every message.
     pub fn messages_of(self, messages: u64) -> Option<u64> {
         if self.keys.is_some() {
             return None;
@@ -73,8 +73,8 @@ impl Share {
         (u128::from(interval_ns) * u128::from(self.number - 1) / u128::from(self.of)) as u64
     }
 
-    /// The number of the first candidate: a message that may be in this share. If keys decide,
-    /// every message is a candidate.
+    /// The number of the first candidate. A candidate is a message that may be in this share. If
+    /// the schedule is divided by key, every message is a candidate.
     pub(super) fn first_candidate(self) -> u64 {
         if self.keys.is_some() {
             0

@@ -5,13 +5,13 @@
 //! the messages of each commit interval are moved within that interval, by a different amount each
 //! time. No message changes its batch, so the requests stay the same.
 
-/// With this many messages in an interval, their phase changes no latency by more than 2 % of the
-/// interval.
+/// A schedule counts as dense from this many messages per commit interval. How the messages are
+/// aligned with the commits then changes a latency by at most 2 % of the interval.
 const DENSE_MESSAGES: f64 = 50.0;
 /// The smallest shift that is worth making, since the pacer's own tick blurs a smaller one.
 const MIN_SHIFT_US: f64 = 2_000.0;
-/// The multiples of the golden ratio's fraction cover the range from 0 to 1 evenly, however few
-/// they are.
+/// The fractional part of the golden ratio. Its multiples, modulo 1, cover the range from 0 to 1
+/// evenly, even if only the first few are used.
 const GOLDEN_FRACTION: f64 = 0.618_033_988_749_895;
 
 /// Moves one producer's due times, which are microseconds after the start of the schedule.
@@ -22,14 +22,13 @@ pub(super) struct Spread {
     pub(super) interval_us: i64,
     /// How long before the schedule the first commit interval begins.
     pub(super) ahead_us: i64,
-    /// The share of a gap by which this producer's messages are moved further than the first
-    /// producer's.
+    /// The offset of this producer's messages from the first producer's, as a fraction of `gap_us`.
     pub(super) shift: f64,
 }
 
 impl Spread {
     /// Whether the messages are sparse enough to need moving. Producers that take turns mostly fill
-    /// each other's gaps, so up to five of them count towards a dense schedule.
+    /// each other's gaps, so the messages of up to five producers are counted together.
     pub(super) fn is_needed(&self, producers_in_turn: u64) -> bool {
         let interval_us = self.interval_us as f64;
         let producers = producers_in_turn.min(5) as f64;

@@ -4,9 +4,9 @@
 pub(crate) const UNSTAMPED_PRODUCER: i32 = -1;
 
 /// Returns the due time at the start of a message, in Unix microseconds; `None` if there is none.
-/// The stamp consists of decimal seconds with any number of decimals, of which six count, and is
-/// followed by a space or the end of the message. It isn't parsed as a float, which can't represent
-/// the microseconds exactly.
+/// The stamp is a decimal number of seconds, followed by a space or the end of the message.
+/// Decimals after the sixth are ignored. The stamp isn't parsed as a float, because a float can't
+/// represent the microseconds exactly.
 #[inline]
 pub fn due_us(message: &[u8]) -> Option<i64> {
     own_stamp_us(message).or_else(|| any_stamp_us(message))
@@ -53,7 +53,7 @@ fn eight_digits(digits: [u8; 8]) -> Option<u64> {
 /// Parses a stamp of any writer, digit by digit.
 fn any_stamp_us(message: &[u8]) -> Option<i64> {
     let mut value: i64 = 0;
-    // The number of decimals in `value` is `None` until the point has come.
+    // How many decimals `value` includes; `None` until the decimal point has been read.
     let mut decimals: Option<u32> = None;
     let mut digits = 0;
     for &byte in message {
