@@ -102,7 +102,8 @@ async fn preload(role: &Role, connect: Connect<'_, Table>) -> Result<Exit, Failu
     until_stopped(&stop, work).await
 }
 
-/// Reports that no bench can have started this process, and returns the failure.
+/// Reports and returns the failure for an invalid role or command line, which a bench would never
+/// have passed.
 fn invalid_role(error: impl Display) -> Failure {
     report_failure(Failure::usage(format!(
         "{ROLE_VARIABLE} is not what `s3mq bench` sets ({error}); unset it"

@@ -54,7 +54,8 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
         cluster.check().await?;
     }
 
-    // A variable or a file that names a cluster must not keep the store from being checked.
+    // The store is skipped only for Kafka flags on the command line. If the cluster is named in an
+    // environment variable or a `--config` file, the store is still checked.
     let is_only_for_kafka = is_typed(|flag| flag.starts_with("kafka-") && !is_from_file(flag))
         && args.storage.bucket.is_none()
         && args.storage.endpoint.is_none();
@@ -234,7 +235,8 @@ fn findings(trips: &[RoundTrip], why_no_notifications: Option<String>) -> Option
 /// Whether a GET during a PUT of the same object takes much longer than both requests in turn.
 /// Such a delay comes from a lock on the key.
 fn writes_delay_reads(trips: &[RoundTrip]) -> Option<bool> {
-    // The median could hide the lock, because not every GET meets it.
+    // The p90 is compared, because only some GETs wait for the lock, and the median could miss
+    // them.
     let p90_us = |trip: Trip| Some(trip.among(trips)?.percentile_us(90.0));
     let in_turn_us = p90_us(Trip::ConditionalPut)? + p90_us(Trip::Get)?;
     Some(p90_us(Trip::GetDuringPut)? > 2 * in_turn_us + 5_000)

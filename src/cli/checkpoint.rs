@@ -88,8 +88,8 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
                 message: error,
             } = problem.into();
             let message = format!("version {version} of {place} has no checkpoint: {error}");
-            // The event leaves out the version and the table, which the producer that reads it
-            // knows.
+            // The event leaves out the version and the table, because the producer that reads the
+            // event already knows both.
             print_json(&Event::Failed {
                 error,
                 exit_code: exit.code(),

@@ -64,8 +64,8 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
 async fn clean(args: Args, stop: &CancellationToken) -> Result<Exit, Failure> {
     let has_tables = args.lake_path.is_some() || args.prefix.is_some();
     let has_place = has_tables || args.run.is_some();
-    // Beside a table or a run, Kafka is only cleaned if a flag asks for it, because a variable must
-    // not widen a deletion.
+    // If the user names a table or a run, Kafka is cleaned too only if a flag asks for it. An
+    // environment variable must not cause more to be deleted.
     let may_clean_kafka =
         !has_place || is_typed(|flag| flag == "transport" || flag.starts_with("kafka-"));
     let cluster = if may_clean_kafka {
@@ -203,7 +203,8 @@ async fn delete(tables: &[(Queue, u64)]) -> Result<(), Failure> {
     Ok(Queue::delete_tables(&tables).await?)
 }
 
-/// Waits until another process takes over one of the locks, and returns its description of itself.
+/// Waits until another process takes over one of the locks, and returns the text with which that
+/// process identifies itself.
 async fn superseded(locks: &[Lease]) -> String {
     if locks.is_empty() {
         return std::future::pending().await;

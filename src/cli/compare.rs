@@ -108,8 +108,8 @@ fn compare(
     let comparison = Comparison::new(before, after, limits).map_err(Failure::usage)?;
     print_verbatim(render(&comparison).trim_end());
 
-    // The error itself names the first failure, because a bench prints its answer between the
-    // comparison and the error.
+    // The first failure goes into the error message, because a bench prints its verdict after the
+    // comparison, which separates the error from the lines printed here.
     let Some((first, others)) = comparison.failures.split_first() else {
         return Ok(());
     };
@@ -144,8 +144,8 @@ pub(super) struct BaselineArgs {
 }
 
 impl BaselineArgs {
-    /// Reads the baseline of a bench with `repeat` runs. Fails if the results could not be compared
-    /// with it in the end.
+    /// Reads the baseline for a bench with `repeat` runs. Fails now if it would be impossible to
+    /// compare the bench's results with the baseline later.
     pub(super) fn read(
         &self,
         info: &RunInfo,

@@ -26,8 +26,8 @@ use s3mq_server::read_toml;
 pub(super) const CONFIG: &str = "config";
 pub(super) const PRINT_CONFIG: &str = "print-config";
 pub(super) const KAFKA_CONFIG: &str = "kafka-config";
-/// The options whose conditions decide the exit code. A flag that overrides one silently would
-/// weaken a gate.
+/// The options whose conditions decide the exit code. Overriding the file's value for such an
+/// option causes a warning, because checks would otherwise be dropped unnoticed.
 const GATES: [&str; 3] = ["assert", "slo", "fail-on"];
 const HEADING: &str = "Configuration file";
 
@@ -82,8 +82,8 @@ pub(super) fn expanded(
     };
     let flags = given_file::read("--config", file.path, |text| file.flags(text))?;
 
-    // Kafka's properties may come from both the file and the command line. The option then counts
-    // as typed.
+    // `--kafka-config` may be both in the file and on the command line. In that case it is not
+    // recorded as coming from the file.
     let only_in_file = flags.iter().filter(|flag| !file.is_also_typed(flag));
     remember_file_flags(only_in_file.cloned().collect());
 
@@ -234,8 +234,9 @@ fn error_at_key(text: &str, key: &Spanned<String>, problem: &str) -> String {
     format!("line {line}: `{name}` {problem}").replace(char::is_control, "?")
 }
 
-/// Each of Kafka's properties is a setting of its own, so a given one overrides only the file's
-/// flag for the same key.
+/// Merges the file's `--kafka-config` flags with the properties from the command line or the
+/// environment. Each property is a separate setting, so it overrides only the file's property with
+/// the same key.
 fn merge_properties(flags: &mut Vec<String>, option: &Arg, given: &ArgMatches) {
     let id = option.get_id().as_str();
     let prefix = format!("--{KAFKA_CONFIG}=");
@@ -248,8 +249,8 @@ fn merge_properties(flags: &mut Vec<String>, option: &Arg, given: &ArgMatches) {
         !given_keys.contains(&key)
     });
 
-    // A variable's properties become flags too, because clap ignores the variable of an option
-    // that has a flag.
+    // Properties from the environment variable are turned into flags too, because clap ignores an
+    // option's variable once the option is given as a flag.
     if !flags.is_empty() && given.value_source(id) == Some(ValueSource::EnvVariable) {
         for property in &properties {
             flags.push(format!("{prefix}{property}"));
@@ -262,12 +263,13 @@ fn property_key(text: &str) -> Option<String> {
     Property::from(text).split().map(|(key, _)| key.to_owned())
 }
 
-/// The path of a file that an option names, if it is beside `config` and not in the working
-/// directory.
+/// Resolves a file name in `value` relative to the directory of the `config` file. Returns `None`
+/// unless the named file exists there and does not exist in the working directory.
 fn resolve_beside_config(config: &Path, option: &Arg, value: &Value) -> Option<Value> {
     let kind = option.get_value_names()?.first()?;
     let text = value.as_str()?;
-    // A bare word is one of the option's names, such as `r2`.
+    // Some options take either a built-in name, such as `r2`, or a file. A value without `.` or `/`
+    // counts as a name.
     let takes_file = kind == "FILE" || (kind.ends_with("|FILE") && text.contains(['.', '/']));
     let named = Path::new(text);
     let beside = config.with_file_name(named);
@@ -356,7 +358,8 @@ pub(super) fn printed(matches: &ArgMatches, definition: &Command) -> Option<Stri
     for OptionValues { option, values } in option_values(matches, command) {
         let values: Vec<_> = values.iter().map(|value| toml_value(value)).collect();
         let value = match values.as_slice() {
-            // A single subscription is printed as text, because that is its released form.
+            // A single subscription is printed as a string and not as a list, because earlier
+            // releases printed it that way.
             [one] if !is_repeatable(option) || option.get_id() == "subscription" => one.to_string(),
             several => Value::Array(several.to_vec()).to_string(),
         };

@@ -63,8 +63,8 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
             let store = storage.resolve_lake(&path)?;
             let settings = consumer.resolve(anchor)?;
             let mut _backlog_watch = None;
-            // The table isn't marked as one of test messages: this consumer may read a real queue,
-            // whose dead letters are real too.
+            // The table is not marked as holding test messages, because this consumer may read a
+            // real queue, whose dead letters are real messages too.
             let connect = Box::pin(async {
                 let table = role.connect(Needs::Read, store, &path, &storage).await?;
                 if role.metrics_listen.is_some() {

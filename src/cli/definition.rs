@@ -117,8 +117,9 @@ fn with_variable(option: Arg) -> Arg {
     option.env(&*name.leak())
 }
 
-/// The variable that an option reads. A renamed option prefers its released variable if that is
-/// set, so that an environment with both variables keeps its meaning.
+/// The environment variable that an option reads. A renamed option prefers the variable of its old
+/// name if that is set, so that an environment with both variables behaves as it did before the
+/// renaming.
 fn variable_for(option: &Arg) -> Option<String> {
     let released = variable_of(released_name(option)?);
     if storage::variable(&released).is_some() {
@@ -139,8 +140,8 @@ fn with_unit_in_help(option: Arg) -> Arg {
     option
 }
 
-/// People export `S3MQ_GROUP_COMMIT`, `S3MQ_METRICS_LISTEN` and `S3MQ_CONFIG` for measuring, so
-/// other commands ignore them.
+/// Makes `send`, `receive` and `check` ignore environment variables that users export for their
+/// benches, such as `S3MQ_GROUP_COMMIT`, `S3MQ_METRICS_LISTEN` and `S3MQ_CONFIG`.
 fn without_variables_of_benches(command: clap::Command) -> clap::Command {
     let ignored: &[&str] = match command.get_name() {
         "send" => &["group_commit", "metrics_listen"],
@@ -162,8 +163,8 @@ fn without_variables(command: clap::Command, is_chosen: impl Fn(&Id) -> bool) ->
     })
 }
 
-/// Lets a flag override the variables of the options that it conflicts with, as a range does with
-/// `S3MQ_RATE`.
+/// Lets a flag override the environment variables of the options that it conflicts with. For
+/// example, `--range-start` makes the command ignore `S3MQ_RATE`.
 pub(super) fn without_overridden_variables(
     definition: clap::Command,
     typed: &[OsString],

@@ -30,14 +30,13 @@ impl FaultArgs {
         self.read(|_| Ok(()))
     }
 
-    /// The rules of the file, for a proxy. Fails if one of them can't be put in front of another
-    /// store.
+    /// The fault rules for a proxy. Fails if the file has a rule that a proxy can't apply.
     pub(super) fn faults_for_proxy(&self) -> Result<Option<Faults>, Failure> {
         self.read(Faults::check_for_a_proxy)
     }
 
-    /// The description of the file in the result files. `faults` are the rules that were read from
-    /// it.
+    /// Describes the `--faults` file for the result files. `faults` are the rules that were read
+    /// from that file.
     pub(super) fn described(&self, faults: &Faults) -> result::FaultRules {
         result::FaultRules {
             file: self.name(),

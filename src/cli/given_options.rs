@@ -86,7 +86,8 @@ fn typed_options(definition: &Command) -> Vec<OptionValues<'_>> {
     options
 }
 
-/// Whether the command line or its file, and not just a variable, has an option with such a name.
+/// Whether the command line or the `--config` file has an option whose name `is_wanted` accepts.
+/// Environment variables don't count.
 pub(super) fn is_typed(is_wanted: impl Fn(&str) -> bool) -> bool {
     typed_options(&Cli::definition())
         .iter()

@@ -10,8 +10,8 @@ use super::options::command_in;
 use super::storage;
 use crate::output::console::eprint_warning;
 
-/// The name that `typed` is a misspelling of. clap's own suggestions go further, and take
-/// `--commit-period` for `--checkpoint-interval`.
+/// The name that `typed` is a misspelling of. clap's own suggestions are too loose: for
+/// `--commit-period`, it suggests `--checkpoint-interval`.
 pub(super) fn intended_name<'a>(
     typed: &str,
     names: impl IntoIterator<Item = &'a str>,
@@ -63,7 +63,7 @@ pub(super) fn with_suggestion(
     error
 }
 
-/// The name that the word which clap has `rejected` is a misspelling of.
+/// The name that the user probably meant by the word that clap has `rejected`.
 fn correction<'a>(
     rejected: Option<&ContextValue>,
     names: impl Iterator<Item = &'a str>,
@@ -141,8 +141,9 @@ fn is_read_by_any_command(variable: &str, definition: &Command) -> bool {
         .any(|name| name == variable)
 }
 
-/// Warns if the flag, variable or key `name` gives a commit interval as a number that could be
-/// meant as seconds. Every other bare duration is in seconds, or has `ms` in its name.
+/// Warns if the flag, variable or key `name` gives a commit interval without a unit, and the user
+/// may have meant seconds. The number is read as milliseconds, whereas every other option reads
+/// seconds unless it has `ms` in its name.
 pub(super) fn warn_of_missing_unit(name: &str, value: &str) {
     let normalized_name = name.to_lowercase().replace('_', "-");
     if !normalized_name.contains("commit-interval") {

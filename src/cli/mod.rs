@@ -120,7 +120,7 @@ enum Command {
 /// Runs this process, which is either a command or a role that a bench has started.
 pub fn main() -> ExitCode {
     s3mq_system::name_process("s3mq");
-    // On macOS, the first call notes which build this is.
+    // On macOS, the first call records which build is running, so it is made at startup.
     let _ = s3mq_system::this_program();
     if first_process::is_pid_one() {
         return run_as_pid_one();
@@ -146,7 +146,7 @@ pub fn main() -> ExitCode {
     ExitCode::from(code)
 }
 
-/// The `main` of a simulated process, which runs on the runtime of its world.
+/// The `main` of a simulated process, which runs on the simulation's runtime.
 #[doc(hidden)]
 pub fn simulated_main(arguments: Vec<String>) -> BoxFuture<'static, u8> {
     static LOGGING: Once = Once::new();
@@ -279,7 +279,7 @@ fn run_as_pid_one() -> ExitCode {
 }
 
 /// Prints a failure and returns the exit code. A command that succeeded fails if standard output
-/// could not be written. A command that already failed keeps its own message, which says more.
+/// could not be written. A command that already failed keeps its own, more informative message.
 fn exit_code(mut outcome: Result<Exit, Failure>) -> u8 {
     if outcome == Ok(Exit::Ok)
         && let Err(error) = console::check_stdout()

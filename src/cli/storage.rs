@@ -82,8 +82,8 @@ pub struct StorageArgs {
     pub deadlines: DeadlineArgs,
 }
 
-/// Upper limits of the timeouts during the preflight. They are short because an unreachable store
-/// should be reported soon, and isn't a stall of a run.
+/// Upper limits of the timeouts during the preflight. They are short so that an unreachable store
+/// is reported quickly. No run has started yet, so there is no reason to wait out a stall.
 const PREFLIGHT_REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
 const PREFLIGHT_RETRY_TIMEOUT: Duration = Duration::from_secs(12);
 
@@ -103,7 +103,8 @@ impl StorageArgs {
         if bucket.is_none() {
             return BackendArg::Embedded;
         }
-        // MinIO's key also chooses MinIO, so that a forgotten endpoint sends no messages to AWS.
+        // MinIO's access key alone also selects MinIO, so that a user who forgets to set the
+        // endpoint doesn't send messages to AWS.
         if variable("MINIO_S3_ACCESS_KEY").is_some() {
             return BackendArg::Minio;
         }
@@ -133,8 +134,8 @@ impl StorageArgs {
             return Ok(());
         }
 
-        // A user who has set variables of another store would mistake the figures of the embedded
-        // store for those of that store.
+        // Variables of another store are refused, because the user who set them would believe that
+        // the bench had measured that store.
         let store_variables = [
             ("MINIO_S3_BUCKET", "set that too"),
             ("MINIO_S3_ACCESS_KEY", "set that too"),

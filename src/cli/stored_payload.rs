@@ -1,5 +1,5 @@
-//! A `--payload-file` that is an object of the store, `s3://BUCKET/KEY`: a Pod has no other place
-//! for a large file.
+//! Downloads a `--payload-file` that is given as `s3://BUCKET/KEY`. This form exists because a
+//! Kubernetes Pod has no other place to get a large file from.
 
 use std::path::Path;
 
@@ -18,11 +18,12 @@ use s3mq_queue::storage::{Store, one_line};
 
 const FLAG: &str = "--payload-file";
 
-/// How much one request fetches, so that a large object meets no timeout.
+/// How many bytes one request fetches. A large object is fetched in parts, so that no request times
+/// out.
 const PART_BYTES: u64 = 8 << 20;
 
-/// A local copy, if `file` names an object. It blocks, as reading any other file of the options
-/// does.
+/// Downloads `file` to a local copy if it is an `s3://` URL, and otherwise returns `None`. The call
+/// blocks, like the reading of any other file that an option names.
 pub(super) fn copy_of(file: &Path, storage: &StorageArgs) -> Result<Option<Rereadable>, Failure> {
     let Some(place) = file.to_str().and_then(|text| text.strip_prefix("s3://")) else {
         return Ok(None);
@@ -74,8 +75,8 @@ pub(super) fn localize(
 
 /// Connects to the bucket that has the payload file.
 async fn connect_to_bucket(bucket: &str, storage: &StorageArgs) -> Result<Store, Failure> {
-    // The flags describe the place of the tables, which may be another bucket or the embedded
-    // store.
+    // The storage flags describe where the tables are, which may be another bucket or the embedded
+    // store. Neither choice applies to the payload file, so both are cleared.
     let mut storage = storage.clone();
     storage.bucket = None;
     if storage.s3_backend == Some(BackendArg::Embedded) {

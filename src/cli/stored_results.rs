@@ -1,4 +1,4 @@
-//! Results that a command names by the place of their run, `s3://BUCKET/PATH`.
+//! Downloads the results of a run that a command is given as `s3://BUCKET/PATH`.
 
 use std::path::PathBuf;
 
@@ -32,8 +32,8 @@ pub(super) fn report_command(store: &Config, run: &Prefix) -> String {
     words.join(" ")
 }
 
-/// Replaces each `s3://` path with a directory of its downloaded results, which lasts as long as
-/// the returned value.
+/// Downloads the results at each `s3://` path to a temporary directory, and replaces the path with
+/// that directory. The directories are deleted when the returned value is dropped.
 pub(super) async fn fetch(
     paths: Vec<&mut PathBuf>,
     storage: &StorageArgs,
@@ -53,7 +53,8 @@ pub(super) async fn fetch(
                 "cannot download {run}: {error}; set TMPDIR to a writable directory"
             ))
         })?;
-        // The copy keeps the run's name, because reports call a sweep by its directory.
+        // The copy keeps the run's name, because a report labels each sweep with the name of its
+        // directory.
         *path = copy.path().join(path.file_name().unwrap_or_default());
         fleet::download(&store, &run.prefix, path).await?;
         copies.push(copy);

@@ -59,8 +59,8 @@ pub(super) fn names_a_cluster(kafka: &KafkaArgs) -> bool {
     if kafka.kafka_bootstrap.is_some() || kafka.kafka_properties.is_some() {
         return true;
     }
-    // A `--config` file needs an address, because its properties may only describe a topic, such
-    // as its compression.
+    // Properties from a `--config` file count only if they include a broker's address, because the
+    // file may merely describe a topic, for example its compression.
     if is_from_file("kafka-config") {
         return kafka.kafka_config.iter().any(is_broker_address);
     }
@@ -74,7 +74,7 @@ fn is_broker_address(property: &Property) -> bool {
     )
 }
 
-/// Options of tables. Beside Kafka, they apply to the Delta side.
+/// Options that only Delta tables have. If both transports run, these apply to the Delta side.
 const TABLE_OPTIONS: &[&str] = &[
     "lake-path",
     "prefix",
@@ -125,7 +125,8 @@ const STORE_OPTIONS: &[&str] = &[
     "stall-timeout-seconds",
 ];
 
-/// Options that would give the Delta side other work than Kafka.
+/// Options of the message handler. They are refused with Kafka, because the Delta side would then
+/// do different work from the Kafka side.
 const HANDLER_OPTIONS: &[&str] = &[
     "receivers",
     "work-time-us",
@@ -138,8 +139,8 @@ const HANDLER_OPTIONS: &[&str] = &[
 /// Options that a bench can't use while it compares both transports.
 const SINGLE_TRANSPORT_OPTIONS: &[&str] = &["repeat", "baseline", "fail-on"];
 
-/// Refuses the first option that was given and means nothing to the chosen transports. Variables
-/// and the options of a `--config` file are left alone, since they are set for many commands at
+/// Refuses the first given option that the chosen transports don't use. Environment variables and
+/// most options of a `--config` file are accepted anyway, because they are set for many commands at
 /// once.
 pub(super) fn refuse_unused(matches: &ArgMatches, definition: &Command) -> Result<(), Failure> {
     let Some((name, matches)) = matches.subcommand() else {

@@ -116,7 +116,8 @@ fn slowest_commits(intervals: &[CommitInterval]) -> CommitArgs {
         .unwrap_or_else(defaults)
 }
 
-/// The bench with the commits of the `best` run, and otherwise the options of this command.
+/// The `s3mq bench` command line that has the commit settings of the `best` run, and takes its
+/// other options from this `tune` command.
 fn bench_command(rate: Rate, best: &RunContext, objective: &[Assertion], run: &RunArgs) -> String {
     let mut words = vec![format!(
         "s3mq bench --rate {rate} --commit-interval {}",

@@ -55,7 +55,8 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     let config = args.storage.resolve_lake(&args.run)?;
     let stop = signals::stop_token()?;
 
-    // The children need only the store's flags, because they inherit the variables with its keys.
+    // The children need only the store's flags, because they inherit the environment variables that
+    // hold its access keys.
     let flags = StorageArgs {
         bucket: Some(config.bucket.clone()),
         ..args.storage.clone()

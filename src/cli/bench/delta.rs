@@ -69,7 +69,8 @@ impl SetupArgs {
             config.round_trips_us = floor::measure(&store, prefix, stop).await;
         }
 
-        // The header is read again, because a connection only learns it from an answer.
+        // The `Server` header is read again, because the round trips may have brought this
+        // connection's first response.
         let server_header = store.server();
         info.store_traits = traits.with_header(server_header.as_deref());
         let known = KnownStore {
@@ -101,7 +102,8 @@ impl SetupArgs {
             "s3mq {VERSION}, {backend} store: {address}{notes}"
         ));
 
-        // The results say where the embedded store keeps objects, because its address says nothing.
+        // For the embedded store, the results record where it keeps objects instead of its address,
+        // which is of no use to a reader.
         let place = match (embedded, &self.data_dir) {
             (None, _) => address.as_str(),
             (Some(_), None) => "in memory",

@@ -84,7 +84,8 @@ impl SetupArgs {
         Rate::try_from((messages as f64 / time.as_f64()).floor()).ok()
     }
 
-    /// How long `rate` may run: `max`, or for as long as the embedded store can hold its messages.
+    /// How long a run at `rate` may last: `max`, or less if the embedded store can't hold that many
+    /// messages in memory.
     pub(in crate::cli) fn longest_run(&self, rate: Rate, max: Seconds) -> Seconds {
         match self.max_rate_in_memory(max) {
             Some(max_rate) if max_rate < rate => {

@@ -25,8 +25,8 @@ impl SetupArgs {
             .clone()
             .validated(TransportKind::Kafka)
             .map_err(Failure::usage)?;
-        // If Delta runs too, Kafka takes over its warm-up and measured time, so that both measure
-        // the same messages.
+        // If the bench also runs Delta, Kafka uses Delta's warm-up and measured time, so that both
+        // transports measure the same messages.
         run.warmup_seconds = info.run.warmup_seconds;
         run.measured_seconds = info.run.measured_seconds;
         info.run = run;

@@ -1,5 +1,5 @@
-//! `--duration auto`. The option's released type can only hold a time, so the word `auto` is parsed
-//! separately.
+//! `--duration auto`. The option's type is already part of a release and can only hold a time, so
+//! the word `auto` is parsed separately.
 
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches};

@@ -108,8 +108,8 @@ pub(super) async fn run(args: Args, length: RunLength) -> Result<Exit, Failure> 
         args.repeat,
         &setup.config.output.output_dir,
     )?;
-    // An unlikely objective only gets a warning, because a bench that misses its objective must
-    // leave results and exit with 4.
+    // An objective that will probably be missed causes a warning and not an error, because a bench
+    // that misses its objective must still write results and exit with 4.
     if setup.args.transport.has_delta()
         && let Err(obstacle) = Capacity::check(&objective, &setup.config.info.run)
     {

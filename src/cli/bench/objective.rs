@@ -65,8 +65,8 @@ impl ObjectiveArgs {
         self.retain(Assertion::applies_to_all_rates)
     }
 
-    /// Drops the conditions that don't apply, with a warning. They are no error, because a
-    /// `--config` file that several commands share may have conditions for other rates.
+    /// Drops the conditions that don't apply, with a warning. Such a condition is not an error,
+    /// because a `--config` file that several commands share may have conditions for other rates.
     fn retain(mut self, applies: impl Fn(&Assertion) -> bool) -> Self {
         let ignored = self
             .assertions

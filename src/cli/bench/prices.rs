@@ -56,8 +56,8 @@ impl PriceArgs {
         if file.kafka.replicas.is_none() {
             file.kafka.replicas = kafka.kafka_replication_factor.and_then(NonZeroU16::new);
         }
-        // A file with a section on Kafka always gets a number of replicas. That number tells a
-        // report that the user asked about Kafka, even if the section only repeats the defaults.
+        // If the price file has a Kafka section, `replicas` is always set. A report takes that as
+        // the sign that the user asked about Kafka, even if the section only repeats the defaults.
         if file.kafka.replicas.is_none() && file.has_kafka {
             file.kafka.replicas = Some(KafkaPrices::REPLICAS);
         }

@@ -414,7 +414,8 @@ impl Setup {
         }
     }
 
-    /// Prices a plan as a bench would be, as far as the options and variables name the store.
+    /// Records the prices that a bench would use, without contacting the store. The store is
+    /// identified from the options and environment variables alone.
     pub(super) fn price_without_requests(&mut self) -> Result<(), Failure> {
         let fleet_run = self.args.fleet.run.as_ref();
         let bucket = fleet_run.and_then(|run| run.bucket.as_deref());

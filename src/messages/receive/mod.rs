@@ -1,5 +1,6 @@
-//! From a table to standard output. A subscription acknowledges messages after they were written,
-//! and a file synced, so a failure repeats messages and skips none.
+//! Prints a table's messages to standard output. A subscription acknowledges messages only after
+//! they are written and, if the output is a file, synced to disk. After a failure, messages may
+//! therefore be repeated, but none are skipped.
 
 mod losses;
 mod output;
@@ -173,7 +174,8 @@ fn choose_exit(
         };
     }
 
-    // The losses are still summed up, since their warnings may be days old.
+    // The summary of the losses is printed even after a signal or a failure, because the warnings
+    // about each loss may be days old.
     if let Some(summary) = &loss_summary {
         eprint_warning(summary);
     }
@@ -188,7 +190,7 @@ struct Receiver<'a> {
     queue: Queue,
     options: &'a ReceiveOptions,
     stop: &'a CancellationToken,
-    /// The printer; `None` once a write was given up.
+    /// The printer; `None` once a blocked write has been abandoned after a signal.
     printer: Option<Printer>,
     /// Messages of the subscription that are written and not acknowledged yet.
     unacknowledged: Vec<Receipt>,
@@ -281,7 +283,8 @@ impl Receiver<'_> {
         let (mut subscription, tip) = opened?;
         let delivered = self.deliver(&mut subscription, tip).await;
 
-        // What was written is acknowledged and saved, also after a failure.
+        // Even after a failure, the messages that were written are acknowledged, and closing the
+        // subscription saves the acknowledgements.
         let acknowledged = self.acknowledge().await;
         let closed = match run_with_grace(STOP_GRACE, self.stop, subscription.close()).await {
             Some(closed) => closed.map_err(queue_failure),
@@ -351,8 +354,8 @@ impl Receiver<'_> {
                     continue;
                 }
                 next = subscription.receive_batch(self.remaining) => next,
-                // This branch runs only when no batch is ready, so that one sync of the file serves
-                // all batches that were.
+                // This branch runs only when no batch is ready, so that one sync of the file covers
+                // all batches that arrived back to back.
                 () = std::future::ready(()), if !self.unacknowledged.is_empty() => {
                     self.acknowledge().await?;
                     continue;
@@ -414,10 +417,11 @@ impl Receiver<'_> {
             .is_none_or(|printer| printer.output.is_file())
     }
 
-    /// Acknowledges what was written, once a file has it on its disk.
+    /// Acknowledges the messages that were written. If the output is a file, syncs it to disk
+    /// first.
     async fn acknowledge(&mut self) -> Result<(), Failure> {
-        // Take the receipts first: after a failed sync, the next sync may succeed without the
-        // bytes.
+        // The receipts are taken first, so that a failed sync drops them. A later sync could
+        // succeed even though their messages never reached the disk.
         let receipts = std::mem::take(&mut self.unacknowledged);
         if !receipts.is_empty() && self.needs_sync() {
             let synced = self.with_printer(|printer| printer.output.sync()).await?;
@@ -431,8 +435,8 @@ impl Receiver<'_> {
         Ok(())
     }
 
-    /// Prints a batch, and returns its receipt if all of it was written. If not, no more messages
-    /// are wanted.
+    /// Prints a batch, and returns its receipt if the whole batch was written. Otherwise sets
+    /// `remaining` to zero, which ends the receiving.
     async fn write(&mut self, batch: MessageBatch) -> Result<Option<Receipt>, Failure> {
         let count = batch.len();
         let receipt = self
@@ -449,9 +453,9 @@ impl Receiver<'_> {
         Ok(receipt)
     }
 
-    /// Runs `work` on another thread, so that a slow reader or disk holds up neither leases nor
-    /// signals. Returns `None` if the work was given up after a signal, or if the reader has left.
-    /// A reader that has seen enough, such as `head`, is no failure.
+    /// Runs `work` on another thread, so that a slow reader or disk delays neither lease renewal
+    /// nor signal handling. Returns `None` if the work was abandoned after a signal, or if the
+    /// reader has closed the pipe. Closing the pipe early, as `head` does, is not a failure.
     async fn with_printer<T: Send + 'static>(
         &mut self,
         work: impl FnOnce(&mut Printer) -> io::Result<T> + Send + 'static,

@@ -1,5 +1,5 @@
-//! Standard output as a place for messages. A regular file gets more care than a pipe: it outlasts
-//! this process, and the next one appends to it.
+//! Writes messages to standard output. Unlike a pipe, a regular file is synced and checked for
+//! incomplete messages, because it outlasts this process and the next process appends to it.
 
 use std::fs::File;
 use std::io::{self, BufReader, ErrorKind, Read, Seek, SeekFrom, Write};
@@ -26,8 +26,8 @@ impl Output {
         Ok(Self { stream, file })
     }
 
-    /// Writes whole messages. If a file takes only some of the bytes, as on a full disk, they are
-    /// taken back.
+    /// Writes whole messages. If a write to a file fails partway, as on a full disk, the file is
+    /// truncated to its previous length.
     pub(super) fn write(&mut self, messages: &[u8]) -> io::Result<()> {
         let length_before = self.file.as_ref().map(length).transpose()?;
         let mut written = 0;
@@ -66,7 +66,7 @@ impl Output {
             return Ok(());
         };
         match error.kind() {
-            // Some file systems have nothing to sync to.
+            // Some file systems don't support syncing.
             ErrorKind::InvalidInput | ErrorKind::Unsupported => Ok(()),
             _ => Err(error),
         }
@@ -106,8 +106,8 @@ impl Output {
             let record_bytes = u32::from_be_bytes(prefix);
             let record_end = intact_bytes + PREFIX_BYTES + u64::from(record_bytes);
             if record_end > length {
-                // An impossible length means that the file has something else from here on. That
-                // may be whole messages, so the user isn't advised to cut it off.
+                // A length above the maximum means that the rest of the file is in another format.
+                // The rest may hold whole messages, so the user isn't advised to cut it off.
                 if record_bytes as usize > MAX_MESSAGE_BYTES {
                     return Err(torn_record_error("use another file"));
                 }

@@ -99,9 +99,9 @@ impl SendOptions {
     }
 }
 
-/// Commits all of standard input. After bad input or `stop`, commits the messages before it and
-/// fails. The failure says how many messages are committed, unless the table couldn't be opened or
-/// is broken.
+/// Commits all of standard input. If the input is bad or `stop` is cancelled, commits the messages
+/// up to that point and then fails. The error includes the number of committed messages, unless the
+/// table couldn't be opened or is broken.
 pub(crate) async fn send(
     queue: &Queue,
     options: &SendOptions,
@@ -109,7 +109,8 @@ pub(crate) async fn send(
     checkpoints: MakeCheckpoint,
     stop: &CancellationToken,
 ) -> Result<SendSummary, Failure> {
-    // The producer is opened late, so this guard puts its series on the metrics page at once.
+    // This guard makes the producer's metrics appear on the metrics page from the start. The
+    // producer itself isn't opened until the first message.
     let _producer_series = queue.expect_producer();
     options.metrics.serve(queue).map_err(Failure::usage_from)?;
 
@@ -119,10 +120,12 @@ pub(crate) async fn send(
 
     let summary = sender.summary();
     let exact_counts = summary.counts();
-    // After a failure of the store, a commit that got no answer may have been made too.
+    // After a failure of the store, the count is a lower bound, because a commit that got no
+    // response may still have succeeded.
     let minimum_counts = format!("at least {exact_counts}");
     let failure = match result {
-        // The signal may have ended the input too, and been noticed later.
+        // A signal may also have killed the process that wrote the input, and the end of the input
+        // may have been noticed first. That still counts as an interruption.
         Some(Ok(()) | Err(SendError::Input(_))) if stop.is_cancelled() => {
             with_counts(interrupted(), &exact_counts)
         }

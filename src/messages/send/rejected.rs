@@ -64,8 +64,8 @@ impl RejectedFile {
         }
     }
 
-    /// Returns once the lines are on disk. They take one write, so that several senders can share
-    /// the file.
+    /// Appends the lines, and returns once they are on disk. All lines go into a single write, so
+    /// that several senders can share the file.
     pub(super) async fn save(&mut self, rejections: &[Rejection<'_>]) -> io::Result<()> {
         let mut text = Vec::new();
         for rejection in rejections {

@@ -16,8 +16,9 @@ use crate::output::console::eprint_warning;
 use s3mq_queue::rows::RowBuilder;
 use s3mq_queue::{Batch, Error, ProducerBuilder, Queue, QueueProducer, Schema};
 
-/// How long a signal is waited for when a pipe ends within a line. The wait is split into several
-/// short ones, so that a process which gets no processor for a while still notices the signal.
+/// How long to wait for a signal when a pipe ends in the middle of a line. The wait is split into
+/// several short sleeps, so that a process which gets no CPU time for a while still notices the
+/// signal.
 const SIGNAL_WAITS: [Duration; 5] = [Duration::from_millis(50); 5];
 /// How long a checkpoint or a round of retention may go on after a signal.
 const UPKEEP_GRACE: Duration = Duration::from_secs(1);
@@ -53,8 +54,8 @@ pub(super) struct Sender<'a> {
     /// The schema for a new table, until the first row has been checked against it.
     schema: Option<Schema>,
     builder: ProducerBuilder,
-    /// The producer is opened only for the first message, so that input which ends `send` at once
-    /// leaves no table.
+    /// The producer is not opened until the first message, so that no table is created if the input
+    /// is bad from the start.
     producer: Option<QueueProducer>,
     rejected: Option<RejectedFile>,
 }
@@ -124,7 +125,8 @@ impl<'a> Sender<'a> {
         // Counting zero lines puts the counter on the metrics page.
         self.queue.count_rejected(0);
 
-        // Each row is checked, so a first line that was cut short is only one more to reject.
+        // With a schema, every row is validated, so a truncated first line can be rejected like any
+        // other bad row.
         if self.schema.is_some() || self.queue.schema().await?.is_some() {
             self.splitter.allow_cut_first_line();
         }
@@ -270,7 +272,8 @@ impl<'a> Sender<'a> {
             let refused_index = refused.index;
             bad_messages = vec![refused];
             if saves_rejections {
-                // Finding all bad rows of the chunk now saves waiting for the disk after each.
+                // The chunk's remaining bad rows are found now, so that they are saved with one
+                // disk sync instead of one sync each.
                 let next = unsent.partition_point(|index| *index <= refused_index);
                 bad_messages.extend(find_bad_rows(producer, messages, &unsent[next..]).await);
             }
