@@ -112,7 +112,7 @@ impl Process {
             .stderr(stderr)
             .process_group(0)
             .kill_on_drop(true);
-        // `S3MQ_` variables are options of the parent.
+        // The child must not inherit `S3MQ_` variables, because they set options of the parent.
         for (name, _) in std::env::vars_os() {
             if name.to_string_lossy().starts_with("S3MQ_") {
                 command.env_remove(name);
@@ -168,8 +168,8 @@ async fn read_events(
     }
 }
 
-/// Passes log lines on. Leaves out the child's own line about its failure, which also arrives as an
-/// event.
+/// Prints a child's log lines with its name in front. Skips the child's `error:` line, because the
+/// failure also arrives as an event.
 async fn forward_log(name: String, stderr: impl AsyncRead + Unpin) {
     let mut reader = BufReader::new(stderr);
     let mut line = Vec::new();

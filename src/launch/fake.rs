@@ -48,7 +48,8 @@ impl Actor {
         self.role.anchor.ns_at(start_us).unwrap()
     }
 
-    /// Moves the start of a producer's schedule to now, so that a late producer doesn't give it up.
+    /// Moves the start of a producer's schedule to now, so that a producer that starts late doesn't
+    /// abandon its schedule.
     pub(crate) fn starting_now(self) -> Self {
         let (instructions, mut bench) = bench_link::channel();
         let unix_us = self.role.anchor.at_us(s3mq_clock::monotonic_ns());

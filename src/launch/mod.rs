@@ -1,4 +1,5 @@
-//! Where a role runs. A sweep knows its roles only as the [`Worker`]s of a [`Launcher`].
+//! Starts roles, on this host or on others. A sweep starts each role through a [`Launcher`], and
+//! controls it through the [`Worker`] trait.
 
 pub(crate) mod child;
 #[cfg(test)]
@@ -26,7 +27,7 @@ pub(crate) trait Launcher: Send + Sync {
     /// Starts a role, without waiting for it.
     fn start(&self, role: &Role) -> io::Result<Box<dyn Worker>>;
 
-    /// Called before the first consumer of a rate, with the anchor that its roles get.
+    /// Called before the first consumer of a rate starts. All roles of the rate get this anchor.
     async fn begin_rate(&self, _anchor: &Anchor) -> Result<(), Failure> {
         Ok(())
     }
@@ -47,7 +48,7 @@ pub(crate) trait Launcher: Send + Sync {
         Ok(None)
     }
 
-    /// Stores the results below `output_dir` where they outlive this host.
+    /// Copies the results in `output_dir` to storage that outlives this host.
     async fn publish(&self, _output_dir: &Path) -> Result<(), Failure> {
         Ok(())
     }
@@ -59,13 +60,13 @@ pub(crate) trait Launcher: Send + Sync {
 /// A role that was started.
 #[async_trait]
 pub(crate) trait Worker: Send {
-    /// Returns the next event, or the end after the last one. Cancel safe.
+    /// Returns the role's next event, or its exit status after the last event. Cancel safe.
     async fn next(&mut self) -> io::Result<WorkerEvent>;
 
     /// Sends an instruction to the role. If the role has ended, [`next`](Self::next) says so.
     async fn instruct(&mut self, instruction: Instruction);
 
-    /// Asks the role to end in order. Its remaining events can still be read.
+    /// Asks the role to shut down cleanly. Its remaining events can still be read.
     fn ask_to_end(&mut self);
 
     /// Ends the role within a few seconds.

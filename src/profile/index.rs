@@ -1,7 +1,8 @@
 //! Finds offsets by time, also where the broker's answers mislead.
 //!
-//! A broker answers with the first record that has at least the timestamp asked for, so a late
-//! record counts when it arrived. The answers hide records in two cases:
+//! Asked for a time, a broker returns the first record whose timestamp is that time or later. A
+//! record that arrived late is therefore counted at the time of its arrival. The broker's answers
+//! hide records in two cases:
 //!
 //! - A stray is a record that is stamped ahead of its time. It is the answer for all times up to
 //!   its timestamp, and so hides the records that follow it.
@@ -18,11 +19,13 @@ use super::sample::{Median, RECORDS_PER_MEDIAN, Sample};
 use super::{OffsetTime, ReadLimit, Source, length, nonempty_partitions};
 use crate::exit::Failure;
 
-/// How many stretches are read behind one stray, or in all unsearchable partitions together.
+/// How many stretches (short runs of records) are sampled among the records that one stray hides.
+/// All unsearchable partitions share one budget of the same size.
 const PROBES: i64 = 400;
 /// The time limit for reading the unsearchable partitions.
 const UNSEARCHABLE_TIMEOUT_MS: i64 = 10_000;
-/// The most strays that count as exceptions. More mean that a producer's clock is wrong.
+/// Up to this many strays are treated as isolated cases. More strays mean that a producer's clock
+/// is wrong.
 const MAX_STRAYS: usize = 8;
 
 pub(super) struct Index<'a> {
@@ -50,9 +53,9 @@ struct Hidden {
 /// Why records are hidden.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Cause {
-    /// The first of the records is stamped ahead.
+    /// The first of the records is a stray: its timestamp is later than its arrival.
     Stray,
-    /// The broker finds nothing.
+    /// The broker's look-up by time returns no record, although the partition has records.
     Unsearchable,
 }
 
@@ -246,7 +249,7 @@ impl<'a> Index<'a> {
             .flat_map(|hidden| &hidden.marks)
     }
 
-    /// How often records were found hidden behind one that is stamped ahead.
+    /// The number of strays that were found to hide records.
     pub(super) fn strays(&self) -> usize {
         self.hidden
             .iter()
@@ -265,8 +268,8 @@ impl<'a> Index<'a> {
             .any(|hidden| hidden.cause == Cause::Unsearchable)
     }
 
-    /// Looks for strays: records that hide sampled records by being stamped more than `ahead_ms`
-    /// later. Returns whether it found new strays.
+    /// Looks for strays: records that precede a sampled record, but whose timestamp is more than
+    /// `ahead_ms` later than the sampled record's. Returns whether it found new strays.
     pub(super) fn find_strays(&mut self, sample: &Sample, ahead_ms: i64) -> Result<bool, Failure> {
         let known_strays = self.strays();
         for suspect in self.find_suspects(sample, ahead_ms)? {
@@ -372,8 +375,9 @@ impl<'a> Index<'a> {
     }
 }
 
-/// Keeps the marks whose times fit between those of their neighbours, and never go back. A median
-/// alone isn't enough, because a whole stretch may be stamped wrongly.
+/// Drops each mark whose time is out of order with its neighbours, or earlier than that of a mark
+/// already kept. Although each mark is a median, it can be wrong, because all records of a stretch
+/// may have wrong timestamps.
 fn keep_in_time_order(marks: &[OffsetTime]) -> Vec<OffsetTime> {
     let mut kept = Vec::new();
     for (position, mark) in marks.iter().enumerate() {

@@ -1,5 +1,5 @@
-//! Describes an existing Kafka topic in the options of a bench. All calculation is here, and asks
-//! only a [`Source`].
+//! Derives the options of a bench from an existing Kafka topic. This module does all the
+//! calculation, and accesses Kafka only through a [`Source`].
 //!
 //! Rates come from offsets by time, and sizes from a sample of records. The number of requests for
 //! each is bounded.
@@ -27,7 +27,7 @@ const MINUTE_MS: i64 = 60 * SECOND_MS;
 const HOUR_MS: i64 = 60 * MINUTE_MS;
 const DAY_MS: i64 = 24 * HOUR_MS;
 
-/// A topic that can be looked at, and not changed. Calls block. Times are Unix milliseconds.
+/// Read-only access to a topic. Calls block. Times are Unix milliseconds.
 pub(crate) trait Source: Send {
     fn now_ms(&self) -> i64;
 
@@ -143,8 +143,8 @@ impl Record {
 #[derive(Debug, Default)]
 pub(crate) struct RecordRange {
     pub(crate) records: Vec<Record>,
-    /// How many offsets were passed. The offsets of transaction markers and of compacted records
-    /// have no record.
+    /// How many offsets the read covered. This can exceed the number of records, because the
+    /// offsets of transaction markers and of compacted records have no record.
     pub(crate) offset_count: i64,
     /// Whether the broker sent markers that end transactions.
     pub(crate) has_markers: bool,
@@ -196,8 +196,9 @@ impl Group {
     }
 }
 
-/// A group is idle if it has read no record this recent, so a nightly job isn't idle. If the topic
-/// holds a shorter time, a group is idle if it has read none of the topic's records.
+/// A group is idle if it has read no record younger than this. Two days are long enough that a
+/// nightly job doesn't count as idle. If all of the topic's records are younger, a group is idle if
+/// it has read none of them.
 const IDLE_MS: i64 = 2 * DAY_MS;
 
 /// What was found out about a topic.
@@ -214,7 +215,7 @@ pub(crate) struct Profile {
     /// The consumer groups that are in use.
     groups: Groups,
     idle_groups: Vec<String>,
-    /// How often a record that is stamped ahead hid others.
+    /// How many records hid later records from look-ups, by having a timestamp too far ahead.
     strays: usize,
     /// Whether the broker can't find the old records of some partitions by their time.
     has_unsearchable_partitions: bool,
@@ -288,7 +289,7 @@ fn find_window_and_sample(index: &mut Index<'_>, now_ms: i64) -> Result<(Window,
 }
 
 /// Samples the window. If the window is empty, samples the whole topic, because records that are
-/// too old for the rates still have a size.
+/// too old for calculating rates still show the size of messages.
 fn take_sample(index: &Index<'_>, window: &Window) -> Sample {
     if window.count() > 0 {
         Sample::take(index.source, &window.offsets)
@@ -297,8 +298,8 @@ fn take_sample(index: &Index<'_>, window: &Window) -> Sample {
     }
 }
 
-/// How many offsets a second the topic has got since `earlier_ms`, when it had the `earlier`
-/// offsets.
+/// The topic's growth in offsets a second since `earlier_ms`. `earlier` holds the partitions'
+/// offsets at that time.
 fn rate_since(
     source: &dyn Source,
     earlier: &[Range<i64>],

@@ -22,7 +22,8 @@ use crate::exit::Failure;
 pub(super) const SEARCH_LOOKUPS: usize = 20_000;
 /// How many steps the length of a peak is divided into.
 const STEPS: i64 = 12;
-/// The first pass takes this many steps at once, and so sees at least 7/8 of any peak.
+/// The first pass advances by this many steps between look-ups. One of the intervals that it counts
+/// therefore overlaps at least 7/8 of any peak.
 const STRIDE: i64 = 3;
 /// This many of the busiest times are searched again, step by step.
 const CANDIDATES: usize = 3;
@@ -238,7 +239,8 @@ struct Curve {
 }
 
 impl Curve {
-    /// Begins with what needs no look-up: the hidden records that were read, and the window's ends.
+    /// Creates a curve from the points that are known without a look-up: the hidden records that
+    /// were read, and the start and the end of the window.
     fn new(window: &Window, index: &Index<'_>, partition: usize) -> Self {
         let offsets = &window.offsets[partition];
         let mut points = BTreeMap::new();

@@ -25,7 +25,7 @@ pub(super) struct Sample {
     pub(super) medians: Vec<Median>,
     /// How many offsets the records were found in.
     read_offsets: i64,
-    /// How many offsets the sample stands for.
+    /// The total number of offsets in the ranges from which the sample was drawn.
     all_offsets: i64,
     /// The number of partitions with records, divided by the number of partitions that were read.
     partition_scale: f64,
@@ -225,7 +225,7 @@ impl Sample {
         }
         let bytes = bytes as f64;
 
-        // What a file has besides its messages and their lengths doesn't count.
+        // Subtract the file's overhead, which is everything but the messages and their lengths.
         let length_bytes = 4.0 * messages.len() as f64;
         let overhead = file_bytes(&messages, DataCompression::None)? - bytes - length_bytes;
         let compressed = file_bytes(&messages, compression)? - overhead;
@@ -277,7 +277,7 @@ impl Sample {
         let top_if_even = keyed_records as f64 / counts.len() as f64;
         let is_nearer_to_zipf = top_count as f64 > (top_if_even + top_if_zipf) / 2.0;
         let are_distinguishable = top_if_zipf > 3.0 * top_if_even;
-        // A stretch may be all of one key, if its producer sends in bursts.
+        // If a producer sends in bursts, one key may fill a stretch without being frequent overall.
         let exceeds_one_stretch = top_count > RECORDS_PER_STRETCH;
         Some(KeyEstimate {
             seen: counts.len(),
@@ -365,7 +365,7 @@ fn stretches(offsets: &[Range<i64>], parts: i64) -> impl Iterator<Item = Stretch
     })
 }
 
-/// The stretch at these `positions`, which count through the offsets of all partitions.
+/// The stretch at `positions`, which index the offsets of all partitions laid end to end.
 fn stretch_at(offsets: &[Range<i64>], positions: Range<i64>) -> Option<Stretch> {
     if positions.is_empty() {
         return None;

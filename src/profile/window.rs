@@ -12,11 +12,11 @@ const LONGEST_MS: i64 = 30 * DAY_MS;
 const SHORTEST_MS: i64 = SECOND_MS;
 /// How far a producer's clock may be ahead of ours.
 const CLOCK_SKEW_MS: i64 = MINUTE_MS;
-/// The most records of a partition that may come long before its traffic: tests, or records with
-/// wrong timestamps.
+/// How many of a partition's first records may be ignored because they came long before its regular
+/// traffic. Such records are test messages, or have wrong timestamps.
 const MAX_EARLY_OUTLIERS: i64 = 100;
 
-/// The time up to now for which the topic shows all that was written.
+/// The period, ending now, for which the topic's offsets account for every record written.
 pub(super) struct Window {
     pub(super) times_ms: Range<i64>,
     /// The offsets that each partition got within the window.
@@ -68,7 +68,7 @@ impl Window {
         window.skip_early_outliers(index)
     }
 
-    /// Starts the window later if the topic's first few records would take up much of it.
+    /// Starts the window later if the topic's first few records span a large part of its time.
     fn skip_early_outliers(mut self, index: &Index<'_>) -> Result<Self, Failure> {
         let Range { start, end } = self.times_ms;
         let Some(traffic_start_ms) = self.time_after_first_records(index) else {
@@ -114,7 +114,8 @@ impl Window {
         Some(mark.time_ms)
     }
 
-    /// The offset that each partition had reached at a time, or its oldest if that is later.
+    /// The offset that each partition had reached at `time_ms`. If the records of that time have
+    /// been removed, the partition's oldest remaining offset is used.
     pub(super) fn offsets_at(&self, index: &Index<'_>, time_ms: i64) -> Result<Vec<i64>, Failure> {
         let firsts = index.first_in_each_partition(time_ms)?;
         let reached = firsts
@@ -200,9 +201,10 @@ fn tails_since(index: &Index<'_>, time_ms: i64) -> Result<Vec<Tail>, Failure> {
     Ok(tails.collect())
 }
 
-/// The latest time at which a trimmed partition has its first record. What that partition got
-/// before is unknown. Quiet partitions are ignored, since they would shorten the window for
-/// nothing.
+/// The time from which all partitions are complete. A trimmed partition has lost its old records,
+/// so its traffic before its first remaining record is unknown. Returns the latest timestamp of
+/// these first records. Quiet partitions are ignored, since they would shorten the window
+/// needlessly.
 fn trimmed_until_ms(tails: &[Tail], held: &[Range<i64>], is_compacted: bool) -> Option<i64> {
     let longest = tails.iter().map(|tail| length(&tail.offsets)).max()?;
     let mut latest_ms = None;

@@ -13,7 +13,8 @@ pub(super) enum Metric {
     MessagesPerSecond,
     /// Processor time per message.
     CpuUsPerMessage,
-    /// The p50 minus half the commit interval, which a message waits on average in every layer.
+    /// The p50 latency minus half the commit interval. In every layer, a message waits half an
+    /// interval on average for its batch to close.
     LatencyP50BeyondHalfIntervalUs,
     LatencyP50Us,
     LatencyP99Us,
@@ -167,9 +168,10 @@ fn median(sorted: &[f64]) -> f64 {
 }
 
 impl Comparison {
-    /// Two layers are indistinguishable if there was only one round, or if their medians differ by
-    /// less than the rounds of either differ among themselves. Such layers have no ratio. A ratio
-    /// also needs both medians above zero, which a latency minus half the interval may not be.
+    /// Compares two layers. They are indistinguishable, and get no ratio, if there was only one
+    /// round, or if their medians differ by less than the spread of either layer's rounds. A ratio
+    /// also needs both medians above zero: a latency minus half the commit interval can be
+    /// negative.
     pub(super) fn new(upper: &Row, lower: &Row) -> Self {
         let difference = (upper.median - lower.median).abs();
         let one_round = upper.rounds.len().min(lower.rounds.len()) < 2;

@@ -52,7 +52,8 @@ pub(super) fn tables(report: &Report) -> String {
     let setup = describe_setup(report);
     let job = describe_job(&report.job);
     let mut text = format!("\n{setup}\n\n{job}\n\n");
-    // Where other layers are missing too, `--only` has left them out.
+    // Explain a missing `raw_sdk` only if no other layer is missing. Otherwise, `--only` is the
+    // cause.
     if missing_layers(report) == [Layer::RawSdk] {
         text += "`raw_sdk` is left out; it needs the optimized AWS SDK of `just layers`.\n\n";
     }
@@ -141,8 +142,8 @@ fn round_trips_table(rows: &[RoundTripRow]) -> String {
     )
 }
 
-/// A paced job is too short for a p99 that could be quoted, so only the results file has that
-/// metric.
+/// Whether the tables show this metric. The p99 appears only in the results file, because a paced
+/// job is too short to measure it reliably.
 fn is_shown(metric: Metric) -> bool {
     metric != Metric::LatencyP99Us
 }

@@ -239,9 +239,10 @@ impl StoreTimes {
         }
     }
 
-    /// The round trips of a batch as a share of a latency, or of the time that a batch takes at a
-    /// throughput. Returns `None` for processor time, since the store uses none of it, and for a
-    /// latency that isn't above zero.
+    /// The share of a measured time that the store's round trips for one batch account for. The
+    /// measured time is the latency `value`, or the time per batch at the throughput `value`.
+    /// Returns `None` for processor time, since the store uses none of it, and for a latency that
+    /// isn't above zero.
     fn share_of(&self, metric: Metric, value: f64) -> Option<f64> {
         match metric {
             Metric::MessagesPerSecond => {

@@ -24,8 +24,8 @@ const TRIAL_BATCHES: u64 = 8;
 const TRIAL_SECONDS: f64 = 0.5;
 /// The factor by which the flood is larger than the measured speed requires.
 const MARGIN: f64 = 1.2;
-/// How often a round of the flood is tried, each time with more messages, if its runs are too
-/// short.
+/// The maximum number of attempts at a round of the flood. A round is repeated with more messages
+/// if one of its runs was too short.
 const MAX_TRIES: usize = 5;
 
 /// Measures the layers on `store`, which has passed its preflight.
@@ -66,8 +66,7 @@ impl Bench<'_> {
         }
     }
 
-    /// The number of messages, rounded up to whole batches, of which there are at least
-    /// [`TRIAL_BATCHES`].
+    /// Rounds a number of messages up to whole batches, and to at least [`TRIAL_BATCHES`] batches.
     fn whole_batches(&self, messages: f64) -> u64 {
         let batch_messages = self.args.batch_messages;
         ((messages / batch_messages as f64).ceil() as u64).max(TRIAL_BATCHES) * batch_messages
@@ -77,8 +76,8 @@ impl Bench<'_> {
     fn paced_job(&self) -> Job {
         let rate = self.args.rate.per_second();
         let job = self.job(Load::Paced, 0);
-        // The first batch opens the window. The messages after it last for the warm-up and the
-        // measured seconds.
+        // The job has one extra batch, because measuring only begins when the first batch arrives.
+        // The remaining messages last for the warm-up and the measured seconds.
         let seconds = self.args.seconds.as_f64() + self.args.warmup().as_secs_f64();
         Job {
             messages: job.batch_messages() + (rate * seconds).ceil() as u64,

@@ -1,4 +1,5 @@
-//! What users write: a [`Queue`], one `send` for each message, and one `receive` and `ack`.
+//! The layer that resembles a user's code: it opens a [`Queue`], and calls `send`, `receive` and
+//! `ack` once for each message.
 
 use std::iter::once;
 use std::time::Duration;

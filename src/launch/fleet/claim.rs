@@ -28,14 +28,16 @@ const POLLS_PER_CALL: u32 = 10;
 /// How many hellos or answers are read at a time.
 const CONCURRENT_READS: usize = 64;
 
-/// A hello, as the leader knows it.
+/// A worker's hello, and the leader's evidence that the worker is alive.
 struct Offer {
     e_tag: Option<String>,
     /// The worker's hello; `None` if the worker is refused.
     hello: Option<Registration>,
-    /// The latest roll call that the worker has answered, or that came before its hello.
+    /// The latest roll call that the worker has answered. A new hello counts as an answer to the
+    /// roll call that was current when the leader read the hello.
     answered_call: u64,
-    /// When the last listing without this hello was sent. A recent hello is as good as an answer.
+    /// When the leader requested the last listing that lacked this hello. If this time is recent,
+    /// the worker counts as alive without answering a roll call.
     written_after: Instant,
 }
 
@@ -62,8 +64,8 @@ impl Claim {
             phase: Phase::Gathering,
         };
         run.put(MANIFEST, &manifest, PutMode::Create).await?;
-        // Only the stored manifest shows who won, because the store also refuses a retry whose own
-        // first attempt has succeeded.
+        // Read the manifest back to see who won. A refused PUT proves nothing, because the store
+        // also refuses our retry if our first attempt has succeeded.
         check_leader(run, id).await?;
 
         let (manifest, changes) = watch::channel(manifest);
@@ -117,8 +119,9 @@ impl Claim {
                 return Ok(chosen);
             }
 
-            // Workers that came in time may still answer the latest call. So during a grace period,
-            // their answers to the previous call keep the leader waiting.
+            // Workers that joined before the timeout may not have answered the latest roll call
+            // yet. During a grace period, an answer to the previous call is therefore enough to
+            // keep the leader waiting.
             let is_within_grace = began.elapsed() < timeout.saturating_add(GRACE);
             let required_call = if is_within_grace {
                 call.saturating_sub(1)
@@ -139,8 +142,8 @@ impl Claim {
         }
     }
 
-    /// Reads the hellos that are new or replaced, and returns whether there are any. A hello that
-    /// isn't listed stays: only the roll call says who is gone.
+    /// Reads the hellos that are new or replaced, and returns whether there are any. A known hello
+    /// is kept even if the listing lacks it, because only the roll call shows who is gone.
     async fn read_offers(
         &self,
         offers: &mut Offers,

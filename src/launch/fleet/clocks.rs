@@ -1,9 +1,10 @@
 //! Bounds on the offsets between clocks, from causality alone.
 //!
-//! The leader counts up in one object, a beacon, while workers read it. A read was answered after
-//! the write that it saw was sent, and sent before the next write was answered, whatever the two
-//! clocks say. Each such pair bounds their offset. Delays widen the bounds, but can't make them
-//! wrong.
+//! The leader keeps incrementing a count in one object, the beacon, while workers read it. If a
+//! read returns the count N, two things hold, whatever the clocks show. The read was answered after
+//! write N was sent, and the read was sent before write N + 1 was answered. Each such pair of a
+//! read and a write bounds the offset between the two clocks. Delays widen the bounds, but can't
+//! make them wrong.
 
 use std::time::Duration;
 
@@ -23,13 +24,13 @@ use s3mq_clock::Anchor;
 const MIN_READING_TIME: Duration = Duration::from_secs(2);
 const MIN_READS: usize = 8;
 
-/// How many beacons the workers share. Each keeps one request of the leader busy.
+/// How many beacons the workers share. The leader keeps one write in flight for each beacon.
 pub(super) fn beacon_count(workers: usize) -> usize {
     workers.div_ceil(8).min(16)
 }
 
-/// The mean pause between a worker's reads. All together send 2,500 a second at most, under half of
-/// what S3 allows a prefix.
+/// The mean pause between a worker's reads. It limits all workers together to 2,500 reads a second,
+/// which is under half of S3's limit for a prefix.
 pub(super) fn read_pause(workers: usize) -> Duration {
     (Duration::from_micros(400) * workers as u32).max(Duration::from_millis(15))
 }
@@ -37,8 +38,8 @@ pub(super) fn read_pause(workers: usize) -> Duration {
 /// A request for a beacon, timed by the host that sent it.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) struct Probe {
-    /// The request's place in the order of requests: even for a write, and one more for the reads
-    /// that saw it.
+    /// The request's position in causal order: 2N for the write of count N, and 2N + 1 for a read
+    /// that returned N.
     place: u64,
     sent_us: i64,
     answered_us: i64,
@@ -55,7 +56,8 @@ impl Probe {
     }
 }
 
-/// An object whose size is the count. Each comparison has a new one, alone in its directory.
+/// An object that stores a count as its size in bytes. Each comparison of clocks uses a new beacon,
+/// which is the only object in its directory.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Beacon {
     id: Uuid,
@@ -107,8 +109,8 @@ pub(super) async fn write_during<T>(
     let writing = async {
         while !reading_done.is_cancelled() {
             writes.push(write_count(run, &key, writes.len(), clock).await?);
-            // Slow down once the other workers have finished reading, since the wait for a lost
-            // worker is much longer.
+            // By now, healthy workers have finished reading. Write less often, because it takes
+            // much longer to detect that a worker is lost.
             if began.elapsed() > 2 * MIN_READING_TIME {
                 sleep(Duration::from_millis(50)).await;
             }
@@ -146,8 +148,8 @@ pub(super) async fn read(
         // The pause is random, so that some reads come just before a write and some just after.
         sleep(pause.mul_f64(0.5 + s3mq_seam::random::fraction())).await;
         let sent_us = clock.now_us();
-        // The beacon is gone if the leader has ended the run, and a cluster may not list it in the
-        // middle of a write.
+        // A read that finds no beacon is skipped. The leader may have ended the run, or a clustered
+        // store may omit the beacon from a listing while it is being written.
         if let Some(count) = beacon.read_count(run).await? {
             reads.push(Probe::answered(2 * count + 1, sent_us, clock));
         }
@@ -224,7 +226,8 @@ impl ClockSync {
     /// The most that this worker's clock can be ahead of the other worker's.
     fn max_ahead_us(&self, other: &Self) -> i64 {
         let by_leader = self.bounds.max_us - other.bounds.min_us;
-        // GETs of one beacon also bound each other, without the duration of a PUT.
+        // If both workers read the same beacon by GET, their reads can be compared directly. This
+        // bound may be tighter, because it doesn't include the duration of a PUT.
         if self.beacon == other.beacon
             && !self.beacon.is_listed
             && let Some(direct) = max_ahead_us(&self.reads, &other.reads)

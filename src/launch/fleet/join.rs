@@ -1,7 +1,8 @@
 //! How a run gets its leader and its workers. The leader creates the manifest, which only one
-//! process can do. Each worker that sees it writes a hello. The leader lists these until it has
-//! enough. A hello outlives its worker, so the leader then calls the roll, and writes into the
-//! manifest which of the answering workers it has chosen. Nobody joins later.
+//! process can do. Each worker that sees the manifest registers by writing an object, its "hello".
+//! The leader lists the hellos until it has enough. A hello remains after its worker has died, so
+//! the leader then holds a roll call, which live workers answer. It chooses among those workers,
+//! and writes its choice into the manifest. No worker can join later.
 //!
 //! This is the worker's side. [`claim`](super::claim) is the leader's.
 
@@ -29,7 +30,7 @@ pub(crate) struct Registration {
     /// The worker's build of s3mq. Every build must be able to read this field.
     build: String,
     pub(super) id: Uuid,
-    /// The only side whose roles the worker takes; `None` if it takes both.
+    /// Restricts the worker to producers or to consumers; `None` if it runs both.
     pub(super) only: Option<Side>,
     /// Whether the worker was given an address of Kafka.
     pub(crate) has_kafka: bool,
@@ -168,7 +169,8 @@ impl Registration {
         Err(Failure::runtime(problem))
     }
 
-    /// Deletes this worker's answer, and its hello unless another process has replaced that.
+    /// Deletes this worker's answer to the roll call. Also deletes its hello, unless another
+    /// process with the same name has overwritten the hello.
     pub(super) async fn withdraw(&self, run: &Run) -> Result<(), Failure> {
         let mut objects = vec![run.key(&self.answer_object())];
         if self.hello_owner(run).await? == HelloOwner::ThisProcess {

@@ -27,8 +27,8 @@ use crate::output::partial_name;
 use s3mq_clock::Anchor;
 use s3mq_queue::storage::{Requests, Store};
 
-/// How often a comparison of clocks is tried. One attempt may read stale counts, because a write
-/// that timed out may land after later ones.
+/// The maximum number of attempts to compare clocks. An attempt may read stale counts, because a
+/// write that timed out may reach the store after later writes.
 const CLOCK_ATTEMPTS: usize = 3;
 
 pub(crate) struct Leader {
@@ -41,7 +41,7 @@ pub(crate) struct Leader {
     anchor: Mutex<Anchor>,
     /// The requests that workers have reported.
     worker_requests: Mutex<Requests>,
-    /// The requests of all hosts that earlier rates have recorded.
+    /// The requests, summed over all hosts, that the reports of earlier rates already include.
     recorded_requests: Mutex<Requests>,
     published: tokio::sync::Mutex<Published>,
     /// The command that fetches what is published.
@@ -58,14 +58,16 @@ struct Share {
     offset_us: i64,
 }
 
-/// What speaks against giving a role to a member. The member with the lowest cost gets the role,
-/// and the fields are compared in this order.
+/// The cost of giving a role to a member. The member with the lowest cost gets the role. The fields
+/// are compared in the order of their declaration.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct PlacementCost {
     roles: usize,
-    /// A member that takes both sides should stay free for the other side.
+    /// Whether the member can run both producers and consumers. Such a member is best kept free for
+    /// the roles that a restricted member can't run.
     takes_both_sides: bool,
-    /// Whether the member has the other side of the same table, so that messages stay on one host.
+    /// Whether the member would run both a producer and a consumer of the same table. This is
+    /// avoided, because their messages would not cross hosts.
     has_peer: bool,
 }
 
@@ -155,8 +157,8 @@ impl Leader {
         Ok(leader)
     }
 
-    /// Makes the leader print this command at its end. It fetches the report, since a Pod's files
-    /// are deleted with the Pod.
+    /// Sets the command for fetching the report, which the leader prints when it ends. Users need
+    /// the command on Kubernetes, where a Pod's files are deleted with the Pod.
     pub(crate) fn reported_by(self, command: String) -> Self {
         Self {
             report_command: Some(command),
@@ -164,8 +166,8 @@ impl Leader {
         }
     }
 
-    /// Ends the run if a worker has no address of Kafka, which would otherwise show only at its
-    /// first role.
+    /// Ends the run if a worker was given no Kafka address. Without this check, the mistake would
+    /// only be noticed when the worker starts its first role.
     pub(super) async fn require_kafka(self) -> Result<Self, Failure> {
         let Some(member) = self.members.iter().find(|member| !member.hello.has_kafka) else {
             return Ok(self);
@@ -202,14 +204,15 @@ impl Leader {
         Ok(())
     }
 
-    /// Has a member carry out an order, and counts its requests. Returns its reads of a beacon.
+    /// Has a member carry out an order, and counts the requests that the member reports. Returns
+    /// the member's timed reads if the order was to read a beacon.
     async fn ask(&self, member: &Member, order: Order) -> Result<Vec<Probe>, Failure> {
         let answer = member.ask(order).await?;
         locked(&self.worker_requests).add(&answer.requests);
         Ok(answer.probes)
     }
 
-    /// Compares the clock of each of `members` with the rate's.
+    /// Compares the clock of each of `members` with the leader's clock for the current rate.
     async fn read_clocks(&self, members: &[&Member]) -> Result<Vec<ClockSync>, Failure> {
         let beacons = clocks::beacon_count(members.len()).max(1);
         let group_size = members.len().div_ceil(beacons).max(1);
@@ -237,7 +240,7 @@ impl Leader {
             );
             let (writes, reads) = clocks::write_during(&self.run, beacon, &anchor, reading).await?;
 
-            // The readings end before the first member whose reads are impossible.
+            // Collecting stops at the first member whose reads fit no clock offset.
             let readings: Vec<_> = reads
                 .into_iter()
                 .map_while(|reads| ClockSync::new(beacon, &writes, reads))
@@ -253,8 +256,8 @@ impl Leader {
         )))
     }
 
-    /// Fetches the consumers' files, marked as partial like local ones. This happens only after the
-    /// rate, so that no consumer shares the store with an upload.
+    /// Downloads the consumers' files, and marks them as partial, as a local consumer would. This
+    /// waits until the rate has ended, so that uploads don't compete with consumers for the store.
     async fn collect_files(&self, members: &[&Member], shares: &[Share]) -> Result<(), Failure> {
         let uploads = members
             .iter()
@@ -300,8 +303,8 @@ impl Leader {
         } else {
             Side::Producer
         };
-        // Among equal members, the first from here on is chosen. Producers start one member further
-        // than consumers, so that messages cross hosts.
+        // If members have equal costs, the first member from this index on is chosen. The index is
+        // one higher for a producer than for a consumer, so that messages cross hosts.
         let first = match side {
             Side::Consumer => usize::from(role.number) - 1,
             Side::Producer => usize::from(role.number),
@@ -332,7 +335,8 @@ impl Launcher for Leader {
         let members: Vec<_> = self.members.iter().collect();
         let readings = self.read_clocks(&members).await?;
 
-        // NTP is more exact than these bounds, so clocks that may all be right are left alone.
+        // If every clock's bounds include an offset of zero, no clock is corrected, because NTP is
+        // more exact than these bounds.
         let clocks_agree = readings.iter().all(ClockSync::may_be_exact);
         let shares = readings.into_iter().map(|reading| Share {
             roles: Vec::new(),
@@ -349,7 +353,8 @@ impl Launcher for Leader {
             .map(|share| share.clock_before.slowest_read())
             .max()
             .unwrap_or_default();
-        // An order may wait for a write and a read that are under way, and then takes one of each.
+        // Allow for four requests: an order may wait for a write and a read that are under way, and
+        // then needs a write and a read of its own.
         4 * (POLL + slowest_read.min(Duration::from_secs(5)))
     }
 
@@ -400,8 +405,9 @@ impl Launcher for Leader {
     }
 }
 
-/// The worst error of the correction between the hosts of a producer and of a consumer of its
-/// table, before or after the rate. Clocks that drift steadily have no worse one in between.
+/// The largest clock error that may remain, after correction, between the hosts of a producer and a
+/// consumer of the same table. It is measured before and after the rate. If the clocks drift
+/// steadily, the error is no larger during the rate.
 fn uncertainty_us(shares: &[Share], clocks_after: &[ClockSync]) -> u64 {
     let consumers = placements(shares, Kind::Consumer);
     let mut worst_us = 0;

@@ -1,8 +1,8 @@
 //! Messages between two hosts, in order and exactly once.
 //!
-//! Each host overwrites one object with all messages that the other hasn't acknowledged, and polls
-//! the other's. So nothing is listed, nothing piles up, and the next write repairs one that was
-//! lost, doubled or late.
+//! Each host overwrites one object with all messages that the other host hasn't acknowledged, and
+//! polls the other host's object. This needs no listing, and no objects pile up. If a write is
+//! lost, duplicated or late, the next write repairs it.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -28,7 +28,7 @@ struct Envelope {
     beat: u64,
     /// How many messages of the other host were received.
     received: usize,
-    /// How many messages came before these.
+    /// The sequence number of the first entry of `messages`, counted from zero.
     first: usize,
     messages: VecDeque<Box<RawValue>>,
 }
@@ -166,8 +166,8 @@ async fn read_envelopes<T: DeserializeOwned>(
 }
 
 impl Envelope {
-    /// Drops the messages that `theirs` acknowledges, and returns its new ones; `None` if there is
-    /// a gap.
+    /// Drops our messages that `theirs` acknowledges, and returns the other host's new messages.
+    /// Returns `None` if some of the other host's messages were skipped.
     fn merge_reply(&mut self, theirs: Self) -> Option<Vec<Box<RawValue>>> {
         while self.first < theirs.received && !self.messages.is_empty() {
             self.messages.pop_front();
@@ -181,8 +181,8 @@ impl Envelope {
     }
 }
 
-/// Repeats a request that hangs, before the other host takes that for silence. Gives up after the
-/// stall timeout.
+/// Retries a request that hangs, soon enough that the other host doesn't consider this host lost.
+/// Gives up after the stall timeout.
 pub(super) async fn retry_if_hung<T, F: Future<Output = Result<T, Failure>>>(
     run: &Run,
     request: impl Fn() -> F,

@@ -45,7 +45,8 @@ pub(super) async fn is_over(run: &Run) -> bool {
 /// Fails if the run's leader is alive. Unless the run has ended, this watches the manifest for as
 /// long as a host may be silent.
 pub(super) async fn refuse_live(run: &Run) -> Result<(), Failure> {
-    // Any change of the body counts as a heartbeat, so the monitor only counts the polls.
+    // The monitor always gets the same beat, and so serves only as a timeout. The loop itself
+    // detects a heartbeat, as any change of the manifest's body.
     const SAME_BEAT: u64 = 0;
     let mut heartbeat = HeartbeatMonitor::default();
     let mut first_body = None;

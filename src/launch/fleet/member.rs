@@ -59,8 +59,8 @@ impl Member {
         }
     }
 
-    /// Sends an order that is answered. Not cancel safe: the answer would be mistaken for the
-    /// answer to the next order.
+    /// Sends an order and waits for its answer. Not cancel safe: after a cancellation, the answer
+    /// would be mistaken for the answer to the next order.
     pub(super) async fn ask(&self, order: Order) -> Result<Answer, Failure> {
         let mut answers = self.answers.lock().await;
         self.outbox.send(&order);

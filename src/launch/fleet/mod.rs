@@ -1,5 +1,5 @@
-//! One bench over many hosts. A [`Leader`] is a launcher whose roles run on workers, and they meet
-//! only in the bucket.
+//! Runs one bench on many hosts. A [`Leader`] is a launcher whose roles run on workers. The leader
+//! and the workers communicate only through the bucket.
 //!
 //! The leader [`claim`]s a [`run`] by creating its [`manifest`], and workers [`join`] the run. Each
 //! worker then has a [`link`] to the leader, which carries the [`protocol`]. Before and after a
@@ -32,7 +32,7 @@ pub(crate) use worker::work;
 /// The mean pause between two reads of an object that another host writes.
 const POLL: Duration = Duration::from_millis(500);
 
-/// The mean pause between two writes of a host that has nothing urgent to say.
+/// The mean pause between two writes of a host that has no urgent message to send.
 const HEARTBEAT: Duration = Duration::from_secs(2);
 
 /// A host that writes nothing for this long is lost.

@@ -11,7 +11,7 @@ use super::clocks::{Beacon, Probe};
 use crate::model::events::{Event, Requests};
 use crate::model::role::Role;
 
-/// The number of a role among all that its worker got.
+/// Identifies a role among all the roles that one worker was ordered to start.
 pub(super) type RoleId = usize;
 
 /// A message from the leader to a worker.

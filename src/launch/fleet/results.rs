@@ -15,12 +15,12 @@ use crate::model::units::Rate;
 use crate::output::prepare_file;
 use s3mq_queue::storage::{Prefix, Store};
 
-/// Files in transit at a time, each with one part in memory.
+/// How many files are transferred at once. Each transfer holds one part of its file in memory.
 pub(super) const TRANSFERS: usize = 8;
 
 const SUMMARY: &str = "summary.csv";
 
-/// What shows that a file has changed.
+/// The metadata that is compared to detect that a file has changed.
 #[derive(PartialEq)]
 struct FileVersion {
     length: u64,
@@ -39,7 +39,7 @@ struct StoredFile {
 /// The results that the leader has stored so far.
 #[derive(Default)]
 pub(super) struct Published {
-    /// Where this run has measured rates.
+    /// The local directories into which this run has written the results of rates.
     pub(super) directories: BTreeSet<PathBuf>,
     files: BTreeMap<String, StoredFile>,
 }
@@ -122,8 +122,8 @@ fn rate_of(name: &str) -> Option<Rate> {
     rate.parse().ok()
 }
 
-/// The results that the summaries of `directories` list, by their names below `root`. Files of the
-/// user and of earlier benches stay on this host.
+/// Finds the result files of the rates that each directory's summary lists. Names are relative to
+/// `root`. Files of the user and of earlier benches are left out, so that they aren't uploaded.
 fn results_in(root: &Path, directories: &BTreeSet<PathBuf>) -> io::Result<LocalFiles> {
     let mut paths = Vec::new();
     for directory in directories {

@@ -24,7 +24,7 @@ use crate::exit::Failure;
 use crate::output::PartialFile;
 use s3mq_queue::storage::{Prefix, Store};
 
-/// Who leads the run, and how far it is.
+/// The object that names the run's leader and its current phase.
 pub(super) const MANIFEST: &str = "run.json";
 /// The directory of all that is needed only while the run lasts.
 pub(super) const FLEET: &str = "fleet";
@@ -36,7 +36,7 @@ pub(super) const PART_BYTES: u64 = 8 << 20;
 
 /// How many answers must lack an object before it counts as absent.
 const ABSENCE_CHECKS: usize = 3;
-/// The pause between these requests, which outlasts a write.
+/// The pause between two checks for an absent object. It is longer than a write takes.
 const PAUSE_BETWEEN_CHECKS: Duration = Duration::from_millis(200);
 
 /// The name of a file's part. The first has the name of the file.
@@ -55,7 +55,7 @@ pub(super) struct ListedObject {
     pub(super) e_tag: Option<String>,
 }
 
-/// The place of a run. Cheap to clone.
+/// The bucket and the prefix that hold a run's objects. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Run {
     pub(super) bucket: Arc<dyn Bucket>,
@@ -180,7 +180,8 @@ impl Run {
         Ok(count)
     }
 
-    /// Stores a file, and returns the number of its parts. The last part, and no other, is short.
+    /// Uploads a file in parts, and returns their number. The last part is always shorter than
+    /// `PART_BYTES`, and may be empty. A download recognises the end of the file by this.
     pub(super) async fn upload(&self, path: &std::path::Path, name: &str) -> Result<u32, Failure> {
         let unreadable =
             |error| Failure::runtime(format!("cannot read {}: {error}", path.display()));

@@ -77,7 +77,8 @@ pub(crate) async fn work(
     drop(session.command_senders);
     session.roles.join_all().await;
 
-    // If this worker was frozen, the leader may be silent because it has given up on it.
+    // The link may have broken because this worker was frozen, and the leader ended the run without
+    // it. In that case, don't blame the leader for being silent.
     if is_broken && timeout(GRACE, is_over(run)).await == Ok(true) {
         return Err(Failure::runtime(format!(
             "{run} has ended without this worker; see the leader's output"
@@ -226,8 +227,9 @@ impl Session<'_> {
         Ok(())
     }
 
-    /// An anchor of this host that tells the leader's time, and has the same origin as the
-    /// leader's. `origin_us` is by the leader's clock, and this host's is `offset_us` ahead of it.
+    /// Builds an anchor that converts this host's monotonic clock to the leader's time, with the
+    /// same origin as the leader's anchor. `origin_us` is a time on the leader's clock. This host's
+    /// clock is `offset_us` ahead of the leader's.
     fn anchor_at(&self, origin_us: i64, offset_us: i64) -> io::Result<Anchor> {
         let local_origin_us = origin_us.saturating_add(offset_us);
         let monotonic_ns = self
@@ -295,7 +297,7 @@ async fn apply_command(
 
 /// Sends a role's event to the leader: `Ready` at once, and any other with the next heartbeat.
 fn report_event(id: RoleId, mut event: Event, correction_us: i64, outbox: &Outbox) {
-    // The role mistakes the correction of its clock for a step of the wall clock.
+    // Subtract the clock correction, which the role has mistaken for a jump of the wall clock.
     match &mut event {
         Event::Produced(produced) => produced.summary.wall_clock_step_us -= correction_us,
         Event::Consumed(consumed) => consumed.summary.wall_clock_step_us -= correction_us,

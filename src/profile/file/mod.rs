@@ -1,5 +1,5 @@
-//! A profile as the TOML file of `--config`. What isn't known is a comment to fill in, and a
-//! warning.
+//! Writes a profile as a TOML file for `--config`. An option whose value is unknown is commented
+//! out for the user to fill in, and causes a warning.
 //!
 //! The file names neither the cluster nor the topic as an option, so that a bench with this file
 //! can't write to them by accident.
@@ -141,7 +141,7 @@ impl Profile {
         }
     }
 
-    /// Warns of what the sampled records have, and a table's messages can't have.
+    /// Warns if the sampled records use features that a table's messages don't support.
     fn warn_of_record_features(&self, file: &mut File) {
         self.warn_of_records(
             file,

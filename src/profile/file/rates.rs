@@ -104,7 +104,7 @@ impl Profile {
         file.line(&format!("average-rate = {rate}"));
     }
 
-    /// Warns of what the rates leave out, and of what they count although it is no message.
+    /// Warns if the rates may miss some traffic, or may count offsets that hold no message.
     fn warn_of_biases(&self, file: &mut File) {
         let window_ms = length(&self.window.times_ms);
         if window_ms < DAY_MS {
@@ -177,7 +177,8 @@ impl Profile {
         number(offset_rate * self.message_share())
     }
 
-    /// Says why a rate that was found is left open.
+    /// Explains that the user must fill in a rate, because timestamps that are out of order make
+    /// the calculated rate unreliable.
     fn out_of_order_clause(&self, offset_rate: f64) -> String {
         format!(
             "timestamps are out of order, so the rate of {} that they give may be far off{}",
@@ -186,7 +187,8 @@ impl Profile {
         )
     }
 
-    /// Helps the user to fill in a rate. The clause is empty if nothing arrived during the profile.
+    /// A clause that states the rate observed during profiling, as a hint for filling in a rate. It
+    /// is empty if no record arrived in that time.
     fn current_rate_clause(&self) -> String {
         if self.current_rate > 0.0 {
             format!(
