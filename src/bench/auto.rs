@@ -1,12 +1,12 @@
-//! `--duration auto`: looks at a running rate now and then, and says when its objective is decided.
+//! `--duration auto`: periodically checks whether the objective of a running rate is decided.
 
 use crate::analysis::Assertion;
 use crate::measure::{Sections, Trend};
 use crate::model::units::Rate;
 
-/// The time of the first look, in seconds after the start.
+/// The time of the first check, in seconds after the start.
 const FIRST_LOOK_SECONDS: f64 = 10.0;
-/// Looks become rarer by this factor, because each look is another chance to be wrong.
+/// Checks become rarer by this factor, because each check is another chance to stop wrongly.
 const SPACING: f64 = 1.2;
 /// The confidence needed to stop early. It is above that of the result, because each check is
 /// another chance to stop wrongly.
@@ -31,7 +31,8 @@ impl StoppingRule {
         }
     }
 
-    /// Whether the run may end, `seconds` after its start. Always false while no look is due.
+    /// Whether the run may end, `seconds` after its start. Always false until the next check is
+    /// due.
     pub(super) fn is_decided(
         &mut self,
         seconds: f64,

@@ -61,7 +61,7 @@ impl Session {
         let report = match self.write_report(results, &answer) {
             Ok(file) => Some(file),
             Err(error) => {
-                // This is only a warning, because the results are whole without their report.
+                // This is only a warning, because the result files are complete without the report.
                 self.warn_of_report(results.is_partial, &error);
                 None
             }
@@ -97,7 +97,7 @@ impl Session {
     }
 
     fn warn_of_report(&self, is_partial: bool, error: &dyn Display) {
-        // A command that has failed gives no warning, because its own error says more.
+        // A failed command omits this warning, because its own error is more informative.
         if !is_partial || self.stop.is_cancelled() {
             eprint_warning(&format!("no report: {error}"));
         }

@@ -72,7 +72,7 @@ impl Console {
         }
     }
 
-    /// Says for how long a command sends at most, if that is more than a minute. `explanation` is
+    /// Prints the maximum sending time of a command, if it exceeds a minute. `explanation` is
     /// appended to the sentence, and may be empty.
     pub(crate) fn announce(&self, seconds: f64, explanation: &str) {
         if seconds > 60.0 && !self.quiet {

@@ -1,5 +1,5 @@
-//! How long a rate has to run to have enough messages: one of each producer, and ten beyond each
-//! percentile of the objective.
+//! How long a rate has to run to have enough messages. Each producer must send at least one
+//! message, and ten messages must lie beyond each percentile of the objective.
 
 use crate::analysis::Assertion;
 use crate::exit::Failure;

@@ -88,8 +88,8 @@ impl PreviousResults {
     }
 }
 
-/// The mark which says that a directory's results are older than its latest command. The first rate
-/// that the command finishes removes it.
+/// A marker file, which shows that a directory's results are older than the latest command run
+/// there. The marker is removed when that command finishes its first rate.
 #[derive(Default)]
 pub(crate) struct OutdatedMark {
     /// The mark's file, if this command has written it.
@@ -157,8 +157,8 @@ pub(super) fn discard_finished(directory: &Path, rates: &[Rate]) -> io::Result<(
     remove_ours(files_of(directory, rates, FileState::Finished))
 }
 
-/// Removes the partial files of these rates. A partial file may end anywhere, so its name alone
-/// decides.
+/// Removes the partial files of these rates. They are recognised by name alone, because their
+/// content may be truncated at any point.
 pub(super) fn discard_partial(directory: &Path, rates: &[Rate]) -> io::Result<()> {
     for file in files_of(directory, rates, FileState::Partial) {
         output::remove_if_exists(&file)?;

@@ -1,5 +1,5 @@
-//! The result files of one rate. All are written as partial, and get their names together when the
-//! rate is finished. Until then, the files of an earlier run of the rate stay.
+//! The result files of one rate. They are written under partial names, and are renamed together
+//! when the rate is finished. Until then, the files of an earlier run of the rate are kept.
 
 use std::fs::File;
 use std::io::{self, BufReader, Write};

@@ -199,7 +199,7 @@ impl Roles {
         first
     }
 
-    /// When the first timeout of a consumer for catching up, or for ending, passes.
+    /// The earliest deadline by which a running consumer must catch up or exit.
     pub(super) fn drain_deadline(&mut self) -> Option<Instant> {
         self.running()
             .filter_map(|process| process.drain_deadline())

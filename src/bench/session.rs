@@ -22,7 +22,7 @@ const PUBLISH_GRACE: Duration = Duration::from_secs(5);
 
 /// The resources of one command, which all of its sweeps share.
 pub(crate) struct Session {
-    /// The transports. The one whose turn it is comes first.
+    /// The transports. The first in the list is the transport that is currently measured.
     pub(crate) sides: Vec<Side>,
     pub(crate) launcher: Box<dyn Launcher>,
     /// The options as they were given, without the defaults that depend on others.

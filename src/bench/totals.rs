@@ -1,5 +1,5 @@
-//! The summary of all processes of a role. Counts are summed. Durations that ran in parallel give
-//! their maximum. Percentiles come from the merged histograms.
+//! The summary of all processes of a role. Counts are summed. For durations that ran in parallel,
+//! the maximum is taken. Percentiles come from the merged histograms.
 
 use crate::measure::{Integrity, Percentiles, Sample};
 use crate::model::config::RunArgs;

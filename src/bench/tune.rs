@@ -1,5 +1,5 @@
-//! Runs one rate with several commit intervals, with and without group commit where either may
-//! serve, to find the cheapest that meets the objective.
+//! Runs one rate with several commit intervals, to find the cheapest setting that meets the
+//! objective. An interval is tried both with and without group commit if either could be better.
 
 use std::cmp::Ordering;
 

@@ -18,7 +18,7 @@ pub(super) struct Evidence<'a> {
     pub(crate) trend: Trend,
     pub(crate) commit_interval: Duration,
     pub(crate) interval_seconds: f64,
-    /// The longest time that the bench stood still. An embedded store stands still with it.
+    /// The longest pause of the bench process. Such a pause also stops an embedded store.
     pub(crate) bench_pause_seconds: f64,
     pub(crate) producers: &'a [Process<Produced>],
     pub(crate) consumers: &'a [Process<Consumed>],
@@ -226,8 +226,8 @@ impl Evidence<'_> {
     /// The reason to give if the consumer was far behind when the producers ended.
     fn lag(&self) -> Option<String> {
         let at_end = self.last_sending_row()?;
-        // The lag only counts as far as there is a backlog, because a table with rare keys has a
-        // lag even while nothing is due.
+        // The lag is capped at the backlog's length in seconds, because a table whose keys are rare
+        // shows a lag even while no message is due.
         let backlog_seconds = at_end.backlog as f64 / self.rate.per_second();
         let lag_seconds = (at_end.lag_us? as f64 / 1e6).min(backlog_seconds);
 

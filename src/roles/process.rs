@@ -1,4 +1,5 @@
-//! A role as a process: it ends in order after a signal, and writes its events to standard output.
+//! Runs a role as a process, which shuts down gracefully after a signal and writes its events to
+//! standard output.
 
 use std::time::Duration;
 

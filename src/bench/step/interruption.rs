@@ -1,5 +1,5 @@
-//! Ends an interrupted rate within seconds, as if it had been that short, so that the messages
-//! under way count too.
+//! Ends an interrupted rate within seconds. The schedule is shortened instead of aborted, so that
+//! the messages in flight are still measured.
 
 use std::time::Duration;
 

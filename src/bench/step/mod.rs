@@ -388,8 +388,8 @@ impl Step<'_> {
         arrivals.next.us
     }
 
-    /// Once the `stopping_rule` finds the rate decided, ends the schedule with the first commit
-    /// interval that all producers can still be told of.
+    /// Ends the schedule once the `stopping_rule` finds the rate decided. The new end is the
+    /// earliest end of a commit interval that leaves enough time to notify all producers.
     async fn end_if_decided(
         &self,
         stopping_rule: &mut Option<StoppingRule>,

@@ -1,4 +1,4 @@
-//! Ages the tables of a rate before it is measured.
+//! Fills the tables of a rate with a history of versions before the rate is measured.
 
 use super::{Step, idle_timeout};
 use crate::bench::BenchError;

@@ -181,8 +181,8 @@ fn add_costs(step: &mut StepReport, info: &RunInfo, loads_in_thirds: Option<[Loa
     step.polling_usd_per_month = RunContext::new(info).polling_usd(step);
 }
 
-/// Says what kept a rate from being sustained. Our own limits come first, since they make transfers
-/// slow too.
+/// Records the bottleneck that kept a rate from being sustained. The client's own limits are
+/// checked before the bandwidth, because they also make transfers slow.
 fn name_limit(
     step: &mut StepReport,
     commit_interval: Duration,
@@ -222,7 +222,7 @@ fn name_limit(
 /// Whether slow messages were held up longer before their data file was stored than after a
 /// consumer had their log entry. The commit interval doesn't count as being held up.
 fn waits_most_before_the_commit(consumer: &ConsumerSummary, commit_interval: Duration) -> bool {
-    // Without a measured message, nothing speaks against the uploads.
+    // If no message was measured, the uploads can't be ruled out as the bottleneck.
     if consumer.stages.is_empty() {
         return true;
     }

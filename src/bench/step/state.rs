@@ -64,8 +64,8 @@ impl StepState {
 
     /// Whether the latency has been growing since the warm-up.
     pub(super) fn trend(&self, run: &RunArgs) -> Trend {
-        // The commits of a consumer that is still behind after its pause are left out, so the rest
-        // says too little.
+        // Commits aren't recorded while a consumer is catching up after its pause, and the
+        // remaining commits aren't enough to show a trend.
         if self.timeline.is_paused_while_sending() {
             return Trend::Unknown;
         }

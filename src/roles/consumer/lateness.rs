@@ -27,8 +27,8 @@ impl Sealed {
 /// Follows the commits that a consumer of a bench gets.
 pub(super) struct LatenessTracker {
     interval_us: i64,
-    /// When the first batch of each producer was closed. Its commit intervals end at whole
-    /// intervals from then.
+    /// When the first batch of each producer was closed. The producer's later commit intervals end
+    /// at multiples of the interval after this time.
     first_sealed_us: BTreeMap<i32, i64>,
     received: u64,
     pub(super) lateness: Lateness,

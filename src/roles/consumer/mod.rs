@@ -259,7 +259,8 @@ impl<Batch: Delivery, Error: Send, S: Sink<Batch = Batch>> Consumer<'_, '_, Batc
         Ok(())
     }
 
-    /// Returns why the consumer ends, if it has all messages or is stopped while it finds that out.
+    /// Returns the reason to end if the consumer has received all messages, or if it is stopped
+    /// during this check.
     async fn check_end(&mut self, seen: Seen) -> Result<Option<Ended>, ConsumeError<Error>> {
         let until = match self.settings.expected_messages {
             Some(messages) => Until::Messages(messages),

@@ -1,4 +1,4 @@
-//! What a consumer says at its end, and its exit code.
+//! The final warnings and the exit code of a consumer.
 
 use std::time::Duration;
 

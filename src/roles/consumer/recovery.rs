@@ -7,8 +7,8 @@ use s3mq_clock::Anchor;
 /// Follows the stalls of a store.
 #[derive(Debug, Default)]
 pub(super) struct Recovery {
-    /// The first answers after the stalls that the consumer hasn't caught up with, in Unix
-    /// microseconds.
+    /// When the store first answered after each stall, in Unix microseconds. An entry is removed
+    /// once the consumer has caught up after that stall.
     behind_us: Vec<i64>,
     longest_us: Option<i64>,
 }

@@ -242,9 +242,9 @@ impl<'a> Tally<'a> {
         self.catch_up.as_ref().is_some_and(CatchUp::is_behind)
     }
 
-    /// Begins the pause if it is due and a batch is the first at its `position`. Then everything
-    /// before it was delivered, and the position is read again after the pause. Returns the length
-    /// of the pause.
+    /// Begins the pause if it is due, and returns its length. A pause only begins with the first
+    /// batch at a `position`: all earlier positions have then been delivered, and this position is
+    /// read again after the pause.
     pub(super) fn begin_pause(
         &mut self,
         position: u64,

@@ -10,8 +10,8 @@
 use crate::measure::Meter;
 use crate::transport::Delivery;
 
-/// Places the warm-up of a subscription's consumer that has just got its `first` delivery, and
-/// that no bench has told when the run started.
+/// Sets the warm-up period when a subscription's consumer gets its `first` delivery. This is only
+/// needed if no bench has told the consumer when the run started.
 pub(super) fn place_for_subscription(meter: &mut Meter, first: &impl Delivery) {
     let head = first.head();
     let Some(stream) = head.stream else {
