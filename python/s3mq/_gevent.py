@@ -15,6 +15,9 @@ T = TypeVar("T")
 _READABLE = 1
 # The main thread's hub, once that thread has used s3mq. gevent doesn't tell it to other threads.
 _main_hub: Any = None
+# The native ids of the real threads that s3mq has started. They never wait in a hub, because a hub that wakes up after
+# the interpreter has ended crashes the process.
+_own_threads: set[int] = set()
 
 
 def _gevent() -> Any:
@@ -30,9 +33,15 @@ def has_green_threads() -> bool:
     return _has_patched("threading")
 
 
+def _is_in_own_thread() -> bool:
+    return threading.get_native_id() in _own_threads
+
+
 def is_cooperative() -> bool:
     """Whether other greenlets may need this thread. After `patch_all(thread=False)`, they are in the main thread."""
-    return has_green_threads() or (_has_patched("socket") and threading.current_thread() is threading.main_thread())
+    if has_green_threads():
+        return not _is_in_own_thread()
+    return _has_patched("socket") and threading.current_thread() is threading.main_thread()
 
 
 def is_in_hub() -> bool:
@@ -64,7 +73,23 @@ def start_thread(work: Callable[[], None], name: str) -> None:
     elif _main_hub is not None:
         _main_hub.loop.run_callback_threadsafe(_gevent().spawn, work)
     else:
-        _gevent().monkey.get_original("_thread", "start_new_thread")(work, ())
+        _gevent().monkey.get_original("_thread", "start_new_thread")(_run_own_thread, (work,))
+
+
+def _run_own_thread(work: Callable[[], None]) -> None:
+    thread_id = threading.get_native_id()
+    _own_threads.add(thread_id)
+    try:
+        work()
+    finally:
+        _own_threads.remove(thread_id)
+
+
+def _sleep(seconds: float, *, keeps_hub_alive: bool) -> None:
+    if _is_in_own_thread():
+        _gevent().monkey.get_original("time", "sleep")(seconds)
+    else:
+        _gevent().sleep(seconds, ref=keeps_hub_alive)
 
 
 def repeat(work: Callable[[], None], seconds: float) -> None:
@@ -72,8 +97,7 @@ def repeat(work: Callable[[], None], seconds: float) -> None:
 
     def run() -> None:
         while True:
-            # The hub of another thread would end for lack of work.
-            _gevent().sleep(seconds, ref=not _is_in_main_thread())
+            _sleep(seconds, keeps_hub_alive=False)
             work()
 
     start_thread(run, "s3mq-timer")
@@ -88,7 +112,7 @@ def sleep_until(is_done: Callable[[], bool], deadline: float | None) -> bool:
     while not is_done():
         if deadline is not None and monotonic() >= deadline:
             return False
-        _gevent().sleep(seconds)
+        _sleep(seconds, keeps_hub_alive=True)
         seconds = min(seconds + 0.001, 0.02)
     return True
 

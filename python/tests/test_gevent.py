@@ -1,6 +1,7 @@
 """Processes that gevent or eventlet has patched."""
 
 import signal
+import sys
 import textwrap
 
 import pytest
@@ -161,6 +162,25 @@ def test_the_pool_and_greenlets_add_callbacks_and_wait_for_them(python: Run, pat
         print(len(called))
     """
     assert end(python(PATCHES[patch] + textwrap.dedent(code))) == (0, "pool greenlet\n402\n", "")
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="uses the C library's exit handlers")
+@pytest.mark.parametrize("patch", PATCHES)
+def test_a_slow_exit_is_clean_if_only_the_pool_has_used_s3mq(python: Run, patch: str) -> None:
+    code = """
+        import ctypes, gevent, s3mq
+
+        # The process outlives the interpreter by half a second, as it may on a busy machine.
+        libc = ctypes.CDLL(None)
+        libc.__cxa_atexit(libc.usleep, ctypes.c_void_p(500_000), None)
+
+        def send():
+            with s3mq.Queue("orders").producer() as producer:
+                producer.send("a").add_done_callback(lambda _: print("committed"))
+
+        gevent.get_hub().threadpool.apply(send)
+    """
+    assert end(python(PATCHES[patch] + textwrap.dedent(code))) == (0, "committed\n", "")
 
 
 def test_threads_of_the_pool_leave_no_files_open(python: Run) -> None:
