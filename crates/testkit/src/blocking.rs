@@ -15,11 +15,16 @@ use std::task::{Context, Poll, Waker};
 use corosensei::stack::DefaultStack;
 use corosensei::{Coroutine, CoroutineResult, Yielder};
 
-/// The size of a stack of tokio's threads.
+/// A coroutine's stack is as large as the stack of a thread of tokio.
 const STACK_BYTES: usize = 2 << 20;
 
-/// How the running coroutine suspends itself, and the waker of the task that resumes it.
-type Running = (NonNull<Yielder<Waker, ()>>, Waker);
+/// The coroutine that is running now.
+struct Running {
+    /// Suspends the coroutine.
+    yielder: NonNull<Yielder<Waker, ()>>,
+    /// Wakes the task that resumes the coroutine.
+    waker: Waker,
+}
 
 thread_local! {
     static RUNNING: Cell<Option<Running>> = const { Cell::new(None) };
@@ -27,12 +32,14 @@ thread_local! {
 
 /// Starts the work as a task. If the world ends first, the coroutine's stack is unwound.
 pub(crate) fn unblock(work: Box<dyn FnOnce() + Send>) -> impl Future<Output = ()> + Send {
-    let mut coroutine =
-        Coroutine::with_stack(DefaultStack::new(STACK_BYTES).unwrap(), |yielder, waker| {
-            let _leave = Leave;
-            RUNNING.set(Some((NonNull::from(yielder), waker)));
-            work();
-        });
+    let stack = DefaultStack::new(STACK_BYTES).unwrap();
+    let mut coroutine = Coroutine::with_stack(stack, |yielder, waker| {
+        let _leave = Leave;
+        let yielder = NonNull::from(yielder);
+        RUNNING.set(Some(Running { yielder, waker }));
+        work();
+    });
+
     let task = tokio::task::spawn_local(poll_fn(move |context| {
         match coroutine.resume(context.waker().clone()) {
             CoroutineResult::Yield(()) => Poll::Pending,
@@ -45,8 +52,9 @@ pub(crate) fn unblock(work: Box<dyn FnOnce() + Send>) -> impl Future<Output = ()
     }
 }
 
+/// Polls the future until it is ready, and suspends the running coroutine between the polls.
 pub(crate) fn block_on(mut future: Pin<&mut dyn Future<Output = ()>>) {
-    let (yielder, mut waker) = RUNNING
+    let Running { yielder, mut waker } = RUNNING
         .take()
         .expect("only the work of `s3mq_seam::spawn_blocking` may block");
     while future
@@ -64,9 +72,10 @@ pub(crate) fn block_on(mut future: Pin<&mut dyn Future<Output = ()>>) {
         let yielder = unsafe { yielder.as_ref() };
         waker = yielder.suspend(());
     }
-    RUNNING.set(Some((yielder, waker)));
+    RUNNING.set(Some(Running { yielder, waker }));
 }
 
+/// A guard that clears `RUNNING` when a coroutine ends.
 struct Leave;
 
 impl Drop for Leave {

@@ -7,7 +7,7 @@
 //!
 //! | to test with | use |
 //! |---|---|
-//! | a store with faults, a latency model or a thin line | [`S3`], which starts the embedded server |
+//! | a store with faults, a latency model or little bandwidth | [`S3`], the embedded server |
 //! | objects that the test changes, and clients that freeze | [`bucket`], alone or behind an [`S3`] |
 //! | whole commands and their children | [`process`] |
 //!
@@ -43,10 +43,13 @@ pub fn seeds(default: Range<u64>) -> Range<u64> {
     let Ok(seeds) = std::env::var("S3MQ_SIMULATION_SEEDS") else {
         return default;
     };
-    let parsed = seeds
-        .split_once("..")
-        .and_then(|(first, end)| Some(first.parse().ok()?..end.parse().ok()?));
-    parsed
-        .filter(|seeds| !seeds.is_empty())
-        .expect("set S3MQ_SIMULATION_SEEDS to FIRST..END, such as 7..8")
+    parse_seeds(&seeds).expect("set S3MQ_SIMULATION_SEEDS to FIRST..END, such as 7..8")
+}
+
+/// Parses `FIRST..END`. An empty range is refused, since a test would pass without running a case.
+fn parse_seeds(text: &str) -> Option<Range<u64>> {
+    let (first, end) = text.split_once("..")?;
+    let first = first.parse().ok()?;
+    let end = end.parse().ok()?;
+    (first < end).then_some(first..end)
 }

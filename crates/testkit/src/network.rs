@@ -20,6 +20,7 @@ use object_store::client::{
 };
 use tokio::io::{DuplexStream, duplex};
 use tokio::sync::mpsc;
+use tokio::time::error::Elapsed;
 use tokio::time::{sleep, timeout};
 
 use crate::world::state;
@@ -29,7 +30,7 @@ const FIRST_PORT: u16 = 10_000;
 const BUFFER_BYTES: usize = 64 << 10;
 
 pub(crate) struct Network {
-    /// The servers, from `FIRST_PORT` on.
+    /// The servers. A server's port is `FIRST_PORT` plus its index.
     servers: RefCell<Vec<Arc<dyn HttpService>>>,
     listeners: RefCell<BTreeMap<SocketAddr, mpsc::UnboundedSender<DuplexStream>>>,
     round_trip: Cell<Duration>,
@@ -63,7 +64,7 @@ pub(crate) fn serve(service: Arc<dyn HttpService>) -> SocketAddr {
 /// Returns the address of a new server, and the connections that clients open to it.
 pub fn listen() -> (SocketAddr, mpsc::UnboundedReceiver<DuplexStream>) {
     let (connect, accept) = mpsc::unbounded_channel();
-    let address = serve(Arc::new(Listener));
+    let address = serve(Arc::new(PipeClient));
     state()
         .network
         .listeners
@@ -74,65 +75,58 @@ pub fn listen() -> (SocketAddr, mpsc::UnboundedReceiver<DuplexStream>) {
 
 /// Opens a connection; `None` if nobody listens at the address.
 pub fn connect(address: SocketAddr) -> Option<DuplexStream> {
-    let (ours, theirs) = duplex(BUFFER_BYTES);
-    state()
-        .network
-        .listeners
-        .borrow()
-        .get(&address)?
-        .send(theirs)
-        .ok()
-        .map(|()| ours)
+    let (client_end, server_end) = duplex(BUFFER_BYTES);
+    let state = state();
+    let listeners = state.network.listeners.borrow();
+    listeners.get(&address)?.send(server_end).ok()?;
+    Some(client_end)
 }
 
 /// An HTTP client of this network. The timeout limits the wait for each piece of an answer.
 pub fn client(timeout: Duration) -> HttpClient {
-    HttpClient::new(Client(timeout))
+    HttpClient::new(Client { timeout })
 }
 
 #[derive(Debug)]
-struct Client(Duration);
+struct Client {
+    timeout: Duration,
+}
 
 #[async_trait]
 impl HttpService for Client {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        let limit = self.0;
-        let timed_out =
-            |_| HttpError::new(HttpErrorKind::Timeout, io::Error::from(ErrorKind::TimedOut));
-        let (head, body) = timeout(limit, send(request))
-            .await
-            .map_err(timed_out)??
-            .into_parts();
-        let frames = stream::try_unfold(body, move |mut body| async move {
-            let frame = timeout(limit, body.frame())
-                .await
-                .map_err(timed_out)?
-                .transpose()?;
-            Ok(frame.map(|frame| (frame, body)))
-        });
-        Ok(HttpResponse::from_parts(
-            head,
-            HttpResponseBody::new(StreamBody::new(frames)),
-        ))
+        let limit = self.timeout;
+        let answer = timeout(limit, send(request)).await.map_err(timed_out)??;
+        Ok(answer.map(|body| with_frame_timeout(body, limit)))
     }
 }
 
-async fn send(request: HttpRequest) -> Result<HttpResponse, HttpError> {
-    let index = request
-        .uri()
-        .port_u16()
-        .and_then(|port| port.checked_sub(FIRST_PORT));
-    let server = index.and_then(|index| {
-        state()
-            .network
-            .servers
-            .borrow()
-            .get(usize::from(index))
-            .cloned()
+/// Makes a body fail if any of its frames takes longer than `limit` to arrive.
+fn with_frame_timeout(body: HttpResponseBody, limit: Duration) -> HttpResponseBody {
+    let frames = stream::try_unfold(body, move |mut body| async move {
+        match timeout(limit, body.frame()).await.map_err(timed_out)? {
+            Some(frame) => Ok(Some((frame?, body))),
+            None => Ok(None),
+        }
     });
+    HttpResponseBody::new(StreamBody::new(frames))
+}
+
+/// Waits for a round trip, and then hands the request to its server.
+async fn send(request: HttpRequest) -> Result<HttpResponse, HttpError> {
+    let server = request.uri().port_u16().and_then(server_at);
     let round_trip = state().network.round_trip.get();
     sleep(round_trip).await;
     server.ok_or_else(refused)?.call(request).await
+}
+
+fn server_at(port: u16) -> Option<Arc<dyn HttpService>> {
+    let index = usize::from(port.checked_sub(FIRST_PORT)?);
+    state().network.servers.borrow().get(index).cloned()
+}
+
+fn timed_out(_: Elapsed) -> HttpError {
+    HttpError::new(HttpErrorKind::Timeout, io::Error::from(ErrorKind::TimedOut))
 }
 
 fn refused() -> HttpError {
@@ -145,30 +139,33 @@ fn refused() -> HttpError {
 /// The extension by which the queue watches the body of a request.
 type WatchBody = Arc<dyn Fn(HttpRequestBody) -> HttpResponseBody + Send + Sync>;
 
-/// Opens a connection to a server for each request.
+/// Sends requests to a server that has called [`listen`], each through a new connection.
 #[derive(Debug)]
-struct Listener;
+struct PipeClient;
 
 #[async_trait]
-impl HttpService for Listener {
+impl HttpService for PipeClient {
     async fn call(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let broken = |error| HttpError::new(HttpErrorKind::Interrupted, error);
         let uri = request.uri().clone();
-        let stream =
-            connect((Ipv4Addr::LOCALHOST, uri.port_u16().unwrap()).into()).ok_or_else(refused)?;
+        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, uri.port_u16().unwrap()));
+        let stream = connect(address).ok_or_else(refused)?;
         let (mut sender, connection) = http1::handshake(TokioIo::new(stream))
             .await
             .map_err(broken)?;
         tokio::spawn(connection);
-        request
-            .headers_mut()
-            .insert(HOST, uri.authority().unwrap().as_str().parse().unwrap());
+
+        // HTTP/1.1 has the host in a header, and only the path and the query in the request line.
+        let host = uri.authority().unwrap().as_str().parse().unwrap();
+        request.headers_mut().insert(HOST, host);
         *request.uri_mut() = uri.path_and_query().unwrap().clone().into();
+
         let watch = request
             .extensions_mut()
             .remove::<WatchBody>()
             .unwrap_or_else(|| Arc::new(HttpResponseBody::new));
         let request = request.map(&*watch);
+
         let answer = sender.send_request(request).await.map_err(broken)?;
         Ok(answer.map(|body| HttpResponseBody::new(body.map_err(broken))))
     }

@@ -17,7 +17,7 @@ use futures::future::Shared;
 use s3mq_seam::{BoxFuture, Child, Process, Started};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, DuplexStream, duplex};
 use tokio::sync::{Mutex, mpsc};
-use tokio::task::AbortHandle;
+use tokio::task::{AbortHandle, JoinError};
 use tokio_util::sync::CancellationToken;
 
 use crate::world::state;
@@ -45,22 +45,23 @@ pub fn set_program(program: Program) {
     state().processes.program.set(Some(program));
 }
 
-/// Starts a process. It has these variables, and those of earlier processes that don't begin with
-/// `S3MQ_`.
+/// Starts a process with these variables. It also inherits the variables of earlier processes,
+/// except for the names that begin with `S3MQ_`.
 pub fn start(arguments: &[String], environment: &[(String, String)]) -> Started {
     let Processes {
         program,
         started,
         inherited,
     } = &state().processes;
-    let (program, mut inherited) = (
-        program.get().expect("call `set_program` first"),
-        inherited.borrow_mut(),
-    );
+    let program = program.get().expect("call `set_program` first");
+
+    let mut inherited = inherited.borrow_mut();
     inherited.retain(|name, _| !name.starts_with("S3MQ_"));
     inherited.extend(environment.iter().cloned());
-    let ((to_stdin, stdin), (stdout, from_stdout), (stderr, from_stderr)) =
-        (duplex(usize::MAX), pipe(), pipe());
+
+    let (to_stdin, stdin) = duplex(usize::MAX);
+    let (stdout, from_stdout) = pipe();
+    let (stderr, from_stderr) = pipe();
     let terminated = CancellationToken::new();
     let inside = Arc::new(Inside {
         environment: inherited.clone(),
@@ -70,20 +71,15 @@ pub fn start(arguments: &[String], environment: &[(String, String)]) -> Started 
         terminated: terminated.clone(),
     });
     started.borrow_mut().push(inside.clone());
+
     let arguments = arguments.to_vec();
     let task = tokio::spawn(CURRENT.scope(inside, async move {
         let _open_until_the_end = (stdout, stderr);
         program(arguments).await
     }));
     let abort = task.abort_handle();
-    let status = task.map(|ended| match ended {
-        Ok(code) => ExitStatus::from_raw(i32::from(code) << 8),
-        Err(error) => ExitStatus::from_raw(if error.is_panic() {
-            PANICKED << 8
-        } else {
-            SIGKILL
-        }),
-    });
+    let status = task.map(exit_status);
+
     Started {
         child: Box::new(Outside {
             terminated,
@@ -96,31 +92,40 @@ pub fn start(arguments: &[String], environment: &[(String, String)]) -> Started 
     }
 }
 
+/// The status of a process whose main task has ended. A raw status has the signal in its lowest
+/// byte, and the exit code in the next byte.
+fn exit_status(ended: Result<u8, JoinError>) -> ExitStatus {
+    match ended {
+        Ok(code) => ExitStatus::from_raw(i32::from(code) << 8),
+        Err(error) if error.is_panic() => ExitStatus::from_raw(PANICKED << 8),
+        Err(_) => ExitStatus::from_raw(SIGKILL),
+    }
+}
+
+/// The process that the current task belongs to, or else the oldest running process.
 pub(crate) fn current() -> Option<Arc<dyn Process>> {
-    let oldest = || {
-        state()
-            .processes
-            .started
-            .borrow()
-            .iter()
-            .find(|one| one.stdout.strong_count() > 0)
-            .cloned()
-    };
-    Some(CURRENT.try_with(Arc::clone).ok().or_else(oldest)?)
+    if let Ok(process) = CURRENT.try_with(Arc::clone) {
+        return Some(process);
+    }
+    let state = state();
+    let started = state.processes.started.borrow();
+    let oldest = started.iter().find(|process| process.is_running())?;
+    Some(oldest.clone())
 }
 
 /// A pipe whose writer never waits.
 fn pipe() -> (mpsc::UnboundedSender<String>, DuplexStream) {
-    let ((send, mut texts), (mut writer, reader)) =
-        (mpsc::unbounded_channel::<String>(), duplex(usize::MAX));
+    let (sender, mut texts) = mpsc::unbounded_channel::<String>();
+    let (mut writer, reader) = duplex(usize::MAX);
     tokio::spawn(async move {
         while let Some(text) = texts.recv().await {
             let _ = writer.write_all(text.as_bytes()).await;
         }
     });
-    (send, reader)
+    (sender, reader)
 }
 
+/// A process as its own code sees it.
 struct Inside {
     environment: BTreeMap<String, String>,
     stdin: Mutex<BufReader<DuplexStream>>,
@@ -129,17 +134,28 @@ struct Inside {
     terminated: CancellationToken,
 }
 
+impl Inside {
+    /// Whether the main task is alive. Only that task keeps the standard output open.
+    fn is_running(&self) -> bool {
+        self.stdout.strong_count() > 0
+    }
+}
+
 impl Process for Inside {
     fn variable(&self, name: &str) -> Option<String> {
         self.environment.get(name).cloned()
     }
 
     fn write_stdout(&self, text: &str) {
-        let _ = self.stdout.upgrade().map(|pipe| pipe.send(text.to_owned()));
+        if let Some(pipe) = self.stdout.upgrade() {
+            let _ = pipe.send(text.to_owned());
+        }
     }
 
     fn write_stderr(&self, text: &str) {
-        let _ = self.stderr.upgrade().map(|pipe| pipe.send(text.to_owned()));
+        if let Some(pipe) = self.stderr.upgrade() {
+            let _ = pipe.send(text.to_owned());
+        }
     }
 
     fn read_line(&self) -> BoxFuture<'_, String> {
@@ -159,6 +175,7 @@ impl Process for Inside {
     }
 }
 
+/// A process as its parent sees it. Dropping this kills the process.
 struct Outside {
     terminated: CancellationToken,
     abort: AbortHandle,

@@ -40,17 +40,15 @@ impl S3 {
         self
     }
 
-    /// Puts the store behind a line that carries this much in each direction. All transfers share
-    /// the line.
+    /// Limits the store's bandwidth in each direction. All transfers share that bandwidth.
     #[must_use]
-    pub fn line(self, bytes_per_second: u64) -> Self {
-        ["['PUT', 'POST']", "['GET', 'LIST']"]
-            .iter()
-            .fold(self, |store, methods| {
-                store.rule(&format!(
+    pub fn line(mut self, bytes_per_second: u64) -> Self {
+        for methods in ["['PUT', 'POST']", "['GET', 'LIST']"] {
+            self = self.rule(&format!(
                 "method = {methods}\naction = 'bandwidth'\nbytes_per_second = {bytes_per_second}"
-            ))
-            })
+            ));
+        }
+        self
     }
 
     /// Starts the store with an empty bucket. It refuses connections once the server is dropped.
@@ -61,33 +59,20 @@ impl S3 {
     /// Like `start`, but the objects are those of a [`Bucket`](crate::bucket::Bucket), reached
     /// through this connection.
     pub async fn start_in_front_of(&self, connection: Arc<impl HttpService>) -> Server {
-        let answer = move |request: http::Request<Body>| {
-            let (connection, (head, body)) = (connection.clone(), request.into_parts());
-            Box::pin(async move {
-                let body = BodyExt::collect(body)
-                    .await
-                    .map_err(HttpError::new)?
-                    .to_bytes();
-                let answer = connection
-                    .call(HttpRequest::from_parts(head, body.into()))
-                    .await;
-                Ok(answer
-                    .map_err(|error| HttpError::new(error.into()))?
-                    .map(Body::http_body_unsync))
-            }) as _
-        };
+        let answer = move |request| Box::pin(forward(connection.clone(), request)) as _;
         Server::start_in_front_of(self.config(), Some(Arc::new(answer)))
             .await
             .unwrap()
     }
 
-    /// The draws of the model and of the faults follow from the world's seed.
+    /// The server's configuration. The seeds of its model and its faults follow from the world's
+    /// seed.
     fn config(&self) -> Config {
         assert!(
             s3mq_seam::is_simulated(),
             "start this store within `s3mq_testkit::run`"
         );
-        // TOML's integers have a sign.
+        // The seed has 63 bits, since TOML's integers are signed.
         let seed = s3mq_seam::random::number() >> 1;
         let faults = || Faults::parse(&format!("seed = {seed}\n{}", self.rules)).unwrap();
         Config {
@@ -99,5 +84,19 @@ impl S3 {
             faults: (!self.rules.is_empty()).then(faults),
             ..Config::in_memory(BUCKET)
         }
+    }
+}
+
+/// Passes a request of the embedded server on to a bucket's connection.
+async fn forward(
+    connection: Arc<impl HttpService>,
+    request: http::Request<Body>,
+) -> Result<http::Response<Body>, HttpError> {
+    let (head, body) = request.into_parts();
+    let body = BodyExt::collect(body).await.map_err(HttpError::new)?;
+    let request = HttpRequest::from_parts(head, body.to_bytes().into());
+    match connection.call(request).await {
+        Ok(answer) => Ok(answer.map(Body::http_body_unsync)),
+        Err(error) => Err(HttpError::new(error.into())),
     }
 }

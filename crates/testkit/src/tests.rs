@@ -42,6 +42,7 @@ fn client(server: &Server) -> AmazonS3 {
         .unwrap()
 }
 
+/// Stores an object of this size, and returns whether the PUT succeeded.
 async fn put(server: &Server, bytes: usize) -> bool {
     client(server)
         .put(&"key".into(), vec![0; bytes].into())

@@ -1,7 +1,7 @@
 //! The state of one simulation, and its side of the seam.
 
 use std::any::Any;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::rc::Rc;
@@ -20,7 +20,8 @@ use crate::blocking;
 use crate::network::{self, Network};
 use crate::process::{self, Processes};
 
-/// The year 2100. delta-rs's kernel reads the real clock, and must find nothing old by it.
+/// A world begins in the year 2100. delta-rs's kernel reads the real clock, and must not take any
+/// simulated file for expired.
 const WALL_START_US: i64 = 4_102_444_800_000_000;
 const MONOTONIC_START_NS: u64 = 1_000_000_000_000;
 /// If all tasks wait for each other, the clock jumps this far and the test fails.
@@ -28,7 +29,8 @@ const DEADLOCK: Duration = Duration::from_secs(365 * 86_400);
 
 pub(crate) struct State {
     start: Instant,
-    suspended: std::cell::Cell<Duration>,
+    /// How long the machine has slept in all.
+    suspended: Cell<Duration>,
     random: RefCell<SmallRng>,
     pub(crate) network: Network,
     pub(crate) processes: Processes,
@@ -62,7 +64,8 @@ pub fn run_seeded<T>(seed: u64, test: impl Future<Output = T>) -> T {
     output.unwrap()
 }
 
-/// Not generic, so that tokio's scheduler is compiled once, and optimized even if the test isn't.
+/// Runs a test in a new world. This function isn't generic, so that tokio's scheduler is compiled
+/// once, and is optimized even if the test isn't.
 fn run_boxed(seed: u64, test: Pin<Box<dyn Future<Output = ()> + '_>>) {
     // The world outlives the runtime, since tasks use it while they are dropped.
     let _uninstall = Uninstall;
@@ -75,7 +78,8 @@ fn run_boxed(seed: u64, test: Pin<Box<dyn Future<Output = ()> + '_>>) {
         STATE.set(Some(Rc::new(State {
             start: Instant::now(),
             suspended: Default::default(),
-            // Inverted, so that a test's own generator with the same seed draws other numbers.
+            // The seed is inverted, so that a test's own generator with the same seed draws other
+            // numbers.
             random: SmallRng::seed_from_u64(!seed).into(),
             network: Network::default(),
             processes: Processes::default(),
@@ -92,6 +96,7 @@ pub fn elapsed() -> Duration {
     state().start.elapsed()
 }
 
+/// A guard that removes the world from its thread, even if the test panics.
 struct Uninstall;
 
 impl Drop for Uninstall {
@@ -106,10 +111,10 @@ struct Simulated;
 impl World for Simulated {
     fn now(&self) -> (u64, i64) {
         let elapsed = elapsed();
-        (
-            MONOTONIC_START_NS + elapsed.as_nanos() as u64,
-            WALL_START_US + (elapsed + state().suspended.get()).as_micros() as i64,
-        )
+        let wall_elapsed = elapsed + state().suspended.get();
+        let monotonic_ns = MONOTONIC_START_NS + elapsed.as_nanos() as u64;
+        let wall_us = WALL_START_US + wall_elapsed.as_micros() as i64;
+        (monotonic_ns, wall_us)
     }
 
     fn suspended_ns(&self) -> u64 {

@@ -11,16 +11,29 @@ pub fn test(arguments: TokenStream, function: TokenStream) -> TokenStream {
         arguments.is_empty(),
         "this attribute takes no arguments; for another seed, call `run_seeded`"
     );
-    let code = |text: &str| text.parse::<TokenStream>().unwrap().into_iter();
-    let group = |delimiter, tokens| [TokenTree::from(Group::new(delimiter, tokens))];
-    let mut signature = Vec::from_iter(function);
-    let future = code("async").chain(signature.pop()).collect();
+
+    // The last token of a function is its body.
+    let mut signature: Vec<TokenTree> = function.into_iter().collect();
+    let original_body = signature.pop();
     signature.retain(|token| token.to_string() != "async");
-    let body = code("::s3mq_testkit::run")
-        .chain(group(Delimiter::Parenthesis, future))
-        .collect();
-    code("#[::core::prelude::v1::test]")
-        .chain(signature)
-        .chain(group(Delimiter::Brace, body))
-        .collect()
+
+    let mut future = parse("async");
+    future.extend(original_body);
+
+    let mut body = parse("::s3mq_testkit::run");
+    body.extend(enclose(Delimiter::Parenthesis, future));
+
+    let mut test = parse("#[::core::prelude::v1::test]");
+    test.extend(signature);
+    test.extend(enclose(Delimiter::Brace, body));
+    test
+}
+
+fn parse(code: &str) -> TokenStream {
+    code.parse().unwrap()
+}
+
+/// Puts the tokens between a pair of delimiters.
+fn enclose(delimiter: Delimiter, tokens: TokenStream) -> TokenStream {
+    TokenTree::from(Group::new(delimiter, tokens)).into()
 }

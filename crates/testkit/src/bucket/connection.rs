@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use bytes::Bytes;
 use http::Method;
+use http::request::Parts;
 use http_body_util::BodyExt;
 use object_store::client::{HttpError, HttpRequest, HttpResponse, HttpService};
 use parking_lot::Mutex;
@@ -14,7 +16,7 @@ use twox_hash::XxHash64;
 use super::{Bucket, Ledger, date, refusal};
 use crate::network;
 
-/// Where a process stands still.
+/// The point at which a process freezes. Its requests then wait until it is set to `No` again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Frozen {
     No,
@@ -27,15 +29,17 @@ pub enum Frozen {
     Now,
 }
 
+/// One process's way to a bucket, which a test can slow down, freeze or cut off.
 #[derive(Debug)]
 pub struct Connection<L = ()> {
+    /// The number of the process in [`Bucket::requests`].
     number: usize,
     /// What this process's distance from the store adds to each request.
     round_trip: Mutex<Duration>,
     frozen: Mutex<Frozen>,
     /// How many more requests get through; `None` for all. A gateway answers the others with 504.
     requests_left: Mutex<Option<u32>>,
-    changed: Notify,
+    frozen_changed: Notify,
     bucket: Arc<Mutex<Bucket<L>>>,
 }
 
@@ -43,57 +47,52 @@ pub struct Connection<L = ()> {
 impl<L: Ledger> HttpService for Connection<L> {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let (mut request, body) = request.into_parts();
-        let (body, bucket) = (body.collect().await?.to_bytes(), &self.bucket);
-        let (is_put, table) = (request.method == Method::PUT, bucket.lock().ledger.table());
+        let body = body.collect().await?.to_bytes();
+        let is_put = request.method == Method::PUT;
+        let table_when_sent = self.bucket.lock().ledger.table();
+
         let delay = if is_put {
-            bucket.lock().put_delay
+            self.bucket.lock().put_delay
         } else {
-            bucket.lock().other_delay
+            self.bucket.lock().other_delay
         };
         let one_way = *self.round_trip.lock() / 2;
         tokio::time::sleep(one_way + delay).await;
-        let is_commit = is_put && request.uri.path().contains("/_delta_log/");
-        self.pass(is_put.then_some(Frozen::BeforeAPut)).await;
-        self.pass(is_commit.then_some(Frozen::BeforeACommit)).await;
-        if self.is_cut_off() {
-            bucket
-                .lock()
-                .late_puts
-                .extend(is_put.then_some((request, body)));
+
+        if is_put {
+            self.reach(Frozen::BeforeAPut);
+        }
+        self.wait_while_frozen().await;
+        if is_put && request.uri.path().contains("/_delta_log/") {
+            self.reach(Frozen::BeforeACommit);
+        }
+        self.wait_while_frozen().await;
+
+        if !self.admit_request() {
+            if is_put {
+                self.bucket.lock().late_puts.push((request, body));
+            }
             return Ok(refusal(504, ""));
         }
-        if is_put && bucket.lock().is_racy && !bucket.lock().refuses(&request) {
+
+        // A racy store checks the condition now, and applies the PUT later without a condition.
+        let is_racy = self.bucket.lock().is_racy;
+        if is_put && is_racy && !self.bucket.lock().fails_condition(&request) {
             tokio::time::sleep(Duration::from_millis(20)).await;
             request.headers.clear();
         }
-        let mut answer = {
-            let mut bucket = bucket.lock();
-            bucket.now_ms = s3mq_clock::wall_us() / 1_000 + bucket.ahead_ms;
-            let hash = || format!("{:x}", XxHash64::oneshot(0, &body));
-            let (number, content) = (
-                self.number,
-                str::from_utf8(&body).map_or_else(|_| hash(), Into::into),
-            );
-            let target = request.uri.path_and_query().unwrap();
-            let line = format!(
-                "{} ms, process {number}: {} {target} {content}",
-                bucket.now_ms, request.method
-            );
-            bucket.requests.push(line);
-            let is_late = bucket.ledger.is_too_late(&bucket.objects, &request, table);
-            match bucket.outage {
-                _ if is_late => refusal(403, "RequestTimeTooSkewed"),
-                Some((status, code, of)) if of.includes(&request) => refusal(status, code),
-                _ => bucket.serve(&request, body),
-            }
-        };
-        answer
-            .headers_mut()
-            .insert("date", date(bucket.lock().now_ms).parse().unwrap());
+
+        let mut answer = self.answer(&request, body, table_when_sent);
+        let now = date(self.bucket.lock().now_ms);
+        answer.headers_mut().insert("date", now.parse().unwrap());
+
         if !one_way.is_zero() {
             tokio::time::sleep(one_way).await;
         }
-        self.pass(is_put.then_some(Frozen::AfterAPut)).await;
+        if is_put {
+            self.reach(Frozen::AfterAPut);
+        }
+        self.wait_while_frozen().await;
         Ok(answer)
     }
 }
@@ -106,12 +105,13 @@ impl<L: Ledger> Connection<L> {
             round_trip: Mutex::default(),
             frozen: Mutex::new(Frozen::No),
             requests_left: Mutex::default(),
-            changed: Notify::new(),
+            frozen_changed: Notify::new(),
             bucket: bucket.clone(),
         })
     }
 
-    /// Returns an endpoint whose requests take this connection. It accepts any keys.
+    /// Returns an endpoint whose requests take this connection. The endpoint accepts any
+    /// credentials.
     pub fn serve(self: &Arc<Self>) -> String {
         format!("http://{}", network::serve(self.clone()))
     }
@@ -123,9 +123,10 @@ impl<L: Ledger> Connection<L> {
 
     pub fn freeze(&self, how: Frozen) {
         *self.frozen.lock() = how;
-        self.changed.notify_waiters();
+        self.frozen_changed.notify_waiters();
     }
 
+    /// Lets this many more requests through. Later requests get a 504, until `reconnect`.
     pub fn cut_off_after(&self, requests: u32) {
         *self.requests_left.lock() = Some(requests);
     }
@@ -134,20 +135,67 @@ impl<L: Ledger> Connection<L> {
         *self.requests_left.lock() = None;
     }
 
-    /// Counts a request, and returns whether the connection is cut off.
-    fn is_cut_off(&self) -> bool {
-        let mut left = self.requests_left.lock();
-        let is_cut_off = *left == Some(0);
-        *left = left.map(|left| left.saturating_sub(1));
-        is_cut_off
+    /// Counts a request, and returns whether it gets through to the store.
+    fn admit_request(&self) -> bool {
+        match &mut *self.requests_left.lock() {
+            None => true,
+            Some(0) => false,
+            Some(left) => {
+                *left -= 1;
+                true
+            }
+        }
     }
 
-    async fn pass(&self, point: Option<Frozen>) {
-        if Some(*self.frozen.lock()) == point {
+    /// Freezes the process if the test has asked it to freeze at this point.
+    fn reach(&self, point: Frozen) {
+        if *self.frozen.lock() == point {
             self.freeze(Frozen::Now);
         }
+    }
+
+    async fn wait_while_frozen(&self) {
         while *self.frozen.lock() == Frozen::Now {
-            self.changed.notified().await;
+            self.frozen_changed.notified().await;
         }
+    }
+
+    /// Records a request that has reached the store, and answers it.
+    fn answer(
+        &self,
+        request: &Parts,
+        body: Bytes,
+        table_when_sent: Option<String>,
+    ) -> HttpResponse {
+        let mut bucket = self.bucket.lock();
+        bucket.update_clock();
+        let line = self.describe(request, &body, bucket.now_ms);
+        bucket.requests.push(line);
+
+        if bucket
+            .ledger
+            .is_too_late(&bucket.objects, request, table_when_sent)
+        {
+            return refusal(403, "RequestTimeTooSkewed");
+        }
+        if let Some((status, code, affected)) = bucket.outage
+            && affected.includes(request)
+        {
+            return refusal(status, code);
+        }
+        bucket.serve(request, body)
+    }
+
+    /// A request's line in [`Bucket::requests`]. A binary body appears as its hash.
+    fn describe(&self, request: &Parts, body: &[u8], now_ms: i64) -> String {
+        let content = match str::from_utf8(body) {
+            Ok(text) => text.to_owned(),
+            Err(_) => format!("{:x}", XxHash64::oneshot(0, body)),
+        };
+        let target = request.uri.path_and_query().unwrap();
+        format!(
+            "{now_ms} ms, process {}: {} {target} {content}",
+            self.number, request.method
+        )
     }
 }

@@ -14,6 +14,7 @@ mod notifications;
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt::Debug;
+use std::ops::RangeInclusive;
 use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::Bytes;
@@ -42,7 +43,8 @@ pub trait Ledger: Debug + Send + 'static {
         None
     }
 
-    /// Whether to refuse a request as too old. It was sent when the bucket had this table.
+    /// Whether to refuse a request as too old. `table` is the id of the table that the bucket had
+    /// when the request was sent.
     fn is_too_late(&self, _objects: &Objects, _request: &Parts, _table: Option<String>) -> bool {
         false
     }
@@ -65,8 +67,9 @@ pub struct Bucket<L = ()> {
     pub objects: Objects,
     pub ledger: L,
     pub notifications: Notifications,
-    /// How much longer than a round trip a PUT takes, and any other request.
+    /// How much longer than a round trip a PUT takes.
     pub put_delay: Duration,
+    /// How much longer than a round trip any other request takes.
     pub other_delay: Duration,
     /// How far the store's clock is ahead of the hosts'.
     pub ahead_ms: i64,
@@ -79,26 +82,30 @@ pub struct Bucket<L = ()> {
     /// Whether keys that were just overwritten are left out of some listings, and now and then not
     /// found.
     pub is_a_cluster: bool,
-    /// This many listings lack the keys that contain this text.
+    /// A text and a count: the next `count` listings that should have keys with the text lack those
+    /// keys.
     pub unlisted: (&'static str, u32),
-    /// This many GETs don't find the keys that contain this text.
+    /// A text and a count: the next `count` GETs of keys with the text get a 404.
     pub not_found: (&'static str, u32),
     /// Whether a PUT is applied a while after its condition was checked.
     pub is_racy: bool,
     /// Requests whose address contains this text are denied.
     pub denied: Option<&'static str>,
-    /// With the next request for a key that ends in this text, the bucket has these objects
-    /// instead.
+    /// A suffix and objects: the next request for a key with the suffix first replaces all objects
+    /// of the bucket with these.
     pub replaced: Option<(&'static str, Objects)>,
-    /// Changes the next log entry that the store returns and that adds a file.
+    /// A function that changes one answer: the next read of a log entry that adds a file.
     pub changed_entry: Option<fn(&str) -> String>,
-    /// The requests so far.
+    /// One line for each request so far, as `TIME ms, process NUMBER: METHOD TARGET BODY`.
     pub requests: Vec<String>,
     /// The PUTs of processes that were cut off. They may still be applied.
     pub late_puts: Vec<(Parts, Bytes)>,
     connections: usize,
+    /// When a GET last missed a key at random.
     last_not_found_ms: i64,
+    /// The store's time at the latest request.
     now_ms: i64,
+    /// The number of PUTs that were applied, which is also the latest ETag.
     writes: u64,
 }
 
@@ -139,10 +146,8 @@ pub enum Of {
 
 impl Of {
     fn includes(self, request: &Parts) -> bool {
-        let (key, is_read) = (
-            key_of(request),
-            matches!(request.method, Method::GET | Method::HEAD),
-        );
+        let key = key_of(request);
+        let is_read = matches!(request.method, Method::GET | Method::HEAD);
         match self {
             Self::All => true,
             Self::ReadsOfRanges => request.headers.contains_key("range"),
@@ -156,6 +161,7 @@ impl Of {
     }
 }
 
+/// An answer with an error. With an empty `code`, it has no body, like the answer of a gateway.
 fn refusal(status: u16, code: &str) -> HttpResponse {
     let body = if code.is_empty() {
         String::new()
@@ -180,6 +186,24 @@ fn key_of(request: &Parts) -> &str {
         .trim_start_matches('/')
 }
 
+/// The first and the last byte that a request's `Range` header asks for.
+fn requested_range(request: &Parts) -> Option<RangeInclusive<usize>> {
+    let header = request.headers.get("range")?.to_str().unwrap();
+    let (first, last) = header["bytes=".len()..].split_once('-')?;
+    Some(first.parse().unwrap()..=last.parse().unwrap())
+}
+
+/// An object's element in a listing.
+fn listing_entry(key: &str, object: &Object) -> String {
+    let size = object.body.len();
+    let written = chrono::DateTime::from_timestamp_millis(object.written_ms).unwrap();
+    let time = written.to_rfc3339();
+    format!(
+        "<Contents><Key>{key}</Key><Size>{size}</Size>\
+         <LastModified>{time}</LastModified></Contents>"
+    )
+}
+
 impl<L: Ledger> Bucket<L> {
     /// Stores an object at once, without a connection.
     pub fn put(&mut self, key: &str, body: Bytes) {
@@ -188,174 +212,185 @@ impl<L: Ledger> Bucket<L> {
         self.apply_now(&request, body);
     }
 
+    /// Lets the PUT at this index of `late_puts` reach the store now.
     pub fn apply_late_put(&mut self, index: usize) {
         let (request, body) = self.late_puts.remove(index);
         self.apply_now(&request, body);
     }
 
     fn apply_now(&mut self, request: &Parts, body: Bytes) {
-        self.now_ms = s3mq_clock::wall_us() / 1_000 + self.ahead_ms;
+        self.update_clock();
         self.serve(request, body);
     }
 
-    /// Whether the condition of a PUT doesn't hold.
-    fn refuses(&self, request: &Parts) -> bool {
-        self.objects.get(key_of(request)).is_some_and(|old| {
-            request.headers.contains_key("if-none-match")
-                || request
-                    .headers
-                    .get("if-match")
-                    .is_some_and(|tag| *tag != old.e_tag)
-        })
+    fn update_clock(&mut self) {
+        self.now_ms = s3mq_clock::wall_us() / 1_000 + self.ahead_ms;
     }
 
-    fn seems_missing(&self, object: &Object, probability: f64) -> bool {
-        self.is_a_cluster
-            && object.is_overwritten
-            && self.now_ms - object.written_ms < 300
-            && random::fraction() < probability
+    /// Whether the condition of a PUT doesn't hold. Any condition holds for a missing key.
+    fn fails_condition(&self, request: &Parts) -> bool {
+        let Some(existing) = self.objects.get(key_of(request)) else {
+            return false;
+        };
+        if request.headers.contains_key("if-none-match") {
+            return true;
+        }
+        let expected_tag = request.headers.get("if-match");
+        expected_tag.is_some_and(|tag| *tag != existing.e_tag)
     }
 
-    /// Whether a GET is answered with 404 although the key exists. Random misses never come twice
-    /// in a row.
+    /// Draws whether a cluster misses an object, which it does only just after an overwrite.
+    fn seems_missing(&self, object: &Object) -> bool {
+        let was_just_overwritten = object.is_overwritten && self.now_ms - object.written_ms < 300;
+        self.is_a_cluster && was_just_overwritten && random::fraction() < 0.3
+    }
+
+    /// Whether a GET is answered with 404 although the key exists. Random misses are more than
+    /// three seconds apart, so that a prompt retry finds the key.
     fn hides(&mut self, key: &str) -> bool {
         let Some(object) = self.objects.get(key) else {
             return false;
         };
-        if self.not_found.1 > 0 && key.contains(self.not_found.0) {
-            self.not_found.1 -= 1;
-        } else if self.now_ms - self.last_not_found_ms > 3_000 && self.seems_missing(object, 0.3) {
-            self.last_not_found_ms = self.now_ms;
-        } else {
-            return false;
+
+        let (text, misses_left) = &mut self.not_found;
+        if *misses_left > 0 && key.contains(*text) {
+            *misses_left -= 1;
+            return true;
         }
-        true
+        if self.now_ms - self.last_not_found_ms > 3_000 && self.seems_missing(object) {
+            self.last_not_found_ms = self.now_ms;
+            return true;
+        }
+        false
     }
 
+    /// Answers a request, with the faults that the test has set.
     fn serve(&mut self, request: &Parts, body: Bytes) -> HttpResponse {
         let key = key_of(request);
-        if let Some((_, objects)) = self.replaced.take_if(|(end, _)| key.ends_with(*end)) {
+        if let Some((_, objects)) = self.replaced.take_if(|(suffix, _)| key.ends_with(*suffix)) {
             self.objects = objects;
         }
-        if self
-            .denied
-            .is_some_and(|text| request.uri.to_string().contains(text))
+        if let Some(text) = self.denied
+            && request.uri.to_string().contains(text)
         {
             return refusal(403, "AccessDenied");
         }
         if request.method == Method::GET && self.hides(key) {
             return refusal(404, "NoSuchKey");
         }
-        let header = |name| {
-            request
-                .headers
-                .get(name)
-                .map(|value| value.to_str().unwrap())
-        };
-        let answer = Response::builder();
-        let answer = match (request.method.as_str(), self.objects.get(key)) {
-            ("GET", _)
-                if request
-                    .uri
-                    .query()
-                    .is_some_and(|query| query.starts_with("events=")) =>
-            {
-                self.notifications.listen(request.uri.query().unwrap())
-            }
-            ("GET", _) if key.is_empty() => {
-                answer.body(self.list(request.uri.query().unwrap()).into())
-            }
-            ("GET", None) => return refusal(404, "NoSuchKey"),
-            ("HEAD", None) => return refusal(404, ""),
-            (
-                "GET" | "HEAD",
-                Some(Object {
-                    body,
-                    written_ms,
-                    e_tag,
-                    ..
-                }),
-            ) => {
-                let (mut answer, mut range) = (answer.header("etag", e_tag), 0..body.len());
-                if let Some((first, last)) =
-                    header("range").and_then(|range| range["bytes=".len()..].split_once('-'))
-                {
-                    range = first.parse().unwrap()..last.parse::<usize>().unwrap() + 1;
-                    answer = answer.status(206).header(
-                        "content-range",
-                        format!("bytes {first}-{last}/{}", body.len()),
-                    );
-                }
-                let is_lease = body.starts_with(b"{\"generation\"");
-                let written_ms = written_ms - if is_lease { self.written_behind_ms } else { 0 };
-                let answer = answer
-                    .header("last-modified", date(written_ms))
-                    .header("content-length", range.len());
-                let entry = str::from_utf8(body)
-                    .ok()
-                    .filter(|text| text.contains("{\"add\""));
-                let body = match entry.and_then(|entry| Some(self.changed_entry.take()?(entry))) {
-                    Some(changed) => changed.into(),
-                    None => self.ledger.as_read(key, body),
-                };
-                answer.body(body.slice(range).into())
-            }
-            ("PUT", _) if self.refuses(request) => return refusal(412, "PreconditionFailed"),
-            ("PUT", old) => {
-                let is_overwritten = old.is_some();
-                self.writes += 1;
-                self.notifications.written(key, body.len());
-                self.ledger.written(&self.objects, key, &body, self.now_ms);
-                let object = Object {
-                    body,
-                    written_ms: self.now_ms,
-                    e_tag: self.writes.to_string(),
-                    is_overwritten,
-                };
-                self.objects.insert(key.to_owned(), object);
-                answer
-                    .header("etag", self.writes)
-                    .body(String::new().into())
-            }
-            ("POST", _) => {
-                let mut deleted = String::new();
-                for rest in String::from_utf8_lossy(&body).split("<Key>").skip(1) {
-                    let key = rest.split_once("</Key>").unwrap().0;
-                    if let Some(object) = self.objects.remove(key) {
-                        self.ledger.deleted(key, self.now_ms - object.written_ms);
-                    }
-                    deleted += &format!("<Deleted><Key>{key}</Key></Deleted>");
-                }
-                answer.body(format!("<DeleteResult>{deleted}</DeleteResult>").into())
-            }
-            _ => return refusal(501, "NotImplemented"),
-        };
-        answer.unwrap()
+
+        let query = request.uri.query().unwrap_or_default();
+        let exists = self.objects.contains_key(key);
+        match request.method.as_str() {
+            "GET" if query.starts_with("events=") => self.notifications.listen(query).unwrap(),
+            "GET" if key.is_empty() => self.list(query),
+            "GET" | "HEAD" if exists => self.read(key, requested_range(request)),
+            "GET" => refusal(404, "NoSuchKey"),
+            "HEAD" => refusal(404, ""),
+            "PUT" if self.fails_condition(request) => refusal(412, "PreconditionFailed"),
+            "PUT" => self.write(key, body),
+            "POST" => self.delete(&body),
+            _ => refusal(501, "NotImplemented"),
+        }
     }
 
-    fn list(&mut self, query: &str) -> String {
+    /// Answers a GET or a HEAD of an object that exists.
+    fn read(&mut self, key: &str, requested: Option<RangeInclusive<usize>>) -> HttpResponse {
+        let object = &self.objects[key];
+        let size = object.body.len();
+        let mut answer = Response::builder().header("etag", &object.e_tag);
+
+        let mut range = 0..size;
+        if let Some(requested) = requested {
+            let (first, last) = requested.into_inner();
+            range = first..last + 1;
+            answer = answer
+                .status(206)
+                .header("content-range", format!("bytes {first}-{last}/{size}"));
+        }
+
+        let mut written_ms = object.written_ms;
+        let is_lease = object.body.starts_with(b"{\"generation\"");
+        if is_lease {
+            written_ms -= self.written_behind_ms;
+        }
+
+        let body = self.body_as_read(key);
+        answer
+            .header("last-modified", date(written_ms))
+            .header("content-length", range.len())
+            .body(body.slice(range).into())
+            .unwrap()
+    }
+
+    /// An object's body, after `changed_entry` or else the ledger has had the chance to change it.
+    fn body_as_read(&mut self, key: &str) -> Bytes {
+        let body = &self.objects[key].body;
+        if let Ok(text) = str::from_utf8(body)
+            && text.contains("{\"add\"")
+            && let Some(change) = self.changed_entry.take()
+        {
+            return change(text).into();
+        }
+        self.ledger.as_read(key, body)
+    }
+
+    /// Applies a PUT, and tells the listeners and the ledger.
+    fn write(&mut self, key: &str, body: Bytes) -> HttpResponse {
+        self.writes += 1;
+        self.notifications.written(key, body.len());
+        self.ledger.written(&self.objects, key, &body, self.now_ms);
+
+        let object = Object {
+            body,
+            written_ms: self.now_ms,
+            e_tag: self.writes.to_string(),
+            is_overwritten: self.objects.contains_key(key),
+        };
+        self.objects.insert(key.to_owned(), object);
+
+        Response::builder()
+            .header("etag", self.writes)
+            .body(String::new().into())
+            .unwrap()
+    }
+
+    /// Deletes the keys that the body of a `DeleteObjects` request names.
+    fn delete(&mut self, body: &[u8]) -> HttpResponse {
+        let mut deleted = String::new();
+        for rest in String::from_utf8_lossy(body).split("<Key>").skip(1) {
+            let (key, _) = rest.split_once("</Key>").unwrap();
+            if let Some(object) = self.objects.remove(key) {
+                self.ledger.deleted(key, self.now_ms - object.written_ms);
+            }
+            deleted += &format!("<Deleted><Key>{key}</Key></Deleted>");
+        }
+        Response::new(format!("<DeleteResult>{deleted}</DeleteResult>").into())
+    }
+
+    /// Answers a listing in a single page.
+    fn list(&mut self, query: &str) -> HttpResponse {
         let query: HashMap<_, _> = url::form_urlencoded::parse(query.as_bytes()).collect();
-        let [prefix, after] =
-            ["prefix", "start-after"].map(|name| query.get(name).map_or("", AsRef::as_ref));
-        let objects = self
-            .objects
-            .iter()
-            .filter(|(key, _)| key.starts_with(prefix) && key.as_str() > after);
-        let mut objects: Vec<_> = objects.collect();
-        let (all, (text, times)) = (objects.len(), self.unlisted);
-        objects.retain(|(key, _)| times == 0 || !key.contains(text));
-        self.unlisted.1 -= u32::from(objects.len() < all);
-        objects.retain(|(_, object)| !self.seems_missing(object, 0.3));
-        let contents = objects.into_iter().map(|(key, Object { body, written_ms, .. })| {
-            let (size, time) =
-                (body.len(), chrono::DateTime::from_timestamp_millis(*written_ms).unwrap().to_rfc3339());
-            format!(
-                "<Contents><Key>{key}</Key><Size>{size}</Size><LastModified>{time}</LastModified></Contents>"
-            )
-        });
-        format!(
-            "<ListBucketResult>{}</ListBucketResult>",
-            contents.collect::<String>()
-        )
+        let prefix = query.get("prefix").map_or("", AsRef::as_ref);
+        let start_after = query.get("start-after").map_or("", AsRef::as_ref);
+        let (unlisted_text, wrong_listings) = self.unlisted;
+
+        let mut contents = String::new();
+        let mut has_left_out = false;
+        for (key, object) in &self.objects {
+            if !key.starts_with(prefix) || key.as_str() <= start_after {
+                continue;
+            }
+            if wrong_listings > 0 && key.contains(unlisted_text) {
+                has_left_out = true;
+            } else if !self.seems_missing(object) {
+                contents += &listing_entry(key, object);
+            }
+        }
+
+        if has_left_out {
+            self.unlisted = (unlisted_text, wrong_listings - 1);
+        }
+        Response::new(format!("<ListBucketResult>{contents}</ListBucketResult>").into())
     }
 }
