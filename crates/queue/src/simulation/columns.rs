@@ -7,10 +7,13 @@ use super::handlers::with_queue;
 use super::*;
 use crate::{ProducerBuilder, Queue, Schema};
 
+/// The JSON of a schema with one nullable column of this name.
 fn column(name: &str) -> String {
-    json!({ "type": "struct", "fields": [{ "name": name, "type": "long", "nullable": true, "metadata": {} }] }).to_string()
+    let field = json!({ "name": name, "type": "long", "nullable": true, "metadata": {} });
+    json!({ "type": "struct", "fields": [field] }).to_string()
 }
 
+/// A producer that adds the column of this name to the table.
 fn adding(queue: &Queue, name: &str) -> ProducerBuilder {
     queue
         .producer()
@@ -20,18 +23,19 @@ fn adding(queue: &Queue, name: &str) -> ProducerBuilder {
 
 /// The names of the fields that aren't null in the first rows.
 async fn filled(queue: &Queue, rows: usize) -> Vec<String> {
-    let (mut consumer, mut names) = (queue.consumer().open().await.unwrap(), Vec::new());
+    let mut consumer = queue.consumer().open().await.unwrap();
+    let mut names = Vec::new();
     for _ in 0..rows {
         let message = timeout(60 * SECOND, consumer.receive())
             .await
             .unwrap()
             .unwrap();
         let row: serde_json::Map<String, Value> = serde_json::from_slice(message.data()).unwrap();
-        names.extend(
-            row.into_iter()
-                .filter(|(_, value)| !value.is_null())
-                .map(|(name, _)| name),
-        );
+        for (name, value) in row {
+            if !value.is_null() {
+                names.push(name);
+            }
+        }
     }
     names
 }

@@ -17,7 +17,7 @@ const IDLE_WORKER: Counts = Counts {
 
 /// The number of log entries after the newest checkpoint, which delta-rs's kernel reads to open the
 /// table.
-pub(super) fn files_to_open(objects: &s3mq_testkit::bucket::Objects) -> usize {
+pub(super) fn files_to_open(objects: &Objects) -> usize {
     let log = objects
         .keys()
         .filter(|key| key.starts_with("t/_delta_log/"));
@@ -26,42 +26,53 @@ pub(super) fn files_to_open(objects: &s3mq_testkit::bucket::Objects) -> usize {
         .count()
 }
 
+/// How long a consumer waits before it gives up and ends.
+#[derive(Clone, Copy)]
+struct Timeouts {
+    open: Duration,
+    receive: Duration,
+}
+
 impl World {
     /// Starts a consumer that stays.
     pub(super) async fn consume(&mut self) {
-        self.start_consumer(false).await;
+        let timeouts = Timeouts {
+            open: Duration::MAX,
+            receive: Duration::MAX,
+        };
+        self.start_consumer(timeouts).await;
     }
 
     /// Starts a worker.
     pub(super) async fn work(&mut self) {
         self.history
             .push("the next consumer is a worker".to_owned());
-        self.start_consumer(true).await;
+        let timeouts = Timeouts {
+            open: OPENING_PATIENCE,
+            receive: PATIENCE,
+        };
+        self.start_consumer(timeouts).await;
     }
 
-    /// Once the leases of killed consumers have run out, one worker must get all messages, and
-    /// leave the next one no work.
+    /// Waits until the leases of killed consumers have run out, and runs two workers in turn. The
+    /// first must get all messages. The second must find no work, and send few requests.
     pub(super) async fn drain_with_a_worker(&mut self) {
         sleep(self.lease + 10 * SECOND).await;
         self.work().await;
         self.until("the worker to end", |world| world.processes.is_empty())
             .await;
-        let (missing, before) = {
-            let Bucket {
-                objects,
-                ledger,
-                requests,
-                ..
-            } = &*self.bucket.lock();
+
+        if self.has_damage_or_gap() {
             // A consumer needs longer than a worker's patience to give up a damaged file or a gap.
-            if ledger.has_damage() || ledger.has_gap(objects) {
-                return;
-            }
-            (ledger.missing(), requests.len())
-        };
+            return;
+        }
+        let missing = self.bucket.lock().ledger.missing();
+        let earlier_requests = self.bucket.lock().requests.len();
+
         self.work().await;
         self.until("the idle worker to end", |world| world.processes.is_empty())
             .await;
+
         let Bucket {
             objects,
             ledger,
@@ -71,14 +82,15 @@ impl World {
         ledger.require(missing.is_empty(), || {
             format!("a worker leaves {missing:?}")
         });
-        let mut sent = Counts::default();
+
         // A consumer opens the table before it takes its lease and again afterwards, since the
         // table may have been replaced.
         let most = Counts {
             gets: IDLE_WORKER.gets + 2 * files_to_open(objects),
             ..IDLE_WORKER
         };
-        sent.add(&requests[before..]);
+        let mut sent = Counts::default();
+        sent.add(&requests[earlier_requests..]);
         let is_cheap = sent.puts <= most.puts && sent.gets <= most.gets && sent.lists <= most.lists;
         // Without dead letters, the refused messages are work for each worker.
         ledger.require(is_cheap || !self.has_dead_letters, || {
@@ -86,14 +98,33 @@ impl World {
         });
     }
 
-    async fn start_consumer(&mut self, is_worker: bool) {
-        // Mostly choose the polling with fewer requests, since requests take most of a simulation's
-        // time.
-        let poll = match self.random.random_bool(0.2) {
-            true => Poll::Adaptive { expected: SECOND },
-            false => Poll::Fixed {
+    fn has_damage_or_gap(&self) -> bool {
+        let bucket = self.bucket.lock();
+        bucket.ledger.has_damage() || bucket.ledger.has_gap(&bucket.objects)
+    }
+
+    async fn start_consumer(&mut self, timeouts: Timeouts) {
+        let options = self.draw_subscription_options();
+        let handler = Handler {
+            bucket: self.bucket.clone(),
+            has_dead_letters: self.has_dead_letters,
+            timeouts,
+        };
+        self.start(Role::Consumer, Frozen::No, |lake| {
+            handler.run(lake, options)
+        })
+        .await;
+    }
+
+    fn draw_subscription_options(&mut self) -> SubscriptionOptions {
+        // Most consumers poll at a fixed interval, which needs fewer requests. Requests take most
+        // of a simulation's time.
+        let poll = if self.random.random_bool(0.2) {
+            Poll::Adaptive { expected: SECOND }
+        } else {
+            Poll::Fixed {
                 interval: SECOND / 2,
-            },
+            }
         };
         let mut options = SubscriptionOptions {
             consumer: ConsumerOptions {
@@ -107,61 +138,74 @@ impl World {
             nack_delay: SECOND / 10,
             ..SubscriptionOptions::default()
         };
-        let (bucket, has_dead_letters) = (self.bucket.clone(), self.has_dead_letters);
-        if !has_dead_letters {
-            (options.max_redeliveries, options.nack_delay) = (None, 2 * SECOND);
+        if !self.has_dead_letters {
+            options.max_redeliveries = None;
+            options.nack_delay = 2 * SECOND;
             options.consumer.max_inflight_messages = 9;
         }
-        let run = async move |lake: Lake| {
-            let limit = |patience| if is_worker { patience } else { Duration::MAX };
-            let mut subscription = match timeout(
-                limit(OPENING_PATIENCE),
-                Subscription::open(&lake, name(), options),
-            )
-            .await
-            {
-                Ok(Err(CoreError::Held { .. })) | Err(_) => return Ok(()),
-                Ok(opened) => opened?,
-            };
-            loop {
-                let Ok(delivery) = timeout(limit(PATIENCE), subscription.receive(1)).await else {
-                    return subscription.close().await;
-                };
-                let one = match delivery? {
-                    Delivery::Messages(one) => one,
-                    Delivery::Removed(versions) => {
-                        bucket.lock().ledger.called_lost(lake.table_id(), &versions);
-                        continue;
-                    }
-                    Delivery::Lost(file) => {
-                        let Bucket {
-                            objects, ledger, ..
-                        } = &mut *bucket.lock();
-                        ledger.called_file_lost(objects, lake.table_id(), &file);
-                        continue;
-                    }
-                    Delivery::End(_) => continue,
-                };
-                if one.positions().any(Position::is_in_snapshot) {
-                    bucket.lock().ledger.began_with_a_snapshot();
-                }
-                let number = bucket.lock().ledger.delivered(one.iter().next().unwrap());
-                if number.is_some_and(|number| number % 6 == 0) {
-                    bucket
-                        .lock()
-                        .ledger
-                        .refused
-                        .extend(number.filter(|_| !has_dead_letters));
-                    subscription.nack(one);
-                } else {
-                    number
-                        .into_iter()
-                        .for_each(|number| bucket.lock().ledger.acknowledge(number));
-                    subscription.ack(&one);
-                }
-            }
+        options
+    }
+}
+
+/// The program of a simulated consumer. It reports all that it receives to the ledger.
+struct Handler {
+    bucket: Arc<Mutex<Bucket>>,
+    has_dead_letters: bool,
+    timeouts: Timeouts,
+}
+
+impl Handler {
+    async fn run(self, lake: Lake, options: SubscriptionOptions) -> Result<(), CoreError> {
+        let opening = Subscription::open(&lake, name(), options);
+        let mut subscription = match timeout(self.timeouts.open, opening).await {
+            // Another consumer has the subscription, or a worker has waited long enough.
+            Ok(Err(CoreError::Held { .. })) | Err(_) => return Ok(()),
+            Ok(opened) => opened?,
         };
-        self.start::<_, CoreError>(Role::Consumer, Frozen::No, run)
-            .await;
+
+        loop {
+            let Ok(delivery) = timeout(self.timeouts.receive, subscription.receive(1)).await else {
+                return subscription.close().await;
+            };
+            match delivery? {
+                Delivery::Messages(message) => self.handle(&mut subscription, message),
+                Delivery::Removed(versions) => {
+                    let ledger = &mut self.bucket.lock().ledger;
+                    ledger.check_lost_versions(lake.table_id(), &versions);
+                }
+                Delivery::Lost(file) => {
+                    let Bucket {
+                        objects, ledger, ..
+                    } = &mut *self.bucket.lock();
+                    ledger.check_lost_file(objects, lake.table_id(), &file);
+                }
+                Delivery::End(_) => {}
+            }
+        }
+    }
+
+    /// Refuses a message whose number is a multiple of six, and acknowledges any other.
+    fn handle(&self, subscription: &mut Subscription, message: Messages) {
+        if message.positions().any(Position::is_in_snapshot) {
+            self.bucket.lock().ledger.began_with_a_snapshot();
+        }
+
+        let data = message.iter().next().unwrap();
+        let number = self.bucket.lock().ledger.delivered(data);
+        match number {
+            Some(number) if number % 6 == 0 => {
+                if !self.has_dead_letters {
+                    self.bucket.lock().ledger.refused.insert(number);
+                }
+                subscription.nack(message);
+            }
+            Some(number) => {
+                self.bucket.lock().ledger.acknowledge(number);
+                subscription.ack(&message);
+            }
+            None => {
+                subscription.ack(&message);
+            }
+        }
     }
 }

@@ -1,5 +1,6 @@
-//! The account of a simulation. It sees what the store sees, and reads it without the queue's code:
-//! a message is `<<<NUMBER>>>`, which appears literally in its data file.
+//! The oracle of a simulation: a record of what has become of each message. The ledger sees every
+//! write and deletion in the store, and reads the objects without the queue's code. It can do so
+//! because a message is `<<<NUMBER>>>`, which appears literally in its data file.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -17,7 +18,7 @@ use crate::LostFile;
 pub(super) struct Ledger {
     /// The id of the table; `None` while there is none, or `clean` has begun on it.
     pub table: Option<String>,
-    /// The table's messages, with their versions.
+    /// The version that committed each message, by the message's number.
     pub committed: BTreeMap<u64, u64>,
     /// The committed messages in the order of the log.
     pub order: Vec<u64>,
@@ -33,13 +34,14 @@ pub(super) struct Ledger {
     pub expired: BTreeSet<u64>,
     /// Messages that have left the table. The log may still have them, but a snapshot doesn't.
     removed: BTreeSet<u64>,
-    /// Whether the subscription is known to have existed since before the current round of
-    /// retention.
+    /// Whether retention must keep unacknowledged messages: the current round was told to keep
+    /// them, and the subscription is known to be older than the round.
     pub is_kept: bool,
+    /// The violations that were found. Any of them fails the simulation.
     pub problems: Vec<String>,
-    /// Data files that the table has, with whether their rows were new, and those that entries in
-    /// its log add.
-    live: BTreeMap<String, bool>,
+    /// The data files that the table has now, by key.
+    live: BTreeMap<String, AddedBy>,
+    /// The data files that the remaining log entries add, each with the version that added it.
     added: BTreeMap<String, u64>,
     /// Entries that were written into a cleaned part of the log, until their writers take them
     /// back.
@@ -50,8 +52,14 @@ pub(super) struct Ledger {
     pub has_strayed: bool,
     /// Whether anything has happened after which acknowledged messages may come again.
     pub may_redeliver: bool,
-    /// A new subscription delivers all messages again.
+    /// Whether the subscription was ever deleted. Its successor delivers all messages again.
     pub was_subscription_deleted: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum AddedBy {
+    Producer,
+    Compaction,
 }
 
 /// The end of a message after it was damaged.
@@ -61,61 +69,110 @@ pub(super) fn message(number: u64) -> String {
     format!("<<<{number}>>>")
 }
 
+/// The numbers of all intact messages in these bytes.
 pub(super) fn messages_in(bytes: &[u8]) -> BTreeSet<u64> {
     let text = String::from_utf8_lossy(bytes);
-    text.split("<<<")
-        .filter_map(|rest| {
-            rest.trim_start_matches('<')
-                .split_once(">>>")?
-                .0
-                .parse()
-                .ok()
-        })
-        .collect()
+    text.split("<<<").filter_map(leading_number).collect()
 }
 
-/// The table and the version of a log entry's key.
-fn entry(key: &str) -> Option<(&str, u64)> {
-    let (table, name) = key.split_once("/_delta_log/")?;
-    Some((table, name.strip_suffix(".json")?.parse().ok()?))
+/// Parses the text that follows a `<<<`. It may begin with a further `<`, if the byte before the
+/// message happens to be that character.
+fn leading_number(text: &str) -> Option<u64> {
+    let (number, _) = text.trim_start_matches('<').split_once(">>>")?;
+    number.parse().ok()
+}
+
+fn has_damaged_message(text: &str) -> bool {
+    text.split("<<<").skip(1).any(|rest| {
+        let after_number = rest.trim_start_matches(char::is_numeric);
+        after_number.starts_with(DAMAGED_END)
+    })
+}
+
+/// The parts of a log entry's key.
+pub(super) struct EntryKey<'a> {
+    /// The table's path.
+    pub table: &'a str,
+    pub version: u64,
+}
+
+impl<'a> EntryKey<'a> {
+    pub(super) fn parse(key: &'a str) -> Option<Self> {
+        let (table, name) = key.split_once("/_delta_log/")?;
+        let version = name.strip_suffix(".json")?.parse().ok()?;
+        Some(Self { table, version })
+    }
+}
+
+/// An `add` or a `remove` of a log entry.
+struct FileAction {
+    key: String,
+    /// Whether the action adds or removes messages. A compaction only moves them.
+    changes_data: bool,
+}
+
+impl FileAction {
+    fn parse(table: &str, fields: &Value) -> Option<Self> {
+        let path = fields["path"].as_str()?;
+        Some(Self {
+            key: format!("{table}/{path}"),
+            changes_data: fields["dataChange"] == true,
+        })
+    }
+
+    /// The messages in the file, or none if the file is gone.
+    fn messages(&self, objects: &Objects) -> BTreeSet<u64> {
+        match objects.get(&self.key) {
+            Some(object) => messages_in(&object.body),
+            None => BTreeSet::new(),
+        }
+    }
 }
 
 impl Ledger {
-    pub(super) fn require(&mut self, holds: bool, otherwise: impl FnOnce() -> String) {
-        self.problems.extend((!holds).then(otherwise));
+    /// Records a problem unless the condition holds.
+    pub(super) fn require(&mut self, holds: bool, problem: impl FnOnce() -> String) {
+        if !holds {
+            self.problems.push(problem());
+        }
     }
 
+    /// Stops expecting anything of the current table, as when it is deleted.
     pub(super) fn forget_table(&mut self) {
-        (
-            self.table,
-            self.committed,
-            self.live,
-            self.added,
-            self.late,
-            self.is_kept,
-        ) = Default::default();
-        (self.strays, self.has_strayed) = Default::default();
+        self.table = None;
+        self.committed.clear();
+        self.live.clear();
+        self.added.clear();
+        self.late.clear();
+        self.is_kept = false;
+        self.strays.clear();
+        self.has_strayed = false;
     }
 
+    /// Requires that an object is old enough to expire.
     fn require_old(&mut self, key: &str, age_ms: i64) {
-        // The store tells its own time and that of an object in whole seconds.
+        // The age may be short by two seconds, since the store gives both its own time and an
+        // object's time in whole seconds.
         self.require(age_ms + 2_000 >= RETENTION.as_millis() as i64, || {
             format!("{key} expires after {age_ms} ms")
         });
     }
 
-    /// A new subscription has begun with a snapshot, since the table has rows that are older than
-    /// its log.
+    /// Records that a new subscription has begun with a snapshot, as it does if the table has rows
+    /// that are older than its log. The subscription will never get the messages that were removed
+    /// before.
     pub(super) fn began_with_a_snapshot(&mut self) {
         self.expired.extend(&self.removed);
     }
 
     /// Damages one of the table's data files. `choose` gets their number, and returns an index.
     pub(super) fn damage(&mut self, objects: &Objects, choose: impl FnOnce(usize) -> usize) {
-        let key = (!self.live.is_empty())
-            .then(|| self.live.keys().nth(choose(self.live.len())))
-            .flatten();
-        if let Some((key, file)) = key.and_then(|key| objects.get_key_value(key)) {
+        if self.live.is_empty() {
+            return;
+        }
+        let index = choose(self.live.len());
+        let key = self.live.keys().nth(index).unwrap();
+        if let Some(file) = objects.get(key) {
             self.damaged.insert(key.clone(), messages_in(&file.body));
         }
     }
@@ -124,7 +181,8 @@ impl Ledger {
         !self.damaged.is_empty()
     }
 
-    /// The number of a message that a consumer got. Some histories also send messages without one.
+    /// Checks that a delivered message is intact, and returns its number. Some histories also send
+    /// messages without a number.
     pub(super) fn delivered(&mut self, bytes: &[u8]) -> Option<u64> {
         let number = messages_in(bytes)
             .pop_first()
@@ -136,7 +194,7 @@ impl Ledger {
     }
 
     /// Checks a report of a lost data file, made by a consumer of the table with this id.
-    pub(super) fn called_file_lost(
+    pub(super) fn check_lost_file(
         &mut self,
         objects: &Objects,
         table: Option<&str>,
@@ -158,7 +216,11 @@ impl Ledger {
     }
 
     /// Checks a report of lost versions, made by a consumer of the table with this id.
-    pub(super) fn called_lost(&mut self, table: Option<&str>, versions: &RangeInclusive<u64>) {
+    pub(super) fn check_lost_versions(
+        &mut self,
+        table: Option<&str>,
+        versions: &RangeInclusive<u64>,
+    ) {
         let is_true = self
             .committed
             .values()
@@ -171,117 +233,169 @@ impl Ledger {
 
     /// Whether a stray entry is beyond the end of the log, because its writer was killed.
     pub(super) fn has_gap(&self, objects: &Objects) -> bool {
-        let follows = |(_, version): (_, u64)| {
-            objects.contains_key(&format!("t/_delta_log/{:020}.json", version - 1))
-        };
-        !self.strays.iter().filter_map(|key| entry(key)).all(follows)
+        let mut strays = self.strays.iter().filter_map(|key| EntryKey::parse(key));
+        strays.any(|stray| {
+            let previous_key = format!("t/_delta_log/{:020}.json", stray.version - 1);
+            !objects.contains_key(&previous_key)
+        })
     }
 
     /// Committed messages that aren't accounted for.
     pub(super) fn missing(&self) -> Vec<u64> {
-        let mut places = vec![
-            &self.acknowledged,
-            &self.dead_letters,
-            &self.expired,
-            &self.refused,
-        ];
-        places.extend(self.damaged.values());
-        self.committed
-            .keys()
-            .filter(|number| places.iter().all(|place| !place.contains(number)))
-            .copied()
+        let committed = self.committed.keys().copied();
+        committed
+            .filter(|number| !self.is_accounted_for(*number))
             .collect()
+    }
+
+    fn is_accounted_for(&self, number: u64) -> bool {
+        self.acknowledged.contains(&number)
+            || self.dead_letters.contains(&number)
+            || self.expired.contains(&number)
+            || self.refused.contains(&number)
+            || self.damaged.values().any(|file| file.contains(&number))
+    }
+
+    /// Whether the first action of an entry says that it was written for another table.
+    fn names_another_table(&self, action: &Value) -> bool {
+        let named = action["commitInfo"]["s3mq.tableId"].as_str();
+        match (named, &self.table) {
+            (Some(named), Some(current)) => named != current,
+            _ => false,
+        }
+    }
+
+    /// Whether a table's log already has an entry at this key or after it. Stray entries don't
+    /// count.
+    fn log_reaches(&self, objects: &Objects, table: &str, key: &str) -> bool {
+        let next_entry = objects
+            .range(key.to_owned()..)
+            .filter(|(key, _)| !self.strays.contains(*key))
+            .find_map(|(key, _)| EntryKey::parse(key));
+        next_entry.is_some_and(|entry| entry.table == table)
+    }
+
+    /// Records an action that was committed to the queue's own table.
+    fn record_action(&mut self, objects: &Objects, action: &Value, version: u64, now_ms: i64) {
+        if self.table.is_none() {
+            // Nothing counts until a `metaData` action begins the next table.
+            self.table = action["metaData"]["id"].as_str().map(str::to_owned);
+        } else if let Some(file) = FileAction::parse("t", &action["add"]) {
+            self.record_add(objects, &file, version);
+        } else if let Some(file) = FileAction::parse("t", &action["remove"]) {
+            self.record_remove(objects, &file, now_ms);
+        }
+    }
+
+    /// Records an added file. The file must exist, and no message may be committed twice.
+    fn record_add(&mut self, objects: &Objects, file: &FileAction, version: u64) {
+        let key = &file.key;
+        self.require(objects.contains_key(key), || {
+            format!("version {version} adds {key}, which is gone")
+        });
+
+        if file.changes_data {
+            for number in file.messages(objects) {
+                self.order.push(number);
+                let earlier_version = self.committed.insert(number, version);
+                self.require(earlier_version.is_none(), || {
+                    format!("message {number} is committed twice")
+                });
+            }
+        }
+
+        let added_by = if file.changes_data {
+            AddedBy::Producer
+        } else {
+            AddedBy::Compaction
+        };
+        let was_live = self.live.insert(key.clone(), added_by).is_some();
+        // If a compaction can't merge a file, it adds the file again. That entry doesn't need the
+        // file, since no consumer fetches the files of a compaction.
+        if !was_live {
+            self.added.insert(key.clone(), version);
+        }
+    }
+
+    /// Records a removed file. If its messages leave the table, they must be old enough to expire.
+    fn record_remove(&mut self, objects: &Objects, file: &FileAction, now_ms: i64) {
+        let added_by = self.live.remove(&file.key);
+        if !file.changes_data {
+            return;
+        }
+        self.removed.extend(file.messages(objects));
+
+        // A compacted file is younger than its messages, so its age proves nothing.
+        if added_by != Some(AddedBy::Compaction)
+            && let Some(object) = objects.get(&file.key)
+        {
+            self.require_old(&file.key, now_ms - object.written_ms);
+        }
+    }
+
+    /// Records a file of the dead-letter table. No message may become a dead letter twice.
+    fn record_dead_letters(&mut self, objects: &Objects, file: &FileAction) {
+        for number in file.messages(objects) {
+            let is_new = self.dead_letters.insert(number);
+            // A group commit may add a file again if its log was deleted, or if it strays into the
+            // log of the next table.
+            let is_stray = self.has_strayed && !self.committed.contains_key(&number);
+            let may_repeat = self.was_subscription_deleted || self.table.is_none() || is_stray;
+            self.require(is_new || may_repeat, || {
+                format!("message {number} is a dead letter twice")
+            });
+        }
+    }
+
+    /// Records that the entry of a version has left the log. Its messages count as expired, unless
+    /// retention had to keep them.
+    fn record_cleaned_version(&mut self, version: u64) {
+        self.added.retain(|_, added_in| *added_in != version);
+        if self.is_kept {
+            return;
+        }
+        for (&number, &committed_in) in &self.committed {
+            if committed_in == version {
+                self.expired.insert(number);
+            }
+        }
     }
 }
 
 impl bucket::Ledger for Ledger {
     fn written(&mut self, objects: &Objects, key: &str, body: &[u8], now_ms: i64) {
         let text = String::from_utf8_lossy(body);
-        let is_changed = |rest: &str| {
-            rest.trim_start_matches(char::is_numeric)
-                .starts_with(DAMAGED_END)
-        };
-        self.require(!text.split("<<<").skip(1).any(is_changed), || {
+        self.require(!has_damaged_message(&text), || {
             format!("{key} has a changed message")
         });
+
         // `clean` also deletes a table that was made after it had started.
         if key == "t/_s3mq/marker.json" && text.contains("\"deleting\":true") {
             self.forget_table();
         }
-        let Some((table, version)) = entry(key) else {
+
+        let Some(EntryKey { table, version }) = EntryKey::parse(key) else {
             return;
         };
         let actions: Vec<Value> = serde_json::Deserializer::from_slice(body)
             .into_iter()
             .map(Result::unwrap)
             .collect();
-        let named = actions[0]["commitInfo"]["s3mq.tableId"].as_str();
-        if table == "t"
-            && named
-                .zip(self.table.as_deref())
-                .is_some_and(|(named, id)| named != id)
-        {
-            self.has_strayed |= self.strays.insert(key.to_owned());
+        if table == "t" && self.names_another_table(&actions[0]) {
+            self.strays.insert(key.to_owned());
+            self.has_strayed = true;
             return;
         }
-        let later = objects
-            .range(key.to_owned()..)
-            .filter(|(key, _)| !self.strays.contains(*key));
-        let mut later = later.filter_map(|(key, _)| entry(key));
-        if self.table.is_some() && later.next().is_some_and(|(same, _)| same == table) {
+        if self.table.is_some() && self.log_reaches(objects, table, key) {
             self.late.insert(key.to_owned());
             return;
         }
-        for action in actions {
-            let file = |kind: &str| {
-                Some((
-                    format!("{table}/{}", action[kind]["path"].as_str()?),
-                    action[kind]["dataChange"] == true,
-                ))
-            };
-            let messages = |key: &String| objects.get(key).map(|file| messages_in(&file.body));
-            if table != "t" {
-                for number in file("add")
-                    .and_then(|(key, _)| messages(&key))
-                    .unwrap_or_default()
-                {
-                    let is_new = self.dead_letters.insert(number);
-                    // In a deleted log, or by straying into the next, a group commit may add a file
-                    // again.
-                    let is_stray = self.has_strayed && !self.committed.contains_key(&number);
-                    let may_repeat =
-                        self.was_subscription_deleted || self.table.is_none() || is_stray;
-                    self.require(is_new || may_repeat, || {
-                        format!("message {number} is a dead letter twice")
-                    });
-                }
-            } else if let Some(id) = action["metaData"]["id"].as_str() {
-                self.table.get_or_insert(id.to_owned());
-            } else if self.table.is_none() {
-            } else if let Some((key, is_new)) = file("add") {
-                self.require(objects.contains_key(&key), || {
-                    format!("version {version} adds {key}, which is gone")
-                });
-                for number in messages(&key).filter(|_| is_new).unwrap_or_default() {
-                    self.order.push(number);
-                    let before = self.committed.insert(number, version);
-                    self.require(before.is_none(), || {
-                        format!("message {number} is committed twice")
-                    });
-                }
-                // A compaction adds a file again that it cannot merge. No consumer fetches it for
-                // that entry.
-                if self.live.insert(key.clone(), is_new).is_none() {
-                    self.added.insert(key, version);
-                }
-            } else if let Some((key, expires)) = file("remove") {
-                self.removed
-                    .extend(messages(&key).filter(|_| expires).unwrap_or_default());
-                // A compacted file is younger than its messages.
-                let is_compacted = self.live.remove(&key) == Some(false);
-                if let Some(file) = objects.get(&key).filter(|_| expires && !is_compacted) {
-                    self.require_old(&key, now_ms - file.written_ms);
-                }
+
+        for action in &actions {
+            if table == "t" {
+                self.record_action(objects, action, version, now_ms);
+            } else if let Some(file) = FileAction::parse(table, &action["add"]) {
+                self.record_dead_letters(objects, &file);
             }
         }
     }
@@ -291,26 +405,29 @@ impl bucket::Ledger for Ledger {
         self.require(!is_needed, || {
             format!("{key} is deleted while the table or its log has it")
         });
-        let is_of_the_table =
-            self.table.is_some() && !self.late.remove(key) && !self.strays.remove(key);
-        if let Some(("t", version)) = entry(key).filter(|_| is_of_the_table) {
+
+        if self.table.is_none() {
+            return;
+        }
+        // A late or stray entry was never part of the log, so it may be deleted at any age.
+        if self.late.remove(key) || self.strays.remove(key) {
+            return;
+        }
+        if let Some(entry) = EntryKey::parse(key)
+            && entry.table == "t"
+        {
             self.require_old(key, age_ms);
-            self.added.retain(|_, added| *added != version);
-            let messages = self
-                .committed
-                .iter()
-                .filter(|(_, added)| **added == version && !self.is_kept);
-            self.expired.extend(messages.map(|(number, _)| number));
+            self.record_cleaned_version(entry.version);
         }
     }
 
-    /// An object as the store returns it. The ledger itself reads what was written.
+    /// Changes the first message of a damaged file whenever the file is read. The stored object
+    /// stays intact, so that the ledger can still read it.
     fn as_read(&self, key: &str, body: &Bytes) -> Bytes {
-        let end = self
-            .damaged
-            .contains_key(key)
-            .then(|| body.windows(3).position(|bytes| bytes == b">>>"));
-        let Some(end) = end.flatten() else {
+        if !self.damaged.contains_key(key) {
+            return body.clone();
+        }
+        let Some(end) = body.windows(3).position(|bytes| bytes == b">>>") else {
             return body.clone();
         };
         [&body[..end], DAMAGED_END.as_bytes(), &body[end + 3..]]
@@ -322,14 +439,18 @@ impl bucket::Ledger for Ledger {
         self.table.clone()
     }
 
-    /// No condition can keep a late deletion from reaching the next table, nor a first entry from
-    /// landing among the remains of the previous table (crates/queue/rare-cases.md).
+    /// Refuses the two kinds of late request that the queue can't guard against with a condition
+    /// (crates/queue/rare-cases.md): a first entry that lands among the remains of the previous
+    /// table, and a deletion that reaches the next table.
     fn is_too_late(&self, objects: &Objects, request: &Parts, table: Option<String>) -> bool {
-        match request.method == Method::PUT && entry(request.uri.path()) == Some(("/s3mq/t", 0)) {
-            true => {
-                self.table.is_none() && objects.keys().any(|key| key.starts_with("t/_delta_log/"))
-            }
-            false => request.method == Method::POST && self.table.is_some() && table != self.table,
+        let entry = EntryKey::parse(request.uri.path());
+        let is_first_entry = entry.is_some_and(|key| key.table == "/s3mq/t" && key.version == 0);
+        if request.method == Method::PUT && is_first_entry {
+            let has_log = objects.keys().any(|key| key.starts_with("t/_delta_log/"));
+            return self.table.is_none() && has_log;
         }
+
+        let is_deletion = request.method == Method::POST;
+        is_deletion && self.table.is_some() && table != self.table
     }
 }

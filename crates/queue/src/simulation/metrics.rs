@@ -4,16 +4,22 @@ use super::handlers::{expect, queue, send, with_queue};
 use super::*;
 use crate::{ConsumerMetrics, WaitReason, prometheus_text};
 
+/// How long a consumer has waited for this reason, rounded to seconds.
 fn seconds(metrics: &ConsumerMetrics, reason: WaitReason) -> f64 {
     metrics.waited[&reason].as_secs_f64().round()
 }
 
+/// The value of the only sample on a Prometheus page that has this name, and whose labels end in
+/// `labels`.
 #[track_caller]
 fn value(page: &str, name: &str, labels: &str) -> f64 {
-    let is_wanted = |line: &&str| {
-        line.starts_with(&format!("{name}{{")) && line.contains(&format!("{labels}}} "))
-    };
-    let [line] = page.lines().filter(is_wanted).collect::<Vec<_>>()[..] else {
+    let start = format!("{name}{{");
+    let end_of_labels = format!("{labels}}} ");
+    let lines: Vec<_> = page
+        .lines()
+        .filter(|line| line.starts_with(&start) && line.contains(&end_of_labels))
+        .collect();
+    let [line] = lines[..] else {
         panic!("not one {name} with {labels}:\n{page}")
     };
     line.rsplit(' ').next().unwrap().parse().unwrap()

@@ -17,6 +17,7 @@ mod ledger;
 mod metrics;
 mod notifications;
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -49,7 +50,8 @@ use crate::table::bench_lock::{lock_out_benches, lock_prefix};
 use crate::table::checkpoint::make_checkpoint;
 use crate::table::clean::delete_tables;
 use crate::table::ownership::mark_directory;
-// The types that the low level shares with the core.
+// This brings in the public types that the core uses too. The imports above shadow the released
+// types of the same names.
 use crate::*;
 
 type Bucket = s3mq_testkit::bucket::Bucket<ledger::Ledger>;
@@ -58,6 +60,7 @@ type Connection = s3mq_testkit::bucket::Connection<ledger::Ledger>;
 const SECOND: Duration = Duration::from_secs(1);
 const RETENTION: Duration = Duration::from_secs(60);
 const LONG_LEASE: Duration = Duration::from_secs(45);
+/// The number of steps in a random history.
 const STEPS: usize = 16;
 /// How far the clock of the store or of a producer may be from that of the other hosts.
 const SKEWS_MS: [i64; 3] = [-360_000, 0, 360_000];
@@ -69,47 +72,59 @@ enum Role {
     Maintainer,
 }
 
+/// What a round of retention does with old messages that a subscription hasn't acknowledged.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Unacknowledged {
+    Keep,
+    Expire,
+}
+
+/// A simulated process: a task with its own connection to the bucket.
 struct Process {
     role: Role,
     lake: Lake,
     connection: Arc<Connection>,
     task: JoinHandle<Result<(), String>>,
-    /// Whether anything but trouble of the store has happened to the process.
+    /// Whether the process may end with an error, for example because it was frozen. An outage of
+    /// the store is no excuse.
     may_fail: bool,
 }
 
+/// The bucket and the processes of one simulation. A history is a sequence of calls on it.
 struct World {
     random: SmallRng,
     bucket: Arc<Mutex<Bucket>>,
     /// The table as the operator reaches it. The operator is never frozen.
     lake: Lake,
     subscription_type: SubscriptionType,
-    /// Whether the subscription has dead letters. Without them, more data files have a refused
-    /// message than consumers have room for.
+    /// Whether the subscription has dead letters. Without them, refused messages stay for ever, and
+    /// are spread over more data files than a consumer can hold in memory.
     has_dead_letters: bool,
     lease: Duration,
     processes: Vec<Process>,
     next_message: u64,
+    /// What has happened so far, for the report of a failure.
     history: Vec<String>,
 }
 
+/// The name of the simulated subscription.
 fn name() -> SubscriptionName {
     "s".parse().unwrap()
 }
 
+/// Opens a new connection to the bucket. All timeouts of the client are `timeout`.
 async fn connect(bucket: &Arc<Mutex<Bucket>>, timeout: Duration) -> (Arc<Connection>, Store) {
     let connection = Connection::open(bucket);
     let config = Config::of_server(&connection.serve(), "s3mq", "key", "secret").unwrap();
-    (
-        connection,
-        Store::connect(config.with_timeouts(timeout, timeout, timeout))
-            .await
-            .unwrap(),
-    )
+    let config = config.with_timeouts(timeout, timeout, timeout);
+    let store = Store::connect(config).await.unwrap();
+    (connection, store)
 }
 
+/// Opens a new connection to the table `t`.
 async fn table(bucket: &Arc<Mutex<Bucket>>) -> (Arc<Connection>, Lake) {
-    // The timers of a frozen process go on here, so the timeouts must be too long to end it.
+    // Freezing stops only a process's requests, and not its timers. So the timeouts must be longer
+    // than any freeze.
     table_with_timeouts(bucket, 86_400 * SECOND).await
 }
 
@@ -118,15 +133,48 @@ async fn table_with_timeouts(
     timeout: Duration,
 ) -> (Arc<Connection>, Lake) {
     let (connection, store) = connect(bucket, timeout).await;
-    (
-        connection,
-        Lake::new(&store, "t".parse().unwrap())
-            .unwrap()
-            .without_notifications(),
-    )
+    let lake = Lake::new(&store, "t".parse().unwrap()).unwrap();
+    (connection, lake.without_notifications())
+}
+
+/// The program of a simulated producer, which sends these messages in batches of three.
+async fn send_numbers(
+    lake: &Lake,
+    options: ProducerOptions,
+    numbers: Range<u64>,
+    pause: Duration,
+) -> Result<(), CoreError> {
+    let mut producer = Producer::open(lake, options).await?;
+    for first in numbers.step_by(3) {
+        let mut batch = Batch::default();
+        for number in first..first + 3 {
+            batch.push(ledger::message(number).as_bytes());
+            batch.push_key(number % 7);
+        }
+        producer.append(batch).await?;
+        sleep(pause).await;
+    }
+    producer.finish().await?;
+    Ok(())
+}
+
+/// Requires that a finished producer's messages are all committed in order, unless its table was
+/// deleted.
+fn require_committed(ledger: &mut ledger::Ledger, lake: &Lake, numbers: Range<u64>) {
+    let versions: Vec<_> = numbers
+        .clone()
+        .map(|number| ledger.committed.get(&number).copied())
+        .collect();
+    // `None` sorts first, so a sorted list that begins with `Some` lacks no message.
+    let is_whole = versions[0].is_some() && versions.is_sorted();
+    let is_deleted = ledger.table.as_deref() != lake.table_id();
+    ledger.require(is_whole || is_deleted, || {
+        format!("{numbers:?} were sent, and are in {versions:?}")
+    });
 }
 
 impl World {
+    /// Starts `run` as a new process, and gives it a moment to begin.
     async fn start<F, E: ToString>(
         &mut self,
         role: Role,
@@ -140,6 +188,7 @@ impl World {
         let (connection, lake) = table(&self.bucket).await;
         let lacks_a_table = role == Role::Maintainer && self.bucket.lock().ledger.table.is_none();
         connection.freeze(frozen);
+
         let lake = lake.bound();
         let run = run(lake.clone());
         let task = tokio::spawn(async move { run.await.map_err(|error| error.to_string()) });
@@ -153,6 +202,7 @@ impl World {
         sleep(SECOND / 10).await;
     }
 
+    /// Starts a producer of a few batches, which it sends a second apart.
     async fn produce(&mut self, frozen: Frozen) {
         let batches = self.random.random_range(1..8);
         self.produce_batches(frozen, batches, SECOND).await;
@@ -162,6 +212,7 @@ impl World {
     async fn produce_batches(&mut self, frozen: Frozen, batches: u64, pause: Duration) {
         let numbers = self.next_message..self.next_message + 3 * batches;
         self.next_message = numbers.end;
+
         let wall_us = s3mq_clock::wall_us() + 1_000 * SKEWS_MS.choose(&mut self.random).unwrap();
         let options = ProducerOptions {
             anchor: format!("{wall_us}:{}:host", s3mq_clock::monotonic_ns())
@@ -172,49 +223,38 @@ impl World {
             checkpoint_interval: if self.random.random_bool(0.2) { 5 } else { 0 },
             ..ProducerOptions::default()
         };
+
         let bucket = self.bucket.clone();
         let run = async move |lake: Lake| {
-            let mut producer = Producer::open(&lake, options).await?;
-            for first in numbers.clone().step_by(3) {
-                let mut batch = Batch::default();
-                for number in first..first + 3 {
-                    batch.push(ledger::message(number).as_bytes());
-                    batch.push_key(number % 7);
-                }
-                producer.append(batch).await?;
-                sleep(pause).await;
-            }
-            producer.finish().await?;
-            let ledger = &mut bucket.lock().ledger;
-            let versions: Vec<_> = numbers
-                .clone()
-                .map(|number| ledger.committed.get(&number).copied())
-                .collect();
-            let is_whole = versions[0].is_some() && versions.is_sorted();
-            let is_deleted = ledger.table.as_deref() != lake.table_id();
-            ledger.require(is_whole || is_deleted, || {
-                format!("{numbers:?} were sent, and are in {versions:?}")
-            });
+            send_numbers(&lake, options, numbers.clone(), pause).await?;
+            require_committed(&mut bucket.lock().ledger, &lake, numbers);
             Ok::<_, CoreError>(())
         };
         self.start(Role::Producer, frozen, run).await;
     }
 
+    /// Starts a round of retention, which may or may not keep unacknowledged messages.
     async fn maintain(&mut self, frozen: Frozen) {
-        let keep_unacknowledged = self.random.random_bool(0.5);
-        self.maintain_keeping(frozen, keep_unacknowledged).await;
+        let unacknowledged = if self.random.random_bool(0.5) {
+            Unacknowledged::Keep
+        } else {
+            Unacknowledged::Expire
+        };
+        self.maintain_with(frozen, unacknowledged).await;
     }
 
-    async fn maintain_keeping(&mut self, frozen: Frozen, keep_unacknowledged: bool) {
+    /// Starts a round of retention, unless a round is still running.
+    async fn maintain_with(&mut self, frozen: Frozen, unacknowledged: Unacknowledged) {
         if self.running(Role::Maintainer).next().is_some() {
             return;
         }
+
         let options = RetentionOptions {
             retention: RETENTION,
             deleted_file_retention: RetentionOptions::MIN_DELETED_FILE_RETENTION,
             compact: self.random.random_bool(0.3),
             files_a_commit: 3,
-            keep_unacknowledged,
+            keep_unacknowledged: unacknowledged == Unacknowledged::Keep,
             clear_append_only: false,
         };
         let is_kept = options.keep_unacknowledged
@@ -234,44 +274,49 @@ impl World {
             .filter(move |process| process.role == role && !process.task.is_finished())
     }
 
+    /// Freezes the oldest `count` running processes of a role.
     fn freeze(&mut self, role: Role, how: Frozen, count: usize) {
-        self.history.push(format!(
-            "freeze {} {role:?}: {how:?}",
-            if count == 1 { "a" } else { "each" }
-        ));
-        self.bucket.lock().ledger.may_redeliver |= role == Role::Consumer;
+        let which = if count == 1 { "a" } else { "each" };
+        self.history
+            .push(format!("freeze {which} {role:?}: {how:?}"));
+        if role == Role::Consumer {
+            self.bucket.lock().ledger.may_redeliver = true;
+        }
         for process in self.running(role).take(count) {
             process.connection.freeze(how);
             process.may_fail = true;
         }
     }
 
+    /// Kills the oldest `count` running processes of a role. They are frozen first, so that their
+    /// background tasks can send nothing more.
     fn kill(&mut self, role: Role, count: usize) {
         self.freeze(role, Frozen::Now, count);
         self.history.push(format!("kill {role:?}"));
-        self.processes
-            .extract_if(.., |process| {
-                process.role == role && !process.task.is_finished()
-            })
-            .take(count)
-            .for_each(|process| process.task.abort());
+        let running = self.processes.extract_if(.., |process| {
+            process.role == role && !process.task.is_finished()
+        });
+        for process in running.take(count) {
+            process.task.abort();
+        }
     }
 
+    /// Lets all frozen processes go on.
     async fn thaw(&mut self) {
         self.history.push("thaw".to_owned());
-        self.processes
-            .iter()
-            .for_each(|process| process.connection.freeze(Frozen::No));
+        for process in &self.processes {
+            process.connection.freeze(Frozen::No);
+        }
         sleep(SECOND).await;
     }
 
-    /// Notes something after which any process may fail.
+    /// Records an event after which any running process may fail, and messages may come again.
     fn upset(&mut self, what: &str) {
         self.history.push(what.to_owned());
         self.bucket.lock().ledger.may_redeliver = true;
-        self.processes
-            .iter_mut()
-            .for_each(|process| process.may_fail = true);
+        for process in &mut self.processes {
+            process.may_fail = true;
+        }
     }
 
     /// Lets so much time pass that retention deletes what was stored before.
@@ -285,37 +330,45 @@ impl World {
         }
     }
 
+    /// Deletes the table, as `s3mq clean` does.
     async fn clean(&mut self) {
         self.upset("clean");
         let had_table = self.bucket.lock().ledger.table.is_some();
         self.bucket.lock().ledger.forget_table();
         let cleaned = delete_tables(std::slice::from_ref(&self.lake)).await;
+
         // A consumer that has yet to see a table goes on with the next, until it finds its
         // subscription deleted.
-        let outlives = self
+        let has_surviving_consumer = self
             .running(Role::Consumer)
             .any(|process| process.lake.table_id().is_none());
-        self.bucket.lock().ledger.was_subscription_deleted |= outlives;
+        if has_surviving_consumer {
+            self.bucket.lock().ledger.was_subscription_deleted = true;
+        }
+
         // `clean` may refuse because of such a consumer, or if a frozen producer hasn't marked what
         // it left.
-        let may_refuse = !had_table || outlives;
-        self.bucket
-            .lock()
-            .ledger
-            .require(cleaned.is_ok() || may_refuse, || {
-                format!("clean: {cleaned:?}")
-            });
+        let may_refuse = !had_table || has_surviving_consumer;
+        let ledger = &mut self.bucket.lock().ledger;
+        ledger.require(cleaned.is_ok() || may_refuse, || {
+            format!("clean: {cleaned:?}")
+        });
     }
 
+    /// Deletes the subscription while its consumers are frozen. They must not bring it back when
+    /// they go on.
     async fn delete_subscription(&mut self, how: Frozen) {
-        // A consumer that is still opening the subscription may create it.
+        // A consumer that is still opening the subscription may rightly create it again, so all
+        // consumers get the time to finish opening.
         self.thaw().await;
         sleep(8 * SECOND).await;
         self.freeze(Role::Consumer, how, usize::MAX);
         sleep(2 * SECOND).await;
+
         self.upset("delete the subscription");
         self.bucket.lock().ledger.is_kept = false;
         self.bucket.lock().ledger.was_subscription_deleted = true;
+
         if delete_subscription(&self.lake, &name()).await.is_ok() {
             self.thaw().await;
             let left = list_subscriptions(&self.lake).await.unwrap_or_default();
@@ -325,6 +378,7 @@ impl World {
         }
     }
 
+    /// Makes the store fail in a random way for up to seven seconds.
     async fn outage(&mut self) {
         let kinds = [
             (503, "ServiceUnavailable", Of::All),
@@ -334,10 +388,9 @@ impl World {
             (404, "", Of::Reads),
             (404, "NoSuchKey", Of::ReadsOfDataFiles),
         ];
-        let (kind, length) = (
-            kinds.choose(&mut self.random).copied(),
-            SECOND * self.random.random_range(5..70) / 10,
-        );
+        let kind = kinds.choose(&mut self.random).copied();
+        let length = SECOND * self.random.random_range(5..70) / 10;
+
         self.history.push(format!("{kind:?} for {length:?}"));
         self.bucket.lock().outage = kind;
         sleep(length).await;
@@ -345,6 +398,7 @@ impl World {
         sleep(SECOND).await;
     }
 
+    /// Damages a random data file of the table.
     fn damage(&mut self) {
         self.history.push("a data file rots".to_owned());
         let Bucket {
@@ -353,7 +407,7 @@ impl World {
         ledger.damage(objects, |files| self.random.random_range(0..files));
     }
 
-    /// Takes the results of the processes that have ended.
+    /// Removes the processes that have ended, and checks that each failure has an excuse.
     fn collect(&mut self) {
         for process in self
             .processes
@@ -364,28 +418,30 @@ impl World {
             };
             self.history
                 .push(format!("{:?} ends: {error}", process.role));
+
             let ledger = &mut self.bucket.lock().ledger;
             let is_excused = process.may_fail || ledger.table.is_none() || ledger.has_strayed;
-            // Whatever else has happened, nobody may take a table that is there for deleted.
-            let is_excused = is_excused
-                && !(error.contains("made anew")
-                    && process.lake.table_id() == ledger.table.as_deref());
-            ledger.require(is_excused, || format!("a healthy process ends: {error}"));
+            // Nothing excuses a process that reports its table as replaced while the table exists.
+            let is_false_alarm =
+                error.contains("made anew") && process.lake.table_id() == ledger.table.as_deref();
+            ledger.require(is_excused && !is_false_alarm, || {
+                format!("a healthy process ends: {error}")
+            });
         }
     }
 
+    /// Takes one random step of a history.
     async fn step(&mut self) {
-        let role = *[Role::Producer, Role::Consumer]
-            .choose(&mut self.random)
-            .unwrap();
-        let how = *[
+        let roles = [Role::Producer, Role::Consumer];
+        let role = *roles.choose(&mut self.random).unwrap();
+        let freezing_points = [
             Frozen::BeforeAPut,
             Frozen::BeforeACommit,
             Frozen::AfterAPut,
             Frozen::Now,
-        ]
-        .choose(&mut self.random)
-        .unwrap();
+        ];
+        let how = *freezing_points.choose(&mut self.random).unwrap();
+
         match self.random.random_range(0..28) {
             0..5 => self.produce(Frozen::No).await,
             5..9 => self.consume().await,
@@ -416,7 +472,7 @@ impl World {
 
     /// Lets all producers end, and kills the consumers.
     async fn stop_all(&mut self) {
-        self.bucket.lock().unlisted.1 = 0;
+        self.bucket.lock().unlisted = Default::default();
         self.thaw().await;
         self.until("producers and retention to end", |world| {
             world
@@ -439,12 +495,14 @@ impl World {
             ledger.missing().is_empty() || (ledger.has_gap(objects) && world.processes.is_empty())
         })
         .await;
+
         self.kill(Role::Consumer, usize::MAX);
         self.clean().await;
         let Bucket {
             objects, ledger, ..
         } = &mut *self.bucket.lock();
         let left: Vec<_> = objects.keys().filter(|key| key.starts_with("t/")).collect();
+        // A killed producer may leave files without a log or a marker, which `clean` doesn't touch.
         let has_killed = self.history.iter().any(|step| step == "kill Producer");
         let is_unmarked = has_killed && left.iter().all(|key| !key.contains("_delta_log"));
         ledger.require(left.is_empty() || is_unmarked, || {
@@ -452,13 +510,16 @@ impl World {
         });
     }
 
+    /// Waits until `is_done` holds, and records a problem if that takes too long.
     async fn until(&mut self, what: &str, is_done: impl Fn(&Self) -> bool) {
         let deadline = Instant::now() + 100 * SECOND + 3 * self.lease;
         while !is_done(self) && Instant::now() < deadline {
             sleep(SECOND / 2).await;
             self.collect();
         }
-        let (is_done, ledger) = (is_done(self), &mut self.bucket.lock().ledger);
+
+        let is_done = is_done(self);
+        let ledger = &mut self.bucket.lock().ledger;
         let missing = ledger.missing();
         ledger.require(is_done, || {
             format!("waited in vain for {what}; missing: {missing:?}")
@@ -466,16 +527,15 @@ impl World {
     }
 }
 
-/// Runs a history. Returns the store as it is in the end, or what went wrong.
+/// Runs a history, in which `seed % 4` chooses the type of the subscription. Returns the bucket as
+/// it is in the end, or what went wrong.
 fn simulate(seed: u64, history: impl AsyncFn(&mut World)) -> Result<Bucket, String> {
     run_seeded(seed, in_a_new_world(seed, history))
 }
 
 async fn in_a_new_world(seed: u64, history: impl AsyncFn(&mut World)) -> Result<Bucket, String> {
-    let (mut random, bucket) = (
-        SmallRng::seed_from_u64(seed),
-        Arc::<Mutex<Bucket>>::default(),
-    );
+    let mut random = SmallRng::seed_from_u64(seed);
+    let bucket = Arc::<Mutex<Bucket>>::default();
     bucket.lock().ahead_ms = *SKEWS_MS.choose(&mut random).unwrap();
     let subscription_type = [Exclusive, Failover, Shared, KeyShared][seed as usize % 4];
     let (_, lake) = table(&bucket).await;
@@ -490,11 +550,13 @@ async fn in_a_new_world(seed: u64, history: impl AsyncFn(&mut World)) -> Result<
         next_message: 0,
         history: Vec::new(),
     };
+
     let run = async {
         history(&mut world).await;
         world.end().await;
     };
     let has_ended = timeout(20_000 * SECOND, run).await.is_ok();
+
     let mut bucket = std::mem::take(&mut *world.bucket.lock());
     bucket.ledger.require(has_ended, || "it hangs".to_owned());
     match bucket.ledger.problems.first() {
@@ -506,22 +568,26 @@ async fn in_a_new_world(seed: u64, history: impl AsyncFn(&mut World)) -> Result<
     }
 }
 
+/// A history whose settings and steps are all drawn from the seed.
 async fn at_random(world: &mut World) {
     world.bucket.lock().is_a_cluster = world.random.random_bool(0.5);
     world.bucket.lock().written_behind_ms = world.random.random_range(-8_000..8_000);
-    // With `key_shared`, a refused message holds back the later ones of its key.
+    // `key_shared` always gets dead letters, since a refused message would otherwise hold back the
+    // later messages of its key for ever.
     world.has_dead_letters = world.subscription_type == KeyShared || world.random.random_bool(0.75);
     let has_long_leases = world.random.random_bool(0.3);
     if has_long_leases {
         world.lease = LONG_LEASE;
     }
+
     for _ in 0..STEPS {
         world.step().await;
-        // Time for a lease to run out.
+        // Now and then, wait so long that a lease may run out.
         if has_long_leases && world.random.random_bool(0.15) {
             sleep(LONG_LEASE * world.random.random_range(5..20) / 10).await;
         }
     }
+
     if world.random.random_bool(0.5) {
         world.stop_all().await;
         world.drain_with_a_worker().await;
@@ -530,7 +596,9 @@ async fn at_random(world: &mut World) {
 
 #[test]
 fn seeds_nothing_is_lost_while_tables_stores_and_processes_come_and_go() {
-    let (seeds, mut messages, mut failures) = (seeds(0..4), 0, Vec::new());
+    let seeds = seeds(0..4);
+    let mut messages = 0;
+    let mut failures = Vec::new();
     let mut sent = Counts::default();
     for seed in seeds.clone() {
         match simulate(seed, at_random) {

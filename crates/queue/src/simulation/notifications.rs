@@ -14,8 +14,10 @@ fn bucket(stream: Stream, put_ms: u64) -> Arc<Mutex<Bucket>> {
     bucket
 }
 
+/// Opens a new connection to the table `t`, with notifications.
 async fn listening(bucket: &Arc<Mutex<Bucket>>) -> Lake {
-    Lake::new(&connect(bucket, 60 * SECOND).await.1, "t".parse().unwrap()).unwrap()
+    let (_connection, store) = connect(bucket, 60 * SECOND).await;
+    Lake::new(&store, "t".parse().unwrap()).unwrap()
 }
 
 #[test]
@@ -75,41 +77,51 @@ fn a_leader_lists_only_if_notifications_fail() {
     let [notified, unnotified] =
         [Stream::Works, Stream::Silent].map(|stream| run_seeded(0, commits_and_lists(stream)));
     assert!(
-        notified.0.max(unnotified.0) < 50 && notified.1 + 30 < unnotified.1,
+        notified.commits.max(unnotified.commits) < 50 && notified.lists + 30 < unnotified.lists,
         "{notified:?} {unnotified:?}"
     );
 }
 
+#[derive(Debug)]
+struct GroupCost {
+    commits: u64,
+    lists: usize,
+}
+
 /// What three producers need to commit 40 batches each.
-async fn commits_and_lists(stream: Stream) -> (u64, usize) {
-    let (bucket, mut producers) = (bucket(stream, 5), Vec::new());
+async fn commits_and_lists(stream: Stream) -> GroupCost {
+    let bucket = bucket(stream, 5);
+    let mut producers = Vec::new();
     for _ in 0..3 {
         let options = ProducerOptions {
             group_commit: Some(INTERVAL),
             ..ProducerOptions::default()
         };
-        producers.push(
-            Producer::open(&listening(&bucket).await, options)
-                .await
-                .unwrap(),
-        );
+        let lake = listening(&bucket).await;
+        producers.push(Producer::open(&lake, options).await.unwrap());
     }
-    let send = |(mut producer, index): (Producer, u64)| async move {
-        for number in 40 * index..40 * (index + 1) {
-            producer
-                .append(Batch::from_iter([ledger::message(number)]))
-                .await
-                .unwrap();
-            sleep(INTERVAL).await;
-        }
-        producer.finish().await.unwrap().commits
-    };
-    let commits = join_all(producers.into_iter().zip(0..).map(send))
-        .await
-        .iter()
-        .sum();
+
+    let mut sending = Vec::new();
+    for (index, producer) in (0..).zip(producers) {
+        sending.push(send_singly(producer, 40 * index..40 * (index + 1)));
+    }
+    let commits = join_all(sending).await.iter().sum();
     assert_eq!(bucket.lock().ledger.committed.len(), 120);
+
     let mut sent = Counts::default();
     sent.add(&bucket.lock().requests);
-    (commits, sent.lists)
+    GroupCost {
+        commits,
+        lists: sent.lists,
+    }
+}
+
+/// Sends each message in a batch of its own, and returns how many commits the producer has made.
+async fn send_singly(mut producer: Producer, numbers: Range<u64>) -> u64 {
+    for number in numbers {
+        let batch = Batch::from_iter([ledger::message(number)]);
+        producer.append(batch).await.unwrap();
+        sleep(INTERVAL).await;
+    }
+    producer.finish().await.unwrap().commits
 }

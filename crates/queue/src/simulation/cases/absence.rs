@@ -1,4 +1,4 @@
-//! Keys that exist, and that listings or GETs lack.
+//! Objects that exist, although a listing leaves them out or a GET doesn't find them.
 
 use super::*;
 
@@ -23,7 +23,7 @@ fn retention_keeps_the_backlog_of_a_subscription_that_is_never_listed() {
     each(async |world| {
         world.leave_a_backlog().await;
         world.bucket.lock().unlisted = ("cursor.json", 99);
-        world.round(true).await;
+        world.round(Unacknowledged::Keep).await;
         assert!(world.bucket.lock().unlisted.1 < 99);
     });
 }
@@ -37,7 +37,7 @@ fn retention_finds_a_subscription_of_an_earlier_release_that_seems_to_be_missing
             .lock()
             .objects
             .retain(|key, _| !key.contains(REGISTRATION));
-        world.maintain_keeping(Frozen::Now, true).await;
+        world.maintain_with(Frozen::Now, Unacknowledged::Keep).await;
         world.bucket.lock().unlisted = ("/subscriptions/", 4);
         world.bucket.lock().not_found = ("cursor.json", 3);
         world.thaw().await;
@@ -59,10 +59,10 @@ fn log_cleanup_leaves_no_entry_behind_that_a_listing_lacks() {
         each(async |world| {
             world.produce_batches(Frozen::No, 4, SECOND).await;
             sleep(8 * SECOND).await;
-            world.round(false).await;
+            world.round(Unacknowledged::Expire).await;
             advance(2 * RETENTION).await;
             world.bucket.lock().unlisted = (lacking, 99);
-            world.round(false).await;
+            world.round(Unacknowledged::Expire).await;
             let versions = world.versions();
             assert!(
                 versions[0] >= 5 && versions.is_sorted_by(|a, b| a + 1 == *b),

@@ -6,8 +6,8 @@ use super::*;
 const STALL_TIMEOUT: Duration = Duration::from_secs(6);
 
 impl World {
-    /// Sends six messages, and opens a subscription that has acknowledged the first three, but not
-    /// saved that.
+    /// Sends six messages, and returns a subscription that has acknowledged the first three. The
+    /// acknowledgements aren't saved yet.
     async fn acknowledge_some(&mut self, lake: &Lake) -> Subscription {
         self.produce_batches(Frozen::No, 2, SECOND).await;
         sleep(5 * SECOND).await;
@@ -34,6 +34,7 @@ impl World {
     }
 }
 
+/// Receives the next message, and skips all other kinds of delivery.
 async fn next(subscription: &mut Subscription) -> Result<Messages, CoreError> {
     loop {
         if let Delivery::Messages(message) = subscription.receive(1).await? {
@@ -221,7 +222,8 @@ fn short_timeouts_do_not_keep_suspected_messages_back() {
     });
 }
 
-/// Starts a producer that commits without a break. Returns how many of its batches are committed.
+/// Makes a producer commit without a break. Returns a channel with the number of its committed
+/// batches.
 fn keep_busy(mut producer: Producer) -> tokio::sync::watch::Receiver<u64> {
     let committed = producer.committed();
     tokio::spawn(async move {

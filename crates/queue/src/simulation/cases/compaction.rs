@@ -13,6 +13,7 @@ use crate::table::checkpoint::last_checkpoint;
 use crate::table::live_files::{Order, live_files};
 use crate::table::open::open;
 
+/// Options for a round of retention that compacts, and keeps messages for a day.
 fn compacting(files_a_commit: usize) -> RetentionOptions {
     RetentionOptions {
         retention: 86_400 * SECOND,
@@ -35,19 +36,24 @@ async fn actions(lake: &Lake, version: u64, kind: &str) -> Vec<Value> {
 
 /// The lower bounds of each file that the latest version adds.
 async fn latest_bounds(lake: &Lake) -> Vec<Value> {
-    let adds = actions(lake, open(lake).await.unwrap().version, "add").await;
-    adds.iter()
-        .map(|add| add["stats"].as_str().unwrap().parse::<Value>().unwrap()["minValues"].take())
-        .collect()
+    let latest = open(lake).await.unwrap().version;
+    let mut bounds = Vec::new();
+    for add in actions(lake, latest, "add").await {
+        let mut stats: Value = add["stats"].as_str().unwrap().parse().unwrap();
+        bounds.push(stats["minValues"].take());
+    }
+    bounds
 }
 
+/// Sets the table property that chooses the columns with statistics, as another client would.
 async fn choose_stats_columns(lake: &Lake, names: &str) {
-    let (mut metadata, id) = (actions(lake, 0, "metaData").await.remove(0), random::id());
+    let mut metadata = actions(lake, 0, "metaData").await.remove(0);
     metadata["configuration"]["delta.dataSkippingStatsColumns"] = names.into();
+
+    let id = random::id();
     let entry = commit_of_metadata("SET TBLPROPERTIES", id, lake.store().now_ms(), &metadata);
-    lake.write_entry(open(lake).await.unwrap().version + 1, entry.into(), id)
-        .await
-        .unwrap();
+    let version = open(lake).await.unwrap().version + 1;
+    lake.write_entry(version, entry.into(), id).await.unwrap();
 }
 
 fn ids_and_mails() -> Schema {
@@ -172,48 +178,55 @@ async fn vacuum(bucket: &Mutex<Bucket>, lake: &Lake) {
     bucket.lock().objects.retain(|key, _| is_kept(key));
 }
 
-/// The files of a version in the order in which release 0.1.4 counts them. This must not follow
-/// changes of the product.
+/// A data file as release 0.1.4 sorts it. The fields are compared in this order.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct ReleasedFile {
+    has_sequence: bool,
+    modified_ms: i64,
+    first_seq: Option<u64>,
+    path: String,
+}
+
+/// The files of a version in the order in which release 0.1.4 counts them. This function describes
+/// that release, so it must stay as it is when the product changes.
 async fn released_snapshot(lake: &Lake, version: u64) -> Vec<String> {
-    let (mut files, mut latest_ms) = (
-        Vec::<(bool, i64, Option<u64>, String)>::new(),
-        HashMap::new(),
-    );
+    let mut files: Vec<ReleasedFile> = Vec::new();
+    let mut latest_ms_by_epoch = HashMap::new();
     for version in 0..=version {
-        let [adds, removes] = [
-            actions(lake, version, "add").await,
-            actions(lake, version, "remove").await,
-        ];
-        files.retain(|file| {
-            adds.iter()
-                .chain(&removes)
-                .all(|action| action["path"] != *file.3)
-        });
+        let adds = actions(lake, version, "add").await;
+        let removes = actions(lake, version, "remove").await;
+        for action in adds.iter().chain(&removes) {
+            files.retain(|file| action["path"] != file.path);
+        }
+
         for add in adds {
             let first_seq = add["tags"]["s3mq.firstSeq"]
                 .as_str()
                 .map(|seq| seq.parse().unwrap());
-            let mut ms = add["modificationTime"].as_i64().unwrap();
+
+            // Within an epoch, the time never goes back.
+            let mut modified_ms = add["modificationTime"].as_i64().unwrap();
             if let Some(epoch) = add["tags"]["s3mq.epoch"].as_str() {
-                ms = *latest_ms
-                    .entry(epoch.to_owned())
-                    .and_modify(|latest| *latest = ms.max(*latest))
-                    .or_insert(ms);
+                if let Some(&latest_ms) = latest_ms_by_epoch.get(epoch) {
+                    modified_ms = modified_ms.max(latest_ms);
+                }
+                latest_ms_by_epoch.insert(epoch.to_owned(), modified_ms);
             }
-            files.push((
-                first_seq.is_some(),
-                ms,
+
+            files.push(ReleasedFile {
+                has_sequence: first_seq.is_some(),
+                modified_ms,
                 first_seq,
-                add["path"].as_str().unwrap().to_owned(),
-            ));
+                path: add["path"].as_str().unwrap().to_owned(),
+            });
         }
     }
     files.sort();
-    files.into_iter().map(|file| file.3).collect()
+    files.into_iter().map(|file| file.path).collect()
 }
 
-/// A saved position counts files. So each release resumes the other's snapshots if both have the
-/// same list.
+/// Asserts that this build orders the files of a snapshot as the release does. A saved position has
+/// the index of a file, so only then can either of them resume the other's snapshot.
 async fn assert_snapshot_is_as_released(lake: &Lake) {
     let version = open(lake).await.unwrap().version;
     let paths: Vec<_> = live_files(lake, version, Order::ByTime)
@@ -341,25 +354,30 @@ fn files_that_are_large_or_unreadable_keep_their_place_among_the_merged_ones() {
     });
 }
 
-/// The number of actions in the last checkpoint, and its bytes.
-fn checkpoint_size(bucket: &Mutex<Bucket>) -> (i64, usize) {
-    let read = |name: &str| {
-        bucket.lock().objects[&format!("t/_delta_log/{name}")]
-            .body
-            .clone()
-    };
-    let hint: Value = serde_json::from_slice(&read("_last_checkpoint")).unwrap();
-    let file = read(&checkpoint_name(hint["version"].as_u64().unwrap()));
+/// The content of the file with this name in the table's log.
+fn log_file(bucket: &Mutex<Bucket>, name: &str) -> bytes::Bytes {
+    let key = format!("t/_delta_log/{name}");
+    bucket.lock().objects[&key].body.clone()
+}
+
+struct CheckpointSize {
+    actions: i64,
+    bytes: usize,
+}
+
+/// The size of the last checkpoint. Asserts that `_last_checkpoint` gives the same size.
+fn checkpoint_size(bucket: &Mutex<Bucket>) -> CheckpointSize {
+    let hint: Value = serde_json::from_slice(&log_file(bucket, "_last_checkpoint")).unwrap();
+    let file = log_file(bucket, &checkpoint_name(hint["version"].as_u64().unwrap()));
     let actions = SerializedFileReader::new(file.clone())
         .unwrap()
         .metadata()
         .file_metadata()
         .num_rows();
-    assert_eq!(
-        (&hint["size"], &hint["sizeInBytes"]),
-        (&json!(actions), &json!(file.len()))
-    );
-    (actions, file.len())
+    let bytes = file.len();
+    assert_eq!(hint["size"], json!(actions));
+    assert_eq!(hint["sizeInBytes"], json!(bytes));
+    CheckpointSize { actions, bytes }
 }
 
 async fn commit_batches(producer: &mut Producer, batches: usize) {
@@ -389,7 +407,7 @@ fn a_queue_of_a_week_is_as_cheap_as_one_of_two_days() {
             commit_batches(&mut producer, 20).await;
             advance(6 * 3_600 * SECOND).await;
             let requests = maintain(&lake, &options).await.unwrap().requests.total();
-            let (actions, bytes) = checkpoint_size(&bucket);
+            let CheckpointSize { actions, bytes } = checkpoint_size(&bucket);
             if round % 4 == 0 {
                 println!(
                     "day {}: {actions} actions, {bytes} bytes, {requests} requests",
@@ -424,7 +442,7 @@ fn a_checkpoint_names_a_removed_file_that_is_stored_or_may_only_be_unlisted() {
             commit_batches(&mut producer, 1).await;
             bucket.lock().unlisted = ("part-", wrong_listings);
             maintain(&lake, &options).await.unwrap();
-            assert_eq!(checkpoint_size(&bucket).0, 3 + live + 5);
+            assert_eq!(checkpoint_size(&bucket).actions, 3 + live + 5);
         }
     });
 }

@@ -6,22 +6,20 @@ use s3mq_testkit::{ACCESS_KEY, BUCKET, S3, SECRET_KEY};
 use super::*;
 use crate::lease::Lease;
 
-/// The bucket compares bare ETags. This hands them out in quotes, as Ceph does.
+/// A store that returns ETags in quotes, but matches only ETags without quotes, as Ceph does.
 #[derive(Debug)]
 struct Quoting {
     connection: Arc<Connection>,
+    /// Whether the store ignores an `If-Match` whose ETag has no quotes.
     ignores_bare: bool,
 }
 
 #[async_trait::async_trait]
 impl HttpService for Quoting {
     async fn call(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        if self.ignores_bare
-            && request
-                .headers()
-                .get("if-match")
-                .is_some_and(|tag| tag.as_bytes()[0] != b'"')
-        {
+        let condition = request.headers().get("if-match");
+        let is_bare = condition.is_some_and(|tag| !tag.as_bytes().starts_with(b"\""));
+        if self.ignores_bare && is_bare {
             request.headers_mut().remove("if-match");
         }
         let mut answer = self.connection.call(request).await?;

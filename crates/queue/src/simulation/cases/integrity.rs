@@ -126,12 +126,14 @@ fn messages_that_take_long_to_fail_leave_time_for_new_ones() {
     });
 }
 
+/// Receives up to `count` messages within `patience`, and acknowledges none of them.
 async fn gather(
     subscription: &mut Subscription,
     count: usize,
     patience: Duration,
 ) -> Vec<Messages> {
-    let (mut gathered, deadline) = (Vec::new(), Instant::now() + patience);
+    let mut gathered = Vec::new();
+    let deadline = Instant::now() + patience;
     while gathered.len() < count
         && let Ok(delivery) = tokio::time::timeout_at(deadline, subscription.receive(1)).await
     {
@@ -238,7 +240,7 @@ fn files_that_seem_to_be_missing_neither_expire_early_nor_fail_their_producer() 
         sleep(5 * SECOND).await;
         for _ in 0..2 {
             world.bucket.lock().outage = Some((404, "NoSuchKey", Of::ReadsOfDataFiles));
-            world.round(false).await;
+            world.round(Unacknowledged::Expire).await;
             // The second round cleans the producer's first commit from the log.
             sleep(75 * SECOND).await;
         }

@@ -22,8 +22,11 @@ impl Service {
             ack_interval: 5 * SECOND,
             ..SubscriptionOptions::default()
         };
-        let ((connection, lake), bucket) = (table(&world.bucket).await, world.bucket.clone());
-        let ((stop, mut stopped), received) = (oneshot::channel(), Arc::<Mutex<Vec<_>>>::default());
+        let (connection, lake) = table(&world.bucket).await;
+        let bucket = world.bucket.clone();
+        let (stop, mut stopped) = oneshot::channel();
+        let received = Arc::new(Mutex::new(Vec::new()));
+
         let times = received.clone();
         let task = tokio::spawn(async move {
             let _connection = connection;
@@ -34,12 +37,11 @@ impl Service {
                     _ = &mut stopped => return subscription.close().await.unwrap(),
                     delivery = subscription.receive(1) => delivery.unwrap(),
                 };
-                if let Delivery::Messages(one) = delivery {
-                    let numbers = ledger::messages_in(one.iter().next().unwrap());
-                    numbers
-                        .into_iter()
-                        .for_each(|number| bucket.lock().ledger.acknowledge(number));
-                    subscription.ack(&one);
+                if let Delivery::Messages(message) = delivery {
+                    for number in ledger::messages_in(message.iter().next().unwrap()) {
+                        bucket.lock().ledger.acknowledge(number);
+                    }
+                    subscription.ack(&message);
                     times.lock().push(Instant::now());
                 }
             }
@@ -88,7 +90,8 @@ impl World {
     }
 }
 
-/// Runs a history with each type that takes several consumers, at several moments of their timers.
+/// Runs a history with each type of subscription that allows several consumers. Each type gets two
+/// seeds, so that events meet the consumers' timers at different moments.
 fn with_several(history: impl AsyncFn(&mut World) + Copy) {
     for seed in (0..8).filter(|seed| seed % 4 != 0) {
         simulate(seed, history).unwrap_or_else(|problem| panic!("{problem}"));

@@ -45,33 +45,33 @@ impl World {
         self.kill(Role::Consumer, usize::MAX);
         self.produce(Frozen::No).await;
         sleep(10 * SECOND).await;
-        self.round(true).await;
+        self.round(Unacknowledged::Keep).await;
         advance(2 * RETENTION).await;
     }
 
     /// Does a round of retention.
-    async fn round(&mut self, keep_unacknowledged: bool) {
-        self.maintain_keeping(Frozen::No, keep_unacknowledged).await;
+    async fn round(&mut self, unacknowledged: Unacknowledged) {
+        self.maintain_with(Frozen::No, unacknowledged).await;
         sleep(2 * SECOND).await;
         self.collect();
     }
 
+    /// The versions whose entries are in the table's log, in ascending order.
     fn versions(&self) -> Vec<u64> {
-        let version = |key: &String| {
-            key.strip_prefix("t/_delta_log/")?
-                .strip_suffix(".json")?
-                .parse()
-                .ok()
-        };
-        self.bucket
-            .lock()
-            .objects
-            .keys()
-            .filter_map(version)
-            .collect()
+        let bucket = self.bucket.lock();
+        let mut versions = Vec::new();
+        for key in bucket.objects.keys() {
+            if let Some(entry) = ledger::EntryKey::parse(key)
+                && entry.table == "t"
+            {
+                versions.push(entry.version);
+            }
+        }
+        versions
     }
 
-    /// Ends the consumers, and returns their objects in format 1 of the subscription state.
+    /// Kills the consumers, and returns the subscription's objects in format 1 of the state, which
+    /// doesn't name the table.
     fn state_without_its_table(&mut self) -> Objects {
         self.kill(Role::Consumer, usize::MAX);
         let mut objects = self.bucket.lock().objects.clone();
@@ -336,7 +336,7 @@ fn expired_versions_without_messages_are_no_loss() {
         subscription.close().await.unwrap();
         world.bucket.lock().ledger.acknowledged.extend(0..9);
         for _ in 0..4 {
-            world.round(false).await;
+            world.round(Unacknowledged::Expire).await;
             advance(8 * RETENTION).await;
         }
         assert!(world.versions()[0] > 4, "{:?}", world.versions());
@@ -361,11 +361,13 @@ fn a_cleanup_between_the_look_of_a_thawed_producer_and_its_commit_is_noticed() {
         world.freeze(Role::Producer, Frozen::Now, 1);
         world.produce_batches(Frozen::No, 3, SECOND).await;
         sleep(8 * SECOND).await;
-        world.round(false).await;
+        world.round(Unacknowledged::Expire).await;
         advance(2 * RETENTION).await;
         world.freeze(Role::Producer, Frozen::BeforeACommit, 1);
         sleep(SECOND / 2).await;
-        world.maintain_keeping(Frozen::No, false).await;
+        world
+            .maintain_with(Frozen::No, Unacknowledged::Expire)
+            .await;
         sleep(SECOND / 2).await;
     });
 }
@@ -470,7 +472,7 @@ fn a_late_entry_does_not_let_retention_delete_files_of_older_entries() {
         world.stream().await;
         let key = world.lake.entry_key(0).to_string();
         let first = world.bucket.lock().objects[&key].body.clone();
-        world.round(false).await;
+        world.round(Unacknowledged::Expire).await;
         world.produce(Frozen::No).await;
         sleep(15 * SECOND).await;
         world.kill(Role::Consumer, usize::MAX);
@@ -478,7 +480,7 @@ fn a_late_entry_does_not_let_retention_delete_files_of_older_entries() {
         // The log is then cut at the first checkpoint, and keeps entries whose files have expired.
         world.produce(Frozen::No).await;
         sleep(10 * SECOND).await;
-        world.round(false).await;
+        world.round(Unacknowledged::Expire).await;
         advance(720 * SECOND).await;
         assert!(world.versions()[0] > 1);
         world
@@ -486,7 +488,7 @@ fn a_late_entry_does_not_let_retention_delete_files_of_older_entries() {
             .write_entry(0, first, random::id())
             .await
             .unwrap();
-        world.round(false).await;
+        world.round(Unacknowledged::Expire).await;
         world.bucket.lock().objects.remove(&key);
     });
 }
@@ -534,7 +536,7 @@ fn the_rest_of_a_snapshot_that_has_expired_is_reported() {
         assert!(first.positions().all(Position::is_in_snapshot));
         subscription.close().await.unwrap();
         for _ in 0..4 {
-            world.round(false).await;
+            world.round(Unacknowledged::Expire).await;
             advance(8 * RETENTION).await;
         }
         let mut subscription = Subscription::open(&world.lake, name(), Default::default())

@@ -1,5 +1,5 @@
-//! Processes that each live for less than a lease, as cron jobs do, replace a killed holder and
-//! spare a living one.
+//! Processes that each live for less than a lease, as cron jobs do. They must take over the lease
+//! of a killed holder, and must leave a living holder's lease alone.
 
 use super::*;
 use crate::table::key_forms::MAINTAINER;
@@ -32,15 +32,15 @@ impl World {
 
     /// The keys of the leases that have a holder.
     fn held_leases(&self) -> Vec<String> {
-        let is_held = |body| {
-            serde_json::from_slice(body).is_ok_and(|record: Value| record["holder"].is_string())
-        };
-        let objects = self.bucket.lock().objects.clone();
-        objects
-            .iter()
-            .filter(|(_, object)| is_held(&object.body))
-            .map(|(key, _)| key.clone())
-            .collect()
+        let mut keys = Vec::new();
+        for (key, object) in &self.bucket.lock().objects {
+            if let Ok(record) = serde_json::from_slice::<Value>(&object.body)
+                && record["holder"].is_string()
+            {
+                keys.push(key.clone());
+            }
+        }
+        keys
     }
 
     fn subscriber(&self) -> SubscriptionBuilder {
@@ -182,12 +182,9 @@ fn the_old_lock_of_a_killed_bench_is_taken_in_two_seconds_unless_it_has_no_date(
             drop(lock_prefix(&world.lake, "killed").await.unwrap());
             sleep(41 * SECOND).await;
             if !has_date {
-                world
-                    .bucket
-                    .lock()
-                    .objects
-                    .values_mut()
-                    .for_each(|object| object.written_ms = 0);
+                for object in world.bucket.lock().objects.values_mut() {
+                    object.written_ms = 0;
+                }
             }
             let began = Instant::now();
             lock_prefix(&world.lake, "next")

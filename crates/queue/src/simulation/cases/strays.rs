@@ -102,7 +102,7 @@ fn log_cleanup_deletes_nothing_of_the_next_table() {
         // Retention reads this entry after it has listed the log.
         world.bucket.lock().objects = old;
         world.bucket.lock().replaced = Some(("04.json", next.clone()));
-        world.round(false).await;
+        world.round(Unacknowledged::Expire).await;
         assert!(world.bucket.lock().replaced.is_none());
         let left = world.take_table();
         assert!(
@@ -210,7 +210,7 @@ fn a_commit_that_strays_into_a_cleaned_log_leaves_no_gap() {
         world.clean().await;
         world.fill().await;
         for _ in 0..2 {
-            world.round(false).await;
+            world.round(Unacknowledged::Expire).await;
             advance(8 * RETENTION).await;
         }
         world.thaw().await;

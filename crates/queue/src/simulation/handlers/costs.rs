@@ -12,7 +12,7 @@ fn numbered(count: usize) -> Vec<String> {
         .collect()
 }
 
-/// How many requests had this text, since the last call.
+/// Counts the recorded requests that contain this text, and clears the record.
 fn requests(bucket: &Mutex<Bucket>, text: &str) -> usize {
     bucket
         .lock()

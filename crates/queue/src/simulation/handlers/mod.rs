@@ -15,6 +15,7 @@ pub(super) async fn queue(bucket: &Arc<Mutex<Bucket>>) -> Queue {
     Queue::from_checked(table(bucket).await.1)
 }
 
+/// Runs a test in a new simulated world, on a queue in an empty bucket.
 pub(super) fn with_queue(seed: u64, test: impl AsyncFnOnce(Queue, Arc<Mutex<Bucket>>)) {
     run_seeded(seed, async {
         let bucket = Arc::default();
@@ -41,6 +42,8 @@ fn text(message: &Message) -> &str {
     str::from_utf8(message.data()).unwrap()
 }
 
+/// Receives the next message, and asserts that it has this text. This isn't an `async fn`, so that
+/// a failure can name the caller's line.
 #[track_caller]
 pub(super) fn expect(
     subscription: &mut QueueSubscription,
@@ -58,17 +61,11 @@ fn subscription(queue: &Queue, subscription_type: SubscriptionType) -> Subscript
     queue.subscription("s").subscription_type(subscription_type)
 }
 
+/// Reads all dead letters, each with the text of its message.
 async fn dead_letters(queue: &Queue) -> Vec<(String, DeadLetter)> {
-    let (mut consumer, mut all) = (
-        queue
-            .dead_letters()
-            .unwrap()
-            .consumer()
-            .open()
-            .await
-            .unwrap(),
-        Vec::new(),
-    );
+    let dead_letter_queue = queue.dead_letters().unwrap();
+    let mut consumer = dead_letter_queue.consumer().open().await.unwrap();
+    let mut all = Vec::new();
     while let Some(message) = consumer.receive_timeout(10 * SECOND).await.unwrap() {
         assert_eq!(message.key(), key(text(&message)));
         all.push((
@@ -349,9 +346,10 @@ fn a_message_that_is_buried_again_after_a_seek_or_a_deletion_is_another_dead_let
                 let message = expect(&mut handler, "ann.1").await;
                 message.bury(reason);
                 handler.close().await.unwrap();
-                match reason {
-                    "after another" => queue.delete_subscription("s").await.unwrap(),
-                    _ => _ = queue.seek_position("s", message.position()).await.unwrap(),
+                if reason == "after another" {
+                    queue.delete_subscription("s").await.unwrap();
+                } else {
+                    queue.seek_position("s", message.position()).await.unwrap();
                 }
             }
             let found: Vec<_> = dead_letters(&queue)

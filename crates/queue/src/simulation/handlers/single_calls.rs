@@ -1,9 +1,9 @@
-//! The short cuts of calls for one message change nothing that a program can see.
+//! Calls for a single message take fast paths, which must change nothing that a program can see.
 
 use super::*;
 
-/// Returns when it acknowledged the message, which is before a waiting consumer would look again by
-/// itself.
+/// Acknowledges a message after a short wait, and returns the time of the acknowledgement. The wait
+/// ends before a waiting consumer would wake up by itself.
 async fn ack_soon(message: Message) -> Instant {
     sleep(SECOND / 20).await;
     message.ack();
