@@ -3,7 +3,8 @@
 use super::gateway::Gateway;
 use super::store::Store;
 
-/// An answer's head, with the line break that ends its last header, and its body.
+/// Splits an answer into its head and its body. The head includes the line break after its last
+/// header.
 pub(crate) fn parts(answer: &[u8]) -> (String, &[u8]) {
     let end = answer
         .windows(4)

@@ -93,9 +93,9 @@ pub(crate) fn headline(page: &str) -> &str {
     &page[start..end]
 }
 
-/// The commands for production that a report suggests. Only a sustained rate has them, so a
-/// simulated test checks that the report has these commands, and a test with real processes runs
-/// them.
+/// The commands for production that a report suggests. A report suggests them only for a sustained
+/// rate, which real processes on a busy machine may not reach. So a simulated test checks that the
+/// report has these commands, and a test with real processes runs them.
 pub(crate) struct Production {
     /// The options of the bench that describe its messages.
     pub(crate) messages: &'static str,

@@ -1,4 +1,4 @@
-//! What a test sees of a store in its own process.
+//! Helpers that look into a store which runs in the test's own process.
 
 use futures::TryStreamExt;
 use s3mq_queue::Queue;

@@ -34,8 +34,8 @@ fn build_profile() -> &'static str {
     }
 }
 
-/// A command that finds the results of each release in a directory of its name, as if made on this
-/// machine and profile.
+/// A command whose directory has a folder for each release, with a copy of that release's results
+/// from [`copy_results`].
 pub(crate) fn with_results(arguments: &str) -> S3mq {
     let command = s3mq(arguments);
     for release in RELEASES {
@@ -44,7 +44,8 @@ pub(crate) fn with_results(arguments: &str) -> S3mq {
     command
 }
 
-/// Copies results of a release to a new directory, as if made on this machine and profile.
+/// Copies results of a release to a new directory, and edits them to name this machine and this
+/// build profile.
 pub(crate) fn copy_results(release: &str, name: &str, to: &Path) {
     let from = released(release, name);
     fs::create_dir(to).unwrap();
