@@ -14,18 +14,20 @@ use crate::table::live_files::{Order, timed_live_files};
 use crate::table::open::{Opened, open};
 
 pub(super) struct Beginning {
-    /// The table's place, with the log entries that were read to open it.
+    /// A handle on the table that has cached the log entries which were read to open it.
     pub keeping: Lake,
     /// `None` if there is no table yet.
     pub opened: Option<Opened>,
     pub first: Position,
     pub snapshot: Option<Snapshot>,
-    /// The versions that a replay from the earliest one can't deliver, since they are cleaned away.
+    /// The versions that were already cleaned from the log, if the consumer replays the log from
+    /// its earliest version.
     pub missing_history: Option<RangeInclusive<u64>>,
 }
 
 impl Beginning {
-    /// Opens the table. A cleanup may delete what is being read, and then the search begins again.
+    /// Opens the table, and finds the first position. A cleanup of the log may delete entries while
+    /// they are being read. So a failed search is repeated if the oldest version has advanced.
     pub(super) async fn find(lake: &Lake, options: &ConsumerOptions) -> Result<Self, CoreError> {
         let mut oldest = oldest_version(lake).await?;
         loop {
@@ -122,7 +124,8 @@ impl Beginning {
         }
     }
 
-    /// Fails unless a consumer that wants the deleted `version` misses nothing before `oldest`.
+    /// Checks that a consumer may begin at `oldest` instead of `version`, which was cleaned from
+    /// the log. Fails if the consumer would miss messages.
     async fn check_skippable(
         &self,
         lake: &Lake,
@@ -130,8 +133,9 @@ impl Beginning {
         version: u64,
         oldest: u64,
     ) -> Result<(), CoreError> {
-        // Retention expires rows before it cleans the log. Another client keeps them, so they must
-        // not be skipped.
+        // The subscription is in the middle of a snapshot. If our retention has cleaned the log,
+        // the remaining rows have expired. If another client has cleaned it, the rows are still in
+        // the table and must not be skipped.
         if options.resumed_order.is_some()
             && let Some(table) = &self.opened
             && let Some(history) = History::unless_replayable(&self.keeping, oldest, table).await?
@@ -144,7 +148,8 @@ impl Beginning {
             return Err(Access::Read.refused(lake, reason));
         }
         let gone = version..=oldest - 1;
-        // A snapshot has the rows of earlier versions.
+        // A snapshot can't be skipped even if the missing versions added nothing, because it also
+        // has the rows of all earlier versions.
         if options.from_snapshot || !held_no_message(lake, &gone).await? {
             return Err(CoreError::CleanedAway { gone, oldest });
         }

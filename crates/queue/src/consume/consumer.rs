@@ -1,9 +1,11 @@
 //! Receiving: versions become batches of messages, delivered in the order of the log.
 //!
-//! The data files of several versions are fetched and decoded at once, within bounds (`inflight`).
-//! A data file that is gone, damaged or missing from its entry is reported as [`Received::Lost`]
-//! and the queue goes on: what is missing is known and can be counted. A version that is gone or
-//! can't be read is an error: what it held isn't known.
+//! The data files of several versions are fetched and decoded at once, within the limits of
+//! `inflight`.
+//!
+//! A data file that is gone, damaged or missing from its entry is reported as [`Received::Lost`].
+//! The consumer then goes on, because it can count the missing messages. A version that is gone or
+//! unreadable is an error, because nobody knows what it held.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -35,7 +37,8 @@ use crate::table::replay::Replay;
 pub(crate) struct Consumer {
     lake: Lake,
     left_out: LeftOutWarning,
-    /// Whether the consumer reads for a subscription.
+    /// Whether the ends of versions and the skipped versions are delivered too. A subscription
+    /// needs them to move its cursor.
     wants_versions: bool,
     first: Position,
     /// The latest version when the table was opened; `None` if the table didn't exist yet.
@@ -193,12 +196,13 @@ impl Consumer {
         self.is_full.load(Relaxed) && !self.is_fetching()
     }
 
-    /// Whether the log had nothing more at the last look, and all of it was delivered.
+    /// Whether the last poll found no new version, and everything before was delivered.
     pub(crate) fn has_caught_up(&self) -> bool {
         *self.is_at_end.borrow() && self.head.is_none() && self.coming.is_empty()
     }
 
-    /// Like [`Consumer::find_next`], but also returns `true` once the consumer has caught up.
+    /// Waits until the next item is known or the consumer has reached the end of the log. Returns
+    /// `true` in the second case.
     pub(crate) async fn catch_up(&mut self) -> bool {
         let mut is_at_end = self.is_at_end.clone();
         tokio::select! {
@@ -208,7 +212,7 @@ impl Consumer {
         }
     }
 
-    /// How long the last delivered batch was waited for while it was being fetched.
+    /// How long the consumer had to wait for the fetch of the last delivered batch.
     pub(crate) fn fetch_took(&self) -> Duration {
         self.fetch_took
     }
@@ -232,7 +236,8 @@ impl Consumer {
         }
     }
 
-    /// Checks the log at once for a missing version, or for having been replaced by another log.
+    /// Asks the follower to check the log now, instead of after an idle time. The check finds a
+    /// missing version, or a log that has replaced ours.
     pub(crate) fn ask(&self) {
         self.asked.notify_one();
     }

@@ -25,8 +25,8 @@ pub struct DeadLetter {
 }
 
 impl DeadLetter {
-    /// Reads a row of a struct of the columns `DEAD_LETTER`; `None` if a value is missing, as in a
-    /// row that a producer sent.
+    /// Reads one row of a struct array whose fields are the columns `DEAD_LETTER`. Returns `None`
+    /// if a value is missing, as in a row that an ordinary producer has sent.
     pub(super) fn from_row(columns: &dyn Array, row: usize) -> Option<Self> {
         let [subscription, version, file, message, deliveries, reason] =
             columns.as_struct_opt()?.columns()

@@ -1,8 +1,9 @@
 //! Fetching a data file and decoding it, in parts if it is large.
 //!
 //! A subscription skips a lost file for good, and a store or a proxy may give wrong answers for a
-//! while. So a file that is absent or damaged is requested as often as a missing log entry, and a
-//! listing has to agree with the answers. An error of the store never makes a file lost.
+//! while. So a file that is absent or damaged is requested `LISTED_TRIES` times, and a listing has
+//! to agree with the answers, before the file counts as lost. A failed request never makes a file
+//! lost.
 
 use std::fmt;
 use std::sync::Arc;
@@ -32,11 +33,12 @@ use s3mq_clock::{Anchor, thread_cpu_us};
 
 /// How often a file is requested while the listing contradicts the answers.
 const MAX_TRIES: u32 = 4 * LISTED_TRIES;
-/// The timeout of the request that shows whether the store fails for one file only.
+/// After the GET of a data file has failed, a GET of the log shows whether the store fails for that
+/// file only. This is the timeout of that GET.
 const LAST_LOOK: Duration = Duration::from_secs(2);
 
-/// No data file has more rows. If the log says more, or none at all, the number of lost rows is
-/// unknown.
+/// The most rows that a data file can have. If the log claims more rows, or zero rows, the number
+/// of lost rows counts as unknown.
 const MAX_ROWS: u64 = 1 << 40;
 
 /// A data file that is to be fetched and decoded.
@@ -63,7 +65,7 @@ pub(crate) struct Fetch {
     pub decoding: Option<Decoding>,
 }
 
-/// What is delivered of a data file, and the fetch of the rest if there is more.
+/// The next part of a data file to deliver. If the file has more parts, `rest` produces them.
 pub(crate) struct Fetched {
     pub received: Received,
     /// The columns that were read.
@@ -99,7 +101,7 @@ struct Part {
     decoded_us: i64,
 }
 
-/// Checks a part of a producer's file against what the log says. The error is the difference.
+/// Checks a part of a producer's file against what the log says. The error describes the mismatch.
 fn check_origin(part: &Decoded, origin: Origin) -> Result<(), String> {
     // s3mq's producers write no rows without data.
     if part.nulls > 0 {
@@ -123,11 +125,12 @@ fn timed<T>(work: impl FnOnce() -> T) -> (T, i64) {
     (done, thread_cpu_us() - begun_us)
 }
 
-/// The inner error is what is wrong with the file.
+/// The result of an attempt to read a file. The outer error ends the consumer. The inner error says
+/// what is wrong with the file, which is then requested again or reported as lost.
 type Attempt<T> = Result<Result<T, String>, CoreError>;
 
-/// Reads an entry again before messages are skipped because of what it says. Entries have no
-/// checksum.
+/// Reads an entry again, and fails if it has changed. This is done before messages are reported as
+/// lost, since an entry has no checksum and the first answer may have been damaged.
 pub(super) async fn confirm_entry(
     lake: &Lake,
     version: u64,
@@ -332,9 +335,11 @@ impl Fetch {
         }
     }
 
-    /// The error for a GET that failed. MinIO answers 503 for ever for an object that has rotted on
-    /// its disks, but also for an intact object whose drives are offline. So the error must not
-    /// advise deleting the file.
+    /// Returns the error for a GET that failed, and says so if the log is still readable.
+    ///
+    /// MinIO answers 503 for ever for an object that is corrupt on its disks. But it does the same
+    /// for an intact object whose drives are offline, so the error must not advise deleting the
+    /// file.
     async fn explain(&mut self, key: &Path, error: object_store::Error) -> CoreError {
         let is_refused = RequestFailed::among_causes(&error).is_some_and(|failed| {
             failed.is_retryable

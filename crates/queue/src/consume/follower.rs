@@ -21,10 +21,12 @@ use crate::log::entry::{Add, EndOfStream, Entry};
 use crate::log::lake::Lake;
 use crate::table::replay::Replay;
 
-/// The files of a version beyond this many are fetched like a backlog, as are those of a snapshot.
+/// If a version has more files than this, the further files are fetched like a backlog. All files
+/// of a snapshot are fetched that way too.
 const MANY_FILES: u32 = 64;
 
-/// A shorter wait for room is not logged, because each file of a backlog waits a little.
+/// A wait for room is logged only if it lasts this long, because each file of a backlog waits a
+/// little.
 const LOGGED_WAIT: Duration = Duration::from_millis(100);
 
 /// What a subscription reads from a table.
@@ -67,13 +69,13 @@ pub(super) enum Next {
     Fetching(FetchTask),
 }
 
-/// A fetch that ends when it is dropped, so that it leaves the bandwidth to the next consumer.
+/// A fetch that is aborted when it is dropped, so that a closed consumer uses no more bandwidth.
 #[derive(Debug)]
 pub(super) struct FetchTask(pub JoinHandle<Result<Fetched, CoreError>>);
 
 impl FetchTask {
-    /// Starts the fetch. Spawning it in an `async fn` would compile it again in each crate that
-    /// uses a consumer.
+    /// Starts the fetch. This is a plain `fn`, because a spawn inside an `async fn` would be
+    /// compiled again in each crate that uses a consumer.
     pub(super) fn spawn(fetch: Fetch) -> Self {
         Self(tokio::spawn(fetch.run()))
     }
@@ -117,9 +119,11 @@ struct CommittedFile {
 type Sent = Result<(), mpsc::error::SendError<Next>>;
 
 impl Follower {
-    /// `keeping` has the entries that were read to open the table.
+    /// Follows the log from `first` until an error occurs or the consumer is dropped. `keeping` has
+    /// cached the entries that were read to open the table.
     pub(super) async fn run(mut self, keeping: Lake, first: Position, snapshot: Option<Snapshot>) {
-        // The first entry of a log has its schema.
+        // A replay has to look up the schema of its first version, unless it begins at version 0,
+        // whose entry has the schema.
         if let Some(replay) = &mut self.replay
             && first != Position::of_version(0)
             && let Err(error) = Box::pin(replay.begin(&keeping, first.version)).await
@@ -168,8 +172,8 @@ impl Follower {
             self.lake.describe(),
             files.len()
         );
-        // Compacted files don't say whose messages they hold, so the sequence numbers of the other
-        // files would seem to have gaps.
+        // The origins are removed, so that nobody checks sequence numbers in a snapshot. Compacted
+        // files have no origin, so the numbers of the other files would seem to have gaps.
         let files = files.into_iter().map(|(time_ms, add)| CommittedFile {
             committed_ms: add.origin.is_some().then_some(time_ms),
             add: Add {
@@ -197,8 +201,8 @@ impl Follower {
             );
         }
         if entry.is_foreign {
-            // Another client may add our files again with their tags, which then say nothing about
-            // a producer's stream.
+            // Another client may add our files again, and copy their tags. Such tags don't continue
+            // a producer's sequence numbers, so they are ignored.
             for add in &mut entry.adds {
                 add.origin = None;
             }

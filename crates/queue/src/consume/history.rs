@@ -21,8 +21,8 @@ use crate::table::live_files::{Survey, survey, timed_live_files};
 use crate::table::open::Opened;
 
 const HEADS_AT_ONCE: usize = 32;
-/// The most versions that are read in search of a compacted file. The consumer reports any later
-/// loss when it gets there.
+/// The most versions that `is_first_file_gone` reads. If a later version has lost a file, the
+/// consumer reports the loss when it gets there.
 const MAX_LOOKED_AT: usize = 32;
 /// Retention doesn't compact larger files.
 const MAX_COMPACTED_BYTES: u64 = 4 << 20;
@@ -30,7 +30,7 @@ const MAX_COMPACTED_BYTES: u64 = 4 << 20;
 /// What a range of log entries says.
 #[derive(Debug, Default)]
 pub(super) struct History {
-    /// Streams that ended. A snapshot doesn't have these.
+    /// The ends of streams in these entries. A snapshot alone doesn't show them.
     pub ends: Vec<EndOfStream>,
     /// Whether the table may have rows that are older than its log.
     pub is_cut: bool,
@@ -39,8 +39,8 @@ pub(super) struct History {
     /// Files that a replay would fetch and VACUUM may have deleted.
     removed: Vec<String>,
     has_deletion_vectors: bool,
-    /// Whether another client may have merged, rewritten or restored older files than these
-    /// entries add.
+    /// Whether another client may have merged, rewritten or restored files that were added before
+    /// these entries.
     has_rewritten_older: bool,
 }
 
@@ -76,8 +76,8 @@ impl History {
         Ok(history)
     }
 
-    /// Reads the history from `oldest` on if replaying the log can't deliver the table's rows;
-    /// `None` if a replay can.
+    /// Returns `None` if a replay of the log from `oldest` can deliver all rows of the table.
+    /// Otherwise returns the history of those versions, and the consumer needs a snapshot.
     pub(super) async fn unless_replayable(
         lake: &Lake,
         oldest: u64,
@@ -89,8 +89,8 @@ impl History {
         let has_all_unexpired =
             oldest == 0 || (is_ours && has_expired_before(lake, oldest).await?);
 
-        // A queue's log is long, and retention keeps the files of all its entries. So the log is
-        // read twice only if another client may have been at work.
+        // Avoid reading the whole log of a queue, which is long. Our retention keeps the files of
+        // all remaining entries, so a replay works unless another client has changed the table.
         if is_ours && has_all_unexpired {
             let files = survey(lake, table).await?;
             // If a request fails here, the replay runs into the same failure, and reports what is
@@ -104,7 +104,8 @@ impl History {
         let mut history = Self::read(lake, oldest..=table.version).await?;
         history.is_cut = oldest > 0 && (!is_ours || history.has_rewritten_older);
         if !has_all_unexpired && !history.is_cut {
-            // A merged file doesn't say from which versions its rows are, and is never in `added`.
+            // A live file that is not in `added` may have rows from before the log. This includes
+            // every merged file, since such a file doesn't say which versions its rows came from.
             let files = timed_live_files(lake, table.version).await?;
             history.is_cut = files
                 .iter()
@@ -120,9 +121,10 @@ impl History {
     }
 }
 
-/// Whether VACUUM has deleted the first file that retention would have expired, or the first that
-/// it would have compacted. What the latest version adds is still in the table, so `versions` ends
-/// before it.
+/// Whether another client's VACUUM has deleted a file that a replay needs. Two files are checked:
+/// the first file that retention would have expired, and the first that it would have compacted.
+///
+/// `versions` need not include the latest version, whose files are still in the table.
 async fn is_first_file_gone(
     lake: &Lake,
     versions: Range<u64>,

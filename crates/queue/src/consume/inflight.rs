@@ -30,11 +30,11 @@ impl Permits {
     }
 }
 
-/// Added to twice the decoded size that the footer says, so that the whole file is decoded as one
-/// part: its buffers have spare capacity.
+/// A file that fits its room may decode to twice the size in its footer, plus this many bytes. The
+/// margin covers the spare capacity of buffers, so that the file is decoded as one part.
 const SPARE_BYTES: usize = 1 << 20;
 
-/// Bounds on what is in flight: messages, bytes of data files, and bytes that these decode to.
+/// Limits on the messages in flight, on the bytes of their data files, and on their decoded bytes.
 #[derive(Debug)]
 pub(crate) struct Bounds {
     messages: Pool,
@@ -46,7 +46,7 @@ pub(crate) struct Bounds {
 
 impl Bounds {
     pub(crate) fn new(messages: usize, window: Window) -> (Self, ReadAhead) {
-        // The first file has none to wait for: its sender is dropped at once.
+        // The first file has no predecessor to wait for, so the sender is dropped at once.
         let (_, last) = oneshot::channel();
         let bounds = Self {
             messages: Pool::new(messages),
@@ -62,8 +62,8 @@ impl Bounds {
         (bounds, read_ahead)
     }
 
-    /// Waits until there is room to fetch a file. A file that is larger than a bound takes all of
-    /// it, so no other is in flight.
+    /// Waits until there is room to fetch a file. A file that exceeds a limit takes all permits of
+    /// that limit, so it is the only file in flight.
     pub(crate) async fn take(&mut self, messages: u64, bytes: u64) -> Room {
         let permits = Permits {
             _messages: self.messages.take(messages).await,
@@ -84,14 +84,15 @@ impl Bounds {
     }
 }
 
-/// The room that a file needed, as it is or decoded, and how long it took to fetch.
+/// The size of a fetched file, and how long the fetch took. The size is the larger of the stored
+/// and the decoded size.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Download {
     pub bytes: usize,
     pub took: Duration,
 }
 
-/// Keeps the bounds on bytes at the size of a window.
+/// Resizes the limits on bytes whenever the store's window widens or narrows.
 #[derive(Debug)]
 pub(crate) struct ReadAhead {
     window: Window,
@@ -133,10 +134,12 @@ pub(crate) struct Room {
 }
 
 impl Room {
-    /// Waits for the file's turn, and for room for `bytes` decoded bytes, or for all room if
-    /// `bytes` is `None`. Returns how many bytes to decode at a time: the whole file if it fits,
-    /// otherwise half of the room, since one part is decoded while another is delivered. Later
-    /// calls return the same number at once.
+    /// Waits for the file's turn, and then for room for `bytes` decoded bytes. If the size is
+    /// unknown, the file takes all room.
+    ///
+    /// Returns how many bytes to decode at a time. A file that fits is decoded whole. A larger file
+    /// is decoded in parts of half the room, since one part is decoded while another is delivered.
+    /// Later calls return the same number at once.
     pub(crate) async fn decode(&mut self, bytes: Option<u64>) -> usize {
         if let Some(_passed_on) = self.next.take() {
             let _ = (&mut self.before).await;
@@ -169,7 +172,8 @@ struct Pool {
 #[derive(Clone, Copy, Debug, Default)]
 struct Size {
     wanted: usize,
-    /// The permits that exist, taken or not. The next taker removes those beyond `wanted`.
+    /// The number of permits that exist, whether taken or free. If it exceeds `wanted`, the next
+    /// call of `take` removes the surplus.
     issued: usize,
 }
 
@@ -194,7 +198,9 @@ impl Pool {
         };
     }
 
-    /// Only one call may wait at a time.
+    /// Waits for `amount` permits, or for the whole pool if that is smaller. If the pool has to
+    /// shrink, the call also takes the surplus permits and destroys them. Only one call may wait at
+    /// a time.
     async fn take(&self, amount: u64) -> Option<OwnedSemaphorePermit> {
         let Size { wanted, issued } = *self.size.lock();
         let amount = amount.min(wanted as u64) as usize;

@@ -8,8 +8,8 @@ use crate::error::shortened;
 use crate::log::lake::Lake;
 use crate::storage::remedy::Remedy;
 
-/// Reports a version that was skipped with its `files` data files. The log doesn't tell new rows in
-/// them from rewritten rows.
+/// Warns that a version with `files` data files was skipped. The warning can't say whether new rows
+/// were skipped, since the log doesn't tell new rows from rewritten rows.
 pub(super) fn warn_of_skipped(lake: &Lake, version: u64, files: usize) {
     let added = match files {
         0 => "it adds no rows".to_owned(),
@@ -32,7 +32,8 @@ impl LeftOutWarning {
         Self(Arc::new(Once::new()))
     }
 
-    /// Warns if a batch lacks columns of its table, or `nulls` rows of its data file.
+    /// Warns if reading the table as bytes leaves anything out: other columns, or the `nulls` rows
+    /// of a batch whose `data` is null.
     pub(super) fn check(&self, lake: &Lake, layout: &Layout, nulls: u64) {
         let Layout::Bytes(layout) = layout else {
             return;

@@ -30,7 +30,8 @@ pub struct ConsumerOptions {
     /// Whether to begin with the rows that the table has at `start`, instead of those that the
     /// version adds.
     pub from_snapshot: bool,
-    /// The order of a snapshot that was begun before.
+    /// The order of the snapshot's files, if a subscription resumes a snapshot that it has read in
+    /// part.
     pub(crate) resumed_order: Option<Order>,
     /// Whether to deliver the ends of streams that precede the snapshot. Finding them takes a GET
     /// for each version in the log.

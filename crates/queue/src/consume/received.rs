@@ -112,7 +112,8 @@ impl ReceivedBatch {
                 let kept_before = numbers.partition_point(|number| u64::from(*number) < *first);
                 *first = kept_before as u64;
             }
-            // If several runs now begin with the same message, it belongs to the last one.
+            // Runs whose messages were all removed now begin at the same index as the next run.
+            // Keep only the last run at each index, since the message there belongs to it.
             runs.reverse();
             runs.dedup_by_key(|(first, _)| *first);
             runs.reverse();

@@ -1,9 +1,9 @@
 //! Finds messages that were committed and that the log no longer adds, as after an entry has lost a
 //! line.
 //!
-//! An entry of ours says how many files it has, so it shows its own damage to a consumer that
-//! begins with it. Any other hole shows in a producer's sequence numbers, from the first of its
-//! files that the consumer has seen.
+//! An entry of s3mq records how many files it adds. So a lost line is found even in the first entry
+//! that a consumer reads. Other holes show as gaps in a producer's sequence numbers. Those numbers
+//! are checked from the first file of that producer that the consumer has seen.
 
 use std::collections::HashMap;
 
@@ -14,7 +14,8 @@ use crate::log::entry::{Entry, Origin, ProducerEpoch, Txn};
 pub(super) struct Sequences(HashMap<ProducerEpoch, u64>);
 
 impl Sequences {
-    /// The holes that the next entry shows, each with its messages if these are known.
+    /// Notes the next entry of the log, and returns the holes that it reveals. A hole is `None` if
+    /// its messages are unknown.
     pub(super) fn holes(&mut self, entry: &Entry) -> Vec<Option<Origin>> {
         let mut holes = Vec::new();
         for file in entry.adds.iter().filter_map(|add| add.origin) {

@@ -1,15 +1,16 @@
-//! Follows the log with one GET per version. If an entry isn't there, there is nothing new. While
-//! nothing comes, an occasional check distinguishes an idle table from a gap, a log that was
-//! cleaned and another log in its place. A message may be late, never skipped.
+//! Follows the log with one GET for each version. A missing entry usually means that there is
+//! nothing new. But the log may also have a gap, or have been cleaned or replaced. So an idle log
+//! is checked now and then. A message may be late, but is never skipped.
 //!
-//! The first check comes after ten commit intervals without a commit, and at least a second. Before
-//! each further check, the consumer waits as long as the log has been idle, but at least 5 s and at
-//! most a minute. Up to version 1,000, a check is a LIST if the store lists in order. Otherwise it
-//! is 18 GETs, and a LIST follows only if they show something wrong, or before the consumer gives
-//! up.
+//! The first check comes after ten commit intervals without a commit, and after at least a second.
+//! Before each further check, the consumer waits as long as the log has been idle, but at least 5 s
+//! and at most a minute.
 //!
-//! A consumer that is behind reads ahead (`log::backlog`). The schedule of the polls only hears
-//! that those versions passed.
+//! Up to version 1,000, a check is a LIST if the store lists in order. Otherwise it is 18 GETs. A
+//! LIST then follows only if the GETs show something wrong, or before the consumer gives up.
+//!
+//! A consumer that is behind reads many entries at once (`log::backlog`). The schedule of the polls
+//! is told of those versions, but doesn't learn any timing from them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,7 +40,7 @@ pub(crate) struct Tail {
     lake: Lake,
     /// The latest version when the table was opened; `None` if it didn't exist yet.
     opened: Option<u64>,
-    /// The table's protocol at that version or at the last one that was read, whichever is later.
+    /// The table's protocol at the version `opened`, or at the last version read if that is later.
     pub protocol: Protocol,
     /// The layout that follows from the table's schema, at the same version as `protocol`.
     pub layout: Arc<Layout>,
@@ -54,12 +55,12 @@ pub(crate) struct Tail {
     schedule: Schedule,
     /// The entries that are read ahead; `None` at the end of the log.
     backlog: Option<Backlog>,
-    /// When the store last showed that what was read ahead is still in the log.
+    /// When a GET last confirmed that an entry of the backlog is still in the log.
     confirmed_at: BootInstant,
-    /// Versions in a row that were there at once, without a wait or a miss.
+    /// How many versions in a row were found without a wait or a miss.
     found_at_once: u64,
-    /// The value of `found_at_once` at which the consumer looks for a backlog. It grows while no
-    /// backlog is found, since each look delays a message.
+    /// When `found_at_once` reaches this value, the consumer tries to read ahead. The value doubles
+    /// with each try that finds no backlog, since such a try delays a message.
     look_after: u64,
     /// How long to wait for a new entry before the log is checked.
     idle_after: Duration,
@@ -91,17 +92,17 @@ const MAX_LOOK_AFTER: u64 = 64;
 /// The timeout of the listing that shows whether an unreadable entry exists.
 const LAST_LOOK: Duration = Duration::from_secs(2);
 
-/// How many versions after the awaited one are requested if a listing would read the whole log.
-/// Each is about twice as far ahead as the one before.
+/// How many later versions a check requests if a LIST would be too expensive. Each of them is about
+/// twice as far ahead of the awaited version as the previous one.
 const PROBES: u32 = 16;
 const PROBES_AT_ONCE: usize = 4;
 
-/// What the log has if the awaited version wasn't there.
+/// The result of checking the log, after a poll has missed the awaited version.
 enum LogProbe {
     Nothing,
     Awaited(Bytes),
-    /// The next version has to be requested again: the store doesn't return it yet, or it is a
-    /// later one now.
+    /// The consumer has to poll again. Either the store doesn't return the awaited version yet, or
+    /// the consumer has skipped ahead to a later version.
     Late,
 }
 
@@ -248,9 +249,10 @@ impl Tail {
             Err(error) => return Err(self.unreadable_error(self.next, error).await),
         };
         self.look_after = MIN_BACKLOG;
-        // While the entry was queued, the log may have been cleaned or replaced. Report that,
-        // instead of reporting each data file as lost. A cleanup begins with the oldest entries, so
-        // checking this entry covers the later ones.
+        // An entry that was read ahead long ago is read again, since the log may have been cleaned
+        // or replaced meanwhile. The normal poll then reports that, instead of each data file being
+        // reported as lost. A cleanup begins with the oldest entries, so checking this entry covers
+        // the later ones.
         if asked.max(self.confirmed_at).elapsed() > TIP_MAY_BE_STALE {
             self.confirmed_at = BootInstant::now();
             return match self.lake.read_entry(self.next).await {
@@ -261,7 +263,7 @@ impl Tail {
         Ok(Some(bytes))
     }
 
-    /// The GET of a data file that the last entry adds at `path`, if it was sent early.
+    /// Takes the prefetch of the data file at `path`, if one was started.
     pub(crate) fn prefetched(&mut self, path: &str) -> Option<Prefetched> {
         self.schedule.prefetched(path)
     }
@@ -275,9 +277,9 @@ impl Tail {
         let entry =
             Entry::parse(&bytes).map_err(|detail| CoreError::BadEntry { version, detail })?;
         self.check_table(version, &entry).await?;
-        // Only versions after `opened` are checked. The state at that version was checked when the
-        // table was opened, and older entries may have been without `data`. If the `metaData` has
-        // no schema yet, a later entry will bring it.
+        // Only versions after `opened` can change the protocol and the schema. Both were checked
+        // when the table was opened, and an older schema may even lack the column `data`. If a
+        // `metaData` action has no schema yet, a later entry will bring it.
         if self.opened.is_none_or(|opened| version > opened) {
             if let Some(protocol) = &entry.protocol {
                 self.protocol = protocol.clone();
@@ -334,8 +336,8 @@ impl Tail {
             ),
             _ => return error,
         };
-        // The timeout is short, so that we don't wait for a store that doesn't answer at all a
-        // second time.
+        // The listing has a short timeout. If the store is down, the failed GET has already waited
+        // long enough.
         let listed = self.lake.list_versions(version.checked_sub(1), usize::MAX);
         match tokio::time::timeout(LAST_LOOK, listed).await {
             Ok(Ok(versions)) if versions.first() == Some(&version) => CoreError::Unreadable {
@@ -416,8 +418,8 @@ impl Tail {
         let awaited = self.next;
         refuse_replaced(&self.lake).await?;
 
-        // If the store doesn't list in order, a listing is read to its end anyway, so use all of
-        // it: the first version that `probe` found need not be the first after the gap.
+        // If the store doesn't list in order, the whole listing has to be read anyway. Keep all of
+        // it then, since it may show that the gap ends before the version that `probe` found.
         let most = if self.lake.store().lists_in_order() {
             1
         } else {
@@ -461,9 +463,9 @@ impl Tail {
         Ok(LogProbe::Late)
     }
 
-    /// Requests `known` and some versions from the awaited one on, and returns those that exist. A
-    /// gap of up to 2^15 versions is found once as many versions follow it. Each call tries other
-    /// versions, so a gap with fewer versions after it is found eventually.
+    /// Requests `known`, the awaited version and a sample of later versions, and returns those that
+    /// exist. A gap of up to 2^15 versions is found at once if at least as many versions follow it.
+    /// Each call takes another sample, so a gap with fewer versions after it is found eventually.
     async fn probe(&mut self, known: Option<u64>) -> Result<Vec<u64>, CoreError> {
         let lake = &self.lake;
         let next = self.next;

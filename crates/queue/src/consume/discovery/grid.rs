@@ -1,14 +1,17 @@
-//! Predicts when the next commit is sent, from the times in the last entries. A producer closes its
-//! batches at regular times, its *grid*, and commits each once it is stored. Medians keep a late
-//! commit, an empty interval or another writer's commit from moving the prediction. Producers
-//! without a common schedule have no grid. All times are nanoseconds of the producer's clock.
+//! Predicts when the next commit will be sent, from the times in the last entries.
+//!
+//! A producer closes its batches at regular times, which form its *grid*. It commits each batch as
+//! soon as the batch is stored. The prediction uses medians, so that a late commit, an empty
+//! interval or another writer's commit doesn't move it. Producers without a common schedule have no
+//! grid. All times are nanoseconds of the producer's clock.
 
 use std::collections::VecDeque;
 
 use super::poll::Sent;
 
-/// How many commits are remembered, and how many a prediction needs.
+/// How many commits are remembered.
 const COMMITS: usize = 17;
+/// How many commits a prediction needs.
 const FEWEST_COMMITS: usize = 3;
 /// How many of the latest commits determine the phase of the grid.
 const ANCHORS: usize = 5;
@@ -70,7 +73,9 @@ impl Grid {
             self.0.iter().map(|sent| sent.at_ns - sent.sealed_ns),
             [4, 7],
         );
-        // A batch that was closed a little early has had its turn.
+        // Each recent batch predicts the first point of its own grid after the last batch. A batch
+        // that was closed up to a quarter of a period early counts for the point that it
+        // anticipated.
         let turns = |sent: &Sent| ((last.sealed_ns - sent.sealed_ns) / period_ns + 1.25).floor();
         let by_each = self
             .0

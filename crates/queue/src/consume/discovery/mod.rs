@@ -6,9 +6,9 @@
 //! notifications. It trusts them again once three in a row have arrived in time.
 //!
 //! MinIO locks a key while it is written. A GET that meets the lock sleeps and then succeeds, so
-//! the poll takes a slow success as a sign that it asked too early. A store is assumed to lock keys
-//! unless it says that it has no stream of notifications. An adaptive poll finds that out with one
-//! request, even if notifications are turned off.
+//! the poll takes a slow success as a sign that it asked too early. Any store may be MinIO, and is
+//! assumed to lock keys, until it says that it has no stream of notifications. An adaptive poll
+//! asks the store for that stream once, even if notifications are turned off.
 
 mod grid;
 mod poll;
@@ -31,8 +31,8 @@ pub(crate) use prefetch::Prefetched;
 
 /// The store locks keys if a hedge overtook the GET for this many of the last eight versions.
 const OVERTAKEN_OF_EIGHT: u32 = 5;
-/// For how many versions the store is then assumed to lock keys. The assumption expires, since it
-/// may rest on chance.
+/// For how many versions the store is then assumed to lock keys. The assumption expires, since the
+/// hedges may have won by chance.
 const LOCK_REMEMBERED: u64 = 2_000;
 
 /// Says when to request the next version, from the answers so far and the store's notifications.
@@ -51,7 +51,8 @@ pub(crate) struct Schedule {
     /// When to poll, in nanoseconds of the monotonic clock.
     poll_at_ns: u64,
     timer: Timer,
-    /// Unix time minus monotonic time, on the clock that the producers' stamps are compared with.
+    /// Unix time minus monotonic time, by the consumer's anchor. Subtracting it converts a
+    /// producer's stamp to the monotonic clock.
     unix_ns: f64,
     /// Whether a notification prompted the current request.
     is_prompted: bool,
@@ -60,7 +61,8 @@ pub(crate) struct Schedule {
 }
 
 impl Schedule {
-    /// `prefetch_bytes` is how much may be fetched before the log adds it.
+    /// Creates a schedule. Up to `prefetch_bytes` of data files may be fetched before their commits
+    /// are found.
     pub(crate) fn new(lake: &Lake, poll: Poll, prefetch_bytes: u64, anchor: &Anchor) -> Self {
         let listened = match poll {
             Poll::Adaptive { .. } => lake.clone(),
@@ -108,7 +110,8 @@ impl Schedule {
             () = self.hints.wait_for_version(version, on_file_stored) => true,
             () = self.timer.until_ns(self.poll_at_ns) => false,
         };
-        // Where keys are locked, a guess would get in the way of the file's PUT.
+        // Prefetch a guessed file only if the store doesn't lock keys. Otherwise the GET would
+        // delay the producer's PUT of that file.
         if is_at_the_tip
             && let Some(predictor) = &self.predictor
             && !predictor.locks
@@ -117,7 +120,8 @@ impl Schedule {
         }
     }
 
-    /// Notes that `version` was read; `was_overtaken` if a hedge brought it.
+    /// Notes that a poll has found `version`. `was_overtaken` says that the hedge was answered
+    /// before the original GET.
     pub(crate) fn hit(
         &mut self,
         version: u64,
@@ -146,7 +150,8 @@ impl Schedule {
         };
     }
 
-    /// Notes that `version` was read out of turn. The next one is due at once.
+    /// Notes that `version` was read, whether by a poll, from the backlog or by a check of the log.
+    /// The next version is due at once.
     pub(crate) fn passed(&mut self, version: u64, entry: &Entry) {
         self.lake.count_discovery(self.hints.found(version));
         self.prefetch.passed(version, entry);
@@ -170,7 +175,7 @@ impl Schedule {
         };
     }
 
-    /// The GET of a data file that the log has added at `path`, if it was sent early.
+    /// Takes the prefetch of the data file at `path`, if one was started.
     pub(crate) fn prefetched(&mut self, path: &str) -> Option<Prefetched> {
         self.prefetch.take(path)
     }

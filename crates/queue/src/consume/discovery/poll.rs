@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-/// The shortest pause between two polls. A timer can't fire sooner anyway.
+/// The shortest pause between two polls. A timer is not precise enough for shorter pauses.
 pub(super) const MIN_PAUSE: Duration = Duration::from_micros(50);
 
 /// How a consumer polls the log.
@@ -54,8 +54,8 @@ impl RequestTimes {
     }
 }
 
-/// What an entry says about its commit. Times are of the monotonic clock, off by as much as the
-/// producer's clock differs from ours.
+/// The times that an entry records of its commit. They are converted to our monotonic clock, and
+/// are wrong by as much as the producer's clock differs from ours.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Sent {
     /// When the commit's first batch was closed.

@@ -1,7 +1,8 @@
-//! Fetches data files while their commit is on its way, which takes a round trip out of the
-//! latency. A name comes from a notification, or follows from the last file of a table's only
-//! producer: the UUID in `part-UUID.parquet` is derived from the epoch and the first sequence
-//! number. Nothing is delivered unless the log adds it.
+//! Fetches data files before their commit is found, which takes a round trip out of the latency.
+//!
+//! A file's name comes from a notification, or is guessed if the table has only one producer. The
+//! guess is possible because the UUID in `part-UUID.parquet` is derived from the epoch and the
+//! first sequence number. A prefetched file is delivered only if the log adds it.
 
 use std::time::Duration;
 
@@ -19,9 +20,10 @@ use crate::table::key_forms::is_data_file;
 /// Limits on prefetched files, which don't count towards the consumer's in-flight limits.
 const MAX_FILES: usize = 64;
 const MAX_BYTES: u64 = 4 << 20;
-/// A file that this many versions haven't added is dropped.
+/// A prefetched file is dropped once this many versions have passed without adding it.
 const MAX_VERSIONS: u64 = 8;
-/// How often a predicted file is requested, so that an idle table costs nothing more.
+/// The most GETs for one predicted file. Without a limit, each poll of an idle table would cost two
+/// requests.
 const MAX_GUESSES: u32 = 4;
 /// A producer counts as the only producer after this many commits in a row. Two in a row are common
 /// among several producers.

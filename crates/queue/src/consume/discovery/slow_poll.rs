@@ -1,21 +1,21 @@
-//! The poll that runs beside notifications, and shows if they fail or are late. Its GETs are timed
-//! between two commits: a GET that meets a commit's PUT on a MinIO cluster can put the PUT to sleep
-//! for hundreds of milliseconds.
+//! The poll that runs while notifications are relied on, to detect that they fail or are late. Its
+//! GETs are timed to fall between two commits. On a MinIO cluster, a GET that overlaps a commit's
+//! PUT can delay the PUT by hundreds of milliseconds.
 
 use std::time::Duration;
 
 use super::poll::{RequestTimes, Sent};
 
 const MIN_PAUSE: Duration = Duration::from_millis(100);
-/// One version in this many is requested a third of a pause before its event is due. Otherwise
-/// events that are all equally late would look right.
+/// One version in this many is audited: it is requested a third of a pause before its notification
+/// is expected. Without audits, notifications that are all equally late would seem timely.
 const AUDIT_EVERY: u64 = 25;
-/// Replaces `AUDIT_EVERY` while the time in the last entry says that events are prompt, so that an
-/// early GET could meet the commit. That time is of the producer's clock, so the check never stops
-/// entirely.
+/// Replaces `AUDIT_EVERY` while the timestamp of the last entry shows that notifications are
+/// prompt. An early GET could then overlap the commit. The audits never stop entirely, because the
+/// timestamp is from the producer's clock, which may be wrong.
 const AUDIT_PROMPT_EVERY: u64 = 1_000;
 
-/// Says after each hit and each miss when to send the next GET, unless an event prompts it.
+/// Says after each hit and each miss when to send the next GET, unless a notification comes first.
 pub(super) struct SlowPoll {
     pause_ns: u64,
 }

@@ -93,8 +93,8 @@ fn unix_ms(time: SystemTime) -> i64 {
     }
 }
 
-/// Converts Unix milliseconds; `None` outside the years 1970 to 9999: other writers may put
-/// anything into the log.
+/// Converts Unix milliseconds to a time. Returns `None` outside the years 1970 to 9999, since other
+/// writers may put any number into the log.
 pub(crate) fn system_time(unix_ms: i64) -> Option<SystemTime> {
     (0..253_402_300_800_000)
         .contains(&unix_ms)
@@ -190,7 +190,7 @@ fn age(text: &str) -> Option<Duration> {
                 .find(|c: char| !c.is_ascii_alphabetic())
                 .unwrap_or(after.len()),
         );
-        // On its own, `1M` may be a month.
+        // A capital `M` means minutes only after a larger unit, since `1M` alone may mean a month.
         let is_it =
             |name: &&str| unit.eq_ignore_ascii_case(name) && (unit != "M" || larger.is_finite());
         let (_, factor) = UNITS

@@ -1,10 +1,15 @@
 //! Finds the version of a time.
 //!
-//! An entry has two times. The writer's time survives a copy of the table, but is from before the
-//! PUT, and the writer's clock may be wrong. The store's time comes from a single clock, but has
-//! whole seconds. Some stores also date an object by the beginning of its PUT. So an entry counts
-//! from two seconds after the store's time, or from its writer's time if that is later. A writer
-//! whose clock is fast puts the times out of order, so the search looks back from what it found.
+//! An entry has two times, and neither is exact:
+//!
+//! - The writer's time survives a copy of the table. But it is taken before the PUT, and the
+//!   writer's clock may be wrong.
+//! - The store's time comes from a single clock. But it has only whole seconds, and some stores
+//!   date an object by the beginning of its PUT.
+//!
+//! To skip no message, the search dates an entry two seconds after the store's time, or at the
+//! writer's time if that is later. A writer whose clock is fast puts these dates out of order, so
+//! the search also checks the versions before its result.
 
 use futures::future::BoxFuture;
 
@@ -15,7 +20,7 @@ use crate::log::entries::{Entries, ReadEntry, latest_version, search};
 use crate::log::lake::Lake;
 use crate::storage::MAX_SKEW_MS;
 
-/// The search ends when this many versions in a row are older than the time.
+/// The check of earlier versions ends when this many in a row are older than the requested time.
 const LOOK_BACK: u64 = 128;
 
 impl StartAt {
@@ -82,7 +87,8 @@ fn earliest_now_ms(lake: &Lake) -> i64 {
     now_ms - (s3mq_clock::wall_us() / 1_000 - now_ms).clamp(0, 1_000)
 }
 
-/// The first version that counts from `time_ms` or later, or the one after the latest.
+/// The first version that [`counts_from_ms`] dates at `time_ms` or later. If there is none, returns
+/// the version after the latest.
 async fn first_since(lake: &Lake, oldest: u64, time_ms: i64) -> Result<u64, CoreError> {
     let is_since = |read: &ReadEntry| read.bytes.is_some() && counts_from_ms(read) >= time_ms;
     let end = latest_version(lake, oldest).await? + 1;
@@ -123,8 +129,8 @@ fn stamp_ms(read: &ReadEntry) -> Option<i64> {
     read.parse().ok()??.committed_ms
 }
 
-/// The latest time at which an entry may have become readable: the end of the store's second, and a
-/// second for its PUT.
+/// The latest time at which an entry may have become readable. The store rounds its time down to a
+/// second, and one more second is allowed for the PUT.
 fn stored_by_ms(read: &ReadEntry) -> i64 {
     read.written_ms + 1_999
 }

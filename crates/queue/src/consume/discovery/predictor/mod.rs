@@ -1,44 +1,44 @@
-//! The adaptive poll. A GET that misses costs as much as one that hits, so the GET is sent when the
-//! commit is probably over. On a store that locks keys it is sent when the commit is surely over:
-//! there, a GET during the commit's PUT sleeps, and so does a PUT during a GET, for up to hundreds
-//! of milliseconds.
+//! The adaptive poll. A GET that misses costs as much as a GET that hits, so the GET is sent when
+//! the commit has probably finished. On a store that locks keys, it is sent only when the commit
+//! has almost certainly finished. If a GET and a PUT of one key overlap there, the later request
+//! sleeps for up to hundreds of milliseconds.
 //!
-//! A GET that hits doesn't say when the commit came, but the entry does: it has the time at which
-//! it was sent. These times are of the producer's clock and needn't agree with ours. The least time
-//! from such a timestamp to a GET that hit, the *lag*, covers both the difference of the clocks and
-//! the PUT. The first guess is that the clocks agree.
+//! A hit doesn't show when the commit became readable, but the entry records when the commit was
+//! sent. That timestamp is from the producer's clock, which may differ from ours. The *lag* is the
+//! shortest time from such a timestamp to a GET that hit. It includes both the difference between
+//! the clocks and the duration of the PUT. The first estimate assumes that the clocks agree.
 
 use super::grid::{Due, Grid};
 use super::poll::{MIN_PAUSE, RequestTimes, Sent};
 
-/// The share of the time between two commits that a GET may wait to be surer of a hit, unless keys
-/// are locked.
+/// How long a GET may be delayed to make a hit more likely, as a share of the time between two
+/// commits. A store that locks keys has a higher limit.
 const UNNOTICED: f64 = 0.04;
-/// How long a commit that can't be predicted may wait. Polls at this pace cost a quarter of one PUT
-/// a second.
+/// The longest pause between polls if commits can't be predicted. Polling at this pace costs about
+/// a quarter as much as one PUT a second.
 const WAIT_NS: f64 = 300e6;
-/// The limits of `WAIT_NS`, as shares of the expected interval. The lower one applies until commits
-/// have shown their pace.
+/// `WAIT_NS` is kept between these two shares of the expected interval. The lower share is used
+/// until enough commits were seen to know their mean gap.
 const LEAST_WAIT: f64 = 0.1;
 const MOST_WAIT: f64 = 0.4;
-/// The wait is also limited to this many mean gaps between commits. At that length, misses are few
-/// compared with hits.
+/// The pause is also limited to this many mean gaps between commits. Most polls hit with such a
+/// pause, so a longer one would save little.
 const WAIT_COMMITS: f64 = 2.0;
 /// After this many intervals without a commit, one GET is sent per interval.
 const IDLE_INTERVALS: f64 = 10.0;
 /// How long a commit may keep its key locked, in response times.
 const LOCKED_ANSWERS: f64 = 4.0;
-/// A GET that takes this many usual response times has probably slept, even if a hedge has
-/// overtaken it.
+/// A GET that takes this many times the usual response time has probably waited for a lock. This
+/// holds even if its hedge was answered first.
 const SLEPT_ANSWERS: f64 = 3.0;
-/// The lag is measured anew after this many commits in a row that the first GET was too early for.
+/// If the first GET comes too early for this many commits in a row, the lag is measured anew.
 const EARLY_IN_A_ROW: usize = 3;
-/// Hits never show that a lag is too long. So the lowest lag is tried again this many commits after
-/// it failed, and after four times as many whenever it fails again.
+/// The lowest lag is tried again this many commits after it has failed, since hits alone never show
+/// that a lag is too long. Each further failure multiplies the number by four.
 const RETRY_AFTER: u32 = 8;
-/// How fast two clocks may drift apart. The lag shrinks at this rate, and a miss undoes the
-/// shrinking of `HITS_A_MISS` hits.
+/// How fast two clocks may drift apart. The lag shrinks at this rate while polls hit.
 const DRIFT: f64 = 1e-4;
+/// One miss makes the lag grow by as much as this many hits have shrunk it.
 const HITS_A_MISS: f64 = 10.0;
 
 /// Says after each hit and each miss when to send the next GET. It reads no clock.
@@ -54,9 +54,10 @@ pub(super) struct Predictor {
     answer_ns: Option<f64>,
     /// Whether a GET missed although the awaited version was due.
     was_early: bool,
-    /// Whether a commit was found after a miss. Until then, the lag may be any amount too long.
+    /// Whether any commit was found after a miss. Until then, the lag may be far too long, since no
+    /// GET has been too early.
     is_measured: bool,
-    /// When the last commit was found, or else the first GET answered.
+    /// When the last commit was found. Before the first commit, it is the time of the first miss.
     found_ns: Option<f64>,
     /// `None` if the time of the awaited version can't be predicted.
     aim: Option<Aim>,
@@ -66,7 +67,7 @@ pub(super) struct Predictor {
 #[derive(Clone, Copy, Debug)]
 struct Aim {
     at_ns: f64,
-    /// How much of `at_ns` was added to be surer of a hit.
+    /// The delay that `at_ns` includes to make a hit more likely.
     margin_ns: f64,
 }
 
@@ -115,8 +116,8 @@ impl Predictor {
         let age_ns = seen_ns - lag.lowest_ns;
         let period_ns = due.map_or(self.expected_ns, |due| due.period_ns);
         let drift_ns = DRIFT * period_ns;
-        // A miss says nothing against the lag unless the GET was timed for this commit, not for an
-        // empty interval.
+        // A miss shows that the lag is too short only if the GET was timed for this commit. The GET
+        // may have been timed for an earlier interval, in which the producer had no batch.
         let was_aimed_at = self
             .aim
             .is_some_and(|aim| sent.at_ns + lag.ns < aim.at_ns + period_ns / 2.0);
@@ -134,8 +135,9 @@ impl Predictor {
             at_ns, spread_ns, ..
         }) = due
         else {
-            // The next commit came after this one, so its wait counts from then. A commit that
-            // looks younger than any before has no known age, and may be part of a backlog.
+            // The next commit can't be predicted. It may have come right after this commit, so the
+            // pause counts from when this commit became readable. If that time is unknown, this
+            // commit may be part of a backlog, and the next version is requested at once.
             let has_age = self.is_measured && age_ns >= 0.0;
             if !has_age {
                 return now_ns as u64;
@@ -154,7 +156,8 @@ impl Predictor {
         };
         self.aim = Some(aim);
 
-        // A commit that has waited for longer than planned was off the grid, or part of a backlog.
+        // If this commit was found later than planned, it was off the grid or part of a backlog.
+        // The next version may then exist already.
         let may_have_more = seen_ns - lag_ns > margin_ns + safe_ns.min(period_ns / 4.0);
         if may_have_more {
             asked.answered_ns
@@ -192,7 +195,8 @@ impl Predictor {
         (now_ns + pause_ns) as u64
     }
 
-    /// How long a commit that can't be predicted may wait, when none has come for `silent_ns`.
+    /// The longest pause between polls for an unpredictable commit, if no commit has come for
+    /// `silent_ns`.
     fn longest_wait_ns(&self, silent_ns: f64) -> f64 {
         if silent_ns > IDLE_INTERVALS * self.expected_ns {
             return self.expected_ns;
@@ -214,8 +218,8 @@ impl Predictor {
         }
     }
 
-    /// Notes a response time, and returns the usual one. Fixed steps keep sleeping GETs from
-    /// counting much.
+    /// Notes a response time, and returns the usual response time. Each answer moves the estimate
+    /// by at most a tenth, so that a GET which waited for a lock has little effect.
     fn answered(&mut self, asked: RequestTimes) -> f64 {
         let usual_ns = self.answer_ns.unwrap_or(asked.took_ns()).max(1.0);
         let answer_ns = asked.took_ns().clamp(usual_ns / 1.1, usual_ns * 1.1);
@@ -229,11 +233,12 @@ impl Predictor {
 #[derive(Debug)]
 struct Lag {
     ns: f64,
-    /// The value that `ns` was last set to, without the small steps since.
+    /// The value of `ns` at its last reset, before the small adjustments by hits and misses.
     set_ns: f64,
     lowest_ns: f64,
-    /// How often in a row the lowest lag has failed, and commits since the last time.
+    /// How often in a row the lowest lag has proved too short.
     failures: u32,
+    /// The number of commits since the last failure.
     since_failure: u32,
     /// The observed lags of the latest consecutive commits for which a GET was too early.
     early_ns: Vec<f64>,
@@ -263,14 +268,16 @@ impl Lag {
         self.step_to(self.ns + step_ns, seen_ns);
     }
 
-    /// A GET hit, probably after it had met the commit's lock. It may just have been slow, so such
-    /// steps don't add up.
+    /// A GET hit slowly, probably because it had met the commit's lock. The GET may also have been
+    /// slow for another reason, so repeated calls raise the lag only once.
     fn slept(&mut self, seen_ns: f64, answer_ns: f64) {
         let unlocked_ns = seen_ns + LOCKED_ANSWERS * answer_ns;
         self.early_ns.push(unlocked_ns);
         self.step_to(self.ns.max(self.set_ns + answer_ns), unlocked_ns);
     }
 
+    /// Adjusts the lag to `ns`, but not beyond what was just observed. Then resets the lag if it
+    /// has been too short several times, or if the lowest lag is due for another try.
     fn step_to(&mut self, ns: f64, seen_ns: f64) {
         self.ns = ns.min(seen_ns);
         self.set_ns = self.set_ns.min(seen_ns);
