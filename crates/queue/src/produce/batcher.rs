@@ -11,7 +11,8 @@ use s3mq_clock::monotonic_ns;
 use super::cadence::Cadence;
 use crate::data::batch::Batch;
 
-/// Keys don't count towards the size of a batch. This bounds their memory.
+/// The most bytes of keys in a batch. Keys need a limit of their own, since they don't count
+/// towards the batch's size.
 pub(crate) const MAX_KEY_BYTES: usize = 32 << 20;
 
 /// Gathers messages into batches.
@@ -29,7 +30,8 @@ pub struct Batcher {
 }
 
 impl Batcher {
-    /// Begins with an empty `batch`. A batch exceeds `max_bytes` only if a single call does.
+    /// Begins with an empty `batch`. A batch exceeds `max_bytes` only if the messages that are
+    /// added to it at once are larger than that.
     pub fn new(batch: Batch, cadence: Cadence, max_bytes: usize) -> Self {
         Self {
             batch,
@@ -50,8 +52,8 @@ impl Batcher {
         has_room || self.batch.is_empty()
     }
 
-    /// Like [`fits`](Self::fits), for messages so large that their bytes fill a batch before their
-    /// number or their keys do.
+    /// Like [`fits`](Self::fits), but checks only the bytes. That is enough if messages are so
+    /// large that a batch never reaches its limits on their number and their keys.
     #[inline]
     pub fn fits_bytes(&self, bytes: usize) -> bool {
         self.batch.bytes() + bytes <= self.max_bytes || self.batch.is_empty()
@@ -67,8 +69,8 @@ impl Batcher {
             .closes(now_ns, self.batch.is_empty(), is_held_up)
     }
 
-    /// Returns the open batch, and opens the next one. After a lost race, later intervals end
-    /// later.
+    /// Returns the open batch, and opens the next one. If a commit has lost its version to another
+    /// producer, the intervals are shifted a little, so that the two stop colliding.
     pub fn close(&mut self) -> Batch {
         if self.has_collided.swap(false, Relaxed) {
             self.cadence.postpone(monotonic_ns());

@@ -9,8 +9,8 @@ use std::time::Duration;
 use s3mq_clock::Anchor;
 use s3mq_seam::random;
 
-/// Limits of the retry interval while earlier batches wait for their commit. It is a tenth of the
-/// commit interval.
+/// A batch that is held up by earlier batches is checked again after a tenth of the commit
+/// interval, but within these limits.
 const MIN_RETRY_NS: u64 = 100_000;
 const MAX_RETRY_NS: u64 = 1_000_000;
 
@@ -28,9 +28,9 @@ impl Cadence {
     /// batch is committed.
     pub const MIN_INTERVAL: Duration = Duration::from_millis(1);
 
-    /// The default limit of a batch, in bytes; only a single message may be larger. A file of this
-    /// size is stored and fetched while the next one fills: at 400 MB/s, p99 was twice as high with
-    /// 32 MiB.
+    /// The default limit of a batch, in bytes. Only a single message may be larger. The limit is
+    /// low, so that one file is stored and fetched while the next fills. At 400 MB/s, p99 was twice
+    /// as high with 32 MiB.
     pub const MAX_BATCH_BYTES: usize = 8 << 20;
 
     /// The most messages of a batch. Each message takes memory beside its bytes, so this bounds a
@@ -46,15 +46,15 @@ impl Cadence {
         }
     }
 
-    /// How long before `now_ns` the interval of a group commit began. Multiples of the interval in
-    /// Unix time are the same for all producers, whenever each was started.
+    /// How much of the current interval of a group commit has passed at `now_ns`. These intervals
+    /// begin at multiples of their length in Unix time, so all producers share them.
     pub fn into_shared_interval_ns(anchor: &Anchor, now_ns: u64, interval_ns: u64) -> u64 {
         let interval_us = (interval_ns / 1_000).max(1) as i64;
         let elapsed_us = anchor.at_us(now_ns).rem_euclid(interval_us);
         elapsed_us as u64 * 1_000
     }
 
-    /// When [`Cadence::closes`] is to be asked next.
+    /// When to call [`Cadence::closes`] next.
     pub fn boundary_ns(&self) -> u64 {
         self.boundary_ns
     }
@@ -65,11 +65,13 @@ impl Cadence {
         self.boundary_ns = self.start_ns + (passed + 1) * self.interval_ns;
     }
 
-    /// Delays the end of this interval, and so of all later ones, by a random amount of up to a
+    /// Delays the end of this interval and of all later intervals, by a random time of up to a
     /// tenth of an interval. Producers that began together would otherwise race for each version.
-    /// The loser of a race came second, so an earlier end would only swap winner and loser.
+    /// The loser of a race was already the later one, so moving it earlier could just swap winner
+    /// and loser.
     pub(crate) fn postpone(&mut self, now_ns: u64) {
-        // Batches that are full or flushed may lose many races in one interval.
+        // The delays must not pile up, although full or flushed batches may lose many races in one
+        // interval.
         if self.boundary_ns > now_ns + self.interval_ns {
             return;
         }

@@ -1,7 +1,7 @@
 //! Decides when a producer makes a checkpoint, and makes it beside the commits.
 //!
-//! To save GETs, the producer passes on up to 16 MiB of log entries that it already knows. Writing
-//! the checkpoint is left to `table::checkpoint` (`docs/decisions/0005`).
+//! To save GETs, the producer gives the checkpoint up to 16 MiB of log entries that it already
+//! knows. Writing the checkpoint is left to `table::checkpoint` (`docs/decisions/0005`).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -28,7 +28,7 @@ const FINISH_TIMEOUT: Duration = Duration::from_secs(2);
 /// The checkpoint that was started last.
 #[derive(Debug)]
 struct Running {
-    /// What is known of the checkpoint if it has to be abandoned.
+    /// The checkpoint's version and start, for the notice in case it is abandoned.
     begun: Checkpoint,
     task: JoinHandle<()>,
 }
@@ -40,10 +40,10 @@ pub(crate) struct Checkpointer {
     options: ProducerOptions,
     entries: RecentEntries,
     running: Option<Running>,
-    /// Whether a checkpoint is being made. The task may run a little longer than that, to report
-    /// it.
+    /// Whether a checkpoint is being made. The task clears this flag before it sends its notice.
     is_busy: Arc<AtomicBool>,
-    /// How many entries the next checkpoint has to fetch from before this producer was opened.
+    /// The number of entries between the table's last checkpoint and the opening of this producer.
+    /// The next checkpoint has to fetch them.
     earlier_entries: u64,
     /// Whether a checkpoint was due when the table was opened, as after a producer that was killed.
     is_overdue: bool,
@@ -66,7 +66,8 @@ impl Checkpointer {
     pub(crate) fn opened(&mut self, tip: Tip) {
         let last = tip.checkpoint.unwrap_or(tip.version);
         self.earlier_entries = tip.version.saturating_sub(last);
-        // A checkpoint that became due a moment ago is probably being made.
+        // A checkpoint counts as overdue only a tenth of an interval after it was due. Until then,
+        // another producer is probably still making it.
         let interval = self.options.checkpoint_interval;
         self.is_overdue = next_due(last, interval)
             .is_some_and(|due| due.saturating_add(interval / 10) <= tip.version);
@@ -157,8 +158,8 @@ impl Checkpointer {
             return;
         }
 
-        // The checkpoint's thread ends with the checkpoint or with the process, whichever comes
-        // first.
+        // Aborting the task doesn't stop the checkpoint's thread. That thread runs until the
+        // checkpoint is done or the process ends.
         task.abort();
         if task.await.is_ok() {
             // The task ended just in time, and has reported the checkpoint itself.

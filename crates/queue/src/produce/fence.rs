@@ -1,9 +1,11 @@
 //! Ends an epoch that has failed, so that another can follow it.
 //!
-//! A failed epoch may have a PUT of an entry on its way, and with group commit, stored files that
-//! others will commit. Committing its end of stream stops both. The end is committed at the first
-//! free version, which is that PUT's or a later one, and a leader commits no file of an epoch that
-//! has ended. The versions before the end show what the epoch has committed after all.
+//! A failed epoch can still commit in two ways. Its last PUT of an entry may reach the store late.
+//! And with group commit, a leader may commit the files that the epoch has stored.
+//!
+//! Committing the epoch's end of stream prevents both. The end takes the first free version, so
+//! afterwards the late PUT's version is taken. A leader commits no file of an epoch that has ended.
+//! The versions before the end show which messages the epoch has really committed.
 
 use bytes::Bytes;
 use s3mq_clock::Anchor;
@@ -36,7 +38,8 @@ pub(crate) struct Fenced {
     pub has_unread_versions: bool,
 }
 
-/// The proposal of the end of stream. It counts the epoch's messages in the versions it passes.
+/// The commit of the end of stream. While the committer reads its way to the first free version,
+/// this counts the epoch's messages in the entries that are read.
 #[derive(Debug)]
 struct End {
     by: ProducerEpoch,
@@ -50,8 +53,9 @@ struct End {
 }
 
 impl Fence {
-    /// A fence for an epoch whose pipeline has ended. `known` is its last known commit, or the
-    /// version after which it began. That version was the end of the log at `seen` or later.
+    /// Creates the fence for an epoch whose pipeline has ended. `known` is the epoch's last known
+    /// commit, or else the version after which the epoch began. That version must have been the
+    /// latest in the log at the time `seen`, or later.
     pub(crate) fn new(
         lake: &Lake,
         anchor: Anchor,
@@ -132,7 +136,8 @@ impl Proposal for End {
         self.next = version + 1;
         if let Some(progress) = Progress::in_entry(self.by, version, entry) {
             self.messages = progress.messages;
-            // The versions of the epoch's earlier messages may be among the unread ones.
+            // After unread versions, this commit must not confirm any batch. Earlier batches may be
+            // in those versions, and would be confirmed with the wrong version.
             if !self.has_unread_versions {
                 self.found.push(progress);
             }

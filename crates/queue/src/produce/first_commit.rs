@@ -1,5 +1,5 @@
-//! A producer's final check that its first commit is still there. If the log was deleted meanwhile,
-//! the store has accepted the later commits all the same.
+//! A producer's final check that its first commit is still there. The check is needed because the
+//! store goes on accepting commits after the log was deleted.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -83,8 +83,9 @@ impl FirstCommit {
         let Some(gone) = missing(first..=last, &listed) else {
             return Ok(None);
         };
-        // If the whole table was deleted, its data files are gone too. A checkpoint doesn't prove
-        // that the log was only cleaned, since one may still have been made after the deletion.
+        // Retention can't have deleted such a young data file. If the file is gone, the whole table
+        // was deleted. This is checked first, because a checkpoint may have been made after the
+        // deletion, and would make the log look merely cleaned.
         if let Some(path) = &self.path
             && Duration::from_nanos(boottime_ns() - self.stored_ns) < MIN_DELETED_FILE_RETENTION
             && lake.is_absent(&lake.prefix().join(path)).await?

@@ -1,8 +1,8 @@
 //! Limits on the batches that are being encoded or uploaded, or wait for their commit.
 //!
-//! The store's `Window` decides how many bytes may be in flight, and this module enforces that. It
-//! also halves the number of concurrent uploads when one takes more than 10 s, unless the single
-//! connections are what is slow.
+//! The store's `Window` decides how many bytes may be in flight, and this module enforces that
+//! limit. It also halves the number of concurrent uploads when an upload takes more than 10 s. It
+//! doesn't if each connection is slow by itself, since fewer uploads would then be no faster.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -13,16 +13,17 @@ use crate::log::MIN_DELETED_FILE_RETENTION;
 use crate::log::entry::StoredFile;
 use crate::storage::{Direction, SLOW_TRANSFER, Store, Window};
 
-/// In the window, a batch counts for at least this size, since each takes a socket too.
+/// A batch takes at least this much of the window, since even a small batch needs a socket.
 const MIN_BATCH_BYTES: usize = 4 << 20;
-/// Uploads that run together should end within this time. A file is stored again if half of the
-/// retention has passed since its upload began, and the bandwidth is only an estimate.
+/// Concurrent uploads should end within this time. A file has to be stored again if half of the
+/// retention of deleted files has passed since its upload began. The limit is below that half,
+/// because the bandwidth is only an estimate.
 const MAX_UPLOAD_SECONDS: f64 = 0.4 * MIN_DELETED_FILE_RETENTION.as_secs_f64();
 
 pub(super) struct InFlight {
     /// The bytes of each batch, in their order.
     batches: VecDeque<usize>,
-    /// This many batches may be in flight whatever their size. A widened window takes more.
+    /// This many batches may be in flight whatever their size. A widened window allows more.
     usual_batches: usize,
     pub(super) window: Window,
     uploads: usize,

@@ -81,7 +81,8 @@ impl Default for ProducerOptions {
     }
 }
 
-/// Does the same as `make_checkpoint`, in another process for example. Its future may be dropped.
+/// A replacement for `make_checkpoint`, which may use another process, for example. Its future is
+/// dropped if the producer abandons the checkpoint.
 #[derive(Clone)]
 pub(crate) struct CheckpointHook(
     pub Arc<dyn Fn(u64, CheckpointOptions) -> BoxFuture<'static, CheckpointAnswer> + Send + Sync>,

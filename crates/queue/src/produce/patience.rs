@@ -6,7 +6,8 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
-/// Clones share one deadline.
+/// A deadline for the waits of a closing producer. The first wait sets it to `limit` from then,
+/// unless an earlier deadline is set. Clones share the deadline.
 #[derive(Clone, Debug)]
 pub(crate) struct Patience {
     limit: Duration,
@@ -33,7 +34,7 @@ impl Patience {
         });
     }
 
-    /// Returns `None` if the patience ends before the work does.
+    /// Waits for `work`. Returns `None` if the deadline comes first.
     pub(crate) async fn wait_for<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         self.end_within(self.limit);
         let mut deadline = self.deadline.subscribe();

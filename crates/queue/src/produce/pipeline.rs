@@ -53,8 +53,8 @@ pub(super) struct Pipeline {
     pub checkpoints: Checkpointer,
 }
 
-/// A commit in flight, or a read of what others have committed. Returns the [`Commits`] that it has
-/// used.
+/// A commit in flight, or a read of what others have committed, whose result is `None`. The future
+/// owns the [`Commits`], and hands them back when it ends.
 type Commit = BoxFuture<'static, (Commits, Result<Option<CommittedBy>, CoreError>)>;
 
 /// Commits the files of a producer.
@@ -112,7 +112,7 @@ impl Pipeline {
         // A file moves from `uploads` to `stored`, and then to `committing`.
         let mut committing: Vec<StoredFile> = Vec::new();
         let mut stored: Vec<StoredFile> = Vec::new();
-        // The schema of the latest batch, until the committer knows it.
+        // A batch's changed schema waits here until the next commit passes it to the committer.
         let mut new_schema = None;
         let mut uploads = FuturesOrdered::new();
         let mut is_open = true;
@@ -295,7 +295,7 @@ impl Pipeline {
 /// Reads what other producers have committed.
 fn catch_up(mut commits: Commits) -> Commit {
     Box::pin(async move {
-        // The commit will run into the same error and report it.
+        // An error is only logged, since the commit will report it if it persists.
         if let Err(error) = commits.committer.catch_up().await {
             tracing::debug!("what others commit could not be read ahead of a commit: {error}");
         }

@@ -1,6 +1,8 @@
-//! Ages a table: writes many versions, with data files of one message, at the same time. This works
-//! only for the sole writer of the table, and fails if another one writes to it. Consumers must not
-//! follow the table meanwhile, since its versions appear out of order.
+//! Fills a table with many versions, so that it behaves like an old table. Each data file has one
+//! message, and several versions are written at once.
+//!
+//! A preload must be the only writer of the table, and fails if it meets another. Consumers must
+//! not follow the table meanwhile, since the versions appear out of order.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU16;
@@ -53,8 +55,8 @@ pub struct Preloaded {
 /// How many versions are written at the same time, and how many requests a checkpoint sends
 /// meanwhile.
 const AT_ONCE: usize = 16;
-/// The most data files whose entries are kept for a checkpoint, at less than a kilobyte each. The
-/// checkpoint fetches the other entries.
+/// Log entries are kept in memory for the next checkpoint until they have this many data files.
+/// Each file takes less than a kilobyte. The checkpoint fetches the remaining entries.
 const MAX_KNOWN_FILES: usize = 60_000;
 /// Without checkpoints, versions are written in groups of this many, one group after the other.
 const STRETCH: u64 = 1000;

@@ -55,9 +55,9 @@ impl Producer {
         })
     }
 
-    /// Appends to a table that was opened through `lake`, and has the columns of `options`.
-    /// `on_commit` is called for each version with messages of this epoch, in their order, and may
-    /// be called more than once for a version.
+    /// Starts an epoch on a table that was opened through `lake`. The table must have the columns
+    /// of `options`. `on_commit` is called in order for each version with messages of this epoch,
+    /// and may be called more than once for a version.
     pub(crate) fn start(
         lake: &Lake,
         options: ProducerOptions,
@@ -210,8 +210,8 @@ impl Cadence {
         interval: Duration,
         is_in_group: bool,
     ) -> watch::Receiver<u64> {
-        // At the shortest interval, batches that overlap would load the store until each request is
-        // slow.
+        // At the shortest interval, the next batch waits until the previous batch is committed.
+        // Overlapping batches would put so much load on the store that each request became slow.
         if interval <= Self::MIN_INTERVAL && !is_in_group {
             producer.committed()
         } else {

@@ -1,5 +1,6 @@
-//! Appending exactly once, across crashes: each batch is committed together with transaction
-//! identifiers that say how far the program has got. It reads them back when it starts again.
+//! Appends exactly once, across crashes. Each batch is committed together with transaction
+//! identifiers, which say how far the program has got. After a restart, the program reads the
+//! identifiers to find where to go on.
 
 use std::collections::HashMap;
 
@@ -33,7 +34,8 @@ pub struct Transaction<'a> {
     pub next: i64,
 }
 
-/// Entries that are searched for transaction identifiers before the whole log is.
+/// This many of the newest entries are searched for transaction identifiers, before the whole log
+/// is searched.
 const NEWEST_ENTRIES: u64 = 8;
 
 /// Appends batches one after the other, each with transaction identifiers.
@@ -43,7 +45,8 @@ pub(crate) struct TransactionalProducer {
     options: ProducerOptions,
     checkpoints: Checkpointer,
     recent: RecentEntries,
-    /// `None` after an error: the commit may have succeeded or not.
+    /// The open table. It is `None` after an error, and is then opened again, since a failed commit
+    /// may have succeeded after all.
     table: Option<Table>,
 }
 
@@ -224,8 +227,8 @@ impl Table {
         app_ids: &'a [&'a str],
     ) -> BoxFuture<'a, Result<(), CoreError>> {
         Box::pin(async move {
-            // Usually, one of the newest entries has all the identifiers. The kernel would fetch
-            // many entries at once.
+            // Read the newest entries first, since one of them usually has all the identifiers. A
+            // search by delta-rs's kernel would fetch many entries at once.
             let mut version = self.version;
             while !self.unknown(app_ids).is_empty()
                 && version > self.version.saturating_sub(NEWEST_ENTRIES)

@@ -1,8 +1,8 @@
 //! Encodes a batch, names its data file and stores it.
 //!
-//! The hedge of a slow PUT has a name of its own. So the PUT that loses can't overwrite a committed
-//! file, or bring it back after it was deleted. It leaves a file that no commit adds, like those of
-//! a killed producer.
+//! The hedge of a slow PUT stores the file under another name. So the slower of the two PUTs can't
+//! overwrite a committed file, or bring it back after it was deleted. The slower PUT leaves a file
+//! that no commit adds, as a killed producer does.
 
 use bytes::Bytes;
 use s3mq_seam::random;
@@ -45,8 +45,8 @@ pub(crate) async fn store_batch(
 ) -> Result<StoredFile, CoreError> {
     let rows = batch.len() as u64;
     let bytes = batch.bytes();
-    // The producer that commits an announced file doesn't know the hand-over times, so they are
-    // stored in the file.
+    // The hand-over times usually go into the log entry. With group commit they stay in the batch
+    // and are stored in the file, since the leader that writes the entry doesn't know them.
     let handed_over = match naming {
         Naming::Announced(_) => Vec::new(),
         _ => std::mem::take(&mut batch.handed_over),

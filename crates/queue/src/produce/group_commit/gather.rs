@@ -22,14 +22,15 @@ use s3mq_clock::{Anchor, boottime_ns};
 const LISTED_AGAIN_ONE_IN: u32 = 20;
 /// The shortest pause between two LISTs.
 const MIN_PAUSE: Duration = Duration::from_millis(1);
-/// Files of others that are older than this, or were gathered longer ago, are left to their own
-/// producers: retention deletes files that no commit adds.
+/// The leader doesn't commit another producer's file if the file is older than this, or was
+/// gathered longer ago. Retention may delete an old file that no commit adds, so such a file is
+/// left to its own producer.
 const STALE_AFTER: Duration = Duration::from_secs(30);
 
 /// A stored file of another producer.
 #[derive(Debug)]
 struct Gathered {
-    /// The version that the file was announced after.
+    /// The version in the file's key, which existed before the file was stored.
     after_version: u64,
     file: StoredFile,
 }
@@ -46,10 +47,10 @@ pub(super) struct Gatherer {
     files: BTreeMap<(ProducerEpoch, u64), Gathered>,
     /// The store's notifications of new files; `None` while another producer leads.
     events: Option<mpsc::Receiver<Created>>,
-    /// The first sequence number of our own latest file that an event named.
+    /// The first sequence number of the latest file of our own that a notification has named.
     heard_own: Option<u64>,
-    /// Whether the event of our own file came within the last round. If so, the events of other
-    /// producers' files are relied on.
+    /// Whether notifications are used to find files, instead of LISTs. They are if the notification
+    /// of our own file arrived during the last round, and none was found to be lost.
     relies_on_events: bool,
     list_delay: Duration,
     /// When files were last gathered, on the boot-time clock.
@@ -80,9 +81,9 @@ impl Gatherer {
         }
     }
 
-    /// Waits for the files that others sealed together with `own`, for half an interval at most.
-    /// Returns all files that were announced after one of these versions or a later one, sorted by
-    /// producer and sequence number.
+    /// Waits up to half an interval for the files that other producers closed at the same time as
+    /// `own`. Returns all files whose keys name the first of `versions` or a later version, sorted
+    /// by producer and sequence number.
     pub(super) async fn gather(
         &mut self,
         own: &StoredFile,
@@ -117,8 +118,9 @@ impl Gatherer {
         Ok(self.files.values().map(|gathered| &gathered.file))
     }
 
-    /// Notes that the round of `own` is committed. If files were left out because of gaps, an event
-    /// was lost.
+    /// Notes that the commit with `own` has succeeded. `has_gaps` says that files were left out
+    /// because an earlier file of their producer was missing, which means that a notification was
+    /// lost.
     pub(super) fn committed(&mut self, own: &StoredFile, has_gaps: bool) {
         self.take_events();
         self.relies_on_events = !has_gaps && self.heard_own >= Some(own.origin.first_seq);

@@ -7,11 +7,13 @@
 //! is appointed: a producer that finds its file committed by another producer follows that
 //! producer, and a producer that waits too long for this becomes a leader.
 //!
-//! The log alone ensures that no file is committed twice. The key names a version that existed
-//! before the file was stored. Only later versions can add the file, and a producer that commits it
-//! has read all of these. The key also identifies the table: files may outlive it, and another
-//! table may be created in its place. No file is committed after the end of its epoch's stream,
-//! which is how a [`Fence`](super::fence::Fence) works.
+//! The log alone ensures that no file is committed twice. A file's key names a version that existed
+//! before the file was stored: the file is *announced after* that version. Only later versions can
+//! add the file, and a producer reads all of them before it commits the file.
+//!
+//! The key also identifies the table, since files may outlive their table and another table may be
+//! created at the same path. No file is committed after the end of its epoch's stream, which is how
+//! a [`Fence`](super::fence::Fence) works.
 
 mod gather;
 mod peers;
@@ -165,14 +167,14 @@ impl GroupCommit {
         }
     }
 
-    /// Announces our files so that the leaders of earlier releases, which commit files of ended
-    /// epochs, leave them alone.
+    /// Announces our files under names that the leaders of earlier releases ignore. Those leaders
+    /// would commit a file even after its epoch has ended, which would defeat a fence.
     pub(crate) fn for_leaders_that_heed_fences(mut self) -> Self {
         self.tip.table = After::fenceable(self.tip.table);
         self
     }
 
-    /// The commits of our files by others that were read since the last call.
+    /// Returns the commits in which other producers have added our files, since the last call.
     pub(crate) fn take_progress(&mut self) -> Vec<Progress> {
         std::mem::take(&mut self.progress)
     }
@@ -279,7 +281,8 @@ impl GroupCommit {
             .map(|file| file.stamps.sealed_us)
             .min()
             .unwrap_or(i64::MAX);
-        // An anchor may not count the time in which the machine slept.
+        // The age is also measured on the boot-time clock, since the anchor may leave out the time
+        // in which the machine slept.
         let sent_ns = self
             .own
             .iter()
@@ -291,8 +294,8 @@ impl GroupCommit {
         since_sealed_us.max(since_upload_us)
     }
 
-    /// Waits until the leader has probably committed. No message waits for this, so consumers get
-    /// to read the entry first.
+    /// Waits until the leader has probably committed. The wait delays no delivery, so it is long
+    /// enough for consumers to read the entry first.
     async fn wait_for_the_leader(&mut self) {
         self.gatherer.stop_listening();
         let listen = || Hints::listen(&self.lake, &self.lake.prefix().child("_delta_log"));
@@ -300,7 +303,8 @@ impl GroupCommit {
         // Don't wake after half an interval: a leader that waits for a late file commits just then.
         tokio::time::sleep(self.interval * 2 / 3).await;
         if hints.are_reliable() {
-            // A GET would get in the way of a commit that is late.
+            // Wait for the notification, since a GET could delay the leader's PUT if the commit is
+            // late.
             let named = hints.wait_for_version(self.tip.get().version + 1, drop);
             let _ = tokio::time::timeout(self.interval, named).await;
         }
@@ -430,9 +434,9 @@ impl Proposal for GroupCommit {
     }
 
     fn skipped(&mut self, next: u64) -> Result<(), NotCommitted> {
-        // A version that was cleaned away can't have added a file that is younger than the shortest
-        // retention. Only half of that time counts, because the process that cleans the log may
-        // have a different clock.
+        // The skipped versions were cleaned away, so they are older than the shortest retention.
+        // They can't have added our files if those files are younger. The check allows only half of
+        // that time, because the process that cleans the log may have a different clock.
         let min_cleaned_age_us = (MIN_RETENTION / 2).as_micros() as i64;
         if self.oldest_own_age_us() > min_cleaned_age_us {
             let place = self.lake.describe();
@@ -444,8 +448,8 @@ impl Proposal for GroupCommit {
             }
             .into());
         }
-        // It isn't known which files of others these versions committed. Only files announced from
-        // here on are considered.
+        // The skipped versions may have committed any file of the other producers. So only files
+        // that are announced after those versions are gathered from now on.
         self.read_after = next - 1;
         self.tip.version.store(next - 1, Relaxed);
         self.others.clear();

@@ -1,17 +1,16 @@
-//! Whose files a leader waits for. A file that misses the commit waits for a whole interval, so the
-//! leader waits for each producer that has had a file in the last intervals. It waits only briefly
-//! for producers that often have none.
+//! Decides which producers a leader waits for. A file that misses the commit is delayed by a whole
+//! interval, so the leader waits for each *regular* producer, which has had a file in the last
+//! intervals. It waits only briefly for *irregular* producers, which often have no file.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::log::entry::ProducerEpoch;
 
-/// A producer with more strikes than this is irregular. A single hiccup gives two: one for being
-/// late, one for the gap.
+/// A producer with more strikes than this is irregular. One missed interval gives two strikes: the
+/// first when the leader waits in vain, and the second when the next file shows the gap.
 const MAX_STRIKES: f64 = 2.5;
-/// The share of a producer's strikes that remains after a file that followed its previous file
-/// without a gap.
+/// A producer's strikes are multiplied by this whenever it has files in two consecutive intervals.
 const FORGIVEN: f64 = 0.9;
 /// A producer is forgotten after this many intervals without a file.
 const FORGOTTEN_AFTER: f64 = 100.0;

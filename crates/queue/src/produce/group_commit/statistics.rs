@@ -1,5 +1,5 @@
-//! The statistics of others' files, which are too long for a key. The leader reads them from the
-//! files' footers.
+//! Fetches the statistics of other producers' files for the leader. Statistics are too long to be
+//! announced in a file's key, so the leader reads them from the file's footer.
 
 use std::time::Duration;
 
