@@ -1,6 +1,8 @@
-//! Counts the messages that a subscription hasn't acknowledged, exactly. Where messages were
-//! dispatched, each data file is compared with the cursors. For later versions only the sum
-//! matters, and checkpoints have it for most of them.
+//! Counts exactly how many messages a subscription hasn't acknowledged.
+//!
+//! In the versions from which messages were dispatched, each data file is compared with the
+//! cursors. All messages of later versions are backlog, so only their total is needed. Checkpoints
+//! give that total for most of those versions.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -50,10 +52,11 @@ pub(super) struct Counted {
     pub first_version: u64,
 }
 
-/// What earlier counts have found in one table.
+/// Counts a subscription's backlog in one table, and caches what it has read for the next count.
 #[derive(Debug, Default)]
 pub(super) struct Backlog {
-    /// The files of unacknowledged versions up to the last that was dispatched.
+    /// The files of each version that isn't fully acknowledged, up to the last version from which a
+    /// message was dispatched.
     files: BTreeMap<u64, Vec<File>>,
     /// The versions after those in `files`.
     unread_versions: Range<u64>,
@@ -119,8 +122,8 @@ impl Backlog {
                 ..Self::default()
             };
         }
-        // In a table of bytes, the latest schema decides which rows are messages. In a table of
-        // rows, every row is a message.
+        // The cached layout of a table of bytes is dropped, since the latest schema decides which
+        // of its rows are messages. In a table of rows, every row is a message under any schema.
         if self
             .layout
             .get()
@@ -161,8 +164,8 @@ impl Backlog {
             .map(|gap| Position::of(gap.start).version..version_after(gap.end))
             .collect();
         let snapshot = mark.snapshot_order().map(|order| (mark.version, order));
-        // Before and after these offsets all slots agree, so the keys of the messages there don't
-        // matter.
+        // Keys are needed only between these offsets. Before them, all slots have acknowledged
+        // everything, and after them, no slot has acknowledged anything.
         let keyed = if subscription_type == SubscriptionType::KeyShared {
             mark.offset()..read
         } else {
@@ -255,8 +258,8 @@ fn version_after(offset: Offset) -> u64 {
 }
 
 impl File {
-    /// Whether the file was read in this order of a snapshot, and with the keys that are needed for
-    /// the `keyed` offsets.
+    /// Whether this cached file still serves. It must have been read in the given snapshot `order`,
+    /// and must have its slots if it overlaps the `keyed` offsets.
     fn is_reusable(&self, keyed: &Range<Offset>, order: Option<Order>) -> bool {
         let lacks_slots = self.slots.is_none() && self.messages > 0 && overlaps(self.first, keyed);
         !lacks_slots && self.first.snapshot_order() == order
@@ -313,7 +316,7 @@ impl File {
         counted: &mut Counted,
     ) {
         let all = self.first.offset()..self.first.skip(self.messages).offset();
-        // Any one slot stands for all if the keys were not needed.
+        // If the keys were not read, all cursors agree on this file, so only slot 0 is counted.
         let only = subscription_type
             .slot_of_file(self.first)
             .or(self.slots.is_none().then_some(0));
@@ -479,8 +482,8 @@ impl Reader {
         let key = lake
             .data_key(&add.path)
             .map_err(|problem| lake.cannot("open", problem))?;
-        // Opening the table takes longer than decoding a file, so guess that a file of s3mq has
-        // bytes, as most do.
+        // Finding the layout means opening the table, which takes longer than decoding a file. So a
+        // file of s3mq is first decoded as bytes, which most such files hold.
         let guesses =
             add.origin.is_some() && !self.layout.initialized() && self.reading == Reading::ANY;
         let layout = if guesses {

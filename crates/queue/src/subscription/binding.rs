@@ -1,6 +1,6 @@
 //! Checks a subscription's saved positions against the table before they are used. The state may
-//! have outlived its table: a holder's renewal brings a deleted object back on stores that accept
-//! `If-Match` for a missing key.
+//! have outlived its table. On a store that accepts `If-Match` for a missing key, a consumer that
+//! renews its lease writes the deleted state again.
 //!
 //! A position is only valid together with its table's id, since a new table may reuse the path.
 
@@ -15,9 +15,11 @@ use crate::storage::MAX_SKEW_MS;
 use crate::table::earlier_ids::{HadId, had_id};
 use crate::table::open::{Opened, open_if_there};
 
-/// Binds `lake` to its table, and deletes the subscription if it belongs to an earlier table. Fails
-/// if its position, or `start` for a new subscription, is beyond the log: the messages up to there
-/// would be skipped. Returns the table, if there is one.
+/// Binds `lake` to its table, and deletes the subscription if it belongs to an earlier table.
+/// Returns the table, if there is one.
+///
+/// Fails if the subscription's position is beyond the end of the log, since the messages up to that
+/// position would be skipped. The position of a new subscription is `start`.
 pub(super) async fn bind(
     lake: &Lake,
     name: &SubscriptionName,
@@ -25,8 +27,8 @@ pub(super) async fn bind(
 ) -> Result<Option<Opened>, CoreError> {
     let cursor = cursor_object(lake, name);
     loop {
-        // Read the cursor before the table, so that the log has at least what the cursor has
-        // passed.
+        // Read the cursor before the table. Otherwise a running consumer could move the cursor
+        // beyond the version that was opened.
         let mut saved = cursor
             .read()
             .await?
@@ -92,8 +94,8 @@ fn refuse_unknown_id(lake: &Lake, name: &SubscriptionName, state: &State) -> Res
     Err(lake.cannot("consume", problem))
 }
 
-/// Whether `state` is known to belong to an earlier table in the place of `table`. If it names an
-/// earlier id of the same table, `lake` accepts that id from now on.
+/// Whether `state` is known to belong to an earlier table at the same path as `table`. If `state`
+/// names an earlier id of the same table, `lake` accepts that id from now on.
 pub(super) async fn is_stale(
     lake: &Lake,
     name: &SubscriptionName,
@@ -120,7 +122,9 @@ pub(super) async fn is_stale(
         HadId::No => true,
         HadId::Unknown { unchanged_since } => {
             let read_until = state.read_until().version;
-            // A new id that was drawn after the last save would have shown in the versions from the
+            // The table is another one if the position is beyond its log. It is also another one if
+            // it was created after the last save, and has had its id since before the position. Had
+            // the same table only changed its id, the change would show in the versions from the
             // position on.
             read_until > table.version + 1
                 || (unchanged_since.is_some_and(|version| version < read_until)
@@ -141,7 +145,8 @@ async fn is_created_after_save(
     let first_ms = lake.written_ms(&lake.entry_key(0)).await?;
     let is_later = |created_ms: i64| created_ms >= saved_ms + 1_000;
     let created_ms = table.metadata.created_time.unwrap_or(i64::MAX);
-    // In a copied bucket, the store's times are those of the copy, long after the creation.
+    // The table's own creation time must agree with the store's. In a copied bucket, the store's
+    // times are those of the copy, and say nothing about which object was created first.
     Ok(match first_ms {
         Some(first_ms) => is_later(first_ms) && is_later(created_ms.saturating_add(MAX_SKEW_MS)),
         None => table.metadata.created_time.is_some_and(is_later),

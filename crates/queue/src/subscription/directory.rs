@@ -1,7 +1,8 @@
-//! Finds the subscriptions of a table and their members. Their objects are overwritten all the
-//! time, and a MinIO cluster leaves such keys out of some listings. So a listing only adds to what
-//! is known: members are named in the assignment, and each subscription has a registration, an
-//! object that is written once.
+//! Finds the subscriptions of a table and their members.
+//!
+//! Their objects are overwritten all the time, and a MinIO cluster leaves such keys out of some
+//! listings. So neither is found by those keys alone. The assignment names the members that have
+//! slots. And each subscription has a *registration*, an object that is never overwritten.
 //!
 //! The registration (`members/00000000-….json`) and the change marker (`members/ffffffff-….json`)
 //! have the form of a member that has left, so that earlier releases accept them.
@@ -142,8 +143,9 @@ pub(super) async fn read(
     loop {
         let mut state = cursor.state.clone();
         let members = take_from_members(lake, name, &mut state).await?;
-        // An owner lacks a slot if it has saved nothing yet, or if a newer assignment has the
-        // slot's cursor.
+        // An owner's object lacks one of its slots. Either the owner has saved nothing yet, or it
+        // has handed the slot over since the assignment was read. In the second case, a newer
+        // assignment has the slot's cursor.
         if let Some(members) = &members
             && !members.had_all_slots
         {
@@ -172,8 +174,8 @@ pub(super) struct Members {
     had_all_slots: bool,
 }
 
-/// Updates `state` with the cursors that the members it names have saved. Returns `None` for a type
-/// without members.
+/// Reads the objects of the members that `state` names, and copies their cursors into `state`.
+/// Returns `None` for a type of subscription without members.
 pub(super) async fn take_from_members(
     lake: &Lake,
     name: &SubscriptionName,
@@ -238,7 +240,7 @@ pub(super) async fn member_ids(
         .collect())
 }
 
-/// How a lease names its holder to people.
+/// The description of this consumer in its lease, which errors and statistics show.
 pub(super) fn holder(id: Uuid) -> String {
     let host = s3mq_system::host_name().unwrap_or_else(|| "an unknown host".to_owned());
     format!("consumer {id}, process {} of {host}", std::process::id())

@@ -20,7 +20,7 @@ use crate::log::subscription_keys::SubscriptionName;
 use crate::table::live_files::live_files;
 use crate::table::reading::Reading;
 
-/// How often it is checked whether members renew their leases.
+/// The pause between two checks of whether members still renew their leases.
 const MEMBERS_POLL: Duration = Duration::from_millis(100);
 
 /// Moves the cursor of a subscription that has no consumer.
@@ -66,7 +66,8 @@ pub(crate) fn seek_position<'a>(
     name: &'a SubscriptionName,
     position: Position,
 ) -> BoxFuture<'a, Result<Position, CoreError>> {
-    // Opening the table at a version that doesn't exist yet would wait for it.
+    // The table is opened at its latest version, since `position` isn't checked yet. A consumer
+    // would wait for a version that doesn't exist.
     Box::pin(seek(lake, name, at_latest(), Some(position)))
 }
 
@@ -130,8 +131,8 @@ async fn seek(
     Ok(first)
 }
 
-/// Whether this is the place of a message, or just after the last message of a file or the last
-/// file, as a cursor may be.
+/// Whether a cursor can be at this position: at a message, just after the last message of a file,
+/// or just after the last file of the version.
 async fn is_in_its_version(lake: &Lake, position: Position) -> Result<bool, CoreError> {
     let Position {
         version,
@@ -154,7 +155,7 @@ async fn is_in_its_version(lake: &Lake, position: Position) -> Result<bool, Core
     };
     let index = (file - first) as usize;
     Ok(match files.get(index) {
-        // A larger number doesn't fit into an offset.
+        // The message's index must also fit into an offset, even if the number of rows is unknown.
         Some(add) => {
             message <= add.live_rows().unwrap_or(u64::MAX)
                 && Position::of(position.offset()) == position
@@ -238,8 +239,9 @@ async fn fence_member(lake: &Lake, name: &SubscriptionName, id: Uuid) -> Result<
     Ok(())
 }
 
-/// Fails if a member renews its lease: members go on when the coordinator is killed. Returns all
-/// members that were found.
+/// Waits until the leases of all members have run out, and fails if a member renews its lease.
+/// Taking the coordinator's lease isn't enough, since members go on when the coordinator is killed.
+/// Returns all members that were found.
 async fn refuse_members(
     lake: &Lake,
     name: &SubscriptionName,

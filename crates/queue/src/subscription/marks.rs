@@ -12,13 +12,16 @@ use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
 use crate::table::open::Opened;
 
-/// Consumers of earlier releases don't register. So retention assumes that it knows all
-/// subscriptions only after this many further listings show no new one. The pause between listings
-/// is chosen not to fall in step with renewals.
+/// Retention assumes that it knows all subscriptions only after this many further listings have
+/// shown no new one. Consumers of earlier releases write no registration, so a single listing may
+/// lack their subscription.
 const AGREEING_LISTINGS: u32 = 4;
+/// The pause between those listings. It is chosen so that they don't keep coinciding with the
+/// renewals of a lease.
 const BETWEEN_LISTINGS: Duration = Duration::from_millis(130);
 
-/// Lists the subscriptions until the listings agree. Returns whether each one is registered.
+/// Lists the subscriptions until the listings agree. Returns each name, and whether that
+/// subscription is registered.
 async fn all_names(lake: &Lake) -> Result<BTreeMap<SubscriptionName, bool>, CoreError> {
     let mut names = listed_names(lake).await?;
     let mut agreeing = 0;

@@ -24,9 +24,9 @@ pub struct Messages {
     /// Whether this delivery is already counted in the cursor.
     pub(super) is_counted: bool,
     pub(super) failure: Failure,
-    /// How often these messages were delivered before. After a crash, one delivery may be missing.
-    /// With `max_redeliveries`, deliveries that ended because their consumer was closed are left
-    /// out.
+    /// How often these messages were delivered before. After a crash, the count may be one too low.
+    /// With `max_redeliveries`, a delivery doesn't count if it ended because its consumer was
+    /// closed.
     pub redeliveries: u32,
     /// A fencing token, which grows when another consumer takes over. Of two consumers that process
     /// the same message, the one with the lower generation has lost it; a database can reject that
@@ -57,8 +57,8 @@ pub(super) enum InSlots {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct InSlot {
     slot: Slot,
-    /// How many offsets the message covers: up to the next message of the slot in the batch that
-    /// was read, or one.
+    /// How many offsets the message covers. They reach up to the next message of the same slot in
+    /// the batch that was read. The slot's last message in that batch covers one offset.
     offsets: u32,
 }
 
@@ -167,8 +167,8 @@ impl Messages {
         }
     }
 
-    /// Whether `next` follow these messages in their batch, and all failed as part of a batch,
-    /// equally often.
+    /// Whether `next` can be redelivered together with these messages. It must follow them directly
+    /// in the same batch, and both must have failed equally often, and not alone.
     pub(super) fn failed_together_with(&self, next: &Self) -> bool {
         Arc::ptr_eq(&self.batch, &next.batch)
             && self.range.end == next.range.start
@@ -245,8 +245,8 @@ impl Messages {
         }
     }
 
-    /// The offsets of a run. They reach up to the next message of the slot, so that the offsets of
-    /// all messages leave no gap.
+    /// The offsets of a run. They reach up to the next message of the slot, so that acknowledging a
+    /// slot's messages in order leaves no gap in its cursor.
     #[inline]
     pub(super) fn offsets(&self) -> Range<Offset> {
         match self.range.clone().next_back() {
@@ -283,8 +283,9 @@ impl Messages {
         }
     }
 
-    /// Calls `each` for every slot of these messages, with the offsets from its first message here
-    /// to the end of its last, and the number of its messages.
+    /// Calls `each` once for every slot that has some of these messages. The arguments are the
+    /// slot, the offsets from its first to the end of its last message, and the number of its
+    /// messages.
     #[inline]
     pub(super) fn by_slot(&self, mut each: impl FnMut(Slot, Range<Offset>, u64)) {
         match &self.slots {

@@ -1,5 +1,5 @@
-//! Subscriptions: a consumer acknowledges the messages that it has processed, and the next one goes
-//! on from there.
+//! Subscriptions: a consumer acknowledges the messages that it has processed, and the next consumer
+//! goes on from there.
 //!
 //! The state of a subscription is beside the table, in `_s3mq/subscriptions/{name}/`, which Delta
 //! readers ignore. `cursor.json` says who consumes and what is acknowledged. It is only written by
@@ -9,9 +9,9 @@
 //! acknowledgements since the last save are lost, and their messages are delivered again.
 //!
 //! **One consumer at a time.** The cursor is also a lease, which a consumer checks before each
-//! delivery. Whoever takes over writes the same object, so that no later write of the previous
-//! consumer succeeds. The previous consumer finishes the messages that its handlers have, gets an
-//! error and delivers nothing more.
+//! delivery. A consumer that takes over writes the same object, so all later conditional writes of
+//! the previous consumer fail. The previous consumer finishes the messages that its handlers have,
+//! gets an error and delivers nothing more.
 //!
 //! **Several consumers** (`shared`, `key_shared`) have an object each and divide the subscription
 //! into slots.
@@ -75,7 +75,8 @@ pub struct SubscriptionOptions {
     pub lease: Duration,
     pub ack_interval: Duration,
     pub nack_delay: Duration,
-    /// If set, `nack_delay` doubles with each delivery up to this, and keys keep their order.
+    /// If set, `nack_delay` doubles with each delivery up to this limit, and later messages wait
+    /// for a refused message with their key.
     pub max_backoff: Option<Duration>,
     pub ack_timeout: Option<Duration>,
     pub max_redeliveries: Option<u32>,

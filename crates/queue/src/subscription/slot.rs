@@ -1,5 +1,6 @@
-//! A subscription is divided into slots, as a topic into partitions. Each message is in one slot:
-//! by its data file (`shared`), by its key (`key_shared`), or all in a single one.
+//! A subscription is divided into slots, as a Kafka topic is divided into partitions. Each message
+//! is in one slot. With `shared`, the message's data file decides the slot, and with `key_shared`
+//! its key does. The other types have a single slot.
 
 use twox_hash::XxHash64;
 
@@ -19,10 +20,13 @@ impl SubscriptionType {
         if self.has_members() { SLOTS } else { 1 }
     }
 
-    /// The slot of a data file; `None` where each message has its own. Successive files get slots
-    /// that are far apart (Knuth, The Art of Computer Programming, volume 3, section 6.4,
-    /// multiplicative hashing), so that consumers with neighbouring slots get equal shares of any
-    /// few files, also where every second file is large.
+    /// The slot of a data file; `None` for `key_shared`, where each message has the slot of its
+    /// key.
+    ///
+    /// Successive files get slots that are far apart. So consumers that each own a range of
+    /// neighbouring slots get equal shares of even a few files, and even if every second file is
+    /// large. The method is multiplicative hashing (Knuth, The Art of Computer Programming, volume
+    /// 3, section 6.4).
     pub(super) fn slot_of_file(self, position: Position) -> Option<Slot> {
         let number = position.version.wrapping_add(position.file.into());
         match self {
@@ -42,19 +46,20 @@ fn hashes(part: BatchPart<'_>) -> impl Iterator<Item = u64> {
 /// The slot of each message, by its key.
 pub(super) fn slots_by_key(part: BatchPart<'_>) -> Vec<Slot> {
     let mut slots = Vec::with_capacity(part.messages.len());
-    // Unlike `collect`, this runs as one loop for each chunk.
+    // `for_each` compiles to one tight loop for each chunk, which `collect` doesn't.
     hashes(part).for_each(|hash| slots.push((hash % u64::from(SLOTS)) as Slot));
     slots
 }
 
-/// Which of a consumer's handlers gets a message, by its key. The choice is independent of the
-/// slot: a consumer owns only some slots.
+/// Which of a consumer's handlers gets a message, by its key. The choice uses other bits of the
+/// hash than the slot does. A consumer owns only some slots, and all of its handlers should get
+/// keys.
 pub(super) fn handler_by_key(message: BatchPart<'_>, handlers: usize) -> usize {
     let hash = hashes(message).next().unwrap_or(0);
     (hash / u64::from(SLOTS) % handlers as u64) as usize
 }
 
-/// A value for some of the slots, found without a search.
+/// A map from slots to values. It is indexed by the slot's number, so a lookup needs no search.
 #[derive(Debug)]
 pub(super) struct BySlot<T>(Vec<Option<T>>);
 

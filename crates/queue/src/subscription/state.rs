@@ -26,12 +26,12 @@ pub(super) struct State {
     /// 1 of the state.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub table: Option<String>,
-    /// Whether the subscription was deleted. Its object stays, since on some stores a frozen
-    /// consumer could write a deleted one again.
+    /// Whether the subscription was deleted. The object is marked instead of being removed, since
+    /// on some stores a frozen consumer could write a removed object again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_deleted: bool,
-    /// How often the subscription was moved or deleted, after which a message may become a dead
-    /// letter again. Earlier releases ignore it, and drop it when they write.
+    /// How often the subscription was moved or deleted. After each such event, a message may become
+    /// a dead letter again. Earlier releases ignore this field, and drop it when they write.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub seeks: u64,
     /// The column with the keys of rows, if the subscription names it or is `key_shared`. The slots
@@ -44,8 +44,9 @@ pub(super) struct State {
     /// Whether the subscription was created to deliver rows even if the table has a column `data`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub rows_are_chosen: bool,
-    /// Whether the last consumer that wrote this skips versions which remove rows. Only the count
-    /// of the backlog goes by it, so earlier releases may drop it.
+    /// Whether the consumer that last wrote this state skips versions which remove rows. Only the
+    /// count of the backlog depends on this field, so it does no harm that earlier releases drop
+    /// it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub skips_change_commits: bool,
     pub ended: Ended,
@@ -70,11 +71,14 @@ fn is_zero(count: &u64) -> bool {
     *count == 0
 }
 
-/// Saves `slots` under another name if the messages are rows. Builds that know no rows would
-/// otherwise save the state without `key` and `has_rows` before they refuse the table. They can't
-/// parse a state that lacks `slots`, and leave it as it is. Chosen rows have a third name, since
-/// the low level of 0.1.4 would read their table as bytes. A fourth name keeps releases up to 0.1.5
-/// out of a snapshot whose order they don't know.
+/// Saves `slots` under another name if an earlier release would misuse the state. A release that
+/// doesn't know the name can't parse the state, and so leaves it alone.
+///
+/// - `slotsOfRows` keeps out releases that know no rows. They would save the state without `key`
+///   and `has_rows` before they refused the table.
+/// - `slotsOfChosenRows` keeps out 0.1.4, whose low-level API would read the table as bytes.
+/// - `slotsInSnapshotByTime` keeps out releases up to 0.1.5, which don't know that order of a
+///   snapshot.
 impl Serialize for State {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         #[derive(Serialize)]
@@ -131,8 +135,8 @@ pub(super) struct SlotRecord {
 }
 
 impl SlotRecord {
-    /// How many owners in a row may have crashed over the slot's next messages. An orderly
-    /// hand-over keeps the count.
+    /// How many owners in a row have crashed, possibly because of one of the slot's next messages.
+    /// An orderly hand-over keeps the count.
     pub(super) fn crashes(&self) -> u32 {
         let was_suspected = Some(self.cursor.mark_delete) < self.suspected_until;
         let earlier = if was_suspected {
@@ -150,15 +154,18 @@ impl SlotRecord {
 pub(super) struct Ended {
     /// The version of the latest end.
     pub version: u64,
-    /// Ends since a consumer last finished ([`super::Subscription::finish`]).
+    /// How many streams have ended since a consumer last finished
+    /// ([`super::Subscription::finish`]).
     pub streams: u64,
-    /// Whether a consumer has finished since: the next one counts from 0.
+    /// Whether a consumer has finished after the latest end. If so, the next new consumer counts
+    /// from 0.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_counted: bool,
 }
 
 impl Ended {
-    /// The count for consumers that were there when another one finished.
+    /// The count for a consumer that was already running. It is not reset when another consumer
+    /// finishes.
     pub(super) fn continued(self) -> Self {
         Self {
             is_counted: false,
@@ -175,8 +182,7 @@ impl Ended {
     }
 }
 
-/// How long a member has existed, without its waits for the store, and how much of that it was
-/// idle, in milliseconds.
+/// A member's age and its idle time, in milliseconds. The age leaves out waits for the store.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(super) struct AgeAndIdle(pub u64, pub u64);
 
@@ -192,8 +198,8 @@ impl State {
     /// A new subscription that begins at this position.
     pub(super) fn beginning_at(subscription_type: SubscriptionType, first: Position) -> Self {
         let cursor = Cursor::at(first).save();
-        // The time differs from any generation of a deleted subscription, whose members may have
-        // left their cursors behind.
+        // The first generation is the current time. So it differs from every generation of a
+        // deleted subscription with this name, whose members may have left their cursors behind.
         let generation = s3mq_clock::wall_us().unsigned_abs();
         let slot = SlotRecord {
             cursor,
@@ -233,7 +239,8 @@ impl State {
         }
     }
 
-    /// Returns this state with the table that `lake` is bound to and how it is read.
+    /// Returns this state with the id of `lake`'s table, and with the choices of `reading`
+    /// recorded.
     pub(super) fn in_table(self, lake: &Lake, reading: &Reading) -> Self {
         let key = self.key.or_else(|| reading.key.clone());
         let has_rows = self.has_rows || reading.content == Content::Rows;
@@ -273,7 +280,7 @@ impl State {
         highest.unwrap_or(0) + 1
     }
 
-    /// The position from which on nothing was dispatched.
+    /// The position after the last message that was dispatched in any slot.
     pub(super) fn read_until(&self) -> Position {
         self.slots
             .values()
@@ -282,8 +289,8 @@ impl State {
             .unwrap_or_default()
     }
 
-    /// The state in `before`, checked for a consumer with these options in the table of `lake`;
-    /// empty if there is no subscription.
+    /// Returns the state in `before`, or an empty state if there is no subscription. Fails if the
+    /// subscription doesn't fit the consumer's options, or belongs to another table than `lake`'s.
     pub(super) fn of_type(
         before: Option<&Record<Self>>,
         lake: &Lake,
@@ -325,8 +332,9 @@ impl State {
         Ok(state)
     }
 
-    /// Fails if a consumer would count the saved positions differently: positions of bytes leave
-    /// out rows without `data`.
+    /// Fails if the consumer reads rows and the subscription reads bytes, or the other way round.
+    /// The saved positions would mean other messages, since positions of bytes leave out rows
+    /// without `data`.
     fn refuse_other_content(
         &self,
         lake: &Lake,
@@ -335,7 +343,7 @@ impl State {
     ) -> Result<(), CoreError> {
         let differs = match reading.content {
             Content::Rows => reading.rows_are_chosen && !self.has_rows && !self.slots.is_empty(),
-            // The low level has always failed with `Unsupported` where it meets rows.
+            // The low-level API was released with the error `Unsupported` for any table of rows.
             Content::Bytes if self.has_rows => {
                 let reason = format!(
                     "the subscription `{name}` was created to deliver rows; open it for rows"
@@ -376,8 +384,8 @@ impl State {
             .flatten()
     }
 
-    /// Takes the cursors of the members: an owner saves the cursors of its slots in its own object.
-    /// Returns whether each owner had them.
+    /// Copies each slot's cursor from its owner's state, which is newer than the assignment.
+    /// Returns whether every owner's state had a cursor for each of its slots.
     pub(super) fn update_from(&mut self, members: &BTreeMap<Uuid, State>) -> bool {
         let mut is_complete = true;
         for (slot, record) in &mut self.slots {

@@ -156,8 +156,8 @@ impl SubscriptionMonitor {
     }
 }
 
-/// Whether the positions in `state` are known to be in the table that is there now. This mostly
-/// saves opening it.
+/// Whether the positions in `state` are known to belong to the current table. The check takes at
+/// most one GET, and usually saves opening the table.
 async fn is_of_this_log(lake: &Lake, state: &State) -> Result<bool, CoreError> {
     let Some(table) = state.table.as_deref() else {
         return Ok(false);

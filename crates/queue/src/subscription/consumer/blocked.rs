@@ -13,19 +13,19 @@ const WARN_AFTER: Duration = Duration::from_secs(5);
 /// What keeps messages from a handler that waits for them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Blocker {
-    /// More gaps than `max_ack_holes`.
+    /// The cursors have more gaps than `max_ack_holes`.
     Holes,
     /// Unacknowledged messages take all of an in-flight limit.
     InFlight,
     /// Another consumer is to get slots, and a handler still has messages of these slots.
     HandOver,
-    /// The table is opened again, as for new slots.
+    /// The table is being opened again, for example because the consumer has got new slots.
     Opening,
     /// The next data file doesn't arrive.
     Fetch,
     /// Messages are refused without a delay, and always go first.
     Redeliveries,
-    /// A message that may be bad is to be tried alone, and a handler has others.
+    /// A suspected message must be delivered alone, and a handler still has other messages.
     Isolation,
 }
 
@@ -38,7 +38,8 @@ pub(super) struct Blocked {
 }
 
 impl Blocked {
-    /// Notes what blocks deliveries now. Returns the blocker once, when it has lasted for long.
+    /// Notes what blocks deliveries now. Returns the blocker once, when it has lasted for
+    /// `WARN_AFTER`.
     pub(super) fn note(&mut self, blocker: Option<Blocker>) -> Option<Blocker> {
         let Some(blocker) = blocker else {
             self.blocker = None;
@@ -63,8 +64,8 @@ impl Blocked {
         }
     }
 
-    /// Notes that more of the table was read. The limits are full all the time while a consumer
-    /// catches up.
+    /// Notes that more of the table was read, which restarts the wait for a warning. A consumer
+    /// that catches up is at its in-flight limits all the time, and is not blocked.
     pub(super) fn has_read(&mut self) {
         if matches!(self.blocker, Some(Blocker::InFlight | Blocker::Fetch)) {
             self.blocker = None;

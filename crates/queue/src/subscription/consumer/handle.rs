@@ -31,7 +31,7 @@ pub struct SubscriptionHandle {
     pub(super) permits: AtomicUsize,
 }
 
-/// Counts a handler as waiting until it is dropped.
+/// A guard that counts a handler as waiting.
 pub(super) struct WaitingHandler<'a> {
     all_permits: &'a AtomicUsize,
     own_permits: usize,
@@ -61,9 +61,9 @@ impl SubscriptionHandle {
         &self.owner.lake
     }
 
-    /// Acknowledges messages: they are not delivered again once that is saved, which is after
-    /// `ack_interval` or [`SubscriptionHandle::flush`]. Returns how many were not acknowledged
-    /// before.
+    /// Acknowledges messages, and returns how many were not acknowledged before. The
+    /// acknowledgement is saved after `ack_interval`, or by [`SubscriptionHandle::flush`]. From
+    /// then on, the messages are not delivered again.
     pub fn ack(&self, messages: &Messages) -> u64 {
         let mut schedule = self.owner.schedule.lock();
         let new = schedule.ack(messages);
@@ -88,20 +88,21 @@ impl SubscriptionHandle {
         Ok(new)
     }
 
-    /// Refuses messages (a negative acknowledgement): they are delivered again after `nack_delay`,
-    /// or to the next consumer. With `max_redeliveries`, several come again in smaller batches.
+    /// Refuses messages (a negative acknowledgement). They are delivered again after `nack_delay`,
+    /// or to the next consumer. With `max_redeliveries`, messages that were refused together come
+    /// again in smaller batches.
     pub fn nack(&self, messages: Messages) {
         self.fail(Failure::Refused.of(&messages), messages, None);
     }
 
-    /// Schedules messages for redelivery after `delay`, or as the options say. A delay and a
-    /// backoff keep the order of their keys.
+    /// Schedules messages for redelivery after `delay`, or else after the delay in the options.
+    /// With a `delay` or with `max_backoff`, later messages with the same keys wait for them.
     pub(crate) fn fail(&self, failure: Failure, messages: Messages, delay: Option<Duration>) {
         self.owner.schedule.lock().fail(failure, messages, delay);
         self.owner.changed.notify_one();
     }
 
-    /// Schedules messages for redelivery that a handler has dropped without an answer.
+    /// Schedules the redelivery of messages that a handler has dropped without an answer.
     pub(crate) fn fail_dropped(&self, failure: Failure, messages: Messages) {
         self.owner.schedule.lock().fail_dropped(failure, messages);
         self.owner.changed.notify_one();
@@ -113,7 +114,8 @@ impl SubscriptionHandle {
         self.dead_letters.queue(runs, Some(reason));
     }
 
-    /// Undoes the count of a delivery that the program never got, before the consumer closes.
+    /// Undoes the count of a delivery, because the consumer is closing and the program never got
+    /// the messages.
     pub(crate) fn take_back(&self, messages: &Messages) {
         self.owner.schedule.lock().take_back(messages);
     }
@@ -138,7 +140,8 @@ impl SubscriptionHandle {
         self.owner.schedule.lock().mark_delete().unwrap_or_default()
     }
 
-    /// The position before which all consumers have acknowledged everything, as they have saved it.
+    /// The position before which all consumers have acknowledged everything, according to their
+    /// saved cursors.
     pub(crate) fn saved_mark_delete(&self) -> BoxFuture<'_, Result<Position, CoreError>> {
         Box::pin(async move {
             let saved = directory::read(&self.owner.lake, &self.owner.name).await?;
@@ -244,8 +247,8 @@ impl SubscriptionHandle {
         self.permits.load(SeqCst) > 0
     }
 
-    /// The next messages for a handler; `None` if its queue is empty. `left` grows by how many left
-    /// the queue.
+    /// Takes the next messages from a handler's queue; `None` if the queue is empty. Adds to `left`
+    /// the number of messages that have left the queue, including skipped ones.
     pub(super) async fn next(
         &self,
         queue: &mut VecDeque<Messages>,
@@ -259,8 +262,8 @@ impl SubscriptionHandle {
         Ok(self.owner.schedule.lock().deliver(queue, max, left))
     }
 
-    /// Waits while the lease has run out and may still be renewed: until the store's timeouts end a
-    /// renewal.
+    /// Waits until the lease is held. A lease that has run out may still be renewed, so this fails
+    /// only once the renewal has failed, as after the store's timeouts.
     pub(super) async fn wait_for_lease(&self) -> Result<(), CoreError> {
         while !self.owner.has_lease()? {
             let _wait = TimedWait::new(&self.progress, WaitReason::Lease);

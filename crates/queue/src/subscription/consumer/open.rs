@@ -55,8 +55,8 @@ impl Subscription {
             ..options.consumer.reading
         };
         options.consumer.reading = saved.map_or(given.clone(), |saved| saved.state.reading(given));
-        // Another type or key, and a table that can't be read, fail before anything is written or
-        // waited for.
+        // Check the subscription's type and key, and that the table is readable. Such errors should
+        // come before anything is written or waited for.
         State::of_type(saved, lake, &name, &options)?;
         if let Some(table) = table {
             options
@@ -83,7 +83,8 @@ impl Subscription {
         let mut schedule = Schedule::new(&options, lake.store().now_ms());
         schedule.take(&before.slots);
         schedule.seeks = before.seeks;
-        // A standby ends together with the consumer that it took over from.
+        // A standby keeps its predecessor's count of ended streams, even if the predecessor has
+        // finished. The standby then finishes too, instead of waiting for more streams.
         schedule.ended = if has_waited {
             before.ended.continued()
         } else {
@@ -120,8 +121,8 @@ impl Subscription {
         let mut guard = ReleaseGuard::<Self> {
             held: None,
             release: if was_left {
-                // Closing this early would hide the previous consumer's crash from the next
-                // consumer.
+                // If opening is cancelled, the lease is left to run out. An orderly close would
+                // hide the previous consumer's crash from the next consumer.
                 |_| Box::pin(async {})
             } else {
                 |subscription| Box::pin(async { _ = subscription.close().await })
@@ -140,7 +141,7 @@ impl Subscription {
         match begun {
             Ok(()) => Ok(subscription),
             Err(error) => {
-                // The first error says what is wrong.
+                // An error of closing is ignored, since the first error says what is wrong.
                 let _ = subscription.close().await;
                 Err(error)
             }
@@ -185,7 +186,7 @@ impl Subscription {
     }
 }
 
-/// Returns the function from which the consumer's lease gets the state for each of its writes.
+/// Returns the function that the lease calls before each write, to get the state to save.
 fn state_to_save(
     id: Uuid,
     lake: Lake,
@@ -226,7 +227,7 @@ async fn take_over(
     let mut has_waited = false;
     loop {
         let of_type = |before: Option<&_>| {
-            // A standby doesn't bring a subscription back that was deleted while it waited.
+            // If the subscription was deleted while this standby waited, don't create it again.
             if has_waited {
                 State::refuse_deleted(before, lake, name)?;
             }

@@ -1,5 +1,5 @@
-//! What a consumer has done, what it waits for, and how far it is behind. Only waits and data files
-//! read the clock.
+//! What a consumer has done, what it waits for, and how far it is behind. The clock is read for
+//! each wait and each data file, but never for each message.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -154,9 +154,11 @@ impl Progress {
         waited
     }
 
-    /// The member's age and idle time, which decide its share of the slots. Waits for the store are
-    /// left out: a slot that moves has its next owner open the table again and catch up, so on a
-    /// slow store each move would cause the next.
+    /// The member's age and idle time, which decide its share of the slots.
+    ///
+    /// The age leaves out waits for the store. The new owner of a slot has to open the table again
+    /// and catch up. On a slow store that would make it seem busy, and each move would cause the
+    /// next.
     pub(super) fn age_and_idle(&self) -> AgeAndIdle {
         let ms = |reason| (1e3 * self.activity.seconds_waited(reason)) as u64;
         let age_ms = self.opened.elapsed().as_millis() as u64;
@@ -171,7 +173,7 @@ impl Progress {
     }
 }
 
-/// Times a wait until this value is dropped, which the caller's timeout may cause too.
+/// A guard that times a wait. It records the wait even if the caller's timeout cancels it.
 pub(crate) struct TimedWait<'a> {
     progress: &'a Mutex<Progress>,
     reason: WaitReason,

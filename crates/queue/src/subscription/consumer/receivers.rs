@@ -1,6 +1,8 @@
-//! Several handlers in one process. Each grants permits, one for each message that its queue has
-//! room for. A message goes to a handler that waits, else to the one with most permits; with
-//! `key_shared`, always to the one for its key.
+//! Spreads messages over several handlers in one process.
+//!
+//! Each handler grants one permit for each message that its queue has room for. A message goes to a
+//! handler that is waiting, or else to the handler with the most permits. With `key_shared`, the
+//! message's key alone chooses the handler.
 
 use std::collections::VecDeque;
 use std::ops::Deref;
@@ -110,7 +112,8 @@ impl Subscription {
                 dispatched = self.dispatch_next(&queues, most) => dispatched,
             };
             if let Err(error) = dispatched {
-                // Nobody gets the subscription back to close it. The first error says what is
+                // Save the acknowledgements here, since the caller won't get the subscription back
+                // to close it. An error of the save is ignored, since the first error says what is
                 // wrong.
                 let _ = self
                     .shared
@@ -185,8 +188,8 @@ impl Queue {
     }
 }
 
-/// Messages in the queue of a dropped receiver would reach nobody. The consumer ends, so that the
-/// next one delivers them.
+/// The error for a dropped receiver. The messages in its queue would reach nobody, so the consumer
+/// ends, and the next consumer delivers them.
 fn dropped() -> CoreError {
     CoreError::TaskEnded("a receiver was dropped before the dispatcher had ended".to_owned())
 }

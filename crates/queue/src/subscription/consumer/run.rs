@@ -32,12 +32,12 @@ pub(crate) struct Subscription {
     /// Whether messages have exceeded `max_redeliveries`, and may not be in the dead-letter table
     /// yet.
     has_dead_letters: bool,
-    /// Adds dead letters, and ends only with an error.
+    /// The task that adds dead letters. It ends only with an error.
     adding: JoinSet<CoreError>,
-    /// Saves the deliveries that were counted last. As a task, it also finishes for a caller with a
-    /// short timeout.
+    /// The task that saves a delivery before it is made. The save runs as a task, so that it
+    /// finishes even if the caller's timeout keeps cancelling the wait.
     saving: JoinSet<Result<(), CoreError>>,
-    /// Whether the next delivery is counted and that isn't saved yet.
+    /// Whether the next delivery is counted in the cursor, and waits until the cursor is saved.
     must_save: bool,
     /// The consumer's membership, for `shared` and `key_shared`.
     pub(super) membership: Option<Membership>,
@@ -52,7 +52,7 @@ impl Deref for Subscription {
     }
 }
 
-/// The longest wait before its reason is looked at again.
+/// A wait ends after this time at the latest, so that its reason is checked again.
 const LONGEST_WAIT: Duration = Duration::from_millis(200);
 
 impl Subscription {
@@ -84,10 +84,10 @@ impl Subscription {
         self.receive_ahead(max, max).await
     }
 
-    /// Like `receive`, but dispatches up to `ahead` messages at a time, so that the slots are
-    /// checked only once for them. Each message is still delivered, and counted, only when it is
-    /// returned. With `max_redeliveries` nothing is dispatched ahead, since deliveries may be
-    /// counted then.
+    /// Like `receive`, but dispatches up to `ahead` messages at a time, so that their slots are
+    /// checked only once. A message still counts as delivered only when it is returned. With
+    /// `max_redeliveries`, nothing is dispatched ahead, since a delivery may then be counted as
+    /// soon as it is dispatched.
     pub(crate) async fn receive_ahead(
         &mut self,
         max: usize,
@@ -123,7 +123,7 @@ impl Subscription {
         }
         let options = &self.shared.owner.options;
         let mut schedule = self.shared.owner.schedule.lock();
-        // Messages that are due again pass the new ones that were dispatched ahead.
+        // Redeliveries that are due overtake the new messages that were dispatched ahead.
         if is_new
             && options.max_redeliveries.is_none()
             && let Some(due) = schedule.take_redeliveries_ahead(max.min(options.max_entries))
@@ -179,7 +179,7 @@ impl Subscription {
                 Step::WaitForHandlers => {
                     self.note_blocker(Some(Blocker::Isolation));
                     let _wait = TimedWait::new(&shared.progress, WaitReason::Acknowledgements);
-                    // Nothing notifies of a slot that was lost.
+                    // The wait needs a timeout, since the loss of a slot sends no notification.
                     let _ = timeout(LONGEST_WAIT, shared.owner.changed.notified()).await;
                 }
                 Step::Wait => self.wait().await?,
@@ -187,7 +187,8 @@ impl Subscription {
         }
     }
 
-    /// Reads new messages if that needs no wait, so that they can take their turn.
+    /// Gives the schedule any messages that are already fetched, so that redeliveries don't starve
+    /// them. Never waits.
     fn look_for_new_messages(&mut self) -> Result<(), CoreError> {
         while self.owner.schedule.lock().wants_messages() {
             let Some(read) = self.table.next().now_or_never() else {
@@ -293,8 +294,8 @@ impl Subscription {
         Ok(())
     }
 
-    /// Waits for the messages that exceeded `max_redeliveries`, and fails if any dead letter can't
-    /// be added. Cancel safe.
+    /// Waits until the messages that exceeded `max_redeliveries` are in the dead-letter table.
+    /// Fails if any dead letter can't be added. Cancel safe.
     async fn wait_for_dead_letters(&mut self) -> Result<(), CoreError> {
         if self.adding.is_empty() {
             let shared = self.shared.clone();
@@ -354,7 +355,7 @@ impl Subscription {
     }
 
     async fn close_unboxed(mut self, reason: CloseReason) -> Result<(), CoreError> {
-        // The last delivery may have been the last of its version.
+        // If the last delivery has completed its version, move the cursor beyond that version.
         if let Some(Ok(Read::Followed(Followed::Version(version)))) =
             self.table.next().now_or_never()
         {
@@ -391,21 +392,21 @@ impl Subscription {
         self.dead_letters.add_waiting().await
     }
 
-    /// Like [`Subscription::close`], for a consumer that has seen all streams end: the next one
-    /// counts ends from 0.
+    /// Like [`Subscription::close`], for a consumer that has seen all streams end. The next
+    /// consumer counts ended streams from 0 again.
     pub(crate) async fn finish(self) -> Result<(), CoreError> {
         self.owner.schedule.lock().ended.is_counted = true;
         self.close().await
     }
 }
 
-/// Notes a wait when it ends, also by the caller's timeout. A member whose idle time is missing
-/// seems busy, and loses slots.
+/// A guard that records a wait, even if the caller's timeout cancels it. A member that failed to
+/// record its idle time would seem busy, and would lose slots.
 struct Wait<'a> {
     subscription: &'a mut Subscription,
     since: Instant,
     is_held_up: bool,
-    /// The reason for the time in which nothing is fetched.
+    /// The reason to record for the part of the wait in which no file is being fetched.
     idle: WaitReason,
     /// How long the fetch took, if a read ended the wait.
     fetch_took: Option<Duration>,

@@ -77,8 +77,8 @@ impl TableReader {
         let schedule = self.schedule.clone();
         let wants = move |file| {
             let schedule = schedule.lock();
-            // The only consumer of a new subscription gets its slot once it is known where the
-            // table begins.
+            // The only consumer of a new subscription wants every file. It has no slot yet, since
+            // the slot is created only once the first position is known.
             let is_new = !subscription_type.has_members() && !schedule.has(0);
             is_new || schedule.needs_file(subscription_type.slot_of_file(file), file)
         };
@@ -90,7 +90,8 @@ impl TableReader {
 
     /// Stops reading, and opens the table anew in a task.
     fn open(&mut self, start: Start, from_snapshot: bool) {
-        // Dead letters keep their keys, and messages that back off hold theirs.
+        // Keys are also needed for dead letters, which store them, and for backoffs, which hold
+        // back later messages with the same key.
         let with_keys = self.options.consumer.with_keys
             || self.options.subscription_type == SubscriptionType::KeyShared
             || self.options.max_redeliveries.is_some()
@@ -116,7 +117,8 @@ impl TableReader {
         });
     }
 
-    /// Reads on. Never returns before [`TableReader::start`]. Cancel safe.
+    /// Returns the next item of the table. Waits for ever if reading hasn't been started or
+    /// resumed. Cancel safe.
     pub(super) async fn next(&mut self) -> Result<Read, CoreError> {
         let read = match self.opening.join_next().await {
             Some(opened) => {
@@ -158,7 +160,8 @@ impl TableReader {
         self.is_opening() || self.consumer.as_ref().is_some_and(Consumer::is_fetching)
     }
 
-    /// Whether there is nothing more to read, as for a member that never had slots.
+    /// Whether there is nothing more to read. This is also true for a member that never had slots,
+    /// and so never opened the table.
     pub(super) fn has_caught_up(&self) -> bool {
         self.consumer
             .as_ref()

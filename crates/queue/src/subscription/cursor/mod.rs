@@ -18,7 +18,7 @@ pub(super) use self::ranges::{Offset, Ranges};
 
 use crate::consume::position::Position;
 
-/// An offset's bits for the number of the message; no data file has more.
+/// How many bits of an offset hold the message's index. No data file has more messages than fit.
 const MESSAGE_BITS: u32 = 40;
 const FILE_BITS: u32 = 32;
 
@@ -57,8 +57,8 @@ impl Position {
 /// Which messages are acknowledged.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Cursor {
-    /// Offsets that need no delivery: of acknowledged messages, and between data files. Always
-    /// contains all before the first unacknowledged message.
+    /// The offsets that need no delivery: those of acknowledged messages, and the unused offsets
+    /// between data files. All offsets before the first unacknowledged message are always included.
     done: Ranges,
     /// The end of the last message that was dispatched.
     received: Offset,
@@ -66,7 +66,8 @@ pub(super) struct Cursor {
     deliveries: Ranges<u32>,
     /// When messages that back off are due, in Unix seconds.
     due: Ranges<u32>,
-    /// How messages have failed by themselves, as [`TRIED_ALONE`] or [`REFUSED_ALONE`].
+    /// The messages that have failed alone and not as part of a batch. The value is [`TRIED_ALONE`]
+    /// or [`REFUSED_ALONE`].
     alone: Ranges<u32>,
 }
 
@@ -98,8 +99,9 @@ pub(super) struct SavedCursor {
     /// offsets.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     lengths: Vec<Offset>,
-    /// How often unacknowledged messages were delivered: the distance from `mark_delete`, the
-    /// length and the count. Acknowledged ones may lie between.
+    /// How often unacknowledged messages were delivered. Each entry has a range's distance from
+    /// `mark_delete`, its length, and the count. A range may include acknowledged messages, to
+    /// which the count doesn't apply.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     deliveries: Vec<(Offset, Offset, u32)>,
     /// When messages that back off are due, in the same form and in Unix seconds by the store's
@@ -110,8 +112,8 @@ pub(super) struct SavedCursor {
     /// field.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     alone: Vec<(Offset, Offset, u32)>,
-    /// How many earlier owners in a row may have crashed over the next messages. Releases up to
-    /// 0.1.4 drop this field.
+    /// How many earlier owners in a row have crashed, possibly because of one of the next messages.
+    /// Releases up to 0.1.4 drop this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub crashes: Option<u32>,
 }
@@ -236,8 +238,8 @@ impl Cursor {
         }
     }
 
-    /// Treats the refused messages as dropped. After a crash, such a message may have been
-    /// delivered again, and have caused the crash.
+    /// Treats the refused messages as dropped, after the previous owner has crashed. That owner may
+    /// have delivered such a message again, and the message may have caused the crash.
     pub(super) fn suspect_refused(&mut self) {
         let failed: Vec<_> = self
             .alone

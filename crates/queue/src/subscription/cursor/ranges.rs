@@ -1,14 +1,15 @@
-//! Ranges of offsets with a value each. While messages are acknowledged in order there is at most
-//! one range, and changing it in place takes a fraction of what a tree needs.
+//! Ranges of offsets, each with a value. While messages are acknowledged in order, there is at most
+//! one range. That case is stored without a tree, because changing a single range is much faster.
 
 use std::ops::Range;
 
 use rangemap::RangeMap;
 
-/// A position as one number, so that acknowledged messages are ranges over all data files.
+/// A position as one number, so that a range of acknowledged messages can span data files.
 pub(crate) type Offset = u128;
 
-/// Adjacent ranges with equal values are joined. Empty ranges may be given, and mean nothing.
+/// A map from ranges of offsets to values. Adjacent ranges with equal values are joined. The
+/// methods accept empty ranges, and ignore them.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) enum Ranges<V = ()> {
     #[default]
@@ -95,7 +96,7 @@ impl<V: Copy + Eq> Ranges<V> {
         }
     }
 
-    /// The whole ranges that have any of these offsets.
+    /// The ranges that overlap these offsets. They are not cut to the offsets.
     pub(crate) fn overlapping(
         &self,
         offsets: Range<Offset>,

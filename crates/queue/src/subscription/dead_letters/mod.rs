@@ -1,6 +1,6 @@
 //! The messages on their way to the dead-letter table: those that exceeded `max_redeliveries`, and
-//! those that a handler buried. A task adds them, so that this depends on no call of the program.
-//! They are acknowledged once they are there.
+//! those that a handler buried. A background task commits them, so they arrive even if the program
+//! makes no further call. A message is acknowledged once it is in that table.
 //!
 //! A consumer may crash between that commit and saving its cursor. Each dead letter is still added
 //! only once, since it sets a transaction identifier (`table`). Which messages become dead letters
@@ -27,7 +27,7 @@ const MAX_REASON_BYTES: usize = 16 << 10;
 #[derive(Debug)]
 pub(super) struct DeadLetters {
     owner: Arc<Owner>,
-    /// The runs of messages that wait to be added. Only the holder of `table` removes any.
+    /// The runs of messages that wait to be added. Runs are removed only while `table` is locked.
     waiting: Mutex<Vec<Dead>>,
     has_more: Notify,
     table: tokio::sync::Mutex<Table>,
@@ -48,8 +48,8 @@ impl DeadLetters {
         !self.waiting.lock().is_empty()
     }
 
-    /// Queues runs that the schedule has given up. They have no reason if they were delivered too
-    /// often.
+    /// Queues runs for the dead-letter table. `reason` is `None` if they exceeded
+    /// `max_redeliveries`.
     pub(super) fn queue(&self, runs: Vec<Messages>, reason: Option<&str>) {
         let reason: Option<Arc<str>> = reason.map(|reason| {
             let end =

@@ -4,9 +4,9 @@
 //! A row is stored as JSON, so that the dead-letter table's schema doesn't depend on the queue's
 //! columns.
 //!
-//! Each letter sets a transaction identifier, which keeps any consumer from adding it again. The
-//! identifiers never expire: a consumer may freeze for any time between checking its lease and
-//! reading them.
+//! Each dead letter sets a transaction identifier, which keeps any consumer from adding it again.
+//! The identifiers never expire, because a consumer may be frozen for any length of time between
+//! checking its lease and reading the identifiers.
 
 use std::collections::BTreeSet;
 use std::iter;
@@ -39,8 +39,8 @@ use crate::table::create::{NewTable, create_if_absent};
 use crate::table::open::open_for_writing;
 use crate::table::transaction::{append_once, find_transactions};
 
-/// How much is encoded at a time. The JSON of rows may be many times as large, and an array has at
-/// most 2 GiB.
+/// How many bytes of messages are encoded at a time. The limit is low, because the JSON of rows may
+/// be many times larger than the rows, and an Arrow array holds at most 2 GiB.
 const PART_BYTES: usize = 1 << 20;
 
 /// Messages for the dead-letter table. Here `redeliveries` counts all deliveries, including the
@@ -77,8 +77,9 @@ impl Dead {
     }
 }
 
-/// Names the transaction of a letter by its subscription, its table, its position there and the
-/// subscription's seeks, if any.
+/// Converts between a dead letter's position and its transaction identifier,
+/// `SUBSCRIPTION/TABLE_ID/VERSION.FILE.MESSAGE`. If the subscription was ever moved or deleted, the
+/// identifier ends in `/SEEKS`.
 #[derive(Clone, Debug, PartialEq)]
 struct Names {
     prefix: String,
@@ -114,7 +115,8 @@ impl Names {
 struct Opened {
     committer: Committer,
     names: Names,
-    /// All letters from `known_from` on that the table has at the committer's tip.
+    /// The original positions of the dead letters in the table, as of the committer's latest
+    /// version. Positions before `known_from` are left out.
     letters: BTreeSet<Position>,
     known_from: Position,
 }
@@ -154,8 +156,9 @@ impl Table {
         })
     }
 
-    /// Adds messages in one commit, each once for this count of seeks. Letters before the
-    /// consumer's `mark_delete` position are forgotten, which bounds the memory.
+    /// Adds messages in one commit. A message is left out if it was already added with the same
+    /// count of `seeks`. To bound the memory, the positions before the consumer's `mark_delete` are
+    /// forgotten.
     pub(super) async fn add(
         &mut self,
         dead: &[Dead],

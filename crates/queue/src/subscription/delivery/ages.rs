@@ -1,5 +1,5 @@
-//! How old the oldest unacknowledged message is. One time is kept for each data file, and none for
-//! a message.
+//! Finds the age of the oldest unacknowledged message. It is enough to keep one commit time for
+//! each data file.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -8,8 +8,8 @@ use std::time::SystemTime;
 use super::slots::Slots;
 use crate::subscription::cursor::Offset;
 
-/// Acknowledged files are forgotten once there are this many, or twice as many as were left the
-/// last time.
+/// Acknowledged files are pruned once the map has at least this many files, and has doubled since
+/// it was last pruned.
 const MIN_FILES: usize = 64;
 
 /// The commit times of the batches that were read, by the first offset of each.

@@ -2,8 +2,9 @@
 //! (`max_redeliveries`).
 //!
 //! With each redelivery a batch is smaller, down to one message on the last attempt. A handler may
-//! gather deliveries, so redeliveries also wait until the handler has nothing else, unless it has
-//! refused that very message.
+//! collect several deliveries and process them together. So a redelivery is also *isolated*: it
+//! waits until no handler has other messages. A message that was refused alone needs no isolation,
+//! since it is known to be the bad one.
 
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use crate::subscription::SubscriptionOptions;
 use crate::subscription::cursor::Failure;
 use crate::subscription::messages::Messages;
 
-/// How long handlers may keep other messages before an isolated one is delivered all the same.
+/// The longest time that an isolated message waits for the handlers to finish their other messages.
 const LONGEST_ISOLATION: Duration = Duration::from_secs(300);
 
 /// Why a consumer of a subscription is closed. With `max_redeliveries`, that decides which
@@ -35,8 +36,8 @@ pub enum CloseReason {
 }
 
 impl Messages {
-    /// How long these messages back off after a failure, for which a handler may have given a
-    /// delay; `None` if they don't.
+    /// How long these messages back off after a failure. `delay` is the handler's own choice, if it
+    /// made one. Returns `None` if there is neither a `delay` nor a `max_backoff`.
     pub(super) fn backoff(
         &self,
         delay: Option<Duration>,
@@ -60,8 +61,9 @@ impl Messages {
         Some(backoff)
     }
 
-    /// Whether these messages are dead letters. Only a message that has failed by itself is one,
-    /// whatever the limit was when it failed together with others.
+    /// Whether these messages have used up their attempts, and become dead letters. A message must
+    /// also have failed alone. It may have exceeded the limit within a batch, if an earlier
+    /// consumer had another limit.
     pub(super) fn are_exhausted(&self, max_redeliveries: u32) -> bool {
         self.redeliveries > max_redeliveries && self.failure != Failure::Together
     }
@@ -81,7 +83,8 @@ impl Messages {
     fn are_isolated(&self, max_redeliveries: u32) -> bool {
         match self.failure {
             Failure::Together => self.redeliveries > 0,
-            // Dropping is also a way to refuse, which shouldn't hold up other handlers each time.
+            // Programs also drop messages to refuse them. Isolating each such redelivery would hold
+            // up the other handlers, so only the last attempt is isolated.
             Failure::Dropped => self.is_last_attempt(max_redeliveries),
             Failure::Refused => false,
         }

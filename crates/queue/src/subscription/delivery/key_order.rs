@@ -1,7 +1,9 @@
-//! Keeps the order of a key while one of its messages backs off: later messages are parked until
-//! the refused message is acknowledged, and other keys go on. Nothing of this is saved, since the
-//! next consumer reads what is left in table order, and holds the keys of the messages that still
-//! back off.
+//! Keeps the order of a key while one of its messages backs off. The key is *held*: its later
+//! messages are *parked* until the refused message is acknowledged, and are then *released*.
+//! Messages with other keys go on.
+//!
+//! None of this state is saved. The next consumer reads the unacknowledged messages in table order,
+//! and holds the keys of those that still back off.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
@@ -12,8 +14,8 @@ use crate::subscription::cursor::Offset;
 use crate::subscription::messages::Messages;
 use crate::subscription::slot::Slot;
 
-/// The first offset of some messages, and a serial number: after an ack timeout, a message may be
-/// here twice.
+/// Identifies parked messages by their first offset and a serial number. The offset alone isn't
+/// unique, since a message may be parked twice after an ack timeout.
 type Id = (Offset, u64);
 
 /// The keys that are held, and the messages that wait for them.
@@ -24,9 +26,11 @@ pub(super) struct KeyOrder {
     refused: BTreeMap<Offset, (Slot, Option<u64>)>,
     keys: HashMap<u64, HeldKey>,
     parked: BTreeMap<Id, Messages>,
-    /// Parked messages whose turn may have come. No later message passes them. A key releases one
-    /// entry at a time, and the entry records that key. When the entry is taken, the key releases
-    /// the next. Otherwise each refusal would park all of the key's messages again.
+    /// Messages that were parked and may now be deliverable. No later message overtakes them.
+    ///
+    /// A key releases one entry at a time, and the entry records that key. When the entry is taken,
+    /// the key releases its next entry. If a key released all entries at once, each refusal would
+    /// have to park them all again.
     released: BTreeMap<Id, (Messages, Option<u64>)>,
     /// How many messages are parked or released.
     waiting: u64,
@@ -121,7 +125,8 @@ impl KeyOrder {
             && first <= until
         {
             held.parked.remove(&id);
-            // An id is gone if another of its keys was released before.
+            // An entry may have messages of several keys, and another key may have released it
+            // already.
             if let Some(messages) = self.parked.remove(&id) {
                 self.released.insert(id, (messages, Some(key)));
                 break;
@@ -132,8 +137,8 @@ impl KeyOrder {
         }
     }
 
-    /// The turn of the first of these messages, and how many share it. `max` limits the count for
-    /// messages whose turn is now.
+    /// Returns the turn of the first of these messages, and how many messages in a row have that
+    /// same turn. For [`Turn::Now`], the count is at most `max`.
     pub(super) fn turn_of(&self, messages: &Messages, max: usize) -> (Turn, usize) {
         let first_released = self
             .released
@@ -160,8 +165,9 @@ impl KeyOrder {
         (turn, 1 + followers)
     }
 
-    /// The turn of a message among the messages of its key. A refused message that comes again
-    /// takes later ones of its key along, so its key is added to `reopened`.
+    /// The turn of a message among the messages of its key. When the key's first refused message is
+    /// redelivered, later messages of the key may be in the same delivery. `reopened` collects
+    /// those keys.
     fn turn_in_key(&self, key: u64, offset: Offset, reopened: &mut HashSet<u64>) -> Turn {
         let Some(&first_refused) = self.keys.get(&key).and_then(|held| held.refused.first()) else {
             return Turn::Now;
@@ -175,7 +181,7 @@ impl KeyOrder {
         Turn::Now
     }
 
-    /// Keeps messages until this turn.
+    /// Keeps messages back until the event that `turn` names.
     pub(super) fn park(&mut self, messages: Messages, turn: Turn) {
         let Some(first) = messages.positions().next() else {
             return;

@@ -13,9 +13,10 @@
 //! A message is *dispatched* when it leaves `unsent`, and *delivered* when a handler gets it. A
 //! *run* is a series of consecutive messages of one slot.
 //!
-//! Redelivery, backoff and the order of keys affect each other, so every move is made in
-//! `schedule`. The other files are the places where messages wait, and the rules for attempts.
-//! Reading the table, saving the cursors and adding dead letters are left to the consumer.
+//! Redelivery, backoff and the order of keys affect each other, so only `schedule` moves messages
+//! between these states. The other files have the queues in which messages wait, and the rules for
+//! attempts. Reading the table, saving the cursors and adding dead letters are left to the
+//! consumer.
 
 mod ages;
 mod attempts;

@@ -13,15 +13,18 @@ use crate::subscription::cursor::Offset;
 use crate::subscription::messages::Messages;
 use crate::subscription::slot::{SLOTS, Slot};
 
-/// The overhead in bytes of a copy, and of each message in it beyond its content and key.
+/// The fixed overhead of a copy.
 const BYTES_A_COPY: usize = 1 << 10;
+/// The overhead of each message in a copy, beyond its content and its key.
 const BYTES_A_MESSAGE: usize = 24;
 /// The least room for copies, so that some messages fit, however low the in-flight limit is.
 const MIN_ROOM_BYTES: usize = 1 << 20;
 
-/// Room for copies of messages that wait to come again. Without copies, each such message would
-/// keep its whole data file within the in-flight limits, and a few would stop the subscription. The
-/// room is separate from those limits, since a large file needs all of them.
+/// A memory budget for copies of messages that wait for redelivery.
+///
+/// Without a copy, such a message keeps its whole data file in memory. The file counts towards the
+/// in-flight limits, so a few refused messages would stop the subscription. The budget is separate
+/// from those limits, since a large file needs the whole of them.
 #[derive(Debug)]
 pub(super) struct Copies(Arc<Semaphore>);
 
@@ -32,8 +35,8 @@ impl Copies {
         )))
     }
 
-    /// Returns a copy of the messages that holds only its own memory. If there is no room, the
-    /// messages keep their file, so that fetching stops.
+    /// Returns a copy of the messages that doesn't keep their data file in memory. If the budget is
+    /// used up, returns the messages as they are. The in-flight limits then stop further fetches.
     pub(super) fn detach(&self, messages: Messages) -> Messages {
         if messages.is_empty() || (messages.is_copy && messages.len() == messages.batch.len()) {
             return messages;
@@ -53,8 +56,8 @@ impl Copies {
     }
 }
 
-/// Converts between waits and the due times that are saved. These go by the store's clock, which
-/// all hosts share.
+/// Converts between delays and saved due times. A due time is by the store's clock, since all hosts
+/// share that clock.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct DueTimes {
     store_ahead_ms: i64,
@@ -181,7 +184,8 @@ impl RedeliveryQueue {
         timed_out.map(|(_, run)| run)
     }
 
-    /// Whether the ack timeout of this very delivery still lies ahead for any of its messages.
+    /// Whether any message of this delivery is still within its ack timeout. The timeout of a later
+    /// delivery of the same message doesn't count.
     pub(super) fn is_before_ack_timeout(&self, delivery: &Messages) -> bool {
         let now = Instant::now();
         for run in delivery.runs() {
@@ -272,14 +276,15 @@ impl RedeliveryQueue {
     }
 }
 
-/// How long redeliveries go first without a pause.
+/// When redeliveries have gone first for this long without a pause, new messages get a turn.
 const MIN_TURN: Duration = Duration::from_secs(1);
 /// New messages then go first for as long as the redeliveries did, up to this limit.
 const MAX_TURN: Duration = Duration::from_secs(30);
 
-/// Shares the handlers' time between redeliveries and new messages. Redeliveries go first, but a
-/// few messages that take long to fail are due again before all have had their attempt, and new
-/// ones would never come.
+/// Shares the handlers' time between redeliveries and new messages.
+///
+/// Redeliveries normally go first. But if a few messages each take long to fail, the first is due
+/// again before the last has had its attempt. Without turns, new messages would never be delivered.
 #[derive(Debug, Default)]
 pub(super) struct Turns {
     redeliveries_since: Option<Instant>,

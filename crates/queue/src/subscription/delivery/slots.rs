@@ -14,7 +14,8 @@ use crate::subscription::messages::Messages;
 use crate::subscription::slot::{BySlot, Slot};
 use crate::subscription::state::SlotRecord;
 
-/// After a crash, all messages are suspected until it is known where the table ends.
+/// A position beyond any log. After a crash, all messages are suspected until the table is opened,
+/// which shows where its log ends.
 const UNTIL_OPENED: Position = Position {
     version: 1 << 48,
     file: 0,
@@ -37,12 +38,13 @@ struct OwnedSlot {
     /// Messages before this offset were dispatched to a handler by this consumer, or need no
     /// delivery.
     sent: Offset,
-    /// Messages that a handler has, or that are certain to reach one or the dead letters. A revoked
-    /// slot is given back when there are none.
+    /// Messages that a handler has, or that are certain to reach a handler or the dead-letter
+    /// table. A revoked slot is given back once it has no pending messages.
     pending: Ranges,
     /// Messages that were dispatched and aren't acknowledged.
     unacknowledged: u64,
-    /// Since when another consumer is to get the slot. No more of its messages are dispatched.
+    /// When the assignment named another consumer as the slot's next owner. From then on, no more
+    /// of the slot's messages are dispatched.
     revoked: Option<Instant>,
     /// Messages before this position may have crashed an earlier owner.
     suspected_until: Option<Position>,
@@ -63,8 +65,8 @@ impl OwnedSlot {
         self.pending.gaps(offsets.clone()).next().is_none()
     }
 
-    /// Whether this owner has read these messages and may dispatch them. It may have lost the slot
-    /// since, and got it back.
+    /// Whether the slot isn't revoked, and these messages were read during the current ownership.
+    /// Older messages may still be around if the consumer has lost the slot and got it back.
     fn has_read(&self, messages: &Messages) -> bool {
         !self.is_revoked() && messages.generation >= self.generation
     }
@@ -120,8 +122,8 @@ impl OwnedSlot {
 #[derive(Debug, Default)]
 pub(in crate::subscription) struct Slots {
     held: BySlot<OwnedSlot>,
-    /// The highest generation that this consumer ever had, so that the generations of a key never
-    /// fall.
+    /// The highest generation of any slot that this consumer has ever had. All deliveries carry it,
+    /// so the generation of a key's messages never falls.
     generation: u64,
     /// Whether the consumer has closed, and others may take its slots.
     pub is_closed: bool,
@@ -134,8 +136,8 @@ impl Slots {
         if record.was_left {
             cursor.suspect_refused();
         }
-        // Several owners in a row crashed, and the first two may not have saved their deliveries.
-        // Those deliveries count too, as far as that leaves a message its last attempt.
+        // Several owners in a row have crashed, and the first two of them may not have saved their
+        // deliveries. Count those deliveries too, but leave each message at least its last attempt.
         if record.was_left
             && let Some(until) = record.suspected_until
             && let Some(limit) = max_redeliveries
@@ -230,7 +232,7 @@ impl Slots {
         self.generation
     }
 
-    /// Whether messages of this slot are dispatched.
+    /// Whether this consumer owns the slot and may dispatch its messages, since it isn't revoked.
     pub(crate) fn has(&self, slot: Slot) -> bool {
         self.held.get(slot).is_some_and(|held| !held.is_revoked())
     }
@@ -266,8 +268,8 @@ impl Slots {
         }
     }
 
-    /// Whether the data file at this position, which is in this slot or in all, may have messages
-    /// that are still to be dispatched.
+    /// Whether the data file at this position may have messages that are still to be dispatched.
+    /// `slot` is the file's slot, or `None` if its messages may be in any slot.
     pub(crate) fn needs_file(&self, slot: Option<Slot>, file: Position) -> bool {
         let offsets = file.rest_of_file();
         for (number, held) in self.held.iter() {
@@ -282,10 +284,13 @@ impl Slots {
         false
     }
 
-    /// Records that a file was read again, and that only `messages` are still to be dispatched from
-    /// it. Its other offsets hold no open message. They can be left over because a message's
-    /// offsets reach up to the next message of its slot, which another owner may have read in
-    /// another batch.
+    /// Records that the batch at `offsets` was read again, and that only `messages` are still to be
+    /// dispatched from it. Each slot's offsets before and after its `messages` are acknowledged,
+    /// since they hold no unacknowledged message of that slot.
+    ///
+    /// Such offsets can be left open by an earlier owner. A message's offsets reach up to the next
+    /// message of its slot in the same batch, and that owner may have split the file into other
+    /// batches.
     pub(super) fn read_again(&mut self, offsets: &Range<Offset>, messages: &Messages) {
         let mut unsent = BTreeMap::new();
         messages.by_slot(|slot, offsets, _| {
@@ -373,8 +378,8 @@ impl Slots {
         delivers
     }
 
-    /// Counts the delivery of these messages, unless a handler may not get all of them. Returns
-    /// whether the handler may get them.
+    /// Returns whether a handler may get all of these messages. If so, counts their delivery,
+    /// unless it was counted in advance.
     #[inline]
     pub(super) fn hand_out(&mut self, messages: &Messages) -> bool {
         // A single message is the usual case, and needs only one lookup of its slot.
@@ -433,8 +438,9 @@ impl Slots {
         });
     }
 
-    /// Keeps these messages' slots from being given back until they are acknowledged or refused, or
-    /// the ack timeout is over. A slot that is revoked may be given back already.
+    /// Marks these messages as pending. Their slots are then not given back until the messages are
+    /// acknowledged or refused, or the ack timeout is over. A revoked slot is left alone, since it
+    /// may have been given back already.
     pub(super) fn hold(&mut self, messages: &Messages) {
         messages.by_slot(|slot, offsets, _| {
             if let Some(held) = self.held.get_mut(slot)
@@ -445,8 +451,8 @@ impl Slots {
         });
     }
 
-    /// Notes that no handler has these messages any more. Ignored for a slot that this consumer has
-    /// lost since, and got back.
+    /// Notes that no handler has these messages any more. Does nothing if this consumer has lost
+    /// their slot since their delivery, even if it has got the slot back.
     pub(super) fn release(&mut self, messages: &Messages) {
         messages.by_slot(|slot, offsets, _| {
             if let Some(held) = self.held.get_mut(slot)

@@ -1,13 +1,15 @@
 //! Finds a message that crashes its consumer, without a PUT for each message (`max_redeliveries`).
 //!
-//! Deliveries are saved together with acknowledgements, so the last ones before a crash are
-//! missing. Only a delivery that is saved before it is made counts for certain. The consumer after
-//! a crash does that for redeliveries, and for one delivery in each stretch of new messages. If it
-//! crashes too, the bad message is within one stretch of its cursor, and the third consumer saves
-//! every delivery of that stretch.
+//! Deliveries are saved together with acknowledgements, so the last deliveries before a crash are
+//! not counted. A delivery counts for certain only if it is saved before it is made.
 //!
-//! A crashed consumer has delivered for less than a lease since its last save. So once its
-//! successor has delivered for that long, new messages cost nothing more.
+//! After a crash, the second consumer saves each redelivery in advance, and one delivery in each
+//! *stretch* of new messages. If that consumer crashes too, the bad message is within one stretch
+//! of its cursor. The third consumer saves every delivery of that stretch in advance.
+//!
+//! A consumer delivers for less than one lease duration after its last save. So once its successor
+//! has delivered for that long, the successor is taken to be past the bad message, and stops saving
+//! new messages in advance.
 
 use std::time::Duration;
 
@@ -22,7 +24,7 @@ const STRETCH: usize = 1_000;
 /// crash.
 #[derive(Debug, Default)]
 pub(super) struct Suspicion {
-    /// How many consumers in a row may have crashed over the next messages.
+    /// How many consumers in a row have crashed, possibly because of one of the next messages.
     crashes: u32,
     /// For how many more new messages every delivery is saved.
     saved_each: usize,
@@ -58,8 +60,8 @@ impl Suspicion {
         let count = next.len();
         let is_over = self.crashes() == 0;
         if next.redeliveries > 0 {
-            // The save after this one has their acknowledgement, so that a later crash doesn't
-            // blame them again.
+            // Save before the following delivery too. That save includes the acknowledgement of
+            // these messages, so that a later crash isn't blamed on them.
             self.unsaved = 0;
         } else if count <= self.unsaved {
             self.unsaved -= count;

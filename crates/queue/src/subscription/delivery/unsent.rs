@@ -132,8 +132,8 @@ impl Unsent {
         Ok(())
     }
 
-    /// Takes the next item that has to be delivered, at most `max` messages, and moves the cursors
-    /// past what precedes it.
+    /// Takes the next item to deliver, which has at most `max` messages. The cursors move past the
+    /// items before it that need no delivery.
     pub(super) fn dispatch(
         &mut self,
         max: usize,

@@ -16,7 +16,8 @@ pub(super) struct MemberState {
     pub weight: f64,
 }
 
-/// Assigns every slot to a living member, and moves as few as possible to give all their shares.
+/// Assigns every slot to a living member. Moves as few slots as are needed to give each member its
+/// share.
 pub(super) fn assign(assignment: &mut State, members: &BTreeMap<Uuid, MemberState>) {
     free_slots(assignment, members);
     let mut balance = Balance {
@@ -39,11 +40,11 @@ fn free_slots(assignment: &mut State, members: &BTreeMap<Uuid, MemberState>) {
         let of_owner = of_owner.filter(|newer| newer.generation == record.generation);
         if !is_there(&owner) || of_owner.is_some_and(|newer| newer.owner.is_none()) {
             record.owner = None;
-            // If the owner hasn't saved anything of the slot yet, it may still have delivered
-            // messages.
+            // An owner that is gone without giving the slot back counts as crashed. It may have
+            // delivered messages even if it has saved no record of the slot, unless it has closed.
             record.was_left = match of_owner {
                 Some(newer) => newer.owner.is_some(),
-                // An owner that saved no record hasn't dealt with its predecessor's crash either.
+                // If the owner has saved no record, a crash of its predecessor still counts too.
                 None => {
                     record.was_left
                         || members
@@ -120,8 +121,9 @@ impl Balance {
         }
     }
 
-    /// The last recipient while it lacks slots, and then the member that lacks most. Neighbouring
-    /// slots go to the same member, since successive files are spread over distant slots.
+    /// The member that gets the next slot: the previous recipient if it still lacks slots, or else
+    /// the member that lacks most. So each member gets neighbouring slots. That spreads the load
+    /// evenly, since successive files are in slots that are far apart.
     fn next_recipient(&mut self) -> Option<Uuid> {
         if let Some(last) = self.last
             && self.missing(last) > 0
@@ -164,8 +166,8 @@ fn missing_slots(assignment: &State, members: &BTreeMap<Uuid, MemberState>) -> B
         });
     }
 
-    // The remaining slots go to the largest remainders; between equals, to members that have more
-    // already.
+    // The slots that rounding has left over go to the members with the largest remainders. In a
+    // tie, the member that already has more slots wins, so that fewer slots move.
     let left = slots as i64 - shares.iter().map(|share| share.target).sum::<i64>();
     shares.sort_by(|a, b| {
         let by_remainder = b.remainder.total_cmp(&a.remainder);

@@ -1,10 +1,13 @@
-//! How members learn soon of a change, however long their lease is. Whoever joins, closes or gives
-//! slots back overwrites the subscription's change marker, which every member reads once a second:
-//! a GET costs a twelfth of a LIST. After a change, members look at the assignment every 100 ms at
-//! first, and then slow down to six times in a lease.
+//! Lets members notice a change soon, however long their lease is.
 //!
-//! The marker is a hint. Without it, as with consumers of earlier releases, members still look six
-//! times in a lease, and the coordinator lists them once.
+//! A member that joins, closes or gives slots back overwrites the subscription's *change marker*.
+//! Every member reads that marker once a second, which is cheap: a GET costs a twelfth of a LIST.
+//! After a change, members read the assignment every 100 ms at first, and then slow down to six
+//! times in each lease duration.
+//!
+//! The marker is only a hint, and consumers of earlier releases don't write it. In each lease
+//! duration, members still read the assignment six times, and the coordinator lists the members
+//! once.
 
 use std::time::Duration;
 
@@ -16,17 +19,17 @@ use crate::lease::{LeaseObject, POLL};
 use crate::subscription::directory::change_marker;
 use crate::subscription::state::State;
 
-/// How often a member looks at the assignment during a lease, at least.
+/// A member reads the assignment at least this often in each lease duration.
 pub(super) const POLLS_PER_LEASE: u32 = 6;
-/// The pause between two looks is the time since the last change divided by this, and at least
-/// [`MIN_PAUSE`].
+/// The pause between two reads of the assignment is the time since the last change divided by this
+/// number, and at least [`MIN_PAUSE`].
 const BACKOFF: u32 = 4;
 const MIN_PAUSE: Duration = Duration::from_millis(100);
 /// How often members are listed after the marker has changed. One listing may lack a member that
 /// has just written its object.
 const LISTINGS: u32 = 3;
 
-/// When a member looks at the assignment, and when it lists the members if it is the coordinator.
+/// Decides when a member reads the assignment, and when the coordinator lists the members.
 pub(in crate::subscription) struct Changes {
     marker: LeaseObject<State>,
     lease: Duration,
@@ -55,11 +58,13 @@ impl Changes {
         }
     }
 
-    /// Tells the other members that this member's object has changed. A hint isn't worth waiting
-    /// for a store that fails, so after a failure the marker is written again before a later look.
+    /// Writes the marker, to tell the other members that this member's object has changed. The
+    /// marker is only a hint, so this call doesn't wait for a failing store. The next `wait`
+    /// repeats a write that has failed.
     pub(crate) async fn announce(&mut self) {
         self.touch().await;
-        // This write may have hidden another member's write.
+        // Assume that others have changed too. Our write may have replaced another member's write
+        // of the marker before we had read it.
         self.members_changed();
     }
 
@@ -83,7 +88,8 @@ impl Changes {
         self.changed_at = Instant::now();
     }
 
-    /// Waits until the next look is due. That is soon while this member waits for slots to move.
+    /// Waits until the assignment should be read again. `is_urgent` keeps the wait short, for a
+    /// member that waits for slots to move.
     pub(super) async fn wait(&mut self, is_urgent: bool) {
         if self.is_unannounced {
             self.touch().await;

@@ -38,9 +38,9 @@ struct MemberHistory {
     weight: Option<f64>,
 }
 
-/// A member with work for more than this share of its time may be too slow.
+/// A member that is busy for more than this share of its time may be overloaded.
 const BUSY: f64 = 0.95;
-/// A member with work for less than this share can take more.
+/// A member that is busy for less than this share of its time can take more slots.
 const HAS_TIME: f64 = 0.8;
 /// The shortest period over which a member's load is judged.
 const JUDGED_MS: u64 = 1_000;
@@ -62,7 +62,8 @@ impl Coordinator {
                 (schedule.ended, latest.lock().clone())
             };
             state.has_rows |= schedule.lock().has_rows;
-            // A member that is joining hasn't counted any ends yet.
+            // Keep the later count of ended streams, since a member that is still joining has
+            // counted none.
             state.ended = own_ends.max(state.ended);
             state.in_table(&lake, &reading)
         });
@@ -79,8 +80,8 @@ impl Coordinator {
         self.lease.release().await;
     }
 
-    /// Updates the assignment, and returns it only after it is saved: a member must not follow one
-    /// that others never see.
+    /// Updates the assignment, and returns it only after it is saved. A member must not follow an
+    /// assignment that the other members may never see.
     pub(super) async fn update_assignment(
         &mut self,
         shared: &Owner,
@@ -126,7 +127,8 @@ impl Coordinator {
             self.is_written = false;
             self.lease.flush().await?;
             self.is_written = true;
-            // A member that was killed couldn't say that it is gone.
+            // Announce the change on behalf of a member that is gone, since it may have been
+            // killed.
             if before
                 .members()
                 .any(|id| members.get(&id).is_some_and(|member| member.is_gone))
@@ -203,8 +205,8 @@ impl Coordinator {
         Ok(members)
     }
 
-    /// Weighs members of a `shared` subscription: if one has no time left, others get more slots,
-    /// in proportion to their idle time.
+    /// Updates the weights of the members of a `shared` subscription. If one member is overloaded
+    /// and another has time to spare, each member's weight grows with its idle time.
     fn weigh(&mut self, members: &mut BTreeMap<Uuid, MemberState>) {
         let mut busy = BTreeMap::new();
         for (id, member) in members.iter().filter(|(_, member)| !member.is_gone) {

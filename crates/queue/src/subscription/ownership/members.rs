@@ -2,14 +2,16 @@
 //!
 //! Each member has an object of its own: a lease with the cursors of the slots that it owns. One
 //! member is the coordinator. It holds the lease of the subscription's `cursor.json` and writes the
-//! assignment there, which says who owns which slot. To move a slot, it names the next owner. The
-//! old owner stops dispatching the slot's messages and gives it back when none is pending; then the
-//! next owner gets it. A member that doesn't renew its lease loses its slots, but only after a
-//! write of its object has made sure that it saves nothing more.
+//! assignment there, which says who owns which slot.
 //!
-//! A member that joins and finds expired leases waits until they are renewed or their slots have
-//! moved. Otherwise a worker that ends when no message comes would leave before that, and so would
-//! each worker after it.
+//! To move a slot, the coordinator names the next owner. The old owner stops dispatching the slot's
+//! messages, and gives the slot back once no message is pending. Then the next owner gets it. A
+//! member that doesn't renew its lease loses its slots. The coordinator first overwrites that
+//! member's object, so that the member can save nothing more.
+//!
+//! A member that joins and finds expired leases *settles*: it waits until those leases are renewed
+//! or their slots have moved. This matters for short-lived workers, which end when no message
+//! comes. Without the wait, each of them would end before it had got the slots of a dead member.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -35,8 +37,8 @@ use crate::subscription::state::State;
 use crate::subscription::{SubscriptionOptions, SubscriptionType};
 
 impl SubscriptionOptions {
-    /// PUTs, GETs and LISTs a second for the state of a subscription with this many consumers,
-    /// while messages come. They don't depend on the number of messages.
+    /// The PUTs, GETs and LISTs a second that this many consumers send to keep the subscription's
+    /// state, while messages are flowing. These rates don't depend on the number of messages.
     pub fn requests_a_second(&self, consumers: u16) -> [f64; 3] {
         let consumers = f64::from(consumers);
         let lease = self.lease.as_secs_f64();
@@ -67,13 +69,13 @@ impl SubscriptionOptions {
 pub(in crate::subscription) struct Membership {
     stop: oneshot::Sender<()>,
     task: JoinHandle<()>,
-    /// Closes once no expired lease keeps messages from this member.
+    /// This channel closes once the member has no more expired leases to wait for.
     settled: oneshot::Receiver<()>,
 }
 
 impl Membership {
-    /// Joins with a consumer's own object, which must exist. When this returns, the subscription's
-    /// start position is saved.
+    /// Joins the subscription as the member `id`, whose object must already exist. When this
+    /// returns, the subscription's start position is saved.
     pub(crate) async fn join(shared: &Arc<Owner>, id: Uuid) -> Result<Self, CoreError> {
         let (stop, stopped) = oneshot::channel();
         let (settling, settled) = oneshot::channel();
@@ -141,7 +143,8 @@ struct MemberTask {
     given_back: Vec<(Slot, u64)>,
     /// Set if this member is the coordinator.
     coordinator: Option<Coordinator>,
-    /// Only a member that joins may create the subscription.
+    /// Whether joining is complete. From then on, the member must not create the subscription again
+    /// if it is deleted.
     has_joined: bool,
 }
 
@@ -158,7 +161,7 @@ impl MemberTask {
             }
             let failed_since = failing_since.take();
             match self.follow().await {
-                // Another member became the coordinator.
+                // `LeaseHeld` only means that another member has become the coordinator first.
                 Ok(_) | Err(CoreError::LeaseHeld { .. }) => {}
                 Err(CoreError::Superseded { .. }) => self.coordinator = None,
                 Err(CoreError::Missing { .. } | CoreError::MadeAnew { .. }) => {
@@ -166,8 +169,9 @@ impl MemberTask {
                     break;
                 }
                 Err(error) => {
-                    // Give up after a lease. Requests were retried already, and a coordinator that
-                    // went on would keep others from taking over.
+                    // Give up once the errors have lasted for a lease duration. The requests were
+                    // already retried, and a failing coordinator that went on would keep others
+                    // from taking over.
                     if let Some(since) = failed_since
                         && since.elapsed() >= self.shared.options.lease
                     {
@@ -240,7 +244,8 @@ impl MemberTask {
             self.settling = None;
         }
         if self.settling.is_none() && self.coordinator.is_none() {
-            // A later look would take any change since now for a fresh renewal.
+            // Forget the watches, since they are no longer updated. A stale watch would later take
+            // any change since now for a fresh renewal.
             self.member_watches.clear();
         }
         Ok(assignment)
@@ -288,13 +293,14 @@ impl MemberTask {
             .any(Watch::seems_expired))
     }
 
-    /// Saves slots as given back at once, since nobody delivers their messages until then.
+    /// Saves at once if slots are newly given back, since nobody delivers their messages until that
+    /// is saved.
     async fn give_back(&mut self) {
         let given_back = self.shared.schedule.lock().given_back();
         if given_back.iter().all(|slot| self.given_back.contains(slot)) {
             return;
         }
-        // The lease reports a write that fails, and repeats it.
+        // An error can be ignored here, since the lease reports a failed write and repeats it.
         if self.shared.lease.flush().await.is_ok() {
             let subscription = &self.shared.name;
             tracing::debug!(%subscription, slots = given_back.len(), "gave slots back");

@@ -14,7 +14,8 @@ use crate::storage::Cause;
 use crate::subscription::SubscriptionOptions;
 use crate::subscription::delivery::Schedule;
 
-/// How often a lease that has run out is looked at. Nothing notifies of a late renewal.
+/// How often a lease that has run out is checked. It has to be polled, since a late renewal sends
+/// no notification.
 pub(crate) const LEASE_POLL: Duration = Duration::from_millis(20);
 
 #[derive(Debug)]

@@ -58,18 +58,20 @@ pub(crate) struct Counts {
     pub dead_lettered: u64,
 }
 
-/// Where each of a consumer's messages is. It dereferences to its [`Slots`], which others may read
-/// but not change.
+/// The state of all messages that a consumer has read. It dereferences to its [`Slots`], which
+/// other modules may read but not change.
 #[derive(Debug)]
 pub(in crate::subscription) struct Schedule {
     options: SubscriptionOptions,
     pub(super) slots: Slots,
-    /// Whether slots were taken since the table was opened for them.
+    /// Whether the consumer has got slots since it last opened the table. It must then read the
+    /// table again from their cursors.
     has_new_slots: bool,
     unsent: Unsent,
     /// Whether too many ack holes held back new messages at the last step.
     is_full: bool,
-    /// Whether the last step was to wait, which an acknowledgement may end.
+    /// Whether the last step was a wait. Only then does an acknowledgement have to wake the
+    /// consumer.
     pub is_waiting: bool,
     /// Messages to deliver next, once the rules for their attempt allow it.
     chosen: VecDeque<Messages>,
@@ -82,16 +84,16 @@ pub(in crate::subscription) struct Schedule {
     inherited_backoffs: InheritedBackoffs,
     turns: Turns,
     key_order: KeyOrder,
-    /// Whether a handler has ever put a key on hold. Its queue may have had more messages with that
-    /// key.
+    /// Whether a key may have been put on hold after its messages were dispatched. A handler's
+    /// queue may then have messages that must wait, so `deliver` checks their keys again.
     has_held_keys: bool,
     copies: Copies,
     commit_times: CommitTimes,
     pub counts: Counts,
     /// See [`State::seeks`]. It doesn't change while a consumer has slots.
     pub seeks: u64,
-    /// Whether rows were read. A subscription that was opened before its table existed has no other
-    /// way to learn that.
+    /// Whether the table has turned out to hold rows. A subscription that was opened before its
+    /// table existed learns this only from the first batch.
     pub has_rows: bool,
     pub ended: Ended,
 }
@@ -151,8 +153,9 @@ impl Schedule {
         self.slots.records(owner, self.suspicion.crashes())
     }
 
-    /// Follows an assignment: revokes the slots that others own or are to get, and takes those that
-    /// are newly this consumer's. Returns whether it took any.
+    /// Follows an assignment, as the member `id`. Revokes the slots that other members own or are
+    /// to get, and takes the slots that are newly assigned to this member. Returns whether it took
+    /// any.
     pub(crate) fn follow(&mut self, assignment: &State, id: Uuid) -> bool {
         self.seeks = assignment.seeks;
         if self.ended.version < assignment.ended.version {
@@ -161,8 +164,8 @@ impl Schedule {
         self.slots
             .revoke(&assignment.slots, self.options.ack_timeout);
         self.release_timed_out();
-        // A revoked slot keeps its keys, since messages that were counted in advance would still be
-        // delivered.
+        // The keys of a revoked slot stay on hold until the slot is lost. Its messages that were
+        // counted in advance can still be delivered, and must not overtake a refused message.
         self.key_order.retain(|slot| self.slots.owns(slot));
         self.redelivery.retain(|slot| self.slots.owns(slot));
         let own = assignment
@@ -212,15 +215,14 @@ impl Schedule {
     /// Gives up all slots, whatever is pending. `queue` has the messages that were dispatched and
     /// that no handler got.
     pub(crate) fn close(&mut self, reason: CloseReason, queue: &VecDeque<Messages>) {
-        // Otherwise the next consumer would need the last version, and report it as lost once it
-        // has expired.
+        // Move the cursors beyond the versions that are fully dispatched. Otherwise the next
+        // consumer would need the last of them, and would report it as lost once it has expired.
         if !self.has_new_slots {
             self.unsent.pass_ends_of_versions(&mut self.slots);
         }
         self.unsent = Unsent::default();
         let chosen = mem::take(&mut self.chosen);
-        // Deliveries that closing cuts off must not bring their messages closer to the dead
-        // letters.
+        // A delivery that is cut off by closing must not use up an attempt.
         if self.options.max_redeliveries.is_some() {
             for messages in chosen.iter().chain(queue) {
                 if messages.is_counted {
@@ -248,7 +250,8 @@ impl Schedule {
         }
     }
 
-    /// Undoes the counts of the deliveries that handlers still have, and have time left for.
+    /// Undoes the count of each delivery that a handler still has, unless its ack timeout has
+    /// passed.
     fn take_back_unanswered(&mut self) {
         self.release_timed_out();
         let pending: Vec<_> = self.slots.pending().collect();
@@ -318,8 +321,8 @@ impl Schedule {
         Some(due)
     }
 
-    /// Chooses messages that were read. Messages that backed off under an earlier owner wait for
-    /// the rest of their delay.
+    /// Moves newly dispatched messages to `chosen`. Messages that began a backoff under an earlier
+    /// owner go to the redelivery queue instead, for the rest of their delay.
     fn choose_or_postpone(&mut self, mut rest: Messages) {
         while !rest.is_empty() {
             let (history, count) = self.slots.history(&rest);
@@ -334,7 +337,7 @@ impl Schedule {
                 Some(wait) => {
                     self.inherited_backoffs.add(first.len(), wait);
                     self.hold_keys(&first);
-                    // Waiting messages carry the count of their last delivery.
+                    // Taking messages from the redelivery queue adds one to this count again.
                     first.redeliveries -= 1;
                     self.postpone(Cause::Refusal, first, wait);
                 }
@@ -382,7 +385,8 @@ impl Schedule {
         Some(Step::Deliver(Delivery::Messages(next)))
     }
 
-    /// Notes that a message is being tried alone, in case the process doesn't live to see it fail.
+    /// Records a message's last attempt as failed before it is made. If the attempt crashes the
+    /// process, the next owner can then see that the message has failed alone.
     #[inline]
     fn note_last_attempt(&mut self, messages: &Messages) {
         if let Some(limit) = self.options.max_redeliveries
@@ -405,8 +409,9 @@ impl Schedule {
         with_handlers > timed_out as u64
     }
 
-    /// The messages that are due again, unless there are new ones whose turn it is. Without a delay
-    /// redeliveries always go first, which keeps the order.
+    /// Takes the messages whose redelivery is due, unless new messages are waiting (`has_new`) and
+    /// it is their turn. With a `nack_delay` of zero, redeliveries always go first, which keeps the
+    /// order of the messages.
     #[inline]
     pub(crate) fn take_redeliveries(&mut self, max: usize, has_new: bool) -> Option<Messages> {
         if self.redelivery.is_empty() {
@@ -431,7 +436,8 @@ impl Schedule {
         Some(self.copies.detach(due).redelivered())
     }
 
-    /// All dead letters that are due, so that they share one commit.
+    /// Takes the due messages that have used up their attempts, so that they share one commit to
+    /// the dead-letter table.
     fn take_exhausted(&mut self, limit: u32) -> Vec<Messages> {
         let mut count: usize = self.chosen.iter().map(Messages::len).sum();
         while count < MAX_DEAD_LETTERS
@@ -451,8 +457,8 @@ impl Schedule {
             .collect()
     }
 
-    /// Parks messages from the front of `queue` until it begins with some whose turn it is, `max`
-    /// at most.
+    /// Parks the messages at the front of `queue` that must wait for their key. If any key is held,
+    /// the front entry afterwards has at most `max` messages, all of which may be delivered now.
     fn park_held(&mut self, queue: &mut VecDeque<Messages>, max: usize) {
         while !self.key_order.is_idle()
             && let Some(next) = queue.pop_front()
@@ -479,9 +485,9 @@ impl Schedule {
         }
     }
 
-    /// Takes the next messages for a handler from its queue, at most `max`. Skips those that were
-    /// acknowledged meanwhile, are another consumer's or wait for their key. `left` grows by how
-    /// many left the queue.
+    /// Takes up to `max` messages from a handler's queue. Skips messages that were acknowledged
+    /// meanwhile, belong to another consumer or wait for their key. Adds to `left` the number of
+    /// messages that were delivered or discarded.
     pub(crate) fn deliver(
         &mut self,
         queue: &mut VecDeque<Messages>,
@@ -489,9 +495,9 @@ impl Schedule {
         left: &mut usize,
     ) -> Option<Messages> {
         let mut messages = loop {
-            // Keys that an earlier owner left on hold were checked before the dispatch. Parking
-            // their messages again would reorder the queues of several handlers, which never back
-            // off themselves.
+            // Keys that an earlier owner left on hold need no check here, since they were checked
+            // before the dispatch. With several handlers, those are the only held keys, and parking
+            // their messages again would reorder the handlers' queues.
             if self.has_held_keys {
                 self.park_held(queue, max);
             }

@@ -33,8 +33,8 @@ impl Schedule {
         new
     }
 
-    /// Schedules messages for redelivery after `delay`, or as the options say. A delay and a
-    /// backoff keep the order of their keys.
+    /// Schedules messages for redelivery after `delay`, or else after the delay in the options.
+    /// With a `delay` or with `max_backoff`, later messages with the same keys wait for them.
     pub(crate) fn fail(
         &mut self,
         failure: Failure,
@@ -53,8 +53,8 @@ impl Schedule {
 
     fn give_back(&mut self, cause: Cause, messages: Messages, delay: Option<Duration>) {
         self.counts.refused += messages.len() as u64;
-        // A delivery fails only once. After its ack timeout, a later delivery may have the
-        // messages.
+        // Ignore a failure after the ack timeout. The timeout has already failed this delivery, and
+        // the messages may have been delivered again.
         if self.options.ack_timeout.is_some() && !self.redelivery.is_before_ack_timeout(&messages) {
             return;
         }
@@ -116,8 +116,9 @@ impl Schedule {
 
     /// Buries messages for a handler. Returns the runs to add to the dead letters.
     pub(crate) fn bury(&mut self, messages: Messages) -> Vec<Messages> {
-        // Hold the key. Otherwise a later message of its key could be acknowledged durably, and
-        // this one come again after a crash.
+        // Hold the key until the dead letter is committed. Otherwise a later message with that key
+        // could be acknowledged and saved first, and after a crash the buried message would come
+        // again, out of order.
         if self.options.max_backoff.is_some() {
             self.has_held_keys = true;
             self.hold_keys(&messages);
@@ -125,8 +126,9 @@ impl Schedule {
         self.give_up(&messages.redelivered())
     }
 
-    /// The runs to add to the dead letters before the consumer closes. With a `max_redeliveries` of
-    /// 0, a consumer of an earlier release would give them another attempt.
+    /// Returns the refused runs that must become dead letters before the consumer closes. This is
+    /// needed only if `max_redeliveries` is 0, because a consumer of an earlier release would then
+    /// give them another attempt.
     pub(crate) fn bury_refused(&mut self) -> Vec<Messages> {
         if self.options.max_redeliveries != Some(0) {
             return Vec::new();
@@ -141,8 +143,9 @@ impl Schedule {
             .collect()
     }
 
-    /// Returns the runs that this consumer may make dead letters. They don't come again, and keep
-    /// their slots until then. Messages of a revoked slot are left to its next owner.
+    /// Returns the runs that this consumer may turn into dead letters, and cancels their
+    /// redelivery. Their slots are not given back until the dead letters are committed. Messages of
+    /// a revoked slot are left to the slot's next owner.
     pub(super) fn give_up(&mut self, messages: &Messages) -> Vec<Messages> {
         let runs: Vec<_> = messages
             .runs()
