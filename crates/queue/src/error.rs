@@ -54,8 +54,8 @@ pub enum ErrorKind {
     Other,
 }
 
-/// A failure of the queue, with all that is known of it; its text is one line. The `Queue` API and
-/// `compat` derive their errors from it. Variants that were released are described in `compat`.
+/// A failure of the queue, with all that is known of it. Its text is one line. The `Queue` API and
+/// `compat` derive their errors from this type. `compat` documents the variants that were released.
 #[derive(Clone, Debug, thiserror::Error)]
 pub(crate) enum CoreError {
     #[error(transparent)]
@@ -240,8 +240,8 @@ impl From<JoinError> for CoreError {
     }
 }
 
-/// An obstacle that the caller can remove by other options. A program can tell its users which of
-/// its settings do that.
+/// An obstacle that the caller can avoid by choosing other options. A program can use this to tell
+/// its users which of its own settings to change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Obstacle {
@@ -297,7 +297,8 @@ impl Obstacle {
 }
 
 impl CoreError {
-    /// The hint of `Held` for a second consumer. Moving or deleting a subscription gives no hint.
+    /// The hint that `Held` gives to a second consumer. When moving or deleting a subscription
+    /// fails with `Held`, the hint is empty.
     pub(crate) const SHARING_HINT: &str =
         " (several can run at once with the types failover, shared and key_shared)";
 
@@ -336,7 +337,7 @@ impl CoreError {
         }
     }
 
-    /// The setting that helps, if one is known to.
+    /// The change of settings that would avoid this error, if any is known.
     pub(crate) fn remedy(&self) -> Option<Remedy> {
         match self {
             Self::Stalled { .. } | Self::Request { .. } | Self::LeaseStore { .. } => {
@@ -373,7 +374,8 @@ impl CoreError {
         )
     }
 
-    /// Whether a commit was given up for another reason than a request that failed.
+    /// Whether a commit was given up, or its outcome is unknown. The failure of a single request is
+    /// reported by other variants.
     pub(crate) fn is_of_a_commit(&self) -> bool {
         matches!(self, Self::Commit { .. } | Self::CommitUnknown { .. })
     }

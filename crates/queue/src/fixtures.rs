@@ -1,4 +1,4 @@
-//! Samples for tests, which only this crate can make.
+//! Sample errors for the tests of other crates, which can't construct the private error.
 //!
 //! This module has no feature of its own, since Cargo would then compile the crate a second time
 //! for the tests.

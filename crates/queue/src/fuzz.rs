@@ -1,4 +1,5 @@
-//! Private code that parses bytes from outside, for the fuzz targets. No part of the library.
+//! Gives the fuzz targets access to the private code that parses bytes from outside. This module is
+//! not part of the API.
 
 use std::fmt::Debug;
 

@@ -41,8 +41,9 @@
 //! committed message is skipped silently.
 //!
 //! If a table has a column `data`, each message is the bytes in that column. In any other table,
-//! each message is a row: JSON where bytes are wanted, and Arrow batches of the version that is
-//! re-exported here ([`MessageBatch::rows`]).
+//! each message is a row. Calls that take or return bytes use the row's JSON.
+//! [`MessageBatch::rows`] returns rows as Arrow batches, in the version of Arrow that this crate
+//! re-exports.
 //!
 //! # The low-level API
 //!
@@ -96,8 +97,8 @@ pub use {arrow_array, arrow_schema};
 
 /// The frozen low-level API. New programs begin with [`Queue`] instead.
 ///
-/// It has whole batches without a copy, transactions, checkpoints, retention and deleting. All of
-/// these names also work at the root of the crate.
+/// This API offers whole batches without a copy, transactions, checkpoints, retention, and the
+/// deletion of tables. All of its names also work at the root of the crate.
 pub mod low_level {
     pub use crate::compat::{
         CheckpointAnswer, CheckpointBy, Consumer, ConsumerOptions, Dispatcher, Lake, LeaseError,

@@ -85,7 +85,7 @@ impl ConsumerBuilder {
         self.initial_inflight_bytes(bytes)
     }
 
-    /// Replaces the 64 MiB from which the default widens.
+    /// Sets the initial limit on bytes in flight, instead of 64 MiB. The limit may still grow.
     #[doc(hidden)]
     pub fn initial_inflight_bytes(mut self, bytes: usize) -> Self {
         self.options.max_inflight_bytes = bytes.max(1);
@@ -122,7 +122,8 @@ impl ConsumerBuilder {
         self
     }
 
-    /// Whether keys are read. The `s3mq` command saves that time if it doesn't print them.
+    /// Whether keys are read. The `s3mq` command turns this off to save time if it doesn't print
+    /// keys.
     #[doc(hidden)]
     pub fn keys(mut self, keys: bool) -> Self {
         self.options.with_keys = keys;
@@ -152,7 +153,7 @@ impl ConsumerBuilder {
 }
 
 impl Queue {
-    /// Opens a consumer. `lake` must be this queue's place, and bound.
+    /// Opens a consumer. `lake` must be the result of `self.lake.bound()`.
     pub(super) async fn open_consumer(
         &self,
         lake: Lake,

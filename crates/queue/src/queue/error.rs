@@ -34,11 +34,12 @@ pub struct Error {
     row: Option<usize>,
     message: String,
     source: Option<Source>,
-    /// The private error that this one was derived from.
+    /// The private error from which this error was derived.
     pub(crate) core: Option<Arc<CoreError>>,
 }
 
-/// The source of an [`Error`]. Private errors convert into it as their released types.
+/// The source of an [`Error`]. A private error is converted to its released type first, so that
+/// programs can downcast to that type.
 #[derive(Clone, Debug)]
 pub(crate) struct Source(pub Arc<dyn std::error::Error + Send + Sync>);
 
@@ -56,13 +57,13 @@ impl Error {
         self.kind
     }
 
-    /// The setting that helps, if one is known to.
+    /// The change of settings that would avoid this error, if any is known.
     pub fn remedy(&self) -> Option<Remedy> {
         self.remedy
     }
 
-    /// If a call was refused because one of its rows doesn't fit the schema, the index of that row.
-    /// The error's source is a [`RowError`] then, which names the field.
+    /// The index of the row that doesn't fit the schema, if the call was refused for that reason.
+    /// The error's source is then a [`RowError`], which names the field.
     pub fn row(&self) -> Option<usize> {
         self.row
     }
@@ -159,7 +160,8 @@ impl Error {
         }
     }
 
-    /// The error of the first request, which shows whether the settings are right.
+    /// Converts the error of the first request to the store. That request tests the settings, so an
+    /// error with a remedy counts as invalid settings.
     pub(super) fn from_probe(error: StoreError) -> Self {
         let kind = match error.cause {
             _ if error.remedy.is_some() => ErrorKind::Invalid,

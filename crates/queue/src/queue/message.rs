@@ -16,8 +16,8 @@ use crate::consume::start_at::system_time;
 use crate::data::rows::{JsonRows, Row, Rows};
 use crate::subscription::{Messages, SubscriptionHandle};
 
-/// A message: bytes, or a row of a table with typed columns. It owns its content, so keeping it
-/// holds up nothing once it is acknowledged.
+/// A message: bytes, or a row of a table with typed columns. A message owns a copy of its content.
+/// So once it is acknowledged, you can keep it without holding up the consumer.
 ///
 /// Dropping a subscription's message before [`ack`](Message::ack) is a [`nack`](Message::nack), so
 /// an early return or a panic doesn't hold up the subscription.
@@ -175,9 +175,9 @@ impl Message {
         self.committed_ms.and_then(system_time)
     }
 
-    /// How often the subscription delivered this message before. After a crash, one delivery may be
-    /// missing. With `max_redeliveries`, deliveries that a
-    /// [`close`](super::QueueSubscription::close) cut off are left out.
+    /// How often the subscription has delivered this message before. After a crash, the count may
+    /// be one too low. With `max_redeliveries`, a delivery doesn't count if
+    /// [`close`](super::QueueSubscription::close) has cut it off.
     pub fn redeliveries(&self) -> u32 {
         self.redeliveries
     }
@@ -262,8 +262,8 @@ impl Message {
 }
 
 /// One or more messages of a data file, in order and without a copy. They are acknowledged
-/// together, or one by one after [`into_iter`](IntoIterator::into_iter). Dropping the batch before
-/// that refuses them.
+/// together, or one by one after [`into_iter`](IntoIterator::into_iter). Dropping an unacknowledged
+/// batch refuses its messages.
 ///
 /// The whole file counts towards `max_inflight_bytes` while the batch lives, so don't collect
 /// batches.

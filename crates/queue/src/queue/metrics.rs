@@ -69,7 +69,7 @@ pub struct ConsumerMetrics {
     /// Why the program gets nothing just now; `None` if it isn't waiting.
     pub waiting_for: Option<WaitReason>,
     /// How long nothing was delivered, for each reason. `Permits` is the time in which the program
-    /// didn't wait.
+    /// was busy, and wasn't asking for messages.
     pub waited: BTreeMap<WaitReason, Duration>,
     /// False while the consumer waits for the table to be created.
     pub has_table: bool,

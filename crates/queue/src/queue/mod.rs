@@ -8,9 +8,9 @@
 //! Sending and receiving are cancel safe. They must also make progress if they are cancelled again
 //! and again, because the Python package interrupts its waits to check for signals.
 //!
-//! The types that this module defines can grow. The types that it shares with the low level can't:
-//! `DataCompression`, `DataEncoding`, `SubscriptionType` and `Position`. The only types of a
-//! dependency in this API are Arrow's, for rows.
+//! The types that this module defines may gain fields and variants. The types that it shares with
+//! the frozen low-level API must not: `DataCompression`, `DataEncoding`, `SubscriptionType` and
+//! `Position`. The only types of a dependency in this API are Arrow's, for rows.
 
 #[doc(hidden)]
 pub mod command;
@@ -59,8 +59,8 @@ use crate::subscription::{
 use crate::table::open::open_if_there;
 use crate::table::reading::Reading;
 
-/// A queue: the place of one table. Cheap to clone; clones share their connections. It needs a
-/// tokio runtime.
+/// A connection to the queue at one path of a store. Cloning is cheap, and clones share their
+/// connections. A queue needs a tokio runtime.
 ///
 /// ```no_run
 /// # async fn f() -> Result<(), s3mq_queue::Error> {
@@ -246,7 +246,7 @@ impl Queue {
     }
 
     /// Moves a subscription that has no consumer. All messages before the returned position count
-    /// as acknowledged, and none from there on.
+    /// as acknowledged, and all others are delivered, even if they were acknowledged before.
     ///
     /// ```no_run
     /// # async fn f(queue: s3mq_queue::Queue) -> Result<(), s3mq_queue::Error> {
@@ -296,8 +296,8 @@ impl Queue {
         self.lake.store().requests()
     }
 
-    /// Puts a producer's series on the metrics page while the result is kept. `s3mq send` needs
-    /// this, because it opens its producer late.
+    /// Shows the series of an idle producer on the metrics page, until the returned guard is
+    /// dropped. `s3mq send` needs this, because it opens its producer late.
     #[doc(hidden)]
     pub fn expect_producer(&self) -> impl Send + Sync + use<> {
         let store = StoreMetrics::new(self.lake.store());

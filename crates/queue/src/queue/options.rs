@@ -199,10 +199,11 @@ impl QueueBuilder {
             wording: self.wording,
         };
         let store = Store::connect_with(settings, Arc::new(variables), None).await;
-        // The settings are valid, so what fails is the search for credentials.
+        // The settings were checked above, so an error here means that no credentials were found.
         let store = store.map_err(|error| Error::from_store(ErrorKind::Credentials, error))?;
 
-        // A temporary error shows that the store is there. Whatever is opened next waits it out.
+        // A temporary error is accepted, since it shows that the store exists. The producer or
+        // consumer that is opened next retries until the store recovers.
         if let Err(error) = store.admin().diagnose(&path.prefix).await
             && error.cause != Cause::Failing
         {
@@ -372,8 +373,8 @@ impl QueueBuilder {
         Ok(())
     }
 
-    /// Chooses whose variables apply. MinIO's access key is enough to choose MinIO, so that a
-    /// forgotten endpoint doesn't send a MinIO user's messages to AWS.
+    /// Chooses between the variables of MinIO and those of AWS. MinIO's access key is enough to
+    /// choose MinIO, so that a forgotten endpoint doesn't send a MinIO user's messages to AWS.
     fn backend(&self) -> Backend {
         let environment = Variables::default();
         let names_minio = environment.get("MINIO_S3_ENDPOINT").is_some()

@@ -10,12 +10,13 @@ use parking_lot::Mutex;
 use super::{Error, MAX_DURATION};
 use crate::subscription::{Failure, Messages, SubscriptionHandle};
 
-/// The means to acknowledge or refuse messages, once. Dropping it refuses them.
+/// A handle that acknowledges or refuses received messages. Only the first answer for a message
+/// counts. Dropping the receipt refuses the messages that have no answer yet.
 ///
 /// See the example of [`MessageBatch::into_receipt`](super::MessageBatch::into_receipt).
 pub struct Receipt(Mutex<Option<Open>>);
 
-/// Messages of a subscription, not all of which are acknowledged or refused.
+/// The contents of a receipt that still has messages to acknowledge or refuse.
 pub(super) struct Open {
     subscription: Arc<SubscriptionHandle>,
     messages: Messages,

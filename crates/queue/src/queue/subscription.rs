@@ -100,8 +100,8 @@ impl SubscriptionBuilder {
         self
     }
 
-    /// Delivers a message again that wasn't acknowledged in this time. By default such a message is
-    /// delivered again only when another consumer takes over.
+    /// Delivers a message again if it isn't acknowledged within this time. By default such a
+    /// message is delivered again only when another consumer takes over.
     pub fn ack_timeout(mut self, timeout: Duration) -> Self {
         self.options.ack_timeout = Some(timeout);
         self
@@ -146,7 +146,8 @@ impl SubscriptionBuilder {
     }
 
     /// See [`ConsumerBuilder::max_inflight_bytes`]. A data file counts until each of its messages
-    /// is acknowledged or refused. Refused messages may take as many bytes again.
+    /// is acknowledged or refused. Copies of refused messages have a separate limit of the same
+    /// size.
     pub fn max_inflight_bytes(self, bytes: usize) -> Self {
         Self {
             reading: self.reading.max_inflight_bytes(bytes),
@@ -214,8 +215,8 @@ impl SubscriptionBuilder {
         let reading = self.reading.checked()?;
         self.check_durations()?;
 
-        // Check only for reading: a subscriber's policy may allow no PUTs but those of its own
-        // objects.
+        // Skip the checks of writing, since a subscriber's access policy may allow PUTs only for
+        // the subscription's own objects.
         self.reading.queue.check_store(Needs::Read).await?;
         let lake = self.reading.queue.lake.bound();
         let consumer = ConsumerOptions {
@@ -394,7 +395,8 @@ impl QueueSubscription {
         }
     }
 
-    /// Saves all acknowledgements and burials. They are durable when this returns.
+    /// Saves all acknowledgements, and commits the buried messages to the dead-letter table. Both
+    /// are durable when this returns.
     ///
     /// ```no_run
     /// # async fn f(subscription: s3mq_queue::QueueSubscription, message: s3mq_queue::Message)

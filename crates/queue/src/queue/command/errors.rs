@@ -1,5 +1,5 @@
-//! What the command must know of an error for its exit code and its advice. The kind alone doesn't
-//! give them.
+//! Classifies errors for the command, which needs more than an error's kind to choose its exit code
+//! and its advice.
 
 use crate::error::{CoreError, ErrorKind, Foreign};
 use crate::queue::Error;
@@ -35,7 +35,8 @@ impl Error {
             Some(CoreError::Stalled { .. }) => Problem::Stalled,
             Some(CoreError::CleanedAway { .. }) => Problem::CleanedAway,
             Some(CoreError::RowsRemoved { .. }) => Problem::RowsRemoved,
-            // These errors were released as plain failures, unlike the others of their kinds.
+            // These errors were released with the exit code of a general failure, unlike the other
+            // errors of their kinds.
             Some(
                 CoreError::NoTable(_) | CoreError::OutsideLog { .. } | CoreError::Vanished { .. },
             ) => Problem::Other,

@@ -24,7 +24,7 @@ pub type MakeCheckpoint = Arc<
 >;
 
 impl ProducerSettings {
-    /// Leaves the checkpoints to `make`.
+    /// Makes the producer call `make` for each checkpoint, instead of making the checkpoint itself.
     #[must_use]
     pub fn checkpoints_by(self, make: MakeCheckpoint) -> Self {
         let hook = move |version, options| {
@@ -70,9 +70,9 @@ impl Queue {
 
 #[doc(hidden)]
 impl QueueConsumer {
-    /// Waits for what [`receive_batch`](Self::receive_batch) takes its messages from: a batch with
-    /// its stamps, a lost file or the end of a stream. Returns `None` after
-    /// [`check_log`](Self::check_log) if nothing is left. Cancel safe.
+    /// Waits for the next item of the table: a whole batch with its stamps, a lost file or the end
+    /// of a stream. Returns `None` after [`check_log`](Self::check_log) if nothing is left. Cancel
+    /// safe.
     pub async fn receive_stamped(&mut self) -> Result<Option<Received>, Error> {
         Ok(self.next(usize::MAX).await?)
     }

@@ -53,8 +53,8 @@ impl OpenSubscription {
         Ok(self.0.close().await?)
     }
 
-    /// Like [`close`](Self::close) after all streams have ended: the next consumer counts ends
-    /// from 0.
+    /// Like [`close`](Self::close), for a consumer that has seen all streams end. The next consumer
+    /// counts ended streams from 0 again.
     pub async fn finish(self) -> Result<(), Error> {
         Ok(self.0.finish().await?)
     }

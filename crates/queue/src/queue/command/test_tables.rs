@@ -46,7 +46,8 @@ impl Queue {
             };
 
             if table.snapshot.is_none() {
-                // The kernel can't read the table's `txn`s or files, so only the mark can tell.
+                // delta-rs's kernel can't read this table's transactions or files, so the table
+                // property is the only evidence.
                 return Ok(is_marked(&table.metadata));
             }
             if has_producer(lake, Some(table.version), DEFAULT_PRODUCER_ID).await? {

@@ -1,6 +1,8 @@
-//! Taking the columns that others add to the table. A producer changes its schema only after it has
-//! refused a row, so rows that fit cost nothing, and a column that it never needed may be dropped
-//! again.
+//! Lets a producer adopt the columns that other writers add to the table.
+//!
+//! A producer looks for a new schema only after it has refused a row. So rows that fit cost nothing
+//! extra. And if a column is added and dropped again, a producer that never needed it isn't
+//! affected.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,15 +22,15 @@ use crate::table::access::Access;
 use crate::table::commit::Committer;
 use crate::table::writing::schema_for_writing;
 
-/// In the long run, the log is read for refused rows at most this often.
+/// On average, refused rows cause at most one read of the log in this time.
 const READ_INTERVAL: Duration = Duration::from_secs(1);
-/// This many reads may come sooner: a program may be refused, add the column, and send the row
-/// again at once.
+/// This many reads may happen without the pause. A program whose row was refused may add the column
+/// and send the row again at once.
 const BURST: u32 = 10;
-/// On a slow store, the interval is this many times as long as a read, so that bad rows leave time
-/// for good ones.
+/// On a slow store, the pause is this many times the duration of a read. Otherwise a sender with
+/// many bad rows would spend all of its time waiting for reads.
 const INTERVAL_IN_READS: u32 = 4;
-/// How long refused rows wait for a read, which then goes on without them.
+/// How long the sender of a refused row waits for a read. A slower read goes on in the background.
 const MAX_WAIT: Duration = Duration::from_secs(5);
 
 /// A read of the log, which several refused senders may wait for.
@@ -87,8 +89,8 @@ impl AddedColumns {
 }
 
 impl Reader {
-    /// Has `lake` learn the latest `metaData`. The producer's commits have read the log up to the
-    /// version `committed`.
+    /// Reads the log to its end, so that `lake` learns the latest `metaData`. The producer's
+    /// commits have already read the log up to the version `committed`.
     async fn read(&mut self, lake: &Lake, committed: u64) {
         let known_schema = || lake.known_metadata()?.metadata.schema_string.clone();
         let began = Instant::now();
@@ -108,7 +110,7 @@ impl Reader {
                     checkpoint: None,
                 }
             }
-            // The next commit runs into a lasting error too, and reports it.
+            // The error is only logged, since the next commit will report it if it persists.
             Err(error) => tracing::debug!("the log could not be read for added columns: {error}"),
         }
 
@@ -129,8 +131,8 @@ impl QueueProducer {
         self.shared.state.lock().batcher.batch.schema().cloned()
     }
 
-    /// Returns the table's newer schema, if any, after `used` has refused a row. Callers that check
-    /// rows themselves try again with it. Cancel safe.
+    /// Looks for a newer schema of the table, after the schema `used` has refused a row. A caller
+    /// that checks rows itself should try again with the returned schema. Cancel safe.
     #[doc(hidden)]
     pub fn newer_schema<'a>(
         &'a self,
@@ -155,8 +157,8 @@ impl QueueProducer {
         self.current_schema().filter(|current| current != used)
     }
 
-    /// Begins a batch with the table's schema if that has grown. After any other change, the next
-    /// commit fails.
+    /// Begins a new batch with the table's schema, if that schema extends the producer's. Any other
+    /// change of the schema is ignored here, and makes the next commit fail.
     fn adopt_known_schema(&self) {
         let shared = &self.shared;
         let mut compared = shared.added_columns.compared.lock();

@@ -13,7 +13,7 @@ use crate::produce::batcher::MAX_KEY_BYTES;
 use crate::produce::cadence::Cadence;
 use crate::produce::progress::Progress;
 
-/// The version of a batch, or why it has failed. It is set once.
+/// The version that has committed a batch, or why the batch has failed. It is set once.
 pub(super) type Outcome = Arc<SetOnce<Result<u64, Error>>>;
 
 #[derive(Debug, Default)]
@@ -40,7 +40,7 @@ struct ClosedBatch {
     messages: u64,
     /// The number of messages in the epoch, up to and including this batch.
     end: u64,
-    /// When the batch was closed, in running time.
+    /// When the batch was closed, on the clock of `State::running_time`.
     closed_at: Duration,
     outcome: Outcome,
 }
@@ -68,7 +68,7 @@ impl Batches {
         });
     }
 
-    /// Whether the waiting batches are less than a full batch together.
+    /// Whether all waiting batches together are smaller than one full batch.
     pub(super) fn has_room(&self, max_bytes: usize) -> bool {
         let mut bytes = 0;
         let mut messages = 0;

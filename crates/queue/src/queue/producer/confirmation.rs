@@ -9,8 +9,9 @@ use crate::queue::Error;
 /// The promise that a message is committed. Await it to learn that, or drop it:
 /// [`QueueProducer::flush`] and [`QueueProducer::close`] report every failure too.
 ///
-/// After an error, the message may still have been committed, if the store's answer was lost: once,
-/// and not after a later message of this producer. The confirmation stays failed.
+/// After an error, the message may still have been committed, if the store's answer was lost. It is
+/// then in the table only once, and before all later messages of this producer. The confirmation
+/// stays failed.
 ///
 /// [`QueueProducer::flush`]: crate::QueueProducer::flush
 /// [`QueueProducer::close`]: crate::QueueProducer::close
@@ -63,8 +64,8 @@ impl Confirmation {
     }
 
     /// Combines this confirmation with a `later` one. The result fails if either fails, and has the
-    /// version of `later`. If a producer continues after an outage, the commit of a message says
-    /// nothing about earlier ones.
+    /// version of `later`. Awaiting `later` alone isn't enough if the producer continues after an
+    /// outage, since an earlier message may then have failed.
     #[must_use]
     pub fn and(self, later: Self) -> Self {
         let mut earlier = self.earlier;

@@ -50,19 +50,21 @@ use crate::produce::patience::Patience;
 use crate::retention::Rounds;
 use crate::storage::Freezes;
 
-/// [`QueueProducer::send_some`] fills a batch in this many parts, so that little of the batch stays
-/// unused.
+/// A call of [`QueueProducer::send_some`] takes at most a batch's limit divided by this number.
+/// With such small parts, a batch is nearly full before it has to be closed.
 const PARTS: usize = 16;
 
-/// For how long senders may keep a runtime of one thread from committing.
+/// On a runtime with one thread, a sender yields this often, so that the producer can commit.
 const YIELD_INTERVAL_NS: u64 = 1_000_000;
 
 /// Sends messages, and commits them in the order in which they were taken. Tasks may share it.
 ///
-/// Call [`close`](QueueProducer::close) at the end. A producer that is dropped commits the rest in
-/// the background: errors go unnoticed, and the end of the runtime cuts it off. After a failure of
-/// the store, every call returns that error, unless it [continues after an
-/// outage](super::ProducerBuilder::continue_after_outage).
+/// Call [`close`](QueueProducer::close) at the end. A producer that is dropped commits its
+/// remaining messages in the background. Errors then go unnoticed, and messages are lost if the
+/// runtime ends first.
+///
+/// After a failure of the store, every call returns that error, unless the producer [continues
+/// after an outage](super::ProducerBuilder::continue_after_outage).
 ///
 /// ```no_run
 /// # async fn f(queue: s3mq_queue::Queue) -> Result<(), s3mq_queue::Error> {
@@ -101,9 +103,10 @@ pub(super) struct Rules {
     /// The table's schema, if its messages are rows.
     pub schema: Option<Schema>,
     pub anchor: Anchor,
-    /// The table's place, bound to the table.
+    /// The handle on the table. It is bound to the table's id, so it refuses any other table.
     pub lake: Lake,
-    /// For how long a batch waits for a store that is away; `None` if an outage ends the producer.
+    /// How long a batch waits during an outage before it fails; `None` if an outage ends the
+    /// producer.
     pub message_timeout: Option<Duration>,
 }
 
@@ -112,8 +115,8 @@ pub(super) struct Rules {
 struct Shared {
     rules: Rules,
     added_columns: AddedColumns,
-    /// The approximate bytes that a row takes beyond its JSON, which may leave out any number of
-    /// nulls; 0 if messages are bytes.
+    /// An estimate of the bytes that a row takes beyond the length of its JSON; 0 if messages are
+    /// bytes. Null columns take memory too, although the JSON may leave them out.
     row_bytes: usize,
     state: Mutex<State>,
     /// Wakes the task.
@@ -135,10 +138,11 @@ struct State {
     batcher: Batcher,
     /// What the confirmations of the open batch wait for.
     outcome: Outcome,
-    /// When the open batch got its first message, in running time.
+    /// When the open batch got its first message, on the clock of `running_time`.
     opened_at: Duration,
-    /// The turn of a caller that has found no room. While the turn lives, no other caller may go
-    /// first.
+    /// The guard of `Shared::turns` that the first waiting caller holds. While that guard exists,
+    /// no other caller may add messages. The reference is weak, so that a cancelled call blocks
+    /// nobody.
     waiting: Weak<OwnedMutexGuard<()>>,
     /// Whether the batch is full or flushed, and doesn't wait for the end of its interval.
     is_urgent: bool,
@@ -179,8 +183,8 @@ fn check_size(bytes: usize) -> Result<(), Error> {
     Ok(())
 }
 
-/// Ends the producer when its task ends, even by a panic or with its runtime. Otherwise callers
-/// could add messages that nobody commits.
+/// Ends the producer when its task ends, even if the task panics or its runtime shuts down.
+/// Otherwise callers could add messages that nobody commits.
 struct TaskGuard {
     shared: Arc<Shared>,
 }
@@ -365,7 +369,8 @@ impl QueueProducer {
         let shared = &self.shared;
         let mut turn = None;
         loop {
-            // This future gets every notification from its creation on.
+            // Create the future before checking for room, so that no notification in between is
+            // missed.
             let has_room = shared.has_room.notified();
             {
                 let mut state = shared.state.lock();
@@ -391,9 +396,10 @@ impl QueueProducer {
         Err(self.failed().await)
     }
 
-    /// Like [`send_all`](Self::send_all), but takes only as many messages from the front as fit a
-    /// part of a batch. Returns how many it took: at least one, if there is any. Calling it until
-    /// none is left keeps batches within their size limit, and so bounds the memory.
+    /// Like [`send_all`](Self::send_all), but takes only the first messages, up to a fraction of a
+    /// batch's size. Returns how many it took, which is at least one unless there are none. Call it
+    /// until no message is left. That keeps batches within their size limit, and so bounds the
+    /// memory.
     ///
     /// ```no_run
     /// # async fn f(producer: s3mq_queue::QueueProducer) -> Result<(), s3mq_queue::Error> {
@@ -424,9 +430,9 @@ impl QueueProducer {
     /// Commits what was sent without waiting for the end of the interval, and returns once it is
     /// committed.
     ///
-    /// A producer that [continues after an outage](super::ProducerBuilder::continue_after_outage)
-    /// reports here the messages that have failed since a flush last did so. Tasks that share the
-    /// producer learn of their own failures from their confirmations.
+    /// If the producer [continues after an outage](super::ProducerBuilder::continue_after_outage),
+    /// this call returns an error for the failed messages that no earlier flush has reported. Tasks
+    /// that share the producer learn of their own failures from their confirmations.
     ///
     /// ```no_run
     /// # async fn f(producer: s3mq_queue::QueueProducer) -> Result<(), s3mq_queue::Error> {
@@ -457,9 +463,10 @@ impl QueueProducer {
         state.failures_after(reported)
     }
 
-    /// Commits what was sent and the end of the stream, and checks that the log still has them.
-    /// Takes no more messages. Fails if any message has failed, also one that a flush has reported.
-    /// It also waits up to 30 s for a checkpoint or a round of retention that is due.
+    /// Stops taking messages, commits the remaining messages and the end of the stream, and checks
+    /// that the log still has the commits. Fails if any message has failed, even if a flush has
+    /// already reported that. The call also waits up to 30 s for a checkpoint or a round of
+    /// retention that is due.
     ///
     /// ```no_run
     /// # async fn f(producer: s3mq_queue::QueueProducer) -> Result<(), s3mq_queue::Error> {
@@ -684,8 +691,8 @@ impl Shared {
         self.has_room_for(&mut state, size).then_some(state)
     }
 
-    /// Whether the open batch takes messages of this size. An empty batch takes any size, and its
-    /// interval begins.
+    /// Whether the open batch has room for messages of this size. An empty batch has room for any
+    /// size, and this call then starts its interval.
     #[inline]
     fn has_room_for(&self, state: &mut State, size: Size) -> bool {
         if state.batcher.batch.is_empty() {
@@ -721,8 +728,8 @@ impl Shared {
     fn end(&self, outcome: Result<(), Error>) {
         let mut state = self.state.lock();
         state.is_closed = true;
-        // Set the outcome before the confirmations, so that whoever sees one fail finds the
-        // producer ended.
+        // Set the producer's outcome first. A caller that sees its confirmation fail must find that
+        // the producer has ended.
         let _ = self.outcome.set(outcome.clone());
         if let Err(error) = &outcome {
             if !state.batcher.batch.is_empty() {

@@ -1,8 +1,8 @@
 //! A producer whose [`Batcher`](super::Batcher) runs on the caller's thread.
 //!
-//! The bench's pacer hands messages over once a millisecond. If the producer's task closed its
-//! batches, the messages that became due in the last millisecond of an interval would wait for a
-//! whole further one.
+//! The bench's pacer hands messages over once a millisecond, and closes its batches itself. If the
+//! producer's task closed them, the messages that became due in the last millisecond of an interval
+//! would miss their batch, and wait for a whole further interval.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -94,7 +94,8 @@ impl PacedProducer {
         })
     }
 
-    /// Returns once there was room for the batch, and before it is committed. Not cancel safe.
+    /// Hands over a closed batch. Returns when the pipeline has accepted the batch, which is before
+    /// its commit. Not cancel safe.
     pub async fn append(&mut self, batch: Batch) -> Result<(), Error> {
         let shared = &self.producer.shared;
         // Without a message timeout, the time of closing doesn't matter.

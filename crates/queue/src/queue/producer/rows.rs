@@ -79,8 +79,8 @@ impl QueueProducer {
         Ok((count, confirmation))
     }
 
-    /// Sends the first of these rows until they fill a part of a batch, and returns how many. With
-    /// their nulls, they may be far larger than their JSON.
+    /// Sends rows from the front until they fill a part of a batch, and returns how many were sent.
+    /// The size is measured after parsing, since a row with many nulls is far larger than its JSON.
     pub(super) async fn send_some_json<'a>(
         &self,
         messages: impl Iterator<Item = (Option<&'a str>, &'a [u8])> + Clone,
@@ -143,8 +143,9 @@ impl QueueProducer {
         }
     }
 
-    /// Has `push` add rows to the open batch, as many as can be sent at once. If `push` fails, its
-    /// rows are taken back, and it is called again if the table has a newer schema.
+    /// Waits for room, and calls `push` to add up to `MAX_SEND_BYTES` of rows to the open batch. If
+    /// `push` fails, its rows are removed again. It is then retried if the table has a newer
+    /// schema.
     pub(super) async fn admit_rows(
         &self,
         size: Size,

@@ -1,8 +1,8 @@
-//! The task of a producer: it closes batches and appends them, and with `continue_after_outage`,
-//! has one epoch follow another.
+//! The task of a producer, which closes batches and appends them. With `continue_after_outage`, it
+//! also starts a new epoch when an outage has ended the previous one.
 //!
-//! Messages run out of time only between two epochs. Within an epoch, the timeouts of its requests
-//! decide.
+//! The message timeout is checked only between two epochs. While an epoch runs, its messages wait
+//! until the timeouts of its requests end the epoch.
 
 use std::convert::Infallible;
 use std::pin::pin;
@@ -25,11 +25,11 @@ use crate::produce::progress::Tip;
 use crate::storage::{LOOK_INTERVAL, MAX_BACKOFF};
 use crate::table::access::Access;
 
-/// The messages of a batch run out of time together. So a batch that is held up is closed after the
-/// message timeout divided by this number.
+/// A batch that is held up is closed anyway after the message timeout divided by this number. All
+/// messages of a batch time out together, so they should be of about the same age.
 const PARTS_OF_THE_TIMEOUT: u32 = 32;
 
-/// How a producer's epochs append.
+/// What is needed to start a producer's next epoch.
 #[derive(Debug)]
 pub(in crate::queue) struct Epochs {
     pub options: ProducerOptions,
@@ -84,8 +84,9 @@ impl Shared {
                 return Ok(());
             };
 
-            // A failed commit may come from an outage too, after which the log may not show what
-            // became of it. If the store really refuses commits, the fence fails and reports that.
+            // A failed commit is treated like an outage, since after an outage the log may no
+            // longer show whether the commit succeeded. If the store really refuses commits, the
+            // fence fails too, and reports that.
             let is_of_a_commit = error.is_of_a_commit();
             let error = epoch_error(error);
             let may_be_outage = is_of_a_commit || error.kind() == ErrorKind::Unavailable;
@@ -107,7 +108,8 @@ impl Shared {
             )
             .with_access(Access::to_write(self.rules.schema.as_ref()));
             let fenced = async {
-                // Epochs that fail at once must not fill the log with their ends.
+                // Pause after a short epoch. Otherwise epochs that fail at once would fill the log
+                // with their ends of stream.
                 sleep(MAX_BACKOFF.saturating_sub(epochs.tip.asked.elapsed())).await;
                 commit_when_possible(fence).await
             };
@@ -140,7 +142,8 @@ impl Shared {
     /// Appends batches until the producer is closed or the epoch fails.
     async fn append_all(&self, mut producer: Producer) -> Result<(), CoreError> {
         let far_enough = Cadence::progress(&producer, self.rules.interval, self.rules.is_in_group);
-        // The producers of a group keep to the same intervals.
+        // Only a producer without a group shifts its intervals after a lost race. The producers of
+        // a group must keep the same intervals.
         if !self.rules.is_in_group {
             self.state.lock().batcher.has_collided = producer.collision_flag();
         }
@@ -247,8 +250,8 @@ impl Shared {
     }
 }
 
-/// Converts an epoch's error. A runtime that ends drops the epoch's tasks and the producer's in any
-/// order. Callers get the same kind of error either way.
+/// Converts an epoch's error. When a runtime shuts down, it may drop either the epoch's task or the
+/// producer's task first. Callers get `ErrorKind::Closed` in both cases.
 fn epoch_error(error: CoreError) -> Error {
     match error {
         CoreError::TaskEnded(_) => Error::from(error).with_kind(ErrorKind::Closed),

@@ -22,8 +22,8 @@ use crate::table::access::is_append_only;
 use crate::table::open::Opened;
 use crate::table::ownership::check_writable;
 
-/// The id that marks real messages: `s3mq consumer` looks for no due times in them, and a bench
-/// never deletes them.
+/// The default producer id, which tells real messages from a bench's test messages. `s3mq consumer`
+/// looks for no due times in real messages, and a bench never deletes them.
 pub(super) const DEFAULT_PRODUCER_ID: i32 = -1;
 
 /// How long closing waits for a checkpoint or a round of retention.
@@ -118,10 +118,12 @@ impl ProducerBuilder {
         self
     }
 
-    /// Expires the table's messages that are older than this, at least 10 s. By default nothing
-    /// expires. A round of retention runs every tenth of this time, between 5 s and an hour. If a
-    /// round is overdue, it runs 5 s after the start, or else when the producer closes, which then
-    /// waits for up to 30 s.
+    /// Expires the table's messages that are older than `retention`, which must be at least 10 s.
+    /// By default nothing expires.
+    ///
+    /// The pause between two rounds of retention is a tenth of this time, but at least 5 s and at
+    /// most an hour. A round that is overdue runs 5 s after the producer has opened. If the
+    /// producer closes before that, the round runs then, and closing waits up to 30 s for it.
     ///
     /// Only one producer of a table needs this option. Opening fails if the table is append-only,
     /// or s3mq didn't create it.

@@ -51,8 +51,8 @@ impl ProducerBuilder {
         }
     }
 
-    /// Creates the table if there is none. Options that describe no valid new table are an error
-    /// only then, because they may still fit an existing table.
+    /// Creates the table if there is none. If the options don't describe a valid new table, this
+    /// fails only when no table exists, because they may still fit an existing table.
     async fn create_table_if_absent(&self, lake: &Lake) -> Result<(), Error> {
         let key = [OptionalColumn::Key.described()];
         let new = match (&self.schema, self.key.as_deref()) {

@@ -1,7 +1,8 @@
 //! The metrics of all that a queue has opened, in Prometheus's text format 0.0.4.
 //!
-//! Producers or consumers with the same labels share their series. The counts of a dropped producer
-//! or consumer stay. Otherwise the sum would fall, which Prometheus takes for a restart.
+//! Producers or consumers with the same labels add up to one series. The series keeps the counts of
+//! a producer or consumer that was dropped. Otherwise the sum would fall, which Prometheus takes
+//! for a restart.
 
 pub mod catalog;
 mod page;
@@ -210,8 +211,8 @@ impl Page {
         }
     }
 
-    /// Adds what all consumers have. The metrics `permits` and `waited` have other names with a
-    /// subscription than without.
+    /// Adds the metrics that consumers have both with and without a subscription. The caller passes
+    /// `permits` and `waited`, since those two metrics have different names in the two cases.
     fn add_deliveries(
         &mut self,
         labels: &str,
