@@ -136,8 +136,10 @@ pub(super) async fn confirm_entry(
     version: u64,
     is_as_before: impl Fn(&Entry) -> bool,
 ) -> Result<(), CoreError> {
-    let again = lake.read_entry(version).await?;
-    if again.is_none_or(|bytes| Entry::parse(&bytes).is_ok_and(|entry| is_as_before(&entry))) {
+    let Some(bytes) = lake.read_entry(version).await? else {
+        return Ok(());
+    };
+    if Entry::parse(&bytes).is_ok_and(|entry| is_as_before(&entry)) {
         return Ok(());
     }
     Err(CoreError::Request {
@@ -169,12 +171,11 @@ impl Fetch {
                 let Self {
                     lake, add, next, ..
                 } = &self;
-                let is_ours = |other: &Add| other.path == add.path && other.rows == add.rows;
+                // The entry of a snapshot's version need not add the file, so it can't confirm it.
                 if !next.is_in_snapshot() {
-                    Box::pin(confirm_entry(lake, next.version, |entry| {
-                        entry.adds.iter().any(is_ours)
-                    }))
-                    .await?;
+                    let is_ours = |other: &Add| other.path == add.path && other.rows == add.rows;
+                    let adds_the_file = |entry: &Entry| entry.adds.iter().any(is_ours);
+                    Box::pin(confirm_entry(lake, next.version, adds_the_file)).await?;
                 }
                 break;
             }
@@ -307,7 +308,8 @@ impl Fetch {
         let deleted = deleted_rows(&self.lake, &self.add).await?;
 
         let decoded_bytes = opened.decoded_bytes();
-        let bytes = file_bytes.max(decoded_bytes.unwrap_or(0).min(u32::MAX.into()) as usize);
+        let capped_decoded_bytes = decoded_bytes.unwrap_or(0).min(u32::MAX.into());
+        let bytes = file_bytes.max(capped_decoded_bytes as usize);
         self.download = Some(Download { bytes, took });
         let max_part_bytes = self.room.decode(decoded_bytes).await;
         let part_bytes =

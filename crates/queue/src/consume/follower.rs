@@ -268,16 +268,13 @@ impl Follower {
                 );
             }
 
+            let earlier_layout = self.replay.as_ref().and_then(Replay::own_layout);
+            let layout = earlier_layout.unwrap_or(&self.tail.layout).clone();
             let fetch = Fetch {
                 lake: self.lake.clone(),
                 anchor: self.anchor.clone(),
                 next,
-                layout: self
-                    .replay
-                    .as_ref()
-                    .and_then(Replay::own_layout)
-                    .unwrap_or(&self.tail.layout)
-                    .clone(),
+                layout,
                 commit_sent_us,
                 committed_ms,
                 discovered_us,

@@ -54,16 +54,17 @@ impl History {
         let mut entries = Entries::new(lake, versions);
         while let Some(read) = entries.next().await? {
             let Ok(Some(entry)) = read.parse() else { break };
-            history.ends.extend(entry.end.map(|end| EndOfStream {
-                version: read.version,
-                ..end
-            }));
+            if let Some(end) = entry.end {
+                let version = read.version;
+                history.ends.push(EndOfStream { version, ..end });
+            }
             for path in &entry.removes {
                 match history.added.take(path) {
                     Some(path) => history.removed.push(path),
                     None => {
                         let keeps_rows = !entry.removes_rows || !entry.adds.is_empty();
-                        history.has_rewritten_older |= entry.commit_id.is_none() && keeps_rows;
+                        let is_by_another_client = entry.commit_id.is_none();
+                        history.has_rewritten_older |= is_by_another_client && keeps_rows;
                     }
                 }
             }

@@ -426,13 +426,9 @@ impl Tail {
             usize::MAX
         };
         let listed = self.lake.list_versions(None, most).await?;
-        let later = listed
-            .iter()
-            .copied()
-            .find(|&version| version > awaited)
-            .unwrap_or(later)
-            .min(later);
-        let later = self.lake.first_of_run(later).await?;
+        let listed_later = listed.iter().find(|&&version| version > awaited);
+        let nearest = listed_later.map_or(later, |&version| version.min(later));
+        let later = self.lake.first_of_run(nearest).await?;
         if later <= awaited {
             return Ok(LogProbe::Late);
         }
@@ -471,9 +467,12 @@ impl Tail {
         let next = self.next;
         let turn = self.probed;
         self.probed += 1;
-        let ahead = (0..PROBES)
-            .map(|doublings| next.saturating_add((1 << doublings) + turn % (1 << doublings)));
-        let mut versions: Vec<_> = known.into_iter().chain([next]).chain(ahead).collect();
+        let mut versions = vec![next];
+        versions.extend(known);
+        for doublings in 0..PROBES {
+            let distance = 1 << doublings;
+            versions.push(next.saturating_add(distance + turn % distance));
+        }
         versions.sort_unstable();
         versions.dedup();
         let is_there = |version| async move {

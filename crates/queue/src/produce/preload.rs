@@ -100,9 +100,9 @@ pub(crate) async fn preload(
     let mut checkpoints = 0;
     let mut done = before;
     while done < last {
-        let stretch =
-            next_due(done, options.checkpoint_interval).unwrap_or(done - done % STRETCH + STRETCH);
-        let until = stretch.min(last);
+        let next_checkpoint = next_due(done, options.checkpoint_interval);
+        let end_of_stretch = done - done % STRETCH + STRETCH;
+        let until = next_checkpoint.unwrap_or(end_of_stretch).min(last);
         let messages = (done + 1..=until).map_while(|version| Some((version, message()?)));
         let versions = futures::stream::iter(messages).map(|(version, message)| {
             let number = version - before - 1;

@@ -317,9 +317,10 @@ impl File {
     ) {
         let all = self.first.offset()..self.first.skip(self.messages).offset();
         // If the keys were not read, all cursors agree on this file, so only slot 0 is counted.
-        let only = subscription_type
-            .slot_of_file(self.first)
-            .or(self.slots.is_none().then_some(0));
+        let only = match subscription_type.slot_of_file(self.first) {
+            None if self.slots.is_none() => Some(0),
+            slot => slot,
+        };
         for (&slot, cursor) in cursors {
             if only.is_some_and(|only| only != slot) {
                 continue;
@@ -532,14 +533,18 @@ impl Reader {
         if matches!(file, Ok(None)) {
             file = decode(self.layout_at(first.version).await?).await?;
         }
-        file.unwrap_or(Some(nothing)).ok_or_else(|| {
-            let problem = format!(
-                "a data file of version {} doesn't fit the schema; a consumer of that version \
-                 names the cause",
-                first.version
-            );
-            lake.cannot("count the backlog of", problem)
-        })
+        match file {
+            Ok(Some(file)) => Ok(file),
+            Err(_damage) => Ok(nothing),
+            Ok(None) => {
+                let problem = format!(
+                    "a data file of version {} doesn't fit the schema; a consumer of that version \
+                     names the cause",
+                    first.version
+                );
+                Err(lake.cannot("count the backlog of", problem))
+            }
+        }
     }
 
     /// The layout by which a consumer reads the files of a version. It takes many requests to find.

@@ -29,18 +29,14 @@ pub(crate) fn seek_subscription<'a>(
     name: &'a SubscriptionName,
     start: Start,
 ) -> BoxFuture<'a, Result<Position, CoreError>> {
-    match start {
-        Start::Version(version) => seek_position(lake, name, Position::of_version(version)),
-        start => Box::pin(seek(
-            lake,
-            name,
-            ConsumerOptions {
-                start,
-                ..ConsumerOptions::default()
-            },
-            None,
-        )),
+    if let Start::Version(version) = start {
+        return seek_position(lake, name, Position::of_version(version));
     }
+    let options = ConsumerOptions {
+        start,
+        ..ConsumerOptions::default()
+    };
+    Box::pin(seek(lake, name, options, None))
 }
 
 /// Moves the cursor to the beginning of a snapshot of the latest version.
@@ -48,16 +44,12 @@ pub(crate) fn seek_snapshot<'a>(
     lake: &'a Lake,
     name: &'a SubscriptionName,
 ) -> BoxFuture<'a, Result<Position, CoreError>> {
-    Box::pin(seek(
-        lake,
-        name,
-        ConsumerOptions {
-            from_snapshot: true,
-            with_earlier_ends: false,
-            ..at_latest()
-        },
-        None,
-    ))
+    let options = ConsumerOptions {
+        from_snapshot: true,
+        with_earlier_ends: false,
+        ..at_latest()
+    };
+    Box::pin(seek(lake, name, options, None))
 }
 
 /// Moves the cursor to the position of a message, or to a position between messages.
@@ -139,21 +131,16 @@ async fn is_in_its_version(lake: &Lake, position: Position) -> Result<bool, Core
         file,
         message,
     } = position;
-    let (first, files) = match position.snapshot_order() {
-        Some(order) => (
-            Position::of_snapshot(version, order).file,
-            live_files(lake, version, order).await?,
-        ),
-        None => (
-            0,
-            lake.read_backlog_entry(version)
-                .await?
-                .parse()?
-                .map(|entry| entry.adds)
-                .unwrap_or_default(),
-        ),
+    let mut index = file as usize;
+    let files = if let Some(order) = position.snapshot_order() {
+        // The files of a snapshot aren't numbered from 0.
+        index -= Position::of_snapshot(version, order).file as usize;
+        live_files(lake, version, order).await?
+    } else {
+        let entry = lake.read_backlog_entry(version).await?.parse()?;
+        entry.map(|entry| entry.adds).unwrap_or_default()
     };
-    let index = (file - first) as usize;
+
     Ok(match files.get(index) {
         // The message's index must also fit into an offset, even if the number of rows is unknown.
         Some(add) => {
@@ -171,13 +158,8 @@ pub(crate) fn delete_subscription<'a>(
 ) -> BoxFuture<'a, Result<(), CoreError>> {
     Box::pin(async move {
         let before = read(lake, name).await?.state;
-        replace(
-            lake,
-            name,
-            &before,
-            State::deleted(before.subscription_type),
-        )
-        .await
+        let deleted = State::deleted(before.subscription_type);
+        replace(lake, name, &before, deleted).await
     })
 }
 

@@ -53,6 +53,7 @@ pub(crate) async fn slowest_subscription(
         let object = cursor_object(lake, &name);
         let cursor = object.read_or_fence(State::deleted(Default::default()));
         let Some(cursor) = lake.store().unless_full(cursor).await else {
+            // The store is full, and the cursor is unknown. So retention must keep everything.
             return Ok(Some((Position::default(), name)));
         };
         let (mut cursor, _) = cursor.map_err(failed)?;
@@ -60,12 +61,10 @@ pub(crate) async fn slowest_subscription(
         if cursor.state.is_deleted || (cursor.holder.is_none() && cursor.state.slots.is_empty()) {
             continue;
         }
-        if !is_registered {
-            lake.store()
-                .unless_full(register(lake, &name))
-                .await
-                .transpose()
-                .map_err(failed)?;
+        if !is_registered
+            && let Some(registered) = lake.store().unless_full(register(lake, &name)).await
+        {
+            registered.map_err(failed)?;
         }
         take_from_members(lake, &name, &mut cursor.state)
             .await

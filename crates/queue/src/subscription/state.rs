@@ -356,19 +356,19 @@ impl State {
             }
             Content::Bytes | Content::Any => self.rows_are_chosen,
         };
+        if !differs {
+            return Ok(());
+        }
+
         let existing = if self.has_rows {
             "rows"
         } else {
             "the bytes in `data`"
         };
-        if differs {
-            Err(CoreError::OtherContent {
-                name: name.clone(),
-                existing,
-            })
-        } else {
-            Ok(())
-        }
+        Err(CoreError::OtherContent {
+            name: name.clone(),
+            existing,
+        })
     }
 
     /// Whether this member owns any slot.

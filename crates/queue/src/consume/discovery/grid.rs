@@ -17,7 +17,10 @@ const FEWEST_COMMITS: usize = 3;
 const ANCHORS: usize = 5;
 
 #[derive(Debug, Default)]
-pub(super) struct Grid(VecDeque<Sent>);
+pub(super) struct Grid {
+    /// The latest commits, the newest first.
+    commits: VecDeque<Sent>,
+}
 
 /// When the next commit is sent.
 #[derive(Clone, Copy, Debug)]
@@ -38,51 +41,47 @@ fn eighths<const N: usize>(values: impl Iterator<Item = f64>, eighths: [usize; N
 
 impl Grid {
     pub(super) fn push(&mut self, sent: Sent) {
-        self.0.truncate(COMMITS - 1);
-        self.0.push_front(sent);
+        self.commits.truncate(COMMITS - 1);
+        self.commits.push_front(sent);
     }
 
     pub(super) fn last(&self) -> Option<&Sent> {
-        self.0.front()
+        self.commits.front()
     }
 
     /// The mean time between two commits; `None` while there were too few to tell if they have a
     /// grid.
     pub(super) fn mean_gap_ns(&self) -> Option<f64> {
-        if self.0.len() < FEWEST_COMMITS {
+        if self.commits.len() < FEWEST_COMMITS {
             return None;
         }
-        let last = self.0.front()?;
-        let first = self.0.back()?;
-        Some((last.at_ns - first.at_ns) / (self.0.len() - 1) as f64)
+        let last = self.commits.front()?;
+        let first = self.commits.back()?;
+        Some((last.at_ns - first.at_ns) / (self.commits.len() - 1) as f64)
     }
 
     /// Predicts the next commit; `None` if the commits are irregular.
     pub(super) fn due(&self) -> Option<Due> {
-        if self.0.len() < FEWEST_COMMITS {
+        if self.commits.len() < FEWEST_COMMITS {
             return None;
         }
         let last = self.last()?;
-        let pairs = self.0.iter().zip(self.0.iter().skip(1));
+        let pairs = self.commits.iter().zip(self.commits.iter().skip(1));
         let gaps = pairs.map(|(later, earlier)| later.sealed_ns - earlier.sealed_ns);
         let [short_ns, period_ns, long_ns] = eighths(gaps, [2, 4, 6]);
         if long_ns - short_ns >= period_ns / 3.0 {
             return None;
         }
-        let [delay_ns, late_ns] = eighths(
-            self.0.iter().map(|sent| sent.at_ns - sent.sealed_ns),
-            [4, 7],
-        );
-        // Each recent batch predicts the first point of its own grid after the last batch. A batch
-        // that was closed up to a quarter of a period early counts for the point that it
-        // anticipated.
-        let turns = |sent: &Sent| ((last.sealed_ns - sent.sealed_ns) / period_ns + 1.25).floor();
-        let by_each = self
-            .0
-            .iter()
-            .take(ANCHORS)
-            .map(|sent| sent.sealed_ns + turns(sent) * period_ns);
-        let [sealed_ns] = eighths(by_each, [4]);
+        let delays = self.commits.iter().map(|sent| sent.at_ns - sent.sealed_ns);
+        let [delay_ns, late_ns] = eighths(delays, [4, 7]);
+
+        // From each recent batch, step whole periods to the first time after the last batch. The
+        // extra quarter skips a time for which the last batch was closed a little early.
+        let predictions = self.commits.iter().take(ANCHORS).map(|sent| {
+            let periods = ((last.sealed_ns - sent.sealed_ns) / period_ns + 1.25).floor();
+            sent.sealed_ns + periods * period_ns
+        });
+        let [sealed_ns] = eighths(predictions, [4]);
         Some(Due {
             at_ns: sealed_ns + delay_ns,
             spread_ns: late_ns - delay_ns + long_ns - period_ns,

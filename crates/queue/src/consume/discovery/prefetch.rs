@@ -98,15 +98,18 @@ impl Prefetch {
         let lake = self.lake.clone();
         let Created { key, size } = object.clone();
         // Dropping the set ends the download.
-        let mut get = tokio::task::JoinSet::new();
-        get.spawn(async move { lake.read_data_file(&key, size).await });
-        let body = async move { get.join_next().await?.ok()?.ok()? }
-            .boxed()
-            .shared();
+        let mut download = tokio::task::JoinSet::new();
+        download.spawn(async move { lake.read_data_file(&key, size).await });
+        let body = async move {
+            match download.join_next().await {
+                Some(Ok(Ok(file))) => file,
+                _ => None,
+            }
+        };
         self.files.push(File {
             object,
             after_version: self.version,
-            body,
+            body: body.boxed().shared(),
         });
         true
     }
@@ -139,9 +142,10 @@ impl Prefetch {
         } else {
             1
         };
-        let pays = self.in_a_row >= ALONE_AFTER && self.lake.store().usual_get() >= Some(SLOW_GET);
+        let is_only_producer = self.in_a_row >= ALONE_AFTER;
+        let is_worth_guessing = is_only_producer && self.lake.store().usual_get() >= Some(SLOW_GET);
         self.predicted = None;
-        if pays
+        if is_worth_guessing
             && let Some(last) = add.origin
             && add.path == predictable_name(last.by, last.first_seq)
         {

@@ -183,24 +183,35 @@ fn age(text: &str) -> Option<Duration> {
     // The length of the previous unit, in seconds.
     let mut larger = f64::INFINITY;
     while !rest.is_empty() {
-        let (number, after) = rest.split_at(rest.find(|c: char| !c.is_ascii_digit() && c != '.')?);
+        let number_end = rest.find(|c: char| !c.is_ascii_digit() && c != '.')?;
+        let (number, after) = rest.split_at(number_end);
         let after = after.trim_start();
-        let (unit, after) = after.split_at(
-            after
-                .find(|c: char| !c.is_ascii_alphabetic())
-                .unwrap_or(after.len()),
-        );
+        let unit_end = after.find(|c: char| !c.is_ascii_alphabetic());
+        let (unit, after) = after.split_at(unit_end.unwrap_or(after.len()));
         // A capital `M` means minutes only after a larger unit, since `1M` alone may mean a month.
-        let is_it =
-            |name: &&str| unit.eq_ignore_ascii_case(name) && (unit != "M" || larger.is_finite());
-        let (_, factor) = UNITS
-            .iter()
-            .find(|(names, factor)| *factor < larger && names.iter().any(is_it))?;
-        seconds += number.parse::<f64>().ok()? * factor;
-        larger = *factor;
+        if unit == "M" && larger.is_infinite() {
+            return None;
+        }
+        let unit_seconds = seconds_of_unit(unit)?;
+        if unit_seconds >= larger {
+            return None;
+        }
+
+        seconds += number.parse::<f64>().ok()? * unit_seconds;
+        larger = unit_seconds;
         rest = after.trim_start();
     }
     Duration::try_from_secs_f64(seconds).ok()
+}
+
+/// The length of the unit with this name, in any letter case.
+fn seconds_of_unit(unit: &str) -> Option<f64> {
+    for (names, seconds) in UNITS {
+        if names.iter().any(|name| unit.eq_ignore_ascii_case(name)) {
+            return Some(seconds);
+        }
+    }
+    None
 }
 
 impl fmt::Display for StartAt {

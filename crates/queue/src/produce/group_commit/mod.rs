@@ -262,7 +262,10 @@ impl GroupCommit {
         self.hints = None;
         let tip = self.tip.get().version;
         let versions = tip.saturating_sub(MAX_VERSIONS_AGO).max(self.read_after)..=tip;
-        let is_new = |origin: Origin| Some(&origin.first_seq) >= self.next_seqs.get(&origin.by);
+        let is_new = |origin: Origin| match self.next_seqs.get(&origin.by) {
+            Some(&next_seq) => origin.first_seq >= next_seq,
+            None => true,
+        };
         let gathered = self.gatherer.gather(own, versions).await?;
         self.others
             .extend(gathered.filter(|file| is_new(file.origin)).cloned());

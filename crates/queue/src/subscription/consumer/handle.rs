@@ -153,11 +153,13 @@ impl SubscriptionHandle {
     /// this consumer gets them if those members crash.
     pub(crate) async fn is_acknowledged_through(&self, version: u64) -> Result<bool, CoreError> {
         let is_own_done = self.mark_delete_position().version > version;
-        if !self.owner.options.subscription_type.has_members()
-            || !(is_own_done || self.is_standby())
-        {
+        if !self.owner.options.subscription_type.has_members() {
             return Ok(is_own_done);
         }
+        if !is_own_done && !self.is_standby() {
+            return Ok(false);
+        }
+
         self.save().await?;
         Ok(self.saved_mark_delete().await?.version > version)
     }

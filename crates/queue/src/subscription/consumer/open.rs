@@ -152,10 +152,8 @@ impl Subscription {
     async fn begin(&mut self, id: Uuid, before: State) -> Result<(), CoreError> {
         let shared = self.owner.clone();
         if shared.options.subscription_type.has_members() {
-            self.membership
-                .insert(Membership::join(&shared, id).await?)
-                .settle()
-                .await;
+            let membership = Membership::join(&shared, id).await?;
+            self.membership.insert(membership).settle().await;
             return Ok(());
         }
         let is_new = before.slots.is_empty();

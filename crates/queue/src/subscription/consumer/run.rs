@@ -381,9 +381,8 @@ impl Subscription {
 
     async fn add_last_dead_letters(&mut self) -> Result<(), CoreError> {
         let refused = self.owner.schedule.lock().bury_refused();
-        if (!self.dead_letters.are_waiting() && refused.is_empty())
-            || self.owner.lease.is_over().is_some()
-        {
+        let has_dead_letters = self.dead_letters.are_waiting() || !refused.is_empty();
+        if !has_dead_letters || self.owner.lease.is_over().is_some() {
             return Ok(());
         }
         // Save first, since the table of dead letters may be what fails or hangs.

@@ -24,6 +24,15 @@ use crate::error::CoreError;
 /// A longer reason is cut, since each dead letter of a batch has a copy.
 const MAX_REASON_BYTES: usize = 16 << 10;
 
+/// Cuts a reason to at most [`MAX_REASON_BYTES`], between two characters.
+fn truncate_reason(reason: &str) -> Arc<str> {
+    let mut end = MAX_REASON_BYTES.min(reason.len());
+    while !reason.is_char_boundary(end) {
+        end -= 1;
+    }
+    reason[..end].into()
+}
+
 #[derive(Debug)]
 pub(super) struct DeadLetters {
     owner: Arc<Owner>,
@@ -51,17 +60,12 @@ impl DeadLetters {
     /// Queues runs for the dead-letter table. `reason` is `None` if they exceeded
     /// `max_redeliveries`.
     pub(super) fn queue(&self, runs: Vec<Messages>, reason: Option<&str>) {
-        let reason: Option<Arc<str>> = reason.map(|reason| {
-            let end =
-                (0..=MAX_REASON_BYTES.min(reason.len())).rfind(|end| reason.is_char_boundary(*end));
-            reason[..end.unwrap_or(0)].into()
+        let reason = reason.map(truncate_reason);
+        let dead = runs.into_iter().map(|messages| Dead {
+            messages,
+            reason: reason.clone(),
         });
-        self.waiting
-            .lock()
-            .extend(runs.into_iter().map(|messages| Dead {
-                messages,
-                reason: reason.clone(),
-            }));
+        self.waiting.lock().extend(dead);
         self.has_more.notify_one();
     }
 

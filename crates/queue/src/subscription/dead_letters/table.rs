@@ -87,6 +87,17 @@ struct Names {
 }
 
 impl Names {
+    fn new(subscription: &SubscriptionName, origin: &Lake, seeks: u64) -> Self {
+        let table_id = origin.table_id().unwrap_or_default();
+        let prefix = format!("{subscription}/{table_id}/");
+        let suffix = if seeks == 0 {
+            String::new()
+        } else {
+            format!("/{seeks}")
+        };
+        Self { prefix, suffix }
+    }
+
     fn txn(&self, position: Position) -> Txn {
         let Position {
             version,
@@ -181,18 +192,7 @@ impl Table {
                 checked => checked?,
             }
         }
-        let names = Names {
-            prefix: format!(
-                "{}/{}/",
-                self.subscription,
-                self.origin.table_id().unwrap_or_default()
-            ),
-            suffix: if seeks == 0 {
-                String::new()
-            } else {
-                format!("/{seeks}")
-            },
-        };
+        let names = Names::new(&self.subscription, &self.origin, seeks);
         loop {
             // The table is opened again after a call that failed or was cancelled, which may have
             // added its letters.
@@ -267,12 +267,12 @@ impl Table {
         let file = (path.as_str(), size, positions.len() as u64);
         let (version, of_others) =
             append_once(&self.lake, &mut table.committer, transactions, file).await?;
-        table.letters.extend(
-            of_others
-                .iter()
-                .filter_map(|app_id| table.names.position(app_id))
-                .chain(positions),
-        );
+        for app_id in &of_others {
+            if let Some(position) = table.names.position(app_id) {
+                table.letters.insert(position);
+            }
+        }
+        table.letters.extend(positions);
         self.checkpoints.committed(version);
         Ok(())
     }

@@ -46,10 +46,10 @@ fn free_slots(assignment: &mut State, members: &BTreeMap<Uuid, MemberState>) {
                 Some(newer) => newer.owner.is_some(),
                 // If the owner has saved no record, a crash of its predecessor still counts too.
                 None => {
-                    record.was_left
-                        || members
-                            .get(&owner)
-                            .is_none_or(|member| !member.state.is_closed)
+                    let has_closed = members
+                        .get(&owner)
+                        .is_some_and(|member| member.state.is_closed);
+                    record.was_left || !has_closed
                 }
             };
             if let Some(newer) = of_owner {
@@ -262,13 +262,10 @@ mod tests {
             let mut members = Members::default();
             members.join(9);
             for (number, slow, joins) in steps {
-                match joins {
-                    true => members.join(number),
-                    false => {
-                        if let Some(member) = members.0.get_mut(&Uuid::from_u128(number.into())) {
-                            member.is_gone = true;
-                        }
-                    }
+                if joins {
+                    members.join(number);
+                } else if let Some(member) = members.0.get_mut(&Uuid::from_u128(number.into())) {
+                    member.is_gone = true;
                 }
                 assign(&mut assignment, &members.0);
                 members.0.retain(|_, member| !member.is_gone);
