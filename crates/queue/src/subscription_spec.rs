@@ -44,6 +44,16 @@ impl fmt::Display for SubscriptionName {
 }
 
 /// Who gets the messages of a subscription.
+///
+/// ```no_run
+/// # async fn f(queue: s3mq_queue::Queue) -> Result<(), s3mq_queue::Error> {
+/// use s3mq_queue::SubscriptionType;
+///
+/// // Each worker that opens this subscription gets a share of the messages.
+/// let billing = queue.subscription("billing").subscription_type(SubscriptionType::Shared);
+/// let worker = billing.open().await?;
+/// # Ok(()) }
+/// ```
 #[derive(
     Clone,
     Copy,
@@ -60,6 +70,7 @@ impl fmt::Display for SubscriptionName {
 #[cfg_attr(feature = "clap", value(rename_all = "snake_case"))]
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
+#[schemars(description = "Who gets the messages of a subscription.")]
 pub enum SubscriptionType {
     /// One consumer, in order; a second one is refused
     #[default]

@@ -50,6 +50,16 @@ pub enum StartAt {
 }
 
 /// What a [`StartAt`] means in a table.
+///
+/// ```no_run
+/// # async fn f(lake: s3mq_queue::Lake) -> Result<(), s3mq_queue::QueueError> {
+/// use std::time::Duration;
+/// use s3mq_queue::StartAt;
+///
+/// let resolved = StartAt::Age(Duration::from_secs(3600)).resolve(&lake).await?;
+/// println!("the last hour begins at {:?}", resolved.start);
+/// # Ok(()) }
+/// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ResolvedStart {
@@ -60,6 +70,18 @@ pub struct ResolvedStart {
 }
 
 /// The oldest version of a log that doesn't go back to the requested time.
+///
+/// ```no_run
+/// # async fn f(lake: s3mq_queue::Lake) -> Result<(), s3mq_queue::QueueError> {
+/// use std::time::Duration;
+/// use s3mq_queue::StartAt;
+///
+/// let resolved = StartAt::Age(Duration::from_secs(86_400)).resolve(&lake).await?;
+/// if let Some(oldest) = resolved.before_oldest {
+///     println!("the log covers less than a day, from version {}", oldest.version);
+/// }
+/// # Ok(()) }
+/// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct BeforeOldest {
