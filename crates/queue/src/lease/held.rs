@@ -5,23 +5,25 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use object_store::UpdateVersion;
 use object_store::path::Path;
 use s3mq_clock::boottime_ns;
 use tokio::sync::{mpsc, oneshot, watch::Sender};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::cancelled::spawn_release;
-use super::{DELETER, LeaseObject, LeaseState, RENEWALS, Record, Taken, Watch, WriteOutcome};
+use super::take::Taken;
+use super::{DELETER, LeaseObject, LeaseState, RENEWALS, Record, Watch, WriteOutcome};
 use crate::error::CoreError;
 use crate::storage::{MAX_BACKOFF, Store};
 
-/// The extra time for a holder's last writes. It is long enough for a retry that is in its longest
-/// pause, and the writes after it.
+/// The extra time for a holder's last writes. It covers the longest pause before a retry, and the
+/// writes after that pause.
 const LAST_TRY: Duration = Duration::from_secs(2);
 
 impl<T: LeaseState> Taken<T> {
-    /// Renews the lease from now on. At each interval `every`, the result of `state` is saved if it
-    /// has changed.
+    /// Renews the lease from now on, in a task. The task calls `state` at the interval `every`, and
+    /// saves the result if it has changed.
     pub(crate) fn keep(mut self, every: Duration, state: impl Fn() -> T + Send + 'static) -> Lease {
         self.guard.held = None;
         tracing::debug!(
@@ -31,7 +33,7 @@ impl<T: LeaseState> Taken<T> {
             "took a lease"
         );
         let ends_ns = AtomicU64::new(self.sent_ns + self.record.duration().as_nanos() as u64);
-        let held = Arc::new(LeaseStatus {
+        let status = Arc::new(LeaseStatus {
             ends_ns,
             has_ended: AtomicBool::new(false),
             over: Sender::new(None),
@@ -41,31 +43,41 @@ impl<T: LeaseState> Taken<T> {
         let generation = self.record.generation;
         let key = self.object.key.clone();
         let (requests, requested) = mpsc::unbounded_channel();
-        tokio::spawn(self.renew(every, state, held.clone(), requested));
+        let renewer = Renewer {
+            object: self.object,
+            record: self.record,
+            version: self.version,
+            status: status.clone(),
+        };
+        tokio::spawn(renewer.run(every, state, requested));
         Lease {
             key,
             generation,
-            held,
+            status,
             requests,
             is_released_on_drop: false,
         }
     }
+}
 
+/// The state of the task that renews a lease. All of the holder's writes go through this task.
+struct Renewer<T> {
+    object: LeaseObject<T>,
+    /// The record of the last successful write. Its `renewal` counts failed writes too.
+    record: Record<T>,
+    version: UpdateVersion,
+    status: Arc<LeaseStatus>,
+}
+
+impl<T: LeaseState> Renewer<T> {
     /// Renews the lease until it is given back, abandoned or taken over.
-    async fn renew(
-        self,
+    async fn run(
+        mut self,
         every: Duration,
         state: impl Fn() -> T + Send,
-        held: Arc<LeaseStatus>,
         mut requested: mpsc::UnboundedReceiver<Request>,
     ) {
-        let Self {
-            object,
-            mut record,
-            mut version,
-            ..
-        } = self;
-        let duration = record.duration();
+        let duration = self.record.duration();
         let every = every.min(duration / RENEWALS);
         let mut due = Instant::now() + duration / RENEWALS;
         loop {
@@ -78,74 +90,37 @@ impl<T: LeaseState> Taken<T> {
                 },
                 () = sleep_until(due.min(Instant::now() + every)) => None,
             };
-            if held.over.borrow().is_some() {
+            if self.status.over.borrow().is_some() {
                 return;
             }
 
             // All requests that are waiting share one write.
             let mut answers = Vec::new();
             let mut is_released = false;
-            while let Some(Request { is_release, answer }) = request {
-                is_released |= is_release;
+            while let Some(Request { kind, answer }) = request {
+                is_released |= kind == WriteKind::Release;
                 answers.push(answer);
                 request = requested.try_recv().ok();
             }
-            let next = Record {
-                holder: if is_released {
-                    None
-                } else {
-                    record.holder.clone()
-                },
-                renewal: record.renewal + 1,
+            let mut next = Record {
+                renewal: self.record.renewal + 1,
                 state: state(),
-                ..record.clone()
+                ..self.record.clone()
             };
+            if is_released {
+                next.holder = None;
+            }
             let is_due = !answers.is_empty() || Instant::now() >= due;
-            if !is_due && next.state == record.state {
+            if !is_due && next.state == self.record.state {
                 continue;
             }
-            debug_assert!(
-                record.holder.is_some(),
-                "a released lease is never written again"
-            );
 
-            let sent_ns = boottime_ns();
-            let unanswered = object.store.availability().unanswered();
-            // Once the lease has run out, the object may have been deleted, and some stores would
-            // let the PUT bring it back.
-            let is_gone =
-                sent_ns >= held.ends_ns.load(SeqCst) && matches!(object.read().await, Ok(None));
-            let outcome = if is_gone {
-                Ok(WriteOutcome::deleted(&record))
-            } else {
-                object.write(&next, version.clone()).await
-            };
-            let written = match outcome {
-                Ok(WriteOutcome::Written(new_version)) => {
-                    held.log_if_late(&object.key);
-                    held.renewed(sent_ns, duration);
-                    record = next;
-                    version = new_version;
-                    if is_released {
-                        tracing::debug!(key = %object.key, "released a lease");
-                        held.end(CoreError::LeaseEnded(object.key.clone()));
-                    }
-                    Ok(())
-                }
-                Ok(WriteOutcome::Superseded(current)) => {
-                    let successor = object.successor(&current, unanswered);
-                    Err(held.taken_over(&object.key, record.generation, successor))
-                }
-                Err(error) => {
-                    if held.failure.borrow().is_none() {
-                        tracing::warn!("{} could not be renewed: {error}", object.key);
-                    }
-                    // The PUT may have been applied. The next attempt must not take that write for
-                    // its own.
-                    record.renewal = next.renewal;
-                    Err(error)
-                }
-            };
+            let written = self.write(next).await;
+            if is_released && written.is_ok() {
+                let key = &self.object.key;
+                tracing::debug!(%key, "released a lease");
+                self.status.end(CoreError::LeaseEnded(key.clone()));
+            }
 
             let pause = if written.is_ok() {
                 duration / RENEWALS
@@ -155,23 +130,75 @@ impl<T: LeaseState> Taken<T> {
                 every.min(MAX_BACKOFF)
             };
             due = Instant::now() + pause;
-            held.failure.send_replace(written.clone().err());
+            self.status.failure.send_replace(written.clone().err());
             for answer in answers {
                 // The caller may have stopped waiting.
                 let _ = answer.send(written.clone());
             }
-            if is_released || held.over.borrow().is_some() {
+            if is_released || self.status.over.borrow().is_some() {
                 return;
+            }
+        }
+    }
+
+    /// Writes the next record. Extends the lease on success, and ends it if it was taken over.
+    async fn write(&mut self, next: Record<T>) -> Result<(), CoreError> {
+        debug_assert!(
+            self.record.holder.is_some(),
+            "a released lease is never written again"
+        );
+        let object = &self.object;
+        let status = &self.status;
+        let sent_ns = boottime_ns();
+        let unanswered = object.store.availability().unanswered();
+
+        // Once the lease has run out, the object may have been deleted, and some stores would
+        // let the PUT bring it back.
+        let has_run_out = sent_ns >= status.ends_ns.load(SeqCst);
+        let is_gone = has_run_out && matches!(object.read().await, Ok(None));
+        let outcome = if is_gone {
+            Ok(WriteOutcome::deleted(&self.record))
+        } else {
+            object.write(&next, self.version.clone()).await
+        };
+
+        match outcome {
+            Ok(WriteOutcome::Written(version)) => {
+                status.log_if_late(&object.key);
+                status.renewed(sent_ns, next.duration());
+                self.record = next;
+                self.version = version;
+                Ok(())
+            }
+            Ok(WriteOutcome::Superseded(current)) => {
+                let successor = object.describe_successor(&current, unanswered);
+                Err(status.taken_over(&object.key, self.record.generation, successor))
+            }
+            Err(error) => {
+                if status.failure.borrow().is_none() {
+                    tracing::warn!("{} could not be renewed: {error}", object.key);
+                }
+                // The PUT may have been applied. The next write gets a higher number, so that it
+                // can't mistake this PUT's record for its own.
+                self.record.renewal = next.renewal;
+                Err(error)
             }
         }
     }
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum WriteKind {
+    /// Saves the state and keeps the lease.
+    Renewal,
+    /// Saves the state and gives the lease back.
+    Release,
+}
+
 /// Asks the renewing task to write the object now.
 #[derive(Debug)]
 struct Request {
-    /// Whether the write gives the lease back.
-    is_release: bool,
+    kind: WriteKind,
     answer: oneshot::Sender<Result<(), CoreError>>,
 }
 
@@ -180,7 +207,7 @@ struct Request {
 pub struct Lease {
     key: Path,
     generation: u64,
-    held: Arc<LeaseStatus>,
+    status: Arc<LeaseStatus>,
     requests: mpsc::UnboundedSender<Request>,
     is_released_on_drop: bool,
 }
@@ -192,7 +219,7 @@ impl Drop for Lease {
         }
         let (answer, answered) = oneshot::channel();
         let release = Request {
-            is_release: true,
+            kind: WriteKind::Release,
             answer,
         };
         if self.requests.send(release).is_ok() {
@@ -201,6 +228,7 @@ impl Drop for Lease {
     }
 }
 
+/// What the renewing task shares with the [`Lease`].
 #[derive(Debug)]
 struct LeaseStatus {
     /// When the lease runs out, on the boot-time clock.
@@ -249,7 +277,8 @@ impl LeaseStatus {
 }
 
 impl Lease {
-    /// A lease that is shorter than a request runs out before its renewal is answered.
+    /// The shortest lease that makes sense. A lease that is shorter than a request runs out before
+    /// its renewal is answered.
     pub(crate) const MIN_DURATION: Duration = Duration::from_millis(100);
 
     /// Warns of a lease that is too short, for the released entry points that accept any duration.
@@ -273,8 +302,10 @@ impl Lease {
             Self::warn_if_short(duration);
             let object = LeaseObject::<()>::new(store, key);
             let mut watch = Watch::default();
-            let taken = object.take(&mut watch, holder, duration, |_| Ok(()));
-            Ok(taken.await?.keep(duration, || ()))
+            let taken = object
+                .take(&mut watch, holder, duration, |_| Ok(()))
+                .await?;
+            Ok(taken.keep(duration, || ()))
         })
     }
 
@@ -293,64 +324,62 @@ impl Lease {
 
     /// Whether the lease is held, as far as this process knows.
     pub fn is_held(&self) -> bool {
-        !self.held.has_ended.load(SeqCst) && boottime_ns() < self.held.ends_ns.load(SeqCst)
+        !self.status.has_ended.load(SeqCst) && boottime_ns() < self.status.ends_ns.load(SeqCst)
     }
 
     /// Why the lease has ended; `None` if it hasn't.
     pub(crate) fn is_over(&self) -> Option<CoreError> {
-        self.held.over.borrow().clone()
+        self.status.over.borrow().clone()
     }
 
     /// Why the last write failed, after all its retries; `None` if it didn't.
     pub(crate) fn failure(&self) -> Option<CoreError> {
-        self.held.failure.borrow().clone()
+        self.status.failure.borrow().clone()
     }
 
-    /// Runs the last writes of a holder. If renewals have failed already, the store has had its
-    /// time, and the writes get [`LAST_TRY`] more.
+    /// Runs the last writes of a holder. Once a renewal has failed after all its retries, the
+    /// writes get only [`LAST_TRY`] more, so that the holder doesn't wait for the store twice.
     pub(crate) async fn last_writes(
         &self,
         writes: impl Future<Output = Result<(), CoreError>>,
     ) -> Result<(), CoreError> {
-        let given_up = async {
-            loop {
-                let _ = self
-                    .held
-                    .failure
-                    .subscribe()
-                    .wait_for(Option::is_some)
-                    .await;
-                sleep(LAST_TRY).await;
-                if let Some(failure) = self.failure() {
-                    return failure;
-                }
-            }
-        };
         tokio::select! {
             biased;
             written = writes => written,
-            failure = given_up => Err(failure),
+            failure = self.lasting_failure() => Err(failure),
+        }
+    }
+
+    /// Waits until a write has failed and the lease still has a failure [`LAST_TRY`] later.
+    async fn lasting_failure(&self) -> CoreError {
+        let mut failures = self.status.failure.subscribe();
+        loop {
+            let _ = failures.wait_for(Option::is_some).await;
+            sleep(LAST_TRY).await;
+            if let Some(failure) = self.failure() {
+                return failure;
+            }
         }
     }
 
     /// How often the object was written.
     pub(crate) fn writes(&self) -> u64 {
-        self.held.writes.load(SeqCst)
+        self.status.writes.load(SeqCst)
     }
 
     /// Saves the state. It is durable when this returns.
     pub(crate) async fn flush(&self) -> Result<(), CoreError> {
-        self.write(false).await
+        self.write(WriteKind::Renewal).await
     }
 
     /// Saves the state and gives the lease back.
     pub(crate) async fn end(&self) -> Result<(), CoreError> {
-        self.write(true).await
+        self.write(WriteKind::Release).await
     }
 
-    async fn write(&self, is_release: bool) -> Result<(), CoreError> {
+    async fn write(&self, kind: WriteKind) -> Result<(), CoreError> {
         let (answer, answered) = oneshot::channel();
-        let _ = self.requests.send(Request { is_release, answer });
+        let _ = self.requests.send(Request { kind, answer });
         match answered.await {
             Ok(written) => written,
             // The renewing task has ended.
@@ -374,18 +403,21 @@ impl Lease {
         });
     }
 
+    /// Ends the lease. If it has ended already, the first reason stays.
     fn stop(&self, why: CoreError) {
-        self.held.has_ended.store(true, SeqCst);
-        self.held.over.send_if_modified(|over| {
-            let is_held = over.is_none();
-            over.get_or_insert(why);
-            is_held
+        self.status.has_ended.store(true, SeqCst);
+        self.status.over.send_if_modified(|over| {
+            if over.is_some() {
+                return false;
+            }
+            *over = Some(why);
+            true
         });
     }
 
     /// Waits until another process takes the lease over, and returns that process's `holder`.
     pub async fn superseded(&self) -> String {
-        let mut over = self.held.over.subscribe();
+        let mut over = self.status.over.subscribe();
         loop {
             if let Some(CoreError::Superseded { holder, .. }) = over.borrow_and_update().clone() {
                 return holder;
@@ -400,7 +432,7 @@ impl Lease {
     /// Gives the lease back, unless another process has taken it over. The object stays: an
     /// unconditional DELETE might remove another holder's lease.
     pub async fn release(self) {
-        // An error was logged, and the lease runs out.
+        // If the write fails, the renewing task logs the error, and the lease runs out.
         let _ = self.end().await;
     }
 }

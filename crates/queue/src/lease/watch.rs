@@ -1,11 +1,13 @@
-//! Decides when another process's lease has run out. Trouble of the store isn't the holder's
-//! failure, and reads may work while writes don't. So once a renewal is overdue, the watcher sends
-//! a write of its own that changes nothing. The holder has time to renew after the store has
-//! answered that, and again if there is more trouble meanwhile.
+//! Decides when another process's lease has run out.
 //!
-//! A process that lives for less than a lease would never see one run out. So the time before its
-//! first look counts too, as far as the store's dates show it beyond doubt. A wrong date can end a
-//! living holder's lease, but can't give it two holders.
+//! A holder shouldn't lose its lease because the store fails, and reads may work while writes
+//! don't. So once a renewal is overdue, the watcher sends a *probe*: a write that changes nothing.
+//! After the store has answered the probe, the holder gets a grace period in which to renew. The
+//! holder gets another grace period if the store has failed meanwhile.
+//!
+//! A process that lives for less than a lease would never see a lease run out. So the time before
+//! its first look counts too, as far as the store's dates show it beyond doubt. A wrong date can
+//! end a living holder's lease, but can't give the lease two holders.
 
 use std::time::Duration;
 
@@ -27,17 +29,19 @@ const LAST_CHANCE: Duration = MAX_BACKOFF.saturating_mul(2);
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Watch(Option<Seen>);
 
+/// One version of a lease's object, as this process has watched it.
 #[derive(Clone, Debug, Default)]
 struct Seen {
     e_tag: Option<String>,
+    /// When this version was first seen, on the boot-time clock.
     since_ns: u64,
     /// How long the object had been unchanged at `since_ns`, by the store's dates.
     age: Duration,
     /// Whether `age` was longer than the lease.
     was_expired: bool,
-    /// How long after `since_ns` the lease runs out; `None` until the store has answered the write.
+    /// How long after `since_ns` the lease runs out; `None` until the store has answered a probe.
     lasts: Option<Duration>,
-    /// The total length of the store's outages when it answered the write.
+    /// The total length of the store's outages when it answered the last probe.
     unanswered: Duration,
 }
 
@@ -94,31 +98,24 @@ impl Watch {
         let until_overdue = (duration / 2).saturating_sub(passed);
         let rest = duration.saturating_sub(passed);
         if seen.elapsed() >= seen.lasts.unwrap_or(until_overdue) {
-            // Find out whether the store answers writes, with a PUT that it has to refuse.
-            let no_such_version = UpdateVersion {
-                e_tag: Some(format!("\"{:032}\"", 0)),
-                version: None,
-            };
-            let (put, attempts) =
-                counting_attempts(object.put(record, PutMode::Update(no_such_version))).await;
-            if let Err(error) = put
-                && !is_refused(&error)
-            {
-                return Err(object.failed(&error));
-            }
-
+            let attempts = probe_writes(object, record).await?;
             let unanswered_before = seen.unanswered;
             seen.unanswered = object.store.availability().unanswered();
             let had_outage = match seen.lasts {
+                // The first probe was answered much later than it was due.
                 None => seen.elapsed() > until_overdue + duration / 4,
                 Some(_) => seen.unanswered >= unanswered_before + MAX_BACKOFF,
             };
-            let grace = match seen.lasts {
-                _ if attempts > 1 || had_outage => duration.max(LAST_CHANCE),
-                None if passed.is_zero() => duration / RENEWALS,
+            let grace = if attempts > 1 || had_outage {
+                duration.max(LAST_CHANCE)
+            } else if seen.lasts.is_some() {
+                // The holder has had its grace period, and the store has worked throughout.
+                Duration::ZERO
+            } else if passed.is_zero() {
+                duration / RENEWALS
+            } else {
                 // An outage may have ended just before the first look.
-                None => LAST_CHANCE,
-                Some(_) => Duration::ZERO,
+                LAST_CHANCE
             };
             seen.lasts = Some(rest.max(seen.elapsed() + grace));
             tracing::debug!(key = %object.key, ?grace, had_outage, "a lease's renewal is overdue");
@@ -126,4 +123,24 @@ impl Watch {
         let lasts = seen.lasts.unwrap_or(rest);
         Ok(Some(lasts.saturating_sub(seen.elapsed())))
     }
+}
+
+/// Finds out whether the store answers writes, with a PUT that it has to refuse. Returns how many
+/// attempts the PUT took.
+async fn probe_writes<T: LeaseState>(
+    object: &LeaseObject<T>,
+    record: &Record<T>,
+) -> Result<u32, CoreError> {
+    let no_such_version = UpdateVersion {
+        e_tag: Some(format!("\"{:032}\"", 0)),
+        version: None,
+    };
+    let (put, attempts) =
+        counting_attempts(object.put(record, PutMode::Update(no_such_version))).await;
+    if let Err(error) = put
+        && !is_refused(&error)
+    {
+        return Err(object.failed(&error));
+    }
+    Ok(attempts)
 }

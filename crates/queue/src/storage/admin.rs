@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use aws_sdk_s3::Client;
+use aws_sdk_s3::operation::create_bucket::CreateBucketError;
 use aws_sdk_s3::types::{BucketLocationConstraint, CreateBucketConfiguration};
 use futures::future::BoxFuture;
 use object_store::list::{PaginatedListOptions, PaginatedListStore};
@@ -27,7 +28,8 @@ impl Admin {
         &self.client
     }
 
-    /// Lists one key below `prefix`. The error says what to do.
+    /// Tests the endpoint, the credentials and the bucket by listing one key below `prefix`. The
+    /// error says what to do.
     pub(crate) fn diagnose<'a>(
         &'a self,
         prefix: &'a Prefix,
@@ -40,26 +42,32 @@ impl Admin {
                 .client
                 .list_objects_v2()
                 .bucket(&self.config.bucket)
-                .prefix(prefix.directory());
-            // The SDK knows only the request and retry timeouts.
-            tokio::select! {
+                .prefix(prefix.directory())
+                .max_keys(1);
+            // The SDK enforces the request and retry timeouts, but not the stall timeout.
+            let listed = tokio::select! {
                 biased;
-                listed = list.max_keys(1).send() => {
-                    listed.map(drop).map_err(|error| StoreError::from_sdk(&self.config, "LIST", &error))
+                listed = list.send() => listed,
+                () = sleep_unfrozen(self.config.stall_timeout) => {
+                    return Err(StoreError::probe_timed_out(&self.config));
                 }
-                () = sleep_unfrozen(self.config.stall_timeout) => Err(StoreError::silent(&self.config)),
-            }
+            };
+            listed
+                .map(drop)
+                .map_err(|error| StoreError::from_sdk(&self.config, "LIST", &error))
         })
     }
 
-    /// Lists through the queue's client, so that its session is what is tested.
+    /// Lists one key of a directory bucket. The request goes through the queue's client, because
+    /// the SDK would test a session of its own.
     async fn probe_in_session(&self, prefix: &Prefix) -> Result<(), StoreError> {
         let directory = prefix.directory();
-        let one = || PaginatedListOptions {
+        let one_key = PaginatedListOptions {
             max_keys: Some(1),
             ..PaginatedListOptions::default()
         };
-        let list = || self.objects.pages.list_paginated(Some(&directory), one());
+        let pages = &self.objects.pages;
+        let list = || pages.list_paginated(Some(&directory), one_key.clone());
         let listed = self.objects.retry("LIST", &directory, list).await;
         listed
             .map(drop)
@@ -79,23 +87,18 @@ impl Admin {
             // AWS requires the region in the request, except for us-east-1; other servers don't
             // know their region.
             if self.config.is_aws() && region != "us-east-1" {
-                let place = BucketLocationConstraint::from(region.as_str());
-                request = request.create_bucket_configuration(
-                    CreateBucketConfiguration::builder()
-                        .location_constraint(place)
-                        .build(),
-                );
+                let configuration = CreateBucketConfiguration::builder()
+                    .location_constraint(BucketLocationConstraint::from(region.as_str()))
+                    .build();
+                request = request.create_bucket_configuration(configuration);
             }
-            match request.send().await {
-                Ok(_) => Ok(()),
-                Err(error)
-                    if error
-                        .as_service_error()
-                        .is_some_and(|e| e.is_bucket_already_owned_by_you()) =>
-                {
-                    Ok(())
-                }
-                Err(error) => Err(StoreError::from_sdk(&self.config, "CreateBucket", &error)),
+
+            let Err(error) = request.send().await else {
+                return Ok(());
+            };
+            match error.as_service_error() {
+                Some(CreateBucketError::BucketAlreadyOwnedByYou(_)) => Ok(()),
+                _ => Err(StoreError::from_sdk(&self.config, "CreateBucket", &error)),
             }
         })
     }

@@ -7,7 +7,9 @@ use url::{Position, Url};
 
 use super::answers::error_text::{compact, is_out_of_files};
 use super::answers::mismatch::Mismatch;
-use super::answers::outcome::{Outcome, RequestFailed, is_transient, one_line, refusal};
+use super::answers::outcome::{
+    Authorization, Outcome, RequestFailed, describe_refusal, is_transient, one_line,
+};
 use super::config::Settings;
 use super::remedy::Remedy;
 
@@ -33,7 +35,7 @@ pub(crate) enum Cause {
     Stalled,
     /// The last attempt took longer than the request timeout.
     TimedOut,
-    /// A request met temporary errors for the retry timeout.
+    /// A request kept failing with temporary errors until the retry timeout ran out.
     Temporary,
     /// A request was refused, or the cause isn't known.
     Other,
@@ -50,7 +52,7 @@ impl Cause {
         }
     }
 
-    /// The timeout that ran out.
+    /// The timeout that ran out, as the setting to raise; `None` if the cause is no timeout.
     pub(crate) fn timeout(self) -> Option<Remedy> {
         match self {
             Self::Stalled => Some(Remedy::StallTimeout),
@@ -80,18 +82,17 @@ impl StoreError {
     /// The store has a fault that rules out a queue.
     pub(super) fn unsuitable(config: &Settings, fault: &str) -> Self {
         let remedy = Remedy::OtherStore;
-        Self::other(format!(
-            "{} {fault}; {}",
-            config.describe(),
-            remedy.words(config.wording)
-        ))
-        .with(remedy)
+        let advice = config.words(remedy);
+        let message = format!("{} {fault}; {advice}", config.describe());
+        Self::with_remedy(remedy, message)
     }
 
-    fn with(self, remedy: Remedy) -> Self {
+    /// An error that a change of settings removes.
+    fn with_remedy(remedy: Remedy, message: String) -> Self {
         Self {
+            cause: Cause::Other,
             remedy: Some(remedy),
-            ..self
+            message,
         }
     }
 
@@ -101,17 +102,6 @@ impl StoreError {
         E: ProvideErrorMetadata + Error + 'static,
     {
         let place = config.describe();
-        let unreachable = |detail: &str, mismatch: Option<Mismatch>| {
-            let advice = mismatch.map_or(CHECK.to_owned(), |mismatch| {
-                mismatch.words(config.wording).to_owned()
-            });
-            let text = format!("the store does not answer: {detail}; {advice} ({place})");
-            Self {
-                cause: Cause::Unreachable,
-                remedy: mismatch.map(Mismatch::remedy),
-                message: text,
-            }
-        };
         if is_out_of_files(error) {
             return Self::out_of_files();
         }
@@ -119,64 +109,80 @@ impl StoreError {
             error,
             SdkError::DispatchFailure(_) | SdkError::TimeoutError(_)
         ) {
-            return unreachable(&one_line(error), Mismatch::of(error));
+            return Self::unreachable(config, &one_line(error), Mismatch::of(error));
         }
         let Some(response) = error.raw_response() else {
             return Self::other(format!("{place}: {}", one_line(error)));
         };
+
         let header = |name: &str| response.headers().get(name);
         let status = response.status().as_u16();
         let body = response.body().bytes().unwrap_or_default();
         let answer = Outcome::of(status, header, body);
         let body = String::from_utf8_lossy(body);
         if answer.mismatch.is_some() {
-            return unreachable(&format!("status {status}"), answer.mismatch);
+            return Self::unreachable(config, &format!("status {status}"), answer.mismatch);
         }
-        let is_no_error = !body.is_empty() && !body.contains("<Error>") && answer.code.is_none();
-        if is_no_error && matches!(status, 200..=299 | 404 | 405) {
-            let kind = header("content-type")
-                .map(|kind| format!(", {}", compact(kind)))
-                .unwrap_or_default();
-            return Self::no_s3_server(&place, &format!("answers {status}{kind}"));
+
+        let has_foreign_body =
+            !body.is_empty() && !body.contains("<Error>") && answer.code.is_none();
+        if has_foreign_body && matches!(status, 200..=299 | 404 | 405) {
+            let how = match header("content-type") {
+                Some(content_type) => format!("answers {status}, {}", compact(content_type)),
+                None => format!("answers {status}"),
+            };
+            return Self::no_s3_server(&place, &how);
         }
-        Self::from_answer(config, &answer).unwrap_or_else(|| match status {
-            status if is_transient(status) || answer.is_temporary() => Self::new(
-                Cause::Failing,
-                format!("{place} fails: {}", one_line(error)),
-            ),
-            _ if answer.code.is_some() || answer.is_denied() => Self::other(format!(
-                "{method} on {place}: {}",
-                refusal(method, &answer, false)
-            )),
-            _ => Self::other(format!("{place}: {}", one_line(error))),
-        })
+
+        if let Some(known) = Self::from_answer(config, &answer) {
+            return known;
+        }
+        if is_transient(status) || answer.is_temporary() {
+            let message = format!("{place} fails: {}", one_line(error));
+            return Self::new(Cause::Failing, message);
+        }
+        if answer.code.is_some() || answer.is_denied() {
+            let refusal = describe_refusal(method, &answer, Authorization::PerRequest);
+            return Self::other(format!("{method} on {place}: {refusal}"));
+        }
+        Self::other(format!("{place}: {}", one_line(error)))
     }
 
     /// Converts an error of `object_store`; `what` describes the request.
     pub(super) fn from_request(config: &Settings, what: &str, error: &object_store::Error) -> Self {
-        let outcome = RequestFailed::among_causes(error).map(|failed| &failed.outcome);
-        outcome
-            .and_then(|outcome| Self::from_answer(config, outcome))
-            .unwrap_or_else(|| Self {
-                remedy: outcome
-                    .and_then(|outcome| outcome.mismatch)
-                    .map(Mismatch::remedy),
-                ..Self::new(
-                    Cause::new(error),
-                    format!("{what} on {}: {}", config.describe(), one_line(error)),
-                )
-            })
+        let mut remedy = None;
+        if let Some(failed) = RequestFailed::among_causes(error) {
+            if let Some(known) = Self::from_answer(config, &failed.outcome) {
+                return known;
+            }
+            remedy = failed.outcome.mismatch.map(Mismatch::remedy);
+        }
+        Self {
+            cause: Cause::new(error),
+            remedy,
+            message: format!("{what} on {}: {}", config.describe(), one_line(error)),
+        }
     }
 
     /// A probe got no answer within the stall timeout.
-    pub(super) fn silent(config: &Settings) -> Self {
+    pub(super) fn probe_timed_out(config: &Settings) -> Self {
         let seconds = config.stall_timeout.as_secs_f64();
-        let place = config.describe();
         let detail = format!("timed out after {seconds} s (the stall timeout)");
-        Self::new(
-            Cause::Unreachable,
-            format!("the store does not answer: {detail}; {CHECK} ({place})"),
-        )
+        Self::unreachable(config, &detail, None)
+    }
+
+    /// The store doesn't answer. A `mismatch` of protocols or certificates gives better advice.
+    fn unreachable(config: &Settings, detail: &str, mismatch: Option<Mismatch>) -> Self {
+        let place = config.describe();
+        let advice = match mismatch {
+            Some(mismatch) => mismatch.words(config.wording),
+            None => CHECK,
+        };
+        Self {
+            cause: Cause::Unreachable,
+            remedy: mismatch.map(Mismatch::remedy),
+            message: format!("the store does not answer: {detail}; {advice} ({place})"),
+        }
     }
 
     fn out_of_files() -> Self {
@@ -194,12 +200,12 @@ impl StoreError {
     }
 
     fn wrong_region(config: &Settings, detail: &str) -> Self {
-        Self::other(format!(
+        let message = format!(
             "the store is in another region than requests are signed for ({detail}); {} ({})",
             config.words(Remedy::Region),
             config.describe()
-        ))
-        .with(Remedy::Region)
+        );
+        Self::with_remedy(Remedy::Region, message)
     }
 
     /// The error for a redirect to `location`.
@@ -211,16 +217,16 @@ impl StoreError {
             ""
         };
         let target = Url::parse(&format!("{scheme}{location}"));
-        let host = target
-            .as_ref()
-            .map(|target| &target[..Position::AfterPort])
-            .unwrap_or_default();
+        let host = match &target {
+            Ok(target) => &target[..Position::AfterPort],
+            Err(_) => "",
+        };
         // A redirect within the same host leads to a login page.
-        let is_here = config
+        let is_same_host = config
             .endpoint
             .as_ref()
             .is_some_and(|own| &own[..Position::AfterPort] == host);
-        if host.is_empty() || is_here {
+        if host.is_empty() || is_same_host {
             return Self::no_s3_server(&place, &format!("redirects to {location}"));
         }
         Self::other(format!(
@@ -232,65 +238,56 @@ impl StoreError {
     /// The error for a refusal whose cause is known from the status, code or headers of the answer.
     /// Its text says what to do.
     pub(super) fn from_answer(config: &Settings, answer: &Outcome) -> Option<Self> {
-        let place = &config.describe();
         if answer.is_out_of_files {
             return Some(Self::out_of_files());
         }
-        let code = answer.code.as_deref().unwrap_or_default();
-        let message = answer.message.as_deref().unwrap_or_default();
-        let said = if message.is_empty() {
-            code.to_owned()
-        } else {
-            format!("{code}: {message}")
-        };
-        let redirect = answer.status.filter(|status| (300..400).contains(status));
-        // Some stores name their region in every error, and accept a request that is signed for any
-        // region.
-        if let Some(region) = answer
-            .region
-            .as_ref()
-            .filter(|region| **region != config.region)
-            && (redirect.is_some() || code == "AuthorizationHeaderMalformed")
-        {
+        if let Some(region) = correct_region(config, answer) {
             return Some(Self::wrong_region(config, &format!("it is in {region}")));
         }
-        if redirect.is_some()
+        if answer.is_redirect()
             && let Some(location) = &answer.location
             && !location.is_empty()
         {
             return Some(Self::redirected(config, location));
         }
-        // On AWS, some kinds of credentials renew themselves.
-        let renewing = if config.is_aws() {
-            "; credentials from a profile, SSO or an instance role renew themselves"
-        } else {
-            ""
-        };
-        let text = match code {
+        Self::from_addressing_code(config, answer)
+            .or_else(|| Self::from_credentials_code(config, answer))
+            .or_else(|| Self::from_redirect_without_target(config, answer))
+    }
+
+    /// The error for a code that says that the request went to the wrong region, bucket or host.
+    fn from_addressing_code(config: &Settings, answer: &Outcome) -> Option<Self> {
+        let place = config.describe();
+        let said = store_words(answer);
+        let message = answer.message.as_deref().unwrap_or_default();
+        let error = match answer.code.as_deref()? {
             "AuthorizationHeaderMalformed" if message.contains("region") => {
-                return Some(Self::wrong_region(config, message));
+                Self::wrong_region(config, message)
             }
             "PermanentRedirect" | "IllegalLocationConstraintException" | "InvalidRegionName" => {
-                return Some(Self::wrong_region(config, &said));
+                Self::wrong_region(config, &said)
             }
             "NoSuchBucket" => {
-                return Some(
-                    Self::other(format!(
-                        "no {place}; {}",
-                        config.words(Remedy::CreateBucket)
-                    ))
-                    .with(Remedy::CreateBucket),
-                );
+                let advice = config.words(Remedy::CreateBucket);
+                Self::with_remedy(Remedy::CreateBucket, format!("no {place}; {advice}"))
             }
             "SecondLevelDomainForbidden" | "VirtualHostDomainRequired" => {
-                return Some(
-                    Self::other(format!(
-                        "{place} wants the bucket in the host's name ({said}); {}",
-                        config.words(Remedy::VirtualAddressing)
-                    ))
-                    .with(Remedy::VirtualAddressing),
-                );
+                let advice = config.words(Remedy::VirtualAddressing);
+                let text =
+                    format!("{place} wants the bucket in the host's name ({said}); {advice}");
+                Self::with_remedy(Remedy::VirtualAddressing, text)
             }
+            _ => return None,
+        };
+        Some(error)
+    }
+
+    /// The error for a code that says that the store rejects the credentials or the signature.
+    fn from_credentials_code(config: &Settings, answer: &Outcome) -> Option<Self> {
+        let code = answer.code.as_deref()?;
+        let place = config.describe();
+        let said = store_words(answer);
+        let text = match code {
             "InvalidToken" | "InvalidTokenId" => format!(
                 "the store rejects the credentials ({said}): temporary keys for {place} \
                  need their token in AWS_SESSION_TOKEN, MINIO_S3_SESSION_TOKEN or \
@@ -302,37 +299,67 @@ impl StoreError {
                      the secret key for {place}"
                 )
             }
-            "ExpiredToken" | "ExpiredTokenException" | "TokenRefreshRequired" => format!(
-                "the credentials for {place} have expired ({said}); renew them and start \
-                 again{renewing}"
-            ),
+            "ExpiredToken" | "ExpiredTokenException" | "TokenRefreshRequired" => {
+                let renewing = if config.is_aws() {
+                    "; credentials from a profile, SSO or an instance role renew themselves"
+                } else {
+                    ""
+                };
+                format!(
+                    "the credentials for {place} have expired ({said}); renew them and start \
+                     again{renewing}"
+                )
+            }
             // Signatures contain the time, which the store compares with its own clock.
             "RequestTimeTooSkewed" => {
-                let by = match answer.clock_offset_seconds {
+                let offset = match answer.clock_offset_seconds {
                     Some(seconds @ 1..) => format!("{seconds} s behind the store's"),
                     Some(seconds @ ..0) => format!("{} s ahead of the store's", -seconds),
                     Some(0) | None => "too far from the store's".to_owned(),
                 };
-                format!("this host's clock is {by} ({code}); set it right ({place})")
+                format!("this host's clock is {offset} ({code}); set it right ({place})")
             }
-            _ => {
-                let status = redirect?;
-                let said = if said.is_empty() {
-                    said
-                } else {
-                    format!(" ({said})")
-                };
-                return Some(
-                    Self::other(format!(
-                        "{place} answers {status}{said}, a redirect that doesn't say where to; \
-                     check the endpoint, and on AWS {}",
-                        config.words(Remedy::Region)
-                    ))
-                    .with(Remedy::Region),
-                );
-            }
+            _ => return None,
         };
         Some(Self::new(Cause::Credentials, text))
+    }
+
+    /// The error for a redirect that names neither a location nor a region.
+    fn from_redirect_without_target(config: &Settings, answer: &Outcome) -> Option<Self> {
+        if !answer.is_redirect() {
+            return None;
+        }
+        let status = answer.status?;
+        let place = config.describe();
+        let mut said = store_words(answer);
+        if !said.is_empty() {
+            said = format!(" ({said})");
+        }
+        let message = format!(
+            "{place} answers {status}{said}, a redirect that doesn't say where to; \
+             check the endpoint, and on AWS {}",
+            config.words(Remedy::Region)
+        );
+        Some(Self::with_remedy(Remedy::Region, message))
+    }
+}
+
+/// The store's region, if the request failed because it was signed for another region.
+fn correct_region<'a>(config: &Settings, answer: &'a Outcome) -> Option<&'a str> {
+    let region = answer.region.as_deref()?;
+    // A different region alone proves nothing. Some stores name their region in every error, and
+    // accept a request that is signed for any region.
+    let may_be_the_cause =
+        answer.is_redirect() || answer.code.as_deref() == Some("AuthorizationHeaderMalformed");
+    (may_be_the_cause && region != config.region).then_some(region)
+}
+
+/// The answer's error code, followed by its message unless the message is empty.
+fn store_words(answer: &Outcome) -> String {
+    let code = answer.code.as_deref().unwrap_or_default();
+    match answer.message.as_deref() {
+        None | Some("") => code.to_owned(),
+        Some(message) => format!("{code}: {message}"),
     }
 }
 

@@ -1,7 +1,9 @@
-//! Access to the S3 store. One [`Config`] builds both clients: the [`object_store`] one that
-//! carries the queue's traffic and the AWS SDK one that administers the bucket, so that both talk
-//! to the same endpoint with the same credentials. They take nothing from the environment except
-//! the variables that [`Config::resolve`] and [`UploadSettings`] name, and [`Credentials`].
+//! Access to the S3 store.
+//!
+//! A [`Store`] has two clients: [`object_store`] carries the queue's traffic, and the AWS SDK
+//! administers the bucket. Both are built from one [`Config`], so that they talk to the same
+//! endpoint with the same credentials. They take nothing from the environment except the variables
+//! that [`Config::resolve`] and [`UploadSettings`] name, and [`Credentials`].
 //!
 //! Every request of the queue, including those of delta-rs, is retried in one place, and each
 //! attempt is counted. A request whose answer was lost is sent again, so the caller of a
@@ -13,6 +15,7 @@ mod answers;
 mod checks;
 mod client;
 mod config;
+mod connect;
 mod connection;
 mod credentials;
 mod error;
@@ -27,17 +30,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use self::client::counting::{CountingInterceptor, CountingService};
+use object_store::ObjectStore;
+
 use self::connection::ConnectionState;
 use self::retry::RetryingStore;
-use aws_sdk_s3::config::{
-    BehaviorVersion, IdentityCache, Region, RequestChecksumCalculation,
-    StalledStreamProtectionConfig,
-};
-use futures::future::BoxFuture;
-use object_store::aws::{AmazonS3Builder, S3ConditionalPut};
-use object_store::client::{HttpClient, HttpConnector};
-use object_store::{ClientOptions, ObjectStore, RetryConfig};
 
 pub use admin::Admin;
 pub(crate) use answers::outcome::RequestFailed;
@@ -46,12 +42,12 @@ pub use answers::outcome::one_line;
 pub use checks::conditions::Conditions;
 pub(crate) use checks::conditions::{check_conditions, if_match_creates_objects};
 pub use checks::preflight::Needs;
-pub(crate) use checks::preflight::PREFLIGHT;
-pub(crate) use checks::preflight::{check_store, what_is_left};
+pub(crate) use checks::preflight::check_store;
 #[cfg(test)]
-pub(crate) use checks::races::races_on;
+pub(crate) use checks::races::{IfMatch, RaceOutcome, races_on};
 pub(crate) use checks::round_trips::measure_round_trips;
 pub use checks::round_trips::{RoundTrip, Trip, advice_on_slow_gets};
+pub(crate) use checks::scratch::{PREFLIGHT, what_is_left};
 pub(crate) use config::Settings;
 pub use config::lake_path::{LakePath, Prefix};
 pub use config::uploads::UploadSettings;
@@ -87,149 +83,13 @@ pub struct Store {
     retrying: RetryingStore,
     admin: Admin,
     state: Arc<ConnectionState>,
+    /// Whether slow requests are hedged.
     hedges: bool,
+    /// Whether the store is asked for notifications.
     listens: bool,
 }
 
-/// Hands `object_store` an HTTP client that is already built.
-#[derive(Debug)]
-struct PrebuiltConnector(HttpClient);
-
-impl HttpConnector for PrebuiltConnector {
-    fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
-        Ok(self.0.clone())
-    }
-}
-
-/// Builds the client that administers the bucket.
-fn sdk_client(
-    config: &Config,
-    http_client: aws_sdk_s3::config::SharedHttpClient,
-    keys: credentials::Keys,
-    state: &Arc<ConnectionState>,
-) -> aws_sdk_s3::Client {
-    let timeouts = aws_sdk_s3::config::timeout::TimeoutConfig::builder()
-        .connect_timeout(config.connect_timeout())
-        .operation_attempt_timeout(config.request_timeout)
-        .operation_timeout(config.retry_timeout);
-    let mut builder = aws_sdk_s3::config::Builder::new()
-        .behavior_version(BehaviorVersion::latest())
-        .region(Region::new(config.region.clone()))
-        .http_client(http_client)
-        .credentials_provider(keys)
-        .identity_cache(IdentityCache::no_cache())
-        .force_path_style(config.path_style())
-        // Some S3-compatible servers don't know the checksums the SDK adds by default.
-        .request_checksum_calculation(RequestChecksumCalculation::WhenRequired)
-        .stalled_stream_protection(StalledStreamProtectionConfig::disabled())
-        // A simulated store sends simulated dates, but checks signatures by the machine's
-        // clock.
-        .disable_clock_skew_correction(s3mq_seam::is_simulated().then_some(true))
-        .timeout_config(timeouts.build())
-        .interceptor(CountingInterceptor(state.clone()));
-    if let Some(endpoint) = &config.endpoint {
-        let endpoint = endpoint.as_str().trim_end_matches('/');
-        // The SDK appends the bucket to a path without adding a slash.
-        builder = builder.endpoint_url(format!("{endpoint}/"));
-    }
-    aws_sdk_s3::Client::from_conf(builder.build())
-}
-
 impl Store {
-    /// Another connection to the same store, on which `reads` limits and observes the GETs of the
-    /// queue's client.
-    pub(crate) async fn connect_observed(&self, reads: ObservedReads) -> Result<Self, StoreError> {
-        Self::connect_with(
-            Settings::clone(&self.config),
-            self.variables.clone(),
-            Some(reads),
-        )
-        .await
-    }
-
-    pub(crate) fn connect_with(
-        config: Settings,
-        variables: Arc<Variables>,
-        reads: Option<ObservedReads>,
-    ) -> BoxFuture<'static, Result<Self, StoreError>> {
-        Box::pin(Self::build_clients(config, variables, reads))
-    }
-
-    async fn build_clients(
-        config: Settings,
-        variables: Arc<Variables>,
-        reads: Option<ObservedReads>,
-    ) -> Result<Self, StoreError> {
-        let state = Arc::new(ConnectionState::default());
-        let keys = credentials::Keys::find(&config, variables.clone()).await?;
-        let (inner, of_sdk) = client::http::clients(&config)?;
-        let mut client = HttpClient::new(CountingService {
-            inner,
-            state: state.clone(),
-            wording: config.wording,
-            stall_timeout: config.stall_timeout,
-        });
-        if config.is_directory_bucket() {
-            client = client::express::SessionSigner::around(
-                client,
-                config.config.clone(),
-                Arc::new(keys.clone()),
-            );
-            state.note_no_start_after();
-        }
-        let mut builder = AmazonS3Builder::new()
-            .with_bucket_name(&config.bucket)
-            .with_region(&config.region)
-            .with_virtual_hosted_style_request(!config.path_style())
-            .with_credentials(Arc::new(keys.clone()))
-            .with_skip_signature(config.is_directory_bucket())
-            .with_conditional_put(S3ConditionalPut::ETagMatch)
-            .with_unsigned_payload(config.unsigned_payload())
-            // The client's own retries are off: `retry` does them.
-            .with_retry(RetryConfig {
-                max_retries: 0,
-                ..RetryConfig::default()
-            })
-            .with_allow_http(config.plain_http())
-            .with_http_connector(PrebuiltConnector(client));
-        if let Some(endpoint) = config.bucket_endpoint() {
-            builder = builder.with_endpoint(endpoint);
-        }
-        let uploads = UploadSettings::of(&variables).map_err(StoreError::other)?;
-        let objects = uploads
-            .apply(builder)
-            .and_then(AmazonS3Builder::build)
-            .map_err(|error| StoreError::other(one_line(&error)))?;
-
-        let client = sdk_client(&config, of_sdk, keys, &state);
-
-        let config = Arc::new(config);
-        let objects = Arc::new(objects);
-        let objects = RetryingStore {
-            pages: objects.clone(),
-            inner: objects,
-            state: state.clone(),
-            config: config.clone(),
-            reads,
-            hidden: None,
-            has_succeeded: Arc::default(),
-        };
-        Ok(Self {
-            admin: Admin {
-                client,
-                config: config.clone(),
-                objects: objects.clone(),
-            },
-            retrying: objects.clone(),
-            objects: Arc::new(objects),
-            config,
-            variables,
-            state,
-            hedges: true,
-            listens: true,
-        })
-    }
-
     /// Sets whether slow GETs and slow PUTs of data files are sent a second time. They are by
     /// default.
     #[must_use]
@@ -261,7 +121,7 @@ impl Store {
         &self.config
     }
 
-    /// The words that this connection's errors have for a remedy.
+    /// How this connection's errors word a remedy.
     pub(crate) fn words(&self, remedy: remedy::Remedy) -> &'static str {
         self.config.words(remedy)
     }
@@ -276,7 +136,8 @@ impl Store {
         &self,
         error: &(dyn std::error::Error + 'static),
     ) -> Option<StoreError> {
-        StoreError::from_answer(&self.config, &RequestFailed::among_causes(error)?.outcome)
+        let failed = RequestFailed::among_causes(error)?;
+        StoreError::from_answer(&self.config, &failed.outcome)
     }
 
     /// The client that carries the queue's traffic; its paths are keys of the bucket.
@@ -304,18 +165,16 @@ impl Store {
 
     /// Whether the store calls KMS for each object that is written or read, as SSE-KMS does without
     /// a bucket key. The store's answers to PUTs show this, even for a bucket's default encryption.
-    /// Until an answer does, the [`UploadSettings`] decide.
+    /// Until an answer has shown it, the [`UploadSettings`] decide.
     pub fn calls_kms(&self) -> bool {
-        let is_asked_for =
-            || UploadSettings::of(&self.variables).is_ok_and(|uploads| uploads.calls_kms());
         // Directory buckets always have a bucket key.
-        !self.config.is_directory_bucket()
-            && self
-                .state
-                .calls_kms
-                .get()
-                .copied()
-                .unwrap_or_else(is_asked_for)
+        if self.config.is_directory_bucket() {
+            return false;
+        }
+        if let Some(&calls_kms) = self.state.calls_kms.get() {
+            return calls_kms;
+        }
+        UploadSettings::of(&self.variables).is_ok_and(|uploads| uploads.calls_kms())
     }
 
     /// The difference between the store's clock and this host's, estimated from the answers so far.
@@ -328,8 +187,8 @@ impl Store {
         self.state.date.lock().now_us().div_euclid(1_000)
     }
 
-    /// How long ago an object was written, by the store's own dates; `None` if one is missing or
-    /// they are out of order.
+    /// How long ago an object was written, by the store's own dates. Returns `None` if the store
+    /// doesn't date the object or its answers, or if the object's date is in the future.
     pub(crate) fn age_of(&self, object: &object_store::ObjectMeta) -> Option<Duration> {
         // `object_store` gives 1970 for an answer without `Last-Modified`.
         let written_ms = object.last_modified.timestamp_millis();
@@ -348,8 +207,8 @@ impl Store {
     /// Whether messages may be held up in the store: a file is being downloaded, or requests have
     /// had no answer for half a second.
     pub fn is_awaited(&self) -> bool {
-        Arc::strong_count(&self.state.downloads) > 1
-            || self.availability().outage() > Duration::from_millis(500)
+        let is_downloading = Arc::strong_count(&self.state.downloads) > 1;
+        is_downloading || self.availability().outage() > Duration::from_millis(500)
     }
 
     /// Whether the store lists objects sorted by key, as far as is known; not all stores do.
@@ -365,7 +224,8 @@ impl Store {
     }
 
     pub(crate) fn note_no_ranges(&self) {
-        if !self.state.lacks_ranges.swap(true, Relaxed) {
+        let was_known = self.state.lacks_ranges.swap(true, Relaxed);
+        if !was_known {
             tracing::warn!(
                 "the store has failed the ranged GETs of a file that it serves whole; large files \
                  are now fetched in one piece, which is slower; check its gateway"
@@ -373,7 +233,7 @@ impl Store {
         }
     }
 
-    /// Whether a listing can begin at any key without reading those before, as far as is known.
+    /// Whether a listing can begin at any key without reading the earlier keys, as far as is known.
     pub(crate) fn lists_from_an_offset(&self) -> bool {
         self.lists_in_order() && !self.state.lacks_start_after.load(Relaxed)
     }
@@ -381,12 +241,12 @@ impl Store {
     /// Copies what another connection has learned about the same store: whether its listings are
     /// sorted, which ETags it takes, and how it encrypts.
     pub fn learn_from(&self, other: &Self) {
-        self.state
-            .takes_bare_etags
-            .fetch_or(other.state.takes_bare_etags.load(Relaxed), Relaxed);
-        self.state
-            .is_unsorted
-            .fetch_or(!other.lists_in_order(), Relaxed);
+        if other.state.takes_bare_etags.load(Relaxed) {
+            self.state.takes_bare_etags.store(true, Relaxed);
+        }
+        if !other.lists_in_order() {
+            self.state.is_unsorted.store(true, Relaxed);
+        }
         if let Some(&calls_kms) = other.state.calls_kms.get() {
             let _ = self.state.calls_kms.set(calls_kms);
         }
@@ -416,16 +276,18 @@ impl Store {
         let availability = self.availability();
         let timeout = self.config.stall_timeout;
         let _waiting = availability.begin_request();
-        tokio::select! {
+        let done = tokio::select! {
             biased;
-            done = requests => match availability.outage() {
-                // The last request failed because of the outage, but the kernel doesn't always pass
-                // that error on.
-                outage if outage >= timeout => Err(outage),
-                _ => Ok(done),
-            },
-            outage = retry::stall(availability, timeout, what) => Err(outage),
+            done = requests => done,
+            outage = retry::wait_for_stall(availability, timeout, what) => return Err(outage),
+        };
+        let outage = availability.outage();
+        if outage >= timeout {
+            // The last request failed because of the outage, but the kernel doesn't always pass
+            // that error on.
+            return Err(outage);
         }
+        Ok(done)
     }
 
     /// Runs `writes`; returns `None` as soon as the store refuses a write for lack of room.
@@ -439,7 +301,10 @@ impl Store {
             done = writes => done,
             _ = full.changed() => return None,
         };
-        (done.is_ok() || !full.has_changed().unwrap_or(false)).then_some(done)
+        if done.is_err() && full.has_changed().unwrap_or(false) {
+            return None;
+        }
+        Some(done)
     }
 
     /// Notes that another connection has found the store full.
@@ -457,7 +322,7 @@ impl Store {
         self.state.requests.lock().all.clone()
     }
 
-    /// The large uploads and the large downloads.
+    /// The totals of the large uploads and of the large downloads, in this order.
     #[doc(hidden)]
     pub fn transfers(&self) -> [Transferred; 2] {
         self.state.bandwidth.totals()

@@ -12,27 +12,31 @@ use std::time::Duration;
 use futures::StreamExt;
 use http::header::CONTENT_TYPE;
 use object_store::aws::AwsAuthorizer;
-use object_store::client::{HttpRequestBody, HttpResponse};
+use object_store::client::{HttpRequest, HttpRequestBody, HttpResponse};
 use object_store::path::Path;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use tokio::sync::mpsc;
 
 use super::answers::outcome::{Outcome, is_transient};
+use super::client::http::stream_client;
+use super::client::pool::STREAM_PERMITS;
 use super::connection::Refusal;
+use super::connection::purpose::{Purpose, Target};
 use super::retry::Backoff;
 use super::{Prefix, Store, one_line};
 
-/// Events beyond this many unread ones are dropped.
+/// New events are dropped while this many are unread.
 const MAX_UNREAD: usize = 256;
 /// The longest line that is accepted. An event has about a kilobyte.
 const MAX_LINE_BYTES: usize = 1 << 20;
-/// How often the store is asked to send an empty line, and after how long without one the stream
-/// counts as dead.
+/// How often the store is asked to send an empty line.
 const PING_SECONDS: u64 = 10;
-const SILENCE: Duration = Duration::from_secs(3 * PING_SECONDS);
-/// The longest pauses before the first and before any later attempt to connect again.
+/// A stream that is silent for this long counts as dead.
+const MAX_SILENCE: Duration = Duration::from_secs(3 * PING_SECONDS);
+/// The longest pause before the first attempt to connect again.
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
+/// The longest pause before any later attempt.
 const MAX_PAUSE: Duration = Duration::from_secs(30);
 /// Servers that aren't asked for notifications, by the start of their `Server` header: they would
 /// answer with a listing, and bill it. All other servers are asked, since a reverse proxy may have
@@ -51,6 +55,12 @@ enum Ended {
     /// The stream failed, but may work on the next attempt.
     Broken(String),
     Refused(Refusal),
+}
+
+impl Ended {
+    fn broken(error: impl std::error::Error + 'static) -> Self {
+        Self::Broken(one_line(&error))
+    }
 }
 
 impl Store {
@@ -73,7 +83,7 @@ impl Store {
         receiver
     }
 
-    /// Why no notifications are listened for; `None` if they are, or would be.
+    /// Why this connection doesn't listen for notifications; `None` if nothing prevents it.
     pub fn why_no_notifications(&self) -> Option<String> {
         match self.refusal() {
             None | Some(Refusal::Denied(_)) if !self.listens => {
@@ -90,10 +100,14 @@ impl Store {
         !matches!(self.refusal(), Some(Refusal::NotOffered))
     }
 
-    /// Settles [`Store::may_lock_keys`] in the background, with one request, unless it was sent
-    /// already. The credentials must allow listing `directory`.
+    /// Finds out [`Store::may_lock_keys`] in the background, with one request. Does nothing if the
+    /// store was already asked for notifications. The credentials must allow listing `directory`.
     pub fn probe_key_lock(&self, directory: &Prefix) {
-        if self.refusal().is_none() && !self.state.has_listened.swap(true, Relaxed) {
+        if self.refusal().is_some() {
+            return;
+        }
+        let was_asked = self.state.has_listened.swap(true, Relaxed);
+        if !was_asked {
             let store = self.clone();
             let directory = directory.directory();
             tokio::spawn(async move { store.probe_stream(&directory).await });
@@ -116,21 +130,24 @@ impl Store {
         }
     }
 
+    /// Why the store sends no notifications; `None` if it does, or if that isn't known yet.
     fn refusal(&self) -> Option<&Refusal> {
-        // A model of the embedded server may have a stream.
-        let has_none = self.state.server.get().is_some_and(|server| {
+        // The embedded server has no stream, unless it models a store that has one.
+        let lacks_stream = self.state.server.get().is_some_and(|server| {
             WITHOUT_A_STREAM.iter().any(|name| server.starts_with(name))
                 && !server.contains("modelled")
         });
-        if has_none || self.config.is_aws() || self.config.is_directory_bucket() {
+        if lacks_stream || self.config.is_aws() || self.config.is_directory_bucket() {
             Some(&Refusal::NotOffered)
         } else {
             self.state.notifications_refused.get()
         }
     }
 
+    /// Forwards events, and connects again whenever the stream breaks. Returns only if the store
+    /// refuses the stream before it has ever worked.
     async fn keep_listening(&self, directory: &str, events: &mpsc::Sender<Created>) {
-        let _place = super::client::pool::STREAMS.acquire().await;
+        let _permit = STREAM_PERMITS.acquire().await;
         let mut backoff = Backoff(FIRST_PAUSE);
         let mut has_worked = false;
         loop {
@@ -143,7 +160,8 @@ impl Store {
                     };
                     read_events(stream, forward).await
                 }
-                // A token may have expired, or a proxy answer for a store that restarts.
+                // This refusal may be temporary: a token may have expired, or a proxy may answer
+                // for a store that restarts.
                 Err(Ended::Refused(why)) if has_worked => Ended::Broken(why.to_string()),
                 Err(ended) => ended,
             };
@@ -161,10 +179,10 @@ impl Store {
         }
     }
 
-    async fn open_stream(&self, directory: &str) -> Result<HttpResponse, Ended> {
-        let broken = |error: &(dyn std::error::Error + 'static)| Ended::Broken(one_line(error));
+    /// Builds and signs the request for the events below `directory`.
+    async fn stream_request(&self, directory: &str) -> Result<HttpRequest, Ended> {
         let config = &self.config;
-        // `max-keys` is for a store that takes this for a listing.
+        // `max-keys` keeps the answer short if a store takes this request for a listing.
         let url = format!(
             "{}?events=s3%3AObjectCreated%3A%2A&max-keys=1&ping={PING_SECONDS}&prefix={}",
             config.bucket_url(),
@@ -172,30 +190,28 @@ impl Store {
         );
         let mut request = http::Request::get(url)
             .body(HttpRequestBody::empty())
-            .map_err(|error| broken(&error))?;
-        let keys = self
-            .retrying
-            .pages
-            .credentials()
-            .get_credential()
-            .await
-            .map_err(|error| broken(&error))?;
+            .map_err(Ended::broken)?;
+        let credentials = self.retrying.pages.credentials();
+        let keys = credentials.get_credential().await.map_err(Ended::broken)?;
         AwsAuthorizer::new(&keys, "s3", &config.region).authorize(&mut request, None);
-        let client = super::client::http::stream_client(config.clone(), SILENCE)
+        Ok(request)
+    }
+
+    async fn open_stream(&self, directory: &str) -> Result<HttpResponse, Ended> {
+        let request = self.stream_request(directory).await?;
+        let client = stream_client(self.config.clone(), MAX_SILENCE)
             .await
-            .map_err(|error| broken(&error))?;
-        self.state.count_sent(super::Purpose::Listen, 0);
-        let answer = client
-            .execute(request)
-            .await
-            .map_err(|error| broken(&error))?;
-        let kind = answer
+            .map_err(Ended::broken)?;
+        self.state
+            .count_unanswered(Purpose::Listen, Target::Other, 0);
+        let answer = client.execute(request).await.map_err(Ended::broken)?;
+
+        let is_stream = answer
             .headers()
             .get(CONTENT_TYPE)
-            .map(|kind| kind.as_bytes())
-            .unwrap_or_default();
+            .is_some_and(|content_type| content_type.as_bytes().starts_with(b"text/event-stream"));
         match answer.status().as_u16() {
-            200 if kind.starts_with(b"text/event-stream") => Ok(answer),
+            200 if is_stream => Ok(answer),
             status if is_transient(status) => Err(Ended::Broken(format!("status {status}"))),
             status @ (401 | 403) => {
                 let body = answer.into_body().bytes().await.unwrap_or_default();
@@ -209,25 +225,25 @@ impl Store {
     }
 }
 
+/// Calls `forward` with each event until the stream ends.
 async fn read_events(stream: HttpResponse, mut forward: impl FnMut(Created)) -> Ended {
     let mut chunks = stream.into_body().bytes_stream();
     let mut unread = Vec::new();
     while unread.len() <= MAX_LINE_BYTES {
         match chunks.next().await {
             Some(Ok(chunk)) => unread.extend_from_slice(&chunk),
-            Some(Err(error)) => return Ended::Broken(one_line(&error)),
+            Some(Err(error)) => return Ended::broken(error),
             None => return Ended::Broken("the store closed the stream".to_owned()),
         }
-        let whole = unread
-            .iter()
-            .rposition(|byte| *byte == b'\n')
-            .map_or(0, |last| last + 1);
-        for line in unread[..whole].split_inclusive(|byte| *byte == b'\n') {
+        let Some(last_newline) = unread.iter().rposition(|byte| *byte == b'\n') else {
+            continue;
+        };
+        for line in unread[..=last_newline].split_inclusive(|byte| *byte == b'\n') {
             for created in parse(line) {
                 forward(created);
             }
         }
-        unread.drain(..whole);
+        unread.drain(..=last_newline);
     }
     Ended::Broken("a line has no end".to_owned())
 }

@@ -21,8 +21,8 @@ pub const REQUEST_TIMEOUT: &str = "(the request timeout)";
 /// The limit of all attempts of a request.
 pub const RETRY_TIMEOUT: &str = "(the retry timeout)";
 
-/// A change of settings that removes the cause of an error. It displays as the words that the error
-/// has for it.
+/// A change of settings that removes the cause of an error. It displays as the advice that the
+/// error's message gives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Remedy {
@@ -70,7 +70,8 @@ pub enum Remedy {
     OtherStore,
 }
 
-/// A program's own words for a remedy, such as the name of a flag; `None` leaves the library's.
+/// A program's own words for a remedy, such as the name of a flag. Where the function returns
+/// `None`, the default words are used.
 pub(crate) type Wording = fn(Remedy) -> Option<&'static str>;
 
 impl Remedy {

@@ -1,11 +1,11 @@
 //! How many bytes of data files a producer or a consumer has in flight. One connection to S3
-//! carries under 100 MB/s, so a heavy topic needs many transfers at once. On a line that is full,
-//! more transfers only take memory.
+//! carries under 100 MB/s, so a heavy topic needs many transfers at once. But once the network is
+//! saturated, more transfers only take memory.
 //!
-//! A window decides after each *round*, in which about its size has passed through it. It doubles
-//! if much of it was in transfer, and the program waited for that. It halves if little was in
-//! transfer, or if the last doubling has only made each transfer slower. It judges by the times of
-//! transfers alone, and leaves it to `produce` and `consume` to enforce the size.
+//! A window is resized after each *round*, in which about as many bytes as its size have passed
+//! through it. It doubles if much of it was in transfer, and the program waited for the transfers.
+//! It halves if little was in transfer, or if the last doubling has only made each transfer slower.
+//! It judges by the times of transfers alone. `produce` and `consume` enforce the size.
 
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
@@ -24,25 +24,29 @@ const MAX_EXTRA_BYTES: u64 = 160 << 20;
 const MAX_BYTES: usize = 192 << 20;
 /// The widenings together take at most the process's memory limit divided by this number.
 const PARTS_OF_THE_MEMORY: u64 = 8;
-/// The shares of a window that are in transfer, on average, when it is too narrow and too wide.
+/// A window may be too narrow if more than this share of it is in transfer, on average.
 /// Even in a full window, about half of the files wait for an earlier file or for their commit.
 const BUSY: f64 = 0.3;
+/// A window is too wide if less than this share of it is in transfer, on average.
 const IDLE: f64 = 0.08;
-/// A program that waits for less than this share of a round has nothing to gain.
+/// A program that waits for less than this share of a round gains nothing from a wider window.
 const MIN_WAIT: f64 = 0.1;
-/// A window stays wider if the throughput rose by this share of the widening.
+/// A doubling is kept if it raises the throughput by this share. A smaller widening has to gain
+/// proportionally less.
 const MIN_GAIN: f64 = 0.1;
-/// For how many rounds a window isn't widened after that was in vain.
+/// For how many rounds a window isn't widened after a widening that gained too little.
 const RESTING_ROUNDS: u32 = 4;
 /// A round ends after this time too, so that a topic that has become light gives its memory back.
 const MAX_ROUND: Duration = Duration::from_secs(5);
-/// A transfer that takes this long shows a thin line, unless it is as slow when it is alone.
+/// A transfer that takes this long shows that the network is saturated, unless a transfer that runs
+/// alone is just as slow.
 pub(crate) const SLOW_TRANSFER: Duration = Duration::from_secs(10);
 
+/// The bytes by which the windows of this process may still widen, with a permit for each byte.
 fn budget() -> Arc<Semaphore> {
     static OF_THE_PROCESS: LazyLock<Arc<Semaphore>> =
         LazyLock::new(|| budget_within(s3mq_limits::memory_bytes()));
-    // Simulated processes share their statics.
+    // Simulated processes share their statics, but must not share a budget.
     if s3mq_seam::is_simulated() {
         budget_within(None)
     } else {
@@ -59,11 +63,12 @@ fn budget_within(memory_bytes: Option<u64>) -> Arc<Semaphore> {
 pub(crate) struct Window {
     connection: Arc<ConnectionState>,
     direction: Direction,
-    least: usize,
+    min_bytes: usize,
     /// A permit for each byte of widening; `None` if the user has set the size.
     budget: Option<Arc<Semaphore>>,
     widenings: Vec<Widening>,
     round: Option<Round>,
+    /// How many rounds have to end before the window may widen again.
     resting_rounds: u32,
     /// How long the latest transfer took.
     last_transfer: Duration,
@@ -83,6 +88,7 @@ struct Round {
     transfers: u32,
     bytes: usize,
     took: Duration,
+    /// The sum of each transfer's bytes times its seconds.
     byte_seconds: f64,
     waited: Duration,
 }
@@ -111,13 +117,13 @@ impl Window {
     fn new(
         connection: Arc<ConnectionState>,
         direction: Direction,
-        least: usize,
+        min_bytes: usize,
         budget: Option<Arc<Semaphore>>,
     ) -> Self {
         Self {
             connection,
             direction,
-            least,
+            min_bytes,
             budget,
             widenings: Vec::new(),
             round: None,
@@ -127,12 +133,12 @@ impl Window {
     }
 
     pub(crate) fn bytes(&self) -> usize {
-        self.least
-            + self
-                .widenings
-                .iter()
-                .map(|one| one.bytes.num_permits())
-                .sum::<usize>()
+        let extra_bytes: usize = self
+            .widenings
+            .iter()
+            .map(|widening| widening.bytes.num_permits())
+            .sum();
+        self.min_bytes + extra_bytes
     }
 
     pub(crate) fn is_widened(&self) -> bool {
@@ -145,16 +151,17 @@ impl Window {
         bandwidth.connection_speed(self.direction).is_some()
     }
 
-    /// The bytes a second of all uploads together; `None` unless they have kept the line busy.
+    /// The bytes a second of all uploads together; `None` unless they ran long enough to tell.
     pub(crate) fn upload_throughput(&self) -> Option<f64> {
         self.connection.bandwidth.upload_throughput()
     }
 
-    /// Gives all widenings back once no round has ended for long. Never completes if there are
-    /// none. Cancel safe.
+    /// Waits until no round has ended for a long time, and then undoes all widenings. Never
+    /// completes if the window isn't widened. Cancel safe.
     pub(crate) async fn narrow_when_idle(&mut self) {
-        let Some(round) = self.round.as_ref().filter(|_| self.is_widened()) else {
-            return std::future::pending().await;
+        let round = match &self.round {
+            Some(round) if self.is_widened() => round,
+            _ => return std::future::pending().await,
         };
         // On slow connections, no round can end sooner than a transfer does.
         let longest_round = MAX_ROUND.max(self.last_transfer);
@@ -172,22 +179,22 @@ impl Window {
         }
     }
 
-    /// Notes a file whose transfer `took` so long, and how long the program `waited` for it. A
-    /// consumer does so when it delivers the file, so that a slow handler makes the round long and
-    /// the window idle.
+    /// Notes how long a file's transfer `took`, and how long the program `waited` for it. A
+    /// consumer calls this when it delivers the file, so that a slow handler makes the round long
+    /// and the window idle.
     pub(crate) fn passed(&mut self, bytes: usize, took: Duration, waited: Duration) {
         let now = Instant::now();
         self.last_transfer = took;
-        let mut round = self
-            .round
-            .take()
-            .unwrap_or_else(|| Round::since(now.checked_sub(took).unwrap_or(now)));
+        let began = now.checked_sub(took).unwrap_or(now);
+        let mut round = self.round.take().unwrap_or_else(|| Round::since(began));
         round.transfers += 1;
         round.bytes += bytes;
         round.took += took;
         round.waited += waited;
         round.byte_seconds += bytes as f64 * took.as_secs_f64();
-        if round.transfers > 1 && (round.bytes >= self.bytes() || now - round.began > MAX_ROUND) {
+
+        let is_over = round.bytes >= self.bytes() || now - round.began > MAX_ROUND;
+        if is_over && round.transfers > 1 {
             let old_bytes = self.bytes();
             self.adjust(&round);
             self.log_change(old_bytes);
@@ -200,6 +207,7 @@ impl Window {
     fn adjust(&mut self, round: &Round) {
         let mean_transfer = round.took / round.transfers;
         let length = round.began.elapsed();
+        // This many bytes were in transfer at a time, on average.
         let in_transfer = round.byte_seconds / length.max(mean_transfer).as_secs_f64();
         let speed = round.bytes as f64 / round.took.as_secs_f64();
         self.resting_rounds = self.resting_rounds.saturating_sub(1);
@@ -228,21 +236,24 @@ impl Window {
         }
     }
 
-    /// Doubles the window as far as the limits allow, and returns whether they allowed anything.
+    /// Doubles the window as far as the limits allow, and returns whether they left any room.
+    /// `speed` is the bytes a second of a single transfer before the widening.
     fn widen(&mut self, speed: f64) -> bool {
         let Some(budget) = self.budget.clone() else {
             return false;
         };
-        let more = self
+        let extra_bytes = self
             .bytes()
             .min(budget.available_permits())
             .min(MAX_BYTES.saturating_sub(self.bytes()));
-        if more == 0 {
+        if extra_bytes == 0 {
             return false;
         }
-        let share = more as f64 / self.bytes() as f64;
-        let min_speed = speed * (1.0 + MIN_GAIN * share) / (1.0 + share);
-        if let Ok(bytes) = budget.try_acquire_many_owned(more as u32) {
+        // The number of transfers grows with the window, so each may get slower by that factor,
+        // less the gain that we require.
+        let growth = extra_bytes as f64 / self.bytes() as f64;
+        let min_speed = speed * (1.0 + MIN_GAIN * growth) / (1.0 + growth);
+        if let Ok(bytes) = budget.try_acquire_many_owned(extra_bytes as u32) {
             self.widenings.push(Widening { bytes, min_speed });
         }
         true
@@ -261,19 +272,18 @@ mod tests {
         Window::new(Arc::default(), Direction::Down, 4 * FILE, budget)
     }
 
-    /// Passes files through connections of 80 MB/s that share a `line`, for a program with this
-    /// `demand`. Returns the smallest and the largest size of the window in MiB, once it has
-    /// settled.
+    /// Passes files through connections of 80 MB/s. Together they carry at most `line` bytes a
+    /// second, and the program wants `demand`. Returns the smallest and the largest size of the
+    /// window in MiB, once it has settled.
     async fn settle(window: &mut Window, line: f64, demand: f64) -> [usize; 2] {
         let mut sizes = Vec::new();
         for _ in 0..400 {
             let at_once = (window.bytes() / FILE) as f64;
             let speed = (line / at_once).min(80e6);
-            tokio::time::sleep(Duration::from_secs_f64(
-                FILE as f64 / (speed * at_once).min(demand),
-            ))
-            .await;
-            let waited = (FILE as f64 / (speed * at_once) - FILE as f64 / demand).max(0.0);
+            let throughput = speed * at_once;
+            let interval = FILE as f64 / throughput.min(demand);
+            tokio::time::sleep(Duration::from_secs_f64(interval)).await;
+            let waited = (FILE as f64 / throughput - FILE as f64 / demand).max(0.0);
             window.passed(
                 FILE,
                 Duration::from_secs_f64(FILE as f64 / speed),

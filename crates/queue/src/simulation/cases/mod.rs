@@ -495,12 +495,18 @@ fn a_late_entry_does_not_let_retention_delete_files_of_older_entries() {
 
 #[test]
 fn the_preflight_finds_conditions_that_are_not_atomic() {
+    use storage::{IfMatch, RaceOutcome};
+
     simulate(0, async |world| {
-        for (is_racy, expected) in [(false, Ok(true)), (true, Err("If-None-Match: *"))] {
+        for (is_racy, expected) in [
+            (false, RaceOutcome::OneWinner),
+            (true, RaceOutcome::SeveralWinners("If-None-Match: *")),
+        ] {
             world.bucket.lock().is_racy = is_racy;
             let key = format!("race-{is_racy}").into();
             assert_eq!(
-                storage::races_on(world.lake.store().objects().as_ref(), &key, true).await,
+                storage::races_on(world.lake.store().objects().as_ref(), &key, IfMatch::Works)
+                    .await,
                 expected
             );
         }

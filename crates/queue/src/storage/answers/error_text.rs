@@ -7,7 +7,7 @@ use rustix::io::Errno;
 
 use super::xml::ErrorBody;
 
-/// An error and its causes, including those that an [`io::Error`] wraps, which its `source` skips.
+/// An error and its causes. This includes an error inside an [`io::Error`], which `source` skips.
 pub(in crate::storage) fn chain<'a>(
     error: &'a (dyn Error + 'static),
 ) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
@@ -21,35 +21,44 @@ pub(in crate::storage) fn chain<'a>(
 
 /// Whether this process or the system has run out of file descriptors.
 pub(in crate::storage) fn is_out_of_files(error: &(dyn Error + 'static)) -> bool {
-    let mut numbers =
-        chain(error).filter_map(|cause| cause.downcast_ref::<io::Error>()?.raw_os_error());
-    numbers.any(|number| {
-        [Errno::MFILE, Errno::NFILE]
-            .map(Errno::raw_os_error)
-            .contains(&number)
-    })
+    let out_of_files = [Errno::MFILE, Errno::NFILE].map(Errno::raw_os_error);
+    chain(error)
+        .filter_map(|cause| cause.downcast_ref::<io::Error>()?.raw_os_error())
+        .any(|number| out_of_files.contains(&number))
 }
 
+/// Makes one line of an error's text, without backtrace, markup or control characters.
 pub(in crate::storage) fn compact(text: &str) -> String {
-    // A backtrace begins with the line of its frame 0.
-    let frame = |line: &&str| line.starts_with(' ') && line.trim_start().starts_with("0: ");
-    let text = match text.lines().find(frame) {
-        Some(line) => &text[..line.as_ptr() as usize - text.as_ptr() as usize],
-        None => text,
-    };
-    let ErrorBody { code, message, .. } = ErrorBody::of(text);
-    let text = match (text.find("<?xml").or_else(|| text.find("<Error>")), code) {
-        (Some(start), Some(code)) => {
-            let message = message.unwrap_or_default();
-            let end = text
-                .rfind("</Error>")
-                .map_or(text.len(), |at| at + "</Error>".len());
-            format!("{}{code} {message}{}", &text[..start], &text[end..])
-        }
-        _ => text.to_owned(),
-    };
+    let text = without_backtrace(text);
+    let text = without_xml(text);
     let text = without_html(&text).replace(char::is_control, " ");
     text.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+/// Cuts the text off where a backtrace begins, which is at the line of its frame 0.
+fn without_backtrace(text: &str) -> &str {
+    let mut end = 0;
+    for line in text.split_inclusive('\n') {
+        if line.starts_with(' ') && line.trim_start().starts_with("0: ") {
+            break;
+        }
+        end += line.len();
+    }
+    &text[..end]
+}
+
+/// Replaces an S3 error body in the text by its code and message.
+fn without_xml(text: &str) -> String {
+    let Some(start) = text.find("<?xml").or_else(|| text.find("<Error>")) else {
+        return text.to_owned();
+    };
+    let error = ErrorBody::of(text);
+    let Some(code) = error.code else {
+        return text.to_owned();
+    };
+    let message = error.message.unwrap_or_default();
+    let after = text.rsplit_once("</Error>").map_or("", |(_, after)| after);
+    format!("{}{code} {message}{after}", &text[..start])
 }
 
 /// Drops the tags of a proxy's error page.
@@ -59,10 +68,15 @@ fn without_html(text: &str) -> String {
         .find("<!doctype html")
         .or_else(|| lowercase.find("<html"));
     let (before, page) = text.split_at(start.unwrap_or(text.len()));
-    let words = page
-        .split('<')
-        .filter_map(|tagged| Some(tagged.split_once('>')?.1));
-    words.fold(before.to_owned(), |all, words| all + " " + words)
+
+    let mut plain = before.to_owned();
+    for element in page.split('<') {
+        if let Some((_tag, words)) = element.split_once('>') {
+            plain.push(' ');
+            plain.push_str(words);
+        }
+    }
+    plain
 }
 
 #[cfg(test)]
@@ -79,7 +93,8 @@ mod tests {
 
     #[test]
     fn an_error_body_is_cut_to_code_and_message() {
-        let body = "status 403: <?xml version=\"1.0\"?>\n<Error><Code>AccessDenied</Code><Message>No way</Message><HostId>x</HostId></Error> at the end";
+        let body = "status 403: <?xml version=\"1.0\"?>\n<Error><Code>AccessDenied</Code>\
+            <Message>No way</Message><HostId>x</HostId></Error> at the end";
         assert_eq!(compact(body), "status 403: AccessDenied No way at the end");
     }
 }

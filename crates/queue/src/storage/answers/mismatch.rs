@@ -1,4 +1,4 @@
-//! Why the client and what is at the endpoint can't talk to each other.
+//! Mismatches of protocol or certificate, which keep the client from talking to the endpoint.
 
 use std::error::Error;
 
@@ -7,7 +7,8 @@ use rustls::{CertificateError, InvalidMessage};
 use super::error_text::chain;
 use crate::storage::remedy::{Remedy, Wording};
 
-/// What TLS servers answer to plain HTTP, with no code for it: those written in Go, nginx, Apache.
+/// What Go's server, nginx and Apache answer to plain HTTP on a TLS port. These answers have no
+/// error code, so only their text identifies them.
 const WANTS_TLS: [&str; 3] = [
     "HTTP request to an HTTPS server",
     "HTTP request was sent to HTTPS port",
@@ -16,9 +17,13 @@ const WANTS_TLS: [&str; 3] = [
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mismatch {
+    /// The endpoint's URL has `https`, but the server doesn't speak TLS.
     NoTls,
+    /// The endpoint's URL has `http`, but the server doesn't speak plain HTTP.
     NoPlainHttp,
+    /// No trusted authority has signed the certificate.
     UnknownIssuer,
+    /// The certificate was issued for another host name.
     OtherHost,
     /// The certificate can't be a server's, usually because it belongs to an authority.
     NotForServers,
@@ -27,30 +32,30 @@ pub(crate) enum Mismatch {
 impl Mismatch {
     /// The mismatch that a connection's error shows.
     pub(in crate::storage) fn of(error: &(dyn Error + 'static)) -> Option<Self> {
-        chain(error).find_map(|cause| {
-            if cause.downcast_ref().is_some_and(hyper::Error::is_parse) {
-                return Some(Self::NoPlainHttp);
-            }
-            match cause.downcast_ref()? {
-                rustls::Error::InvalidMessage(InvalidMessage::InvalidContentType) => {
-                    Some(Self::NoTls)
-                }
-                rustls::Error::InvalidCertificate(problem) => match problem {
-                    CertificateError::UnknownIssuer => Some(Self::UnknownIssuer),
-                    CertificateError::NotValidForName
-                    | CertificateError::NotValidForNameContext { .. } => Some(Self::OtherHost),
-                    CertificateError::Other(_) => Some(Self::NotForServers),
-                    _ => None,
-                },
+        chain(error).find_map(Self::of_cause)
+    }
+
+    fn of_cause(cause: &(dyn Error + 'static)) -> Option<Self> {
+        if cause.downcast_ref().is_some_and(hyper::Error::is_parse) {
+            return Some(Self::NoPlainHttp);
+        }
+        match cause.downcast_ref()? {
+            rustls::Error::InvalidMessage(InvalidMessage::InvalidContentType) => Some(Self::NoTls),
+            rustls::Error::InvalidCertificate(problem) => match problem {
+                CertificateError::UnknownIssuer => Some(Self::UnknownIssuer),
+                CertificateError::NotValidForName
+                | CertificateError::NotValidForNameContext { .. } => Some(Self::OtherHost),
+                CertificateError::Other(_) => Some(Self::NotForServers),
                 _ => None,
-            }
-        })
+            },
+            _ => None,
+        }
     }
 
     /// The mismatch that an answer shows.
     pub(in crate::storage) fn of_answer(status: u16, body: &str) -> Option<Self> {
-        (status == 400 && WANTS_TLS.iter().any(|words| body.contains(words)))
-            .then_some(Self::NoPlainHttp)
+        let wants_tls = status == 400 && WANTS_TLS.iter().any(|words| body.contains(words));
+        wants_tls.then_some(Self::NoPlainHttp)
     }
 
     /// What to do about the mismatch.

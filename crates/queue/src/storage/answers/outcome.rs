@@ -1,5 +1,7 @@
-//! The outcome of an attempt, noted where the answer is seen, and the error of a request that
-//! failed for good.
+//! The outcome of an attempt, and the error of a request that failed for good.
+//!
+//! `object_store` doesn't pass on an answer's status and code. So the HTTP layer beneath it notes
+//! them in a task-local variable, where the retry loop above it reads them.
 
 use std::cell::RefCell;
 use std::error::Error;
@@ -13,9 +15,9 @@ use super::xml::ErrorBody;
 
 pub(in crate::storage) const NO_SUCH_KEY: &str = "NoSuchKey";
 
-/// Codes of temporary errors, whatever the HTTP status, of a whole request or of one key of a
-/// DeleteObjects request. Others, such as `AccessDenied`, are permanent. From S3's "List of error
-/// codes".
+/// Codes of temporary errors, from S3's "List of error codes". They count whatever the HTTP status
+/// is, both for a whole request and for one key of a DeleteObjects request. Other codes, such as
+/// `AccessDenied`, are permanent.
 const RETRYABLE_CODES: [&str; 6] = [
     "ConditionalRequestConflict",
     "InternalError",
@@ -37,7 +39,7 @@ const THROTTLING_CODES: [&str; 9] = [
     "TooManyRequestsException",
 ];
 
-/// Codes of a write for which there is no room: MinIO's, Ceph's, and that of status 507.
+/// Codes for a full store or bucket: MinIO's, Ceph's, and the code that goes with status 507.
 const FULL_CODES: [&str; 4] = [
     "XMinioAdminBucketQuotaExceeded",
     "XMinioStorageFull",
@@ -63,7 +65,7 @@ pub(crate) struct Outcome {
     pub location: Option<String>,
     /// The region of the bucket or the store, if the answer names it.
     pub region: Option<String>,
-    /// Why the client and the server can't talk to each other, if that showed.
+    /// The mismatch of protocol or certificate that made the attempt fail, if there was one.
     pub mismatch: Option<Mismatch>,
     /// How far the store's clock, by its `Date` header, is ahead of this host's, in seconds.
     pub clock_offset_seconds: Option<i64>,
@@ -76,13 +78,19 @@ pub(crate) struct Outcome {
 }
 
 impl Outcome {
+    fn has_code_among(&self, codes: &[&str]) -> bool {
+        self.code
+            .as_deref()
+            .is_some_and(|code| codes.contains(&code))
+    }
+
+    pub(in crate::storage) fn is_redirect(&self) -> bool {
+        matches!(self.status, Some(300..400))
+    }
+
     /// Whether the error code, or status 429, means that the same request may succeed later.
     pub(in crate::storage) fn is_temporary(&self) -> bool {
-        self.is_throttled()
-            || self
-                .code
-                .as_deref()
-                .is_some_and(|code| RETRYABLE_CODES.contains(&code))
+        self.is_throttled() || self.has_code_among(&RETRYABLE_CODES)
     }
 
     /// Whether the credentials are valid, but don't allow the request.
@@ -93,9 +101,9 @@ impl Outcome {
         }
     }
 
-    /// Whether the key service failed. MinIO answers 404 for a missing key, which doesn't mean that
-    /// the object is missing.
-    pub(in crate::storage) fn is_of_kms(&self) -> bool {
+    /// Whether the key management service failed. MinIO answers 404 for a missing encryption key,
+    /// which doesn't mean that the object is missing.
+    pub(in crate::storage) fn is_kms_failure(&self) -> bool {
         self.code
             .as_deref()
             .is_some_and(|code| code.to_lowercase().starts_with("kms"))
@@ -104,36 +112,27 @@ impl Outcome {
     /// Whether this is a 404 without one of S3's codes for it, as from a gateway that has no route
     /// to the store.
     pub(in crate::storage) fn is_foreign_404(&self) -> bool {
-        let is_s3s = self
-            .code
-            .as_deref()
-            .is_some_and(|code| code.starts_with("NoSuch"))
-            || self.is_of_kms();
-        self.status == Some(404) && !is_s3s
+        let code = self.code.as_deref().unwrap_or_default();
+        let is_from_store = code.starts_with("NoSuch") || self.is_kms_failure();
+        self.status == Some(404) && !is_from_store
     }
 
     /// Whether this is a 404 that doesn't prove an object's absence, such as a gateway's or one
     /// with `NoSuchBucket`.
     pub(in crate::storage) fn is_unproven_404(&self) -> bool {
-        self.status == Some(404) && self.code.as_deref() != Some(NO_SUCH_KEY) && !self.is_of_kms()
+        self.status == Some(404)
+            && self.code.as_deref() != Some(NO_SUCH_KEY)
+            && !self.is_kms_failure()
     }
 
     /// Whether the bucket or the store is full.
     pub(in crate::storage) fn is_full(&self) -> bool {
-        self.status == Some(507)
-            || self
-                .code
-                .as_deref()
-                .is_some_and(|code| FULL_CODES.contains(&code))
+        self.status == Some(507) || self.has_code_among(&FULL_CODES)
     }
 
     /// Whether the store throttled the request.
     pub(crate) fn is_throttled(&self) -> bool {
-        self.status == Some(429)
-            || self
-                .code
-                .as_deref()
-                .is_some_and(|code| THROTTLING_CODES.contains(&code))
+        self.status == Some(429) || self.has_code_among(&THROTTLING_CODES)
     }
 
     /// The outcome of a DeleteObjects request, from its answer (`DeleteResult`). If several keys
@@ -144,46 +143,39 @@ impl Outcome {
         let Some(errors) = ErrorBody::from_deletion(&body) else {
             return Self::from_error(status, ErrorBody::of(&body));
         };
-        let errors = errors
+        let worst_error = errors
             .into_iter()
-            .map(|error| Self::from_error(status, error));
-        let errors = errors.filter(|error| error.code.as_deref() != Some("NoSuchKey"));
-        let done = Self {
+            .map(|error| Self::from_error(status, error))
+            .filter(|error| error.code.as_deref() != Some(NO_SUCH_KEY))
+            .min_by_key(Self::is_temporary);
+        worst_error.unwrap_or(Self {
             status: Some(status),
             is_deleted: true,
             ..Self::default()
-        };
-        errors.min_by_key(Self::is_temporary).unwrap_or(done)
+        })
     }
 
-    fn from_error(
-        status: u16,
-        ErrorBody {
-            code,
-            message,
-            region,
-        }: ErrorBody,
-    ) -> Self {
-        let [code, message, region] =
-            [code, message, region].map(|text| text.as_deref().map(compact));
+    fn from_error(status: u16, error: ErrorBody) -> Self {
         Self {
             status: Some(status),
-            code,
-            message,
-            region,
+            code: error.code.as_deref().map(compact),
+            message: error.message.as_deref().map(compact),
+            region: error.region.as_deref().map(compact),
             ..Self::default()
         }
     }
 
     /// The result of a DeleteObjects request for which the client returned `error`.
-    pub(in crate::storage) fn deletion(
+    pub(in crate::storage) fn deletion_result(
         &self,
         error: object_store::Error,
     ) -> object_store::Result<()> {
+        if self.is_deleted {
+            return Ok(());
+        }
         let path = String::new();
         let source = self.code_and_message().into();
         match self.code.as_deref() {
-            _ if self.is_deleted => Ok(()),
             None => Err(error),
             Some("AccessDenied") => Err(object_store::Error::PermissionDenied { path, source }),
             Some(_) => Err(object_store::Error::Generic {
@@ -195,12 +187,11 @@ impl Outcome {
 
     /// The error code and message, as far as the answer has them.
     pub(in crate::storage) fn code_and_message(&self) -> String {
-        [&self.code, &self.message]
-            .into_iter()
-            .flatten()
-            .map(String::as_str)
-            .collect::<Vec<_>>()
-            .join(": ")
+        match (&self.code, &self.message) {
+            (Some(code), Some(message)) => format!("{code}: {message}"),
+            (Some(text), None) | (None, Some(text)) => text.clone(),
+            (None, None) => String::new(),
+        }
     }
 
     /// The outcome of an attempt, from its answer.
@@ -210,23 +201,26 @@ impl Outcome {
         body: &[u8],
     ) -> Self {
         let body = String::from_utf8_lossy(body);
-        let date = header("date").and_then(|date| httpdate::parse_http_date(date).ok());
-        let date_seconds = date
-            .and_then(|date| date.duration_since(UNIX_EPOCH).ok())
-            .map(|date| date.as_secs() as i64);
         let error = Self::from_error(status, ErrorBody::of(&body));
         let region = header("x-amz-bucket-region").map(compact).or(error.region);
         Self {
             region: region.filter(|region| !region.is_empty()),
             mismatch: Mismatch::of_answer(status, &body),
             location: header("location").map(str::to_owned),
-            clock_offset_seconds: date_seconds.map(|date| date - wall_us().div_euclid(1_000_000)),
+            clock_offset_seconds: header("date").and_then(clock_offset_seconds),
             ..error
         }
     }
 }
 
-/// Records the outcome of the current attempt, if there is one.
+/// How far a `Date` header is ahead of this host's clock.
+fn clock_offset_seconds(date: &str) -> Option<i64> {
+    let date = httpdate::parse_http_date(date).ok()?;
+    let store_seconds = date.duration_since(UNIX_EPOCH).ok()?.as_secs() as i64;
+    Some(store_seconds - wall_us().div_euclid(1_000_000))
+}
+
+/// Records the outcome of the current attempt. Does nothing outside [`with_outcome`].
 pub(in crate::storage) fn note(outcome: Outcome) {
     let _ = OUTCOME.try_with(|noted| *noted.borrow_mut() = outcome);
 }
@@ -272,27 +266,54 @@ pub(in crate::storage) fn is_transient(status: u16) -> bool {
     matches!(status, 408 | 429 | 500 | 502..=504 | 506..)
 }
 
+/// When the store checks its policy, which decides what permission a denied request lacks.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(in crate::storage) enum Authorization {
+    PerRequest,
+    /// A directory bucket checks its policy when a session is created.
+    PerSession,
+}
+
 /// The store's reason for refusing a request, and what helps.
-pub(in crate::storage) fn refusal(method: &str, answer: &Outcome, has_sessions: bool) -> String {
+pub(in crate::storage) fn describe_refusal(
+    method: &str,
+    answer: &Outcome,
+    authorization: Authorization,
+) -> String {
     let mut said = answer.code_and_message();
     if said.is_empty() {
         said = "no reason given".to_owned();
     }
     let status = answer.status.unwrap_or_default();
-    // These causes have no code of their own.
-    let mentions = |words: [&str; 2]| words.iter().any(|word| said.to_lowercase().contains(word));
-    let advice = match method {
-        "PUT" if mentions(["content-md5", "checksum"]) => {
-            "; if the bucket requires checksums, set AWS_CHECKSUM_ALGORITHM=SHA256"
+    let advice = advice_on_refusal(method, answer, authorization);
+    let verdict = if answer.is_denied() {
+        "access denied"
+    } else {
+        "refused"
+    };
+    format!("{verdict} (status {status}, {said}){advice}")
+}
+
+/// The advice to append to a refusal; empty if there is none.
+fn advice_on_refusal(method: &str, answer: &Outcome, authorization: Authorization) -> &'static str {
+    if method == "PUT" {
+        // These causes have no error code of their own, so the text has to show them.
+        let said = answer.code_and_message().to_lowercase();
+        if said.contains("content-md5") || said.contains("checksum") {
+            return "; if the bucket requires checksums, set AWS_CHECKSUM_ALGORITHM=SHA256";
         }
-        "PUT" if mentions(["encrypt", "kms"]) => {
-            "; check AWS_SERVER_SIDE_ENCRYPTION, AWS_SSE_KMS_KEY_ID and the permission to \
-             use that key"
+        if said.contains("encrypt") || said.contains("kms") {
+            return "; check AWS_SERVER_SIDE_ENCRYPTION, AWS_SSE_KMS_KEY_ID and the permission to \
+                    use that key";
         }
-        _ if !answer.is_denied() => "",
-        _ if has_sessions => {
-            "; the policy must allow s3express:CreateSession, in ReadWrite mode for a writer"
-        }
+    }
+    if !answer.is_denied() {
+        return "";
+    }
+    if authorization == Authorization::PerSession {
+        return "; the policy must allow s3express:CreateSession, in ReadWrite mode for a writer";
+    }
+    match method {
         "PUT" => {
             "; the policy must allow s3:PutObject there, and if it requires encryption, set \
              AWS_SERVER_SIDE_ENCRYPTION"
@@ -304,19 +325,13 @@ pub(in crate::storage) fn refusal(method: &str, answer: &Outcome, has_sessions: 
         "LIST" => "; the policy must allow s3:ListBucket for that prefix",
         "DELETE" => "; the policy must allow s3:DeleteObject there",
         _ => "; the policy must allow that",
-    };
-    let verdict = if answer.is_denied() {
-        "access denied"
-    } else {
-        "refused"
-    };
-    format!("{verdict} (status {status}, {said}){advice}")
+    }
 }
 
 /// An error and its causes on one line. Each cause is named once, backtraces are left out
 /// (delta-rs's kernel adds one), and an S3 error body is reduced to its code and message.
 pub fn one_line(error: &(dyn Error + 'static)) -> String {
-    // The client's own words around a failed request add nothing.
+    // The words that `object_store` puts around a failed request add nothing.
     if error.is::<object_store::Error>()
         && let Some(failed) = RequestFailed::among_causes(error)
     {

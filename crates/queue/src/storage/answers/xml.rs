@@ -12,13 +12,13 @@ pub(in crate::storage) struct ErrorBody {
 }
 
 impl ErrorBody {
-    /// The error in an answer; an empty one if it has none.
+    /// The error in an answer. All fields are `None` if the answer has no error.
     pub(in crate::storage) fn of(body: &str) -> Self {
-        // Every listing comes through here, and needn't be parsed twice.
-        let start = body.find("<Error>").or_else(|| body.find("<Error "));
-        start
-            .and_then(|start| quick_xml::de::from_str(&body[start..]).ok())
-            .unwrap_or_default()
+        // The search spares a successful listing, which comes through here too, a second parse.
+        let Some(start) = body.find("<Error>").or_else(|| body.find("<Error ")) else {
+            return Self::default();
+        };
+        quick_xml::de::from_str(&body[start..]).unwrap_or_default()
     }
 
     /// The errors of single keys; `None` unless `body` is a whole `<DeleteResult>`.
@@ -30,9 +30,8 @@ impl ErrorBody {
                 errors: Vec<ErrorBody>,
             },
         }
-        quick_xml::de::from_str(body)
-            .ok()
-            .map(|Answer::DeleteResult { errors }| errors)
+        let Answer::DeleteResult { errors } = quick_xml::de::from_str(body).ok()?;
+        Some(errors)
     }
 }
 
@@ -42,7 +41,8 @@ mod tests {
 
     #[test]
     fn entities_and_character_data_become_text() {
-        let body = "<Error xmlns='x'><Code><![CDATA[No]]></Code><Message>&#39;a&#39; &amp; b</Message></Error>";
+        let body = "<Error xmlns='x'><Code><![CDATA[No]]></Code>\
+            <Message>&#39;a&#39; &amp; b</Message></Error>";
         let error = ErrorBody::of(body);
         assert_eq!(
             (error.code.as_deref(), error.message.as_deref()),

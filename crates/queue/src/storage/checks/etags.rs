@@ -1,5 +1,5 @@
-//! The form in which a store takes an ETag in `If-Match`. HTTP has it in quotes, but Ceph 16
-//! refuses every such PUT.
+//! The form in which a store accepts an ETag in `If-Match`. HTTP puts an ETag in quotes, but
+//! Ceph 16 accepts only a *bare* ETag, without the quotes.
 //!
 //! A refusal alone may be a lost race. So the bare form is used only after a test on an object that
 //! nobody else writes.
@@ -18,49 +18,58 @@ pub(in crate::storage) fn unquote(version: &mut UpdateVersion) {
     }
 }
 
+/// A new key for a test object, in the table that `key` belongs to.
+fn test_key_beside(key: &Path) -> Path {
+    let directories = key.parts().take(key.parts().count().saturating_sub(1));
+    let table: Path = directories
+        .take_while(|part| !["_s3mq", PREFLIGHT].contains(&part.as_ref()))
+        .collect();
+    table.join(PREFLIGHT).join(random::id().to_string())
+}
+
 impl Store {
     /// Call this when the store has refused the current ETag of `key`. Returns whether ETags are
     /// sent bare from now on.
     pub(crate) async fn switch_to_bare_etags(&self, key: &Path) -> bool {
-        if !self.state.takes_bare_etags.load(Relaxed) {
-            let directories = key.parts().take(key.parts().count().saturating_sub(1));
-            let table: Path = directories
-                .take_while(|part| !["_s3mq", PREFLIGHT].contains(&part.as_ref()))
-                .collect();
-            let key = table.join(PREFLIGHT).join(random::id().to_string());
-            let is_needed = Box::pin(self.needs_bare_etags(&key))
-                .await
-                .inspect_err(|error| {
-                    tracing::warn!(
-                        "which ETags the store takes is unknown ({}); allow writing {key}",
-                        one_line(error)
-                    );
-                });
-            self.state
-                .takes_bare_etags
-                .fetch_or(is_needed.unwrap_or(false), Relaxed);
-            // `clean` knows the object as temporary if it stays.
-            let _ = self.objects().delete(&key).await;
+        if self.state.takes_bare_etags.load(Relaxed) {
+            return true;
         }
+        let key = test_key_beside(key);
+        match Box::pin(self.needs_bare_etags(&key)).await {
+            Ok(true) => self.state.takes_bare_etags.store(true, Relaxed),
+            Ok(false) => {}
+            Err(error) => tracing::warn!(
+                "which ETags the store takes is unknown ({}); allow writing {key}",
+                one_line(&error)
+            ),
+        }
+        // If the deletion fails, `clean` recognises the object as temporary.
+        let _ = self.objects().delete(&key).await;
         self.state.takes_bare_etags.load(Relaxed)
     }
 
+    /// Whether the store refuses a quoted ETag, but checks a bare ETag correctly.
     async fn needs_bare_etags(&self, key: &Path) -> Result<bool> {
         let quoted = UpdateVersion::from(self.objects().put(key, "first".into()).await?);
         let mut bare = quoted.clone();
         unquote(&mut bare);
-        // The second PUT makes the ETag stale for the third.
-        for (version, must_replace) in [(quoted, false), (bare.clone(), true), (bare, false)] {
-            let put = self.objects().put_opts(
-                key,
-                random::id().to_string().into(),
-                PutMode::Update(version).into(),
-            );
-            match (put.await, must_replace) {
-                (Ok(_), true) | (Err(Error::Precondition { .. }), false) => {}
-                _ => return Ok(false),
-            }
+
+        let with_quotes = self.replace_version(key, quoted).await;
+        if !matches!(with_quotes, Err(Error::Precondition { .. })) {
+            return Ok(false);
         }
-        Ok(true)
+        if self.replace_version(key, bare.clone()).await.is_err() {
+            return Ok(false);
+        }
+        // The last PUT has made the ETag stale, so the store has to refuse it now.
+        let when_stale = self.replace_version(key, bare).await;
+        Ok(matches!(when_stale, Err(Error::Precondition { .. })))
+    }
+
+    /// Replaces one version of a test object by new content.
+    async fn replace_version(&self, key: &Path, version: UpdateVersion) -> Result<()> {
+        let body = random::id().to_string().into();
+        let options = PutMode::Update(version).into();
+        self.objects().put_opts(key, body, options).await.map(drop)
     }
 }

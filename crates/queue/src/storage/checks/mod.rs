@@ -1,11 +1,13 @@
-//! Tests and measurements of a store, so that one that would lose commits is refused.
+//! Tests and measurements of a store. The tests let us refuse a store that would lose commits.
 //!
-//! Each check writes objects under a random name, and deletes them if it may. [`preflight`] is
-//! cheap enough for a start, while [`conditions`] runs many [`races`]. A race can show that
-//! conditional PUTs aren't atomic, but never that they are. The callers decide when to check.
+//! Each check writes objects under a random name, and deletes them if it has the permission.
+//! [`preflight`] is cheap enough to run whenever a process starts, while [`conditions`] runs many
+//! [`races`]. A race can show that conditional PUTs aren't atomic, but never that they are. The
+//! callers decide when to check.
 
 pub(super) mod conditions;
 pub(super) mod etags;
 pub(super) mod preflight;
 pub(super) mod races;
 pub(super) mod round_trips;
+pub(super) mod scratch;

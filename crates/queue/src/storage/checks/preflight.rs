@@ -5,22 +5,19 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use futures::{StreamExt, TryStreamExt, future, stream};
+use futures::{TryStreamExt, future};
 use object_store::path::Path;
-use object_store::{
-    Error, ObjectStore, ObjectStoreExt, PutMode, PutOptions, PutPayload, UpdateVersion,
-};
-use s3mq_seam::random;
+use object_store::{Error, ObjectStoreExt, PutMode, PutPayload, UpdateVersion};
+use s3mq_clock::monotonic_ns;
 
-use super::races::{not_atomic, races_on};
+use super::races::{IfMatch, RaceOutcome, check_atomic, races_on};
+use super::scratch::{
+    check_cleanup, create, create_own, delete_all, numbered_keys, scratch_directory,
+};
 use crate::storage::config::lake_path::Prefix;
 use crate::storage::error::{Cause, StoreError};
 use crate::storage::{RequestFailed, Store};
-use s3mq_clock::monotonic_ns;
 
-/// The directory below a prefix for the objects of the checks. Each run of them uses a subdirectory
-/// with a UUID as its name.
-pub(crate) const PREFLIGHT: &str = ".s3mq-preflight";
 /// How many objects are written: enough to see in which order the store lists them.
 const KEYS: usize = 4;
 /// On how many keys conditional PUTs race.
@@ -52,49 +49,30 @@ pub(crate) fn check_store<'a>(
     mut report: Box<dyn FnMut(&'static str) + Send>,
 ) -> BoxFuture<'a, Result<bool, StoreError>> {
     Box::pin(async move {
-        let started_ns = monotonic_ns();
-        let is_late =
-            || Duration::from_nanos(monotonic_ns() - started_ns) > store.config().retry_timeout;
-        while let Err(error) = store.admin().diagnose(prefix).await {
-            // Only temporary errors are retried. If the store can't be reached, its address may be
-            // wrong.
-            if error.cause != Cause::Failing || is_late() {
-                return Err(error);
-            }
-            tokio::time::sleep(PAUSE).await;
-        }
+        wait_for_bucket(store, prefix).await?;
         report("the store answers, the credentials work, the bucket is there");
 
-        let directory = prefix.child(PREFLIGHT).child(&random::id().to_string());
-        let keys: Vec<_> = (0..KEYS)
-            .map(|key| directory.join(&format!("object-{key}")))
-            .collect();
-        // Producers and subscriptions start often, so they pay for one race.
+        let directory = scratch_directory(prefix);
+        let keys = numbered_keys(&directory, "object", KEYS);
+        // Producers and subscriptions start often, so they run only one race.
         let races = if needs == Needs::Delete { RACES } else { 1 };
-        let raced: Vec<_> = (0..races)
-            .map(|key| directory.join(&format!("race-{key}")))
-            .collect();
-        let first = "first ".repeat(BODY_BYTES / 6);
-        let result = match create(store.objects().as_ref(), &keys[0], first.clone()).await {
-            // Nobody else uses this key. If it exists, an earlier attempt wrote it and its answer
-            // was lost.
-            Ok(()) | Err(Error::AlreadyExists { .. }) => {
+        let race_keys = numbered_keys(&directory, "race", races);
+        let content = "first ".repeat(BODY_BYTES / 6);
+        let result = match create_own(store.objects().as_ref(), &keys[0], content.clone()).await {
+            Ok(()) => {
                 report("PUT with If-None-Match: * creates an object");
-                run_checks(store, &directory, &keys, &raced, &first, &mut report).await
+                run_checks(store, &directory, &keys, &race_keys, &content, &mut report).await
             }
             // A reader needn't write, so the reason for the refusal (a policy, a quota or a missing
             // header) doesn't matter.
             Err(error) if needs == Needs::Read && is_refusal(&error) => return Ok(false),
-            Err(error) => Err(refused(
-                store,
-                &format!("PUT with If-None-Match: * below `{prefix}`"),
-                error,
-            )),
+            Err(error) => {
+                let what = format!("PUT with If-None-Match: * below `{prefix}`");
+                Err(store.request_error(&what, &error))
+            }
         };
-        let deleted = store
-            .objects()
-            .delete_stream(stream::iter(keys.into_iter().chain(raced).map(Ok)).boxed());
-        let deleted = deleted.try_for_each(|_| future::ready(Ok(()))).await;
+
+        let deleted = delete_all(store, [keys, race_keys].concat()).await;
         let may_stay =
             needs != Needs::Delete && matches!(deleted, Err(Error::PermissionDenied { .. }));
         let deleted = check_cleanup(store, &directory, deleted).await;
@@ -108,121 +86,147 @@ pub(crate) fn check_store<'a>(
     })
 }
 
+/// Lists the bucket until the store answers without a temporary error, or the retry timeout ends.
+async fn wait_for_bucket(store: &Store, prefix: &Prefix) -> Result<(), StoreError> {
+    let started_ns = monotonic_ns();
+    while let Err(error) = store.admin().diagnose(prefix).await {
+        let waited = Duration::from_nanos(monotonic_ns() - started_ns);
+        // A store that can't be reached isn't waited for, since its address may be wrong.
+        if error.cause != Cause::Failing || waited > store.config().retry_timeout {
+            return Err(error);
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+    Ok(())
+}
+
 fn is_refusal(error: &Error) -> bool {
     RequestFailed::among_causes(error).is_some_and(|failed| !failed.is_retryable)
 }
 
-/// The checks after the first key was created with the content `first`.
+/// Runs the checks that follow once the first of `keys` was created with `content`. Returns whether
+/// the bucket is versioned.
 async fn run_checks(
     store: &Store,
     directory: &Prefix,
     keys: &[Path],
-    raced: &[Path],
-    first: &str,
+    race_keys: &[Path],
+    content: &str,
     report: &mut impl FnMut(&'static str),
 ) -> Result<bool, StoreError> {
-    let objects = store.objects().as_ref();
-    let fails = |how: &str| Err(StoreError::unsuitable(&store.config, how));
-    let refused = |what| move |error| refused(store, what, error);
     let (key, others) = keys
         .split_first()
         .ok_or_else(|| StoreError::other("no key".to_owned()))?;
-    let again = create(objects, key, "second".to_owned()).await;
-    // Whatever the store answered, the content of the object decides.
-    let kept = objects.get(key).await.map_err(refused("GET"))?;
-    let version = UpdateVersion {
-        e_tag: kept.meta.e_tag.clone(),
-        version: kept.meta.version.clone(),
-    };
+    let stored = check_second_create(store, key, content).await?;
+    report("the same PUT again is refused, the object is unchanged");
     // If versioning is suspended, new objects have the version `null`, and each replaces the one
     // before.
-    let is_versioned = kept
-        .meta
-        .version
-        .as_ref()
-        .is_some_and(|version| version != "null");
-    let kept = kept.bytes().await.map_err(refused("GET"))?;
-    match again {
-        Err(Error::AlreadyExists { .. }) if kept == first => {
-            report("the same PUT again is refused, the object is unchanged");
-        }
-        Ok(()) | Err(Error::AlreadyExists { .. }) => {
-            return fails(
-                "ignores `If-None-Match: *` on PUT: two producers would overwrite each \
-                 other's commits",
-            );
-        }
-        Err(error) => return Err(refused("a second PUT with If-None-Match: *")(error)),
-    }
+    let is_versioned = stored.version.as_ref().is_some_and(|id| id != "null");
 
-    let has_if_match = check_replacing(store, key, version, report).await;
-    check_races(store, raced, has_if_match, report).await?;
+    let if_match = check_replacing(store, key, stored, report).await;
+    check_races(store, race_keys, if_match, report).await?;
     check_listing(store, directory, others, report).await?;
     report("GET returns what was written");
-
-    match objects.get(&key.clone().join("absent")).await {
-        Err(Error::NotFound { .. }) => report("GET of an absent key returns 404"),
-        Ok(_) => return fails("returns an object that nobody wrote"),
-        Err(error) => return Err(refused("GET of an absent key")(error)),
-    }
+    check_absent(store, &key.clone().join("absent")).await?;
+    report("GET of an absent key returns 404");
     Ok(is_versioned)
 }
 
-/// Replaces `version` of an object twice. Returns whether only the first PUT succeeded.
+/// Creates an object that exists, and fails unless the store refuses that and keeps `content`.
+/// Returns the object's version.
+async fn check_second_create(
+    store: &Store,
+    key: &Path,
+    content: &str,
+) -> Result<UpdateVersion, StoreError> {
+    let objects = store.objects().as_ref();
+    let second_put = create(objects, key, "second".to_owned()).await;
+
+    // A store may refuse the PUT and apply it all the same, so the object is read back.
+    let get_error = |error| store.request_error("GET", &error);
+    let object = objects.get(key).await.map_err(get_error)?;
+    let version = UpdateVersion {
+        e_tag: object.meta.e_tag.clone(),
+        version: object.meta.version.clone(),
+    };
+    let stored = object.bytes().await.map_err(get_error)?;
+
+    match second_put {
+        Err(Error::AlreadyExists { .. }) if stored == content => Ok(version),
+        Ok(()) | Err(Error::AlreadyExists { .. }) => Err(StoreError::unsuitable(
+            &store.config,
+            "ignores `If-None-Match: *` on PUT: two producers would overwrite each \
+             other's commits",
+        )),
+        Err(error) => Err(store.request_error("a second PUT with If-None-Match: *", &error)),
+    }
+}
+
+/// Fails unless the store says that `key` doesn't exist.
+async fn check_absent(store: &Store, key: &Path) -> Result<(), StoreError> {
+    match store.objects().get(key).await {
+        Err(Error::NotFound { .. }) => Ok(()),
+        Ok(_) => Err(StoreError::unsuitable(
+            &store.config,
+            "returns an object that nobody wrote",
+        )),
+        Err(error) => Err(store.request_error("GET of an absent key", &error)),
+    }
+}
+
+/// Replaces `version` of an object twice. `If-Match` works if only the first PUT succeeds.
 async fn check_replacing(
     store: &Store,
     key: &Path,
     version: UpdateVersion,
     report: &mut impl FnMut(&'static str),
-) -> bool {
+) -> IfMatch {
     let objects = store.objects().as_ref();
-    let replace = |body: &'static str| {
-        let mode = PutMode::Update(version.clone());
-        objects.put_opts(key, PutPayload::from_static(body.as_bytes()), mode.into())
-    };
+    let mode = PutMode::Update(version);
+    let replace = |body: &'static str| objects.put_opts(key, body.into(), mode.clone().into());
     let mut replaced = replace("third").await;
-    if matches!(replaced, Err(Error::Precondition { .. })) && store.switch_to_bare_etags(key).await
-    {
+    let is_refused = matches!(replaced, Err(Error::Precondition { .. }));
+    if is_refused && store.switch_to_bare_etags(key).await {
         report("If-Match works only without quotes, as on Ceph 16, so s3mq leaves them out");
         replaced = replace("third").await;
     }
     let replaced_again = replace("fourth").await;
-    let has_if_match = replaced.is_ok() && replaced_again.is_err();
-    report(match (replaced, replaced_again) {
-        (Ok(_), Err(_)) => "PUT with If-Match replaces that object, and no other",
-        (Ok(_), Ok(_)) => {
-            "PUT with If-Match replaces any object: a bench can't lock its prefix reliably"
-        }
-        (Err(_), _) => "PUT with If-Match is refused: only one bench can ever lock a prefix",
-    });
-    has_if_match
+
+    if replaced.is_err() {
+        report("PUT with If-Match is refused: only one bench can ever lock a prefix");
+        IfMatch::Unusable
+    } else if replaced_again.is_ok() {
+        report("PUT with If-Match replaces any object: a bench can't lock its prefix reliably");
+        IfMatch::Unusable
+    } else {
+        report("PUT with If-Match replaces that object, and no other");
+        IfMatch::Works
+    }
 }
 
-/// Fails if a race of conditional PUTs on one of the `raced` keys has several winners.
+/// Fails if a race of conditional PUTs on one of `keys` has several winners.
 async fn check_races(
     store: &Store,
-    raced: &[Path],
-    has_if_match: bool,
+    keys: &[Path],
+    if_match: IfMatch,
     report: &mut impl FnMut(&'static str),
 ) -> Result<(), StoreError> {
     let objects = store.objects().as_ref();
-    let mut races = Vec::new();
-    // Handshakes spread the first round's PUTs apart. The second round finds its connections open.
-    for keys in raced.chunks(RACES / 2) {
-        races.extend(
-            future::join_all(keys.iter().map(|key| races_on(objects, key, has_if_match))).await,
-        );
+    let mut outcomes = Vec::new();
+    // The races run in two rounds. Handshakes spread the first round's PUTs apart, while the second
+    // round finds its connections open.
+    for round in keys.chunks(RACES / 2) {
+        let races = round.iter().map(|key| races_on(objects, key, if_match));
+        outcomes.extend(future::join_all(races).await);
     }
-    match races.into_iter().collect::<Result<Vec<_>, _>>() {
-        Err(condition) => return Err(not_atomic(store, condition)),
-        Ok(decided) if decided.contains(&true) => {
-            report("in a few races of conditional PUTs, only one wins")
-        }
-        Ok(_) => {
-            tracing::warn!(
-                "simultaneous conditional PUTs all failed: it is unknown whether they are atomic"
-            )
-        }
+
+    check_atomic(store, &outcomes)?;
+    if outcomes.contains(&RaceOutcome::OneWinner) {
+        report("in a few races of conditional PUTs, only one wins");
+    } else {
+        tracing::warn!(
+            "simultaneous conditional PUTs all failed: it is unknown whether they are atomic"
+        );
     }
     Ok(())
 }
@@ -235,28 +239,27 @@ async fn check_listing(
     report: &mut impl FnMut(&'static str),
 ) -> Result<(), StoreError> {
     let objects = store.objects().as_ref();
-    let fails = |how: &str| Err(StoreError::unsuitable(&store.config, how));
-    let refused = |what| move |error| refused(store, what, error);
     for key in keys {
         objects
             .put(key, PutPayload::from_static(b"x"))
             .await
-            .map_err(refused("PUT"))?;
+            .map_err(|error| store.request_error("PUT", &error))?;
     }
     let listed: Vec<_> = objects
         .list(Some(directory.path()))
         .try_collect()
         .await
-        .map_err(refused("LIST"))?;
-    // A cluster may leave out a key that is overwritten, and the queue allows for that.
-    if keys
-        .iter()
-        .any(|key| listed.iter().all(|object| object.location != *key))
-    {
-        return fails(
+        .map_err(|error| store.request_error("LIST", &error))?;
+
+    // Only the new keys have to be listed. A cluster may leave out a key that was overwritten, and
+    // the queue allows for that.
+    let is_listed = |key: &Path| listed.iter().any(|object| object.location == *key);
+    if !keys.iter().all(is_listed) {
+        return Err(StoreError::unsuitable(
+            &store.config,
             "does not list an object that was just written, though a queue needs consistent \
              listings",
-        );
+        ));
     }
     report("objects are listed at once");
     if !store.lists_in_order() {
@@ -267,57 +270,3 @@ async fn check_listing(
     }
     Ok(())
 }
-
-pub(in crate::storage) async fn create(
-    objects: &dyn ObjectStore,
-    key: &Path,
-    body: String,
-) -> object_store::Result<()> {
-    let options = PutOptions {
-        mode: PutMode::Create,
-        ..PutOptions::default()
-    };
-    objects
-        .put_opts(key, PutPayload::from(body), options)
-        .await
-        .map(drop)
-}
-
-/// The error of a failed deletion, with the number of objects that are left.
-pub(in crate::storage) async fn check_cleanup(
-    store: &Store,
-    directory: &Prefix,
-    deleted: object_store::Result<()>,
-) -> Result<(), StoreError> {
-    let Err(error) = deleted else { return Ok(()) };
-    let left = what_is_left(store, directory).await;
-    Err(refused(store, &format!("DELETE ({left})"), error))
-}
-
-pub(in crate::storage) fn refused(store: &Store, what: &str, error: Error) -> StoreError {
-    store.request_error(what, &error)
-}
-
-/// Describes how many objects are left below `prefix`; without the number if listing them takes
-/// longer than [`STOP_GRACE`].
-pub(crate) async fn what_is_left(store: &Store, prefix: &Prefix) -> String {
-    left_below(store, prefix)
-        .await
-        .unwrap_or_else(|| format!("no object is left below `{prefix}`"))
-}
-
-/// Like [`what_is_left`]; `None` if nothing is left.
-pub(in crate::storage) async fn left_below(store: &Store, prefix: &Prefix) -> Option<String> {
-    let listing = store.objects().list(Some(prefix.path()));
-    let count = listing.try_fold(0_u64, |count, _| future::ready(Ok(count + 1)));
-    let objects = match tokio::time::timeout(STOP_GRACE, count).await {
-        Ok(Ok(0)) => return None,
-        Ok(Ok(1)) => "1 object is".to_owned(),
-        Ok(Ok(count)) => format!("{count} objects are"),
-        Ok(Err(_)) | Err(_) => "objects are".to_owned(),
-    };
-    Some(format!("{objects} left below `{prefix}`"))
-}
-
-/// How long it may take to clean up after a stop, or to count what is left.
-pub(in crate::storage) const STOP_GRACE: Duration = Duration::from_secs(2);

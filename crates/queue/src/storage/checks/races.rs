@@ -10,39 +10,64 @@ use crate::storage::{Store, StoreError};
 /// How many PUTs race on a key. Each has a connection of its own.
 const RACERS: usize = 3;
 
-pub(in crate::storage) fn not_atomic(store: &Store, condition: &str) -> StoreError {
-    let fault = format!(
-        "lets several simultaneous PUTs with `{condition}` win: its conditional PUT is not \
-         atomic, so commits or acknowledgements would vanish"
-    );
-    StoreError::unsuitable(&store.config, &fault)
+/// Whether a store's `If-Match` replaces the version that it names, and no other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum IfMatch {
+    Works,
+    /// The store ignores or refuses the condition, so it isn't tested in a race.
+    Unusable,
 }
 
-/// Races PUTs that create `key`, and then PUTs that replace it. Returns whether both had a winner,
-/// or the condition that didn't hold.
+/// How the races on one key have ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RaceOutcome {
+    /// Each race had exactly one winner.
+    OneWinner,
+    /// All PUTs of a race failed, which proves nothing.
+    NoWinner,
+    /// Several PUTs with this condition succeeded.
+    SeveralWinners(&'static str),
+}
+
+/// Fails if one of the races had several winners.
+pub(super) fn check_atomic(store: &Store, outcomes: &[RaceOutcome]) -> Result<(), StoreError> {
+    for outcome in outcomes {
+        if let RaceOutcome::SeveralWinners(condition) = outcome {
+            let fault = format!(
+                "lets several simultaneous PUTs with `{condition}` win: its conditional PUT is not \
+                 atomic, so commits or acknowledgements would vanish"
+            );
+            return Err(StoreError::unsuitable(&store.config, &fault));
+        }
+    }
+    Ok(())
+}
+
+/// Races PUTs that create `key`. If `If-Match` works, then races PUTs that replace it.
 pub(crate) async fn races_on(
     objects: &dyn ObjectStore,
     key: &Path,
-    has_if_match: bool,
-) -> Result<bool, &'static str> {
+    if_match: IfMatch,
+) -> RaceOutcome {
     let version = match race(objects, key, PutMode::Create).await.as_slice() {
-        [] => return Ok(false),
+        [] => return RaceOutcome::NoWinner,
         [winner] => winner.clone(),
-        _ => return Err("If-None-Match: *"),
+        _ => return RaceOutcome::SeveralWinners("If-None-Match: *"),
     };
-    if !has_if_match {
-        return Ok(true);
+    if if_match == IfMatch::Unusable {
+        return RaceOutcome::OneWinner;
     }
     match race(objects, key, PutMode::Update(version)).await.len() {
-        2.. => Err("If-Match"),
-        winners => Ok(winners == 1),
+        0 => RaceOutcome::NoWinner,
+        1 => RaceOutcome::OneWinner,
+        _ => RaceOutcome::SeveralWinners("If-Match"),
     }
 }
 
 /// The versions that simultaneous PUTs with one condition have written. Only successes count:
 /// throttling, conflicts and lost answers can leave a race without a winner, but never give it two.
 async fn race(objects: &dyn ObjectStore, key: &Path, mode: PutMode) -> Vec<UpdateVersion> {
-    // Each body is new, since an ETag may be its hash.
+    // Each body is unique. An ETag may be the body's hash, and has to change with each PUT.
     let put = |_| objects.put_opts(key, random::id().to_string().into(), mode.clone().into());
     future::join_all((0..RACERS).map(put))
         .await

@@ -6,12 +6,11 @@ use std::time::Duration;
 use futures::{FutureExt, StreamExt, TryStreamExt, future};
 use object_store::path::Path;
 use object_store::{Error, ObjectStore, ObjectStoreExt, PutPayload};
-use s3mq_seam::random;
+use s3mq_clock::{Timer, monotonic_ns};
 use tokio::sync::mpsc;
 
-use super::preflight::{PREFLIGHT, STOP_GRACE, check_cleanup, create, left_below, refused};
+use super::scratch::{STOP_GRACE, check_cleanup, create_own, left_below, scratch_directory};
 use crate::storage::{Created, Prefix, Store, StoreError};
-use s3mq_clock::{Timer, monotonic_ns};
 
 /// What can be measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,11 +53,11 @@ impl Trip {
     }
 }
 
-/// A GET during a PUT may take a third of a second, so it is measured at most this often.
+/// A GET during a PUT may take a third of a second, so it is measured at most this many times.
 const MAX_COLLISIONS: usize = 20;
-/// How long a notification is waited for after its PUT, and how many may fail to come. The first
-/// PUT may be faster than the start of the stream.
+/// How long a notification is waited for after its PUT was sent.
 const EVENT_TIMEOUT: Duration = Duration::from_millis(500);
+/// How many notifications may fail to come. The first PUT may be faster than the stream's start.
 const MAX_MISSED_EVENTS: usize = 3;
 
 /// The round trips of one kind of request, in microseconds, sorted.
@@ -102,38 +101,43 @@ pub(crate) async fn measure_round_trips(
     body_bytes: usize,
     stop: impl Future<Output = ()>,
 ) -> Result<Option<Vec<RoundTrip>>, StoreError> {
-    let directory = prefix.child(PREFLIGHT).child(&random::id().to_string());
+    let directory = scratch_directory(prefix);
     let stop = stop.shared();
     let given_up = async {
         stop.clone().await;
         tokio::time::sleep(STOP_GRACE).await;
     };
+    let measuring = measure(trips, store, &directory, count, body_bytes, stop.clone());
     let measured = tokio::select! {
         biased;
-        measured = measure(trips, store, &directory, count, body_bytes, stop.clone()) => measured.transpose(),
+        measured = measuring => measured.transpose(),
         () = given_up => None,
     };
+
     let listing = store.objects().list(Some(directory.path()));
     let written = listing.map_ok(|object| object.location).boxed();
-    let deleted = store
+    let deletion = store
         .objects()
         .delete_stream(written)
         .try_for_each(|_| future::ready(Ok(())));
     let Some(measured) = measured else {
-        if !matches!(tokio::time::timeout(STOP_GRACE, deleted).await, Ok(Ok(())))
+        // The user has asked to stop, so the deletion gets little time.
+        let deleted = tokio::time::timeout(STOP_GRACE, deletion).await;
+        if !matches!(deleted, Ok(Ok(())))
             && let Some(left) = left_below(store, &directory).await
         {
             tracing::warn!("{left}");
         }
         return Ok(None);
     };
-    let deleted = deleted.await;
+    let deleted = deletion.await;
     let deleted = check_cleanup(store, &directory, deleted).await;
     let trips = measured?;
     deleted?;
     Ok(Some(trips))
 }
 
+/// Measures each kind of trip `count` times. Returns `None` if `stop` completes first.
 async fn measure(
     trips: &[Trip],
     store: &Store,
@@ -142,8 +146,6 @@ async fn measure(
     body_bytes: usize,
     stop: impl Future<Output = ()> + Clone,
 ) -> Result<Option<Vec<RoundTrip>>, StoreError> {
-    let objects = store.objects().as_ref();
-    let key = |kind: &str, i: usize| directory.join(&format!("{kind}-{i}"));
     let body = PutPayload::from(vec![b'x'; body_bytes]);
     let mut all = Vec::new();
     for &trip in trips {
@@ -152,47 +154,24 @@ async fn measure(
         } else {
             count
         };
-        let half_a_put_ns = Trip::ConditionalPut
+        let median_put_us = Trip::ConditionalPut
             .among(&all)
-            .map_or(0, |put| put.percentile_us(50.0) * 500);
+            .map_or(0, |put| put.percentile_us(50.0));
+        let mut sender = TripSender {
+            store,
+            directory,
+            body: &body,
+            half_a_put_ns: median_put_us * 1_000 / 2,
+            events: None,
+        };
+
         let mut times_us = Vec::with_capacity(count + 1);
         let mut missed = 0;
-        let mut events = None;
         while times_us.len() <= count && missed <= MAX_MISSED_EVENTS {
-            let i = times_us.len() + missed;
+            let number = times_us.len() + missed;
             let start_ns = monotonic_ns();
-            let now = |()| Some(monotonic_ns());
-            let ended_ns = match trip {
-                Trip::Put => objects
-                    .put(&key("put", i), body.clone())
-                    .await
-                    .map(drop)
-                    .map(now),
-                Trip::ConditionalPut => create_own(objects, &key("create", i), body_bytes)
-                    .await
-                    .map(now),
-                Trip::Get => read(objects, &key("put", i)).await.map(now),
-                Trip::AbsentGet => read_if_there(objects, &key("absent", i)).await.map(now),
-                // With an offset, like the consumer's listings. It returns the `put-` objects,
-                // since `put--0` sorts before them.
-                Trip::List => {
-                    let mut listing =
-                        objects.list_with_offset(Some(directory.path()), &key("put-", 0));
-                    listing.try_next().await.map(drop).map(now)
-                }
-                Trip::GetDuringPut => {
-                    // The GETs take turns at three moments in the first half of the PUT.
-                    let get_at_ns = start_ns + half_a_put_ns * (i as u64 % 3 + 1) / 3;
-                    collide(objects, &key("during", i), get_at_ns)
-                        .await
-                        .map(now)
-                }
-                Trip::Notification => {
-                    let events = events.get_or_insert_with(|| store.listen(directory));
-                    notified(objects, &key("notified", i), events).await
-                }
-            };
-            match ended_ns.map_err(|error| refused(store, trip.name(), error))? {
+            let ended_ns = sender.send(trip, number, start_ns).await;
+            match ended_ns.map_err(|error| store.request_error(trip.name(), &error))? {
                 Some(ended_ns) => times_us.push((ended_ns - start_ns) / 1_000),
                 None => missed += 1,
             }
@@ -203,7 +182,7 @@ async fn measure(
             }
         }
         if times_us.len() > count {
-            // The first round trip has warmed up the connection.
+            // The first round trip is left out, since it only warms up the connection.
             let mut sorted_us = times_us.split_off(1);
             sorted_us.sort_unstable();
             all.push(RoundTrip {
@@ -213,6 +192,65 @@ async fn measure(
         }
     }
     Ok(Some(all))
+}
+
+/// Sends the requests for one kind of trip.
+struct TripSender<'a> {
+    store: &'a Store,
+    directory: &'a Prefix,
+    body: &'a PutPayload,
+    /// Half the median time of a conditional PUT; zero if that wasn't measured.
+    half_a_put_ns: u64,
+    /// The store's notifications, once a trip has asked for them.
+    events: Option<mpsc::Receiver<Created>>,
+}
+
+impl TripSender<'_> {
+    /// Makes one trip, and returns when it ended on the monotonic clock. Returns `None` if a
+    /// notification didn't come.
+    async fn send(
+        &mut self,
+        trip: Trip,
+        number: usize,
+        start_ns: u64,
+    ) -> object_store::Result<Option<u64>> {
+        let objects = self.store.objects().as_ref();
+        let directory = self.directory;
+        let key = |kind: &str| directory.join(&format!("{kind}-{number}"));
+        match trip {
+            Trip::Put => {
+                objects.put(&key("put"), self.body.clone()).await?;
+            }
+            Trip::ConditionalPut => {
+                let body = "x".repeat(self.body.content_length());
+                create_own(objects, &key("create"), body).await?;
+            }
+            Trip::Get => read(objects, &key("put")).await?,
+            Trip::AbsentGet => read_if_there(objects, &key("absent")).await?,
+            Trip::List => {
+                // The listing has an offset, like a consumer's. It returns the `put-` objects,
+                // since the offset sorts before them.
+                let offset = directory.join("put--0");
+                let mut listing = objects.list_with_offset(Some(directory.path()), &offset);
+                listing.try_next().await?;
+                // Freeing the listed objects is no part of the trip.
+                return Ok(Some(monotonic_ns()));
+            }
+            Trip::GetDuringPut => {
+                // The GETs cycle through three moments in the first half of the PUT.
+                let thirds = number as u64 % 3 + 1;
+                let get_at_ns = start_ns + self.half_a_put_ns * thirds / 3;
+                collide(objects, &key("during"), get_at_ns).await?;
+            }
+            Trip::Notification => {
+                let events = self
+                    .events
+                    .get_or_insert_with(|| self.store.listen(directory));
+                return notified(objects, &key("notified"), events).await;
+            }
+        }
+        Ok(Some(monotonic_ns()))
+    }
 }
 
 /// Creates an object, and GETs it at `get_at_ns`.
@@ -225,11 +263,12 @@ async fn collide(
         Timer::new().until_ns(get_at_ns).await;
         read_if_there(objects, key).await
     };
-    let (put, get) = future::join(create_own(objects, key, 1), get).await;
+    let put = create_own(objects, key, "x".to_owned());
+    let (put, get) = future::join(put, get).await;
     put.and(get)
 }
 
-/// Creates an object, and returns when its notification came.
+/// Creates an object, and returns the time at which its notification came; `None` if none came.
 async fn notified(
     objects: &dyn ObjectStore,
     key: &Path,
@@ -238,29 +277,21 @@ async fn notified(
     if events.is_closed() {
         return Ok(None);
     }
-    let event = async {
-        while events.recv().await?.key != *key {}
-        Some(monotonic_ns())
-    };
-    let (put, event) = future::join(
-        create_own(objects, key, 1),
-        tokio::time::timeout(EVENT_TIMEOUT, event),
-    )
-    .await;
-    put.map(|()| event.ok().flatten())
+    let put = create_own(objects, key, "x".to_owned());
+    let event = tokio::time::timeout(EVENT_TIMEOUT, wait_for_event(key, events));
+    let (put, event) = future::join(put, event).await;
+    put?;
+    Ok(event.ok().flatten())
 }
 
-/// Creates an object whose key nobody else uses. If it exists, the answer to an earlier attempt was
-/// lost.
-async fn create_own(
-    objects: &dyn ObjectStore,
-    key: &Path,
-    bytes: usize,
-) -> object_store::Result<()> {
-    match create(objects, key, "x".repeat(bytes)).await {
-        Err(Error::AlreadyExists { .. }) => Ok(()),
-        other => other,
+/// Returns the time at which the event for `key` comes; `None` if the stream ends first.
+async fn wait_for_event(key: &Path, events: &mut mpsc::Receiver<Created>) -> Option<u64> {
+    while let Some(created) = events.recv().await {
+        if created.key == *key {
+            return Some(monotonic_ns());
+        }
     }
+    None
 }
 
 async fn read_if_there(objects: &dyn ObjectStore, key: &Path) -> object_store::Result<()> {

@@ -11,19 +11,18 @@ use async_trait::async_trait;
 use aws_sdk_s3::config::interceptors::FinalizerInterceptorContextRef;
 use aws_sdk_s3::config::{ConfigBag, Intercept, RuntimeComponents};
 use aws_sdk_s3::error::BoxError;
-use http::header::CONTENT_LENGTH;
 use object_store::client::{
     HttpClient, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
 };
 
-use super::transfer::Sender;
+use super::transfer::RequestContext;
 use crate::storage::answers::error_text::is_out_of_files;
 use crate::storage::answers::mismatch::Mismatch;
 use crate::storage::answers::outcome::{Outcome, note, one_line};
 use crate::storage::connection::availability::Failure;
 use crate::storage::connection::purpose::{Purpose, Target};
-use crate::storage::connection::{ConnectionState, text};
-use crate::storage::flow::bandwidth::is_large;
+use crate::storage::connection::{BodyBytes, ConnectionState, content_length};
+use crate::storage::flow::bandwidth::{Uploading, is_large};
 use crate::storage::remedy::Wording;
 
 /// Makes `object_store`'s HTTP client count its requests.
@@ -36,14 +35,14 @@ pub(in crate::storage) struct CountingService {
 }
 
 /// Counts an attempt that is cancelled before its answer: the store bills it all the same.
-struct Cancelled<'a> {
+struct CancelGuard<'a> {
     state: &'a ConnectionState,
     purpose: Purpose,
     target: Target,
     sent: u64,
 }
 
-impl Drop for Cancelled<'_> {
+impl Drop for CancelGuard<'_> {
     fn drop(&mut self) {
         self.state
             .count_unanswered(self.purpose, self.target, self.sent);
@@ -51,14 +50,56 @@ impl Drop for Cancelled<'_> {
 }
 
 impl CountingService {
-    /// Learns what an answer's headers say about the store. Returns the length of the body.
-    fn note_answer(&self, method: &http::Method, headers: &http::HeaderMap, asked_us: i64) -> u64 {
+    /// Waits until a large upload may begin. Returns `None` at once for a small body.
+    async fn begin_upload(&self, bytes: u64, target: Target) -> Option<Uploading<'_>> {
+        if !is_large(bytes) {
+            return None;
+        }
+        let bandwidth = &self.state.bandwidth;
+        let turn = if target == Target::DataFile {
+            bandwidth.wait_for_turn().await
+        } else {
+            None
+        };
+        // The other half of the stall timeout is left for a retry.
+        let max_grace = self.stall_timeout / 2;
+        Some(bandwidth.begin_upload(bytes, turn, max_grace))
+    }
+
+    /// Learns what an answer's headers say about the store.
+    fn note_answer(&self, method: &http::Method, headers: &http::HeaderMap, asked_us: i64) {
         self.state.inspect_headers(headers, asked_us);
         if method == http::Method::PUT {
             self.state.note_encryption(headers);
         }
-        let length = text(headers, CONTENT_LENGTH).and_then(|length| length.parse().ok());
-        length.unwrap_or(0)
+    }
+
+    /// Counts an attempt that got no answer, and returns its outcome.
+    fn note_no_answer(
+        &self,
+        method: &http::Method,
+        uri: &http::Uri,
+        sent: u64,
+        error: &HttpError,
+    ) -> Outcome {
+        if is_out_of_files(error) {
+            // Nothing was sent, so this is no failure of the store.
+            return Outcome {
+                is_out_of_files: true,
+                ..Outcome::default()
+            };
+        }
+        let mismatch = Mismatch::of(error);
+        let text = one_line(error) + &Mismatch::advice(mismatch, self.wording);
+        self.state.availability.failed(Failure::NoAnswer(text));
+
+        let outcome = Outcome {
+            mismatch,
+            ..Outcome::default()
+        };
+        let bytes = BodyBytes { sent, received: 0 };
+        self.state.record(method.as_str(), uri, &outcome, bytes);
+        outcome
     }
 }
 
@@ -69,20 +110,13 @@ impl HttpService for CountingService {
         let uri = request.uri().clone();
         let sent = request.body().content_length() as u64;
         let target = Target::new(uri.path(), uri.query());
-        let upload = if is_large(sent) {
-            // The other half of the stall timeout is left for a retry.
-            let max_grace = self.stall_timeout / 2;
-            let is_data_file = target == Target::DataFile;
-            let bandwidth = &self.state.bandwidth;
-            Some(bandwidth.upload(sent, is_data_file, max_grace).await)
-        } else {
-            None
-        };
+
+        let upload = self.begin_upload(sent, target).await;
         let grace = upload.as_ref().map(|upload| Arc::new(upload.grace.into()));
         let _excused = grace
             .clone()
             .map(|grace| self.state.availability.excuse(grace));
-        request.extensions_mut().insert(Sender {
+        request.extensions_mut().insert(RequestContext {
             state: Some(self.state.clone()),
             grace,
         });
@@ -90,99 +124,85 @@ impl HttpService for CountingService {
         // A cancelled GET of an entry counts as a miss.
         let purpose = Purpose::of(method.as_str(), uri.path(), uri.query(), Some(404));
 
-        let cancelled = Cancelled {
+        let cancel_guard = CancelGuard {
             state: &self.state,
             purpose,
             target,
             sent,
         };
         let response = self.inner.execute(request).await;
-        std::mem::forget(cancelled);
-        match (upload, &response) {
-            (Some(upload), Ok(answer)) if answer.status().is_success() => upload.succeeded(),
-            (Some(upload), Err(error)) if error.kind() == HttpErrorKind::Timeout => {
-                upload.timed_out()
-            }
-            _ => {}
+        std::mem::forget(cancel_guard);
+        if let Some(upload) = upload {
+            end_upload(upload, &response);
         }
-        if let Err(error) = &response
-            && is_out_of_files(error)
-        {
-            // Nothing was sent, so this is no failure of the store.
-            note(Outcome {
-                is_out_of_files: true,
-                ..Outcome::default()
-            });
-            return response;
-        }
-        let mismatch = response
-            .as_ref()
-            .err()
-            .and_then(|error| Mismatch::of(error));
-        let (status, received) = match &response {
-            Ok(response) => {
-                let length = self.note_answer(&method, response.headers(), asked_us);
-                (Some(response.status().as_u16()), length)
-            }
+
+        let response = match response {
+            Ok(response) => response,
             Err(error) => {
-                self.state.availability.failed(Failure::NoAnswer(
-                    one_line(error) + &Mismatch::advice(mismatch, self.wording),
-                ));
-                (None, 0)
+                note(self.note_no_answer(&method, &uri, sent, &error));
+                return Err(error);
             }
         };
-        let is_listing = purpose == Purpose::List;
-        let (response, outcome) = match response {
-            // DeleteObjects is answered with 200 even if some keys could not be deleted.
-            Ok(response)
-                if is_listing
-                    || method == http::Method::POST
-                    || response.status().as_u16() >= 300 =>
-            {
-                inspect_response(response, is_listing).await
-            }
-            response => (
-                response,
-                Outcome {
-                    status,
-                    mismatch,
-                    ..Outcome::default()
-                },
-            ),
-        };
+        self.note_answer(&method, response.headers(), asked_us);
+        let status = response.status().as_u16();
+        let received = content_length(response.headers()).unwrap_or(0);
+        let (response, outcome) = inspect_response(response, &method, purpose).await;
+
         // If the body broke off, the outcome has no status, so that the request is retried. It is
         // counted with the status that came before the body.
         let counted = Outcome {
-            status: outcome.status.or(status),
+            status: outcome.status.or(Some(status)),
             ..outcome.clone()
         };
-        self.state
-            .record(method.as_str(), &uri, &counted, [sent, received]);
+        let bytes = BodyBytes { sent, received };
+        self.state.record(method.as_str(), &uri, &counted, bytes);
         note(outcome);
         response
     }
 }
 
-/// Reads the body of an answer to find out its outcome, and returns the answer with the same body.
-/// The outcome is empty if the body broke off. S3 may answer a listing with 200 and then fail,
-/// which `object_store` would read as an empty listing: the status of such an answer is replaced by
-/// that of an error.
+/// Ends a large upload, and notes what its result shows about the bandwidth.
+fn end_upload(upload: Uploading<'_>, response: &Result<HttpResponse, HttpError>) {
+    match response {
+        Ok(answer) if answer.status().is_success() => upload.succeeded(),
+        Err(error) if error.kind() == HttpErrorKind::Timeout => upload.timed_out(),
+        _ => {}
+    }
+}
+
+/// Returns an answer together with its outcome. A body that may hold an error is read and put back.
+/// The outcome is empty if that body broke off.
 async fn inspect_response(
     response: HttpResponse,
-    is_listing: bool,
+    method: &http::Method,
+    purpose: Purpose,
 ) -> (Result<HttpResponse, HttpError>, Outcome) {
+    let status = response.status().as_u16();
+    let is_listing = purpose == Purpose::List;
+    // DeleteObjects, which is a POST, is answered with 200 even if some keys could not be deleted.
+    let may_hold_error = is_listing || method == http::Method::POST || status >= 300;
+    if !may_hold_error {
+        let outcome = Outcome {
+            status: Some(status),
+            ..Outcome::default()
+        };
+        return (Ok(response), outcome);
+    }
+
     let (mut parts, body) = response.into_parts();
     let body = match body.bytes().await {
         Ok(body) => body,
         Err(error) => return (Err(error), Outcome::default()),
     };
     let header = |name: &str| parts.headers.get(name)?.to_str().ok();
-    let status = parts.status.as_u16();
     let mut outcome = if is_listing || status >= 300 {
         Outcome::of(status, header, &body)
     } else {
         Outcome::from_deletion(status, &body)
     };
+
+    // S3 may answer a listing with 200 and then fail. `object_store` would read that as an empty
+    // listing, so the answer gets an error's status.
     if is_listing && parts.status.is_success() && outcome.code.is_some() {
         parts.status = if outcome.is_temporary() {
             http::StatusCode::INTERNAL_SERVER_ERROR
@@ -194,6 +214,7 @@ async fn inspect_response(
     (Ok(HttpResponse::from_parts(parts, body.into())), outcome)
 }
 
+/// Makes the AWS SDK's client count its requests.
 #[derive(Debug)]
 pub(in crate::storage) struct CountingInterceptor(pub(in crate::storage) Arc<ConnectionState>);
 
@@ -222,8 +243,8 @@ impl Intercept for CountingInterceptor {
                 status,
                 ..Outcome::default()
             };
-            self.0
-                .record(request.method(), &uri, &outcome, [sent, received]);
+            let bytes = BodyBytes { sent, received };
+            self.0.record(request.method(), &uri, &outcome, bytes);
         }
         Ok(())
     }

@@ -21,14 +21,14 @@ use crate::storage::answers::outcome::{Outcome, note};
 use crate::storage::answers::xml::ErrorBody;
 use crate::storage::config::Config;
 
-/// A session lasts five minutes. It is renewed well before, in the background, and not used in its
-/// last seconds.
+/// A session lasts five minutes. From this age on, it is renewed in the background.
 const RENEW_AFTER: Duration = Duration::from_secs(240);
+/// A session isn't used beyond this age, so that it doesn't end during a request.
 const USE_FOR: Duration = Duration::from_secs(290);
 /// The pause after a renewal has failed.
 const RENEW_AGAIN_AFTER: Duration = Duration::from_secs(1);
-/// The codes of a session that the store no longer knows.
-const ENDED: [&str; 3] = ["ExpiredToken", "InvalidToken", "InvalidAccessKeyId"];
+/// The error codes for a session that the store no longer knows.
+const SESSION_ENDED_CODES: [&str; 3] = ["ExpiredToken", "InvalidToken", "InvalidAccessKeyId"];
 
 /// Signs the requests of a client that doesn't sign them itself.
 #[derive(Clone, Debug)]
@@ -48,8 +48,59 @@ struct Session {
     created: BootInstant,
 }
 
-/// A failed CreateSession. It stands for the answer to the request that needed it, and is retried
-/// or reported like such an answer.
+impl Session {
+    /// Reads the answer to a CreateSession request that was sent at the time `created`.
+    fn parse(body: &[u8], created: BootInstant) -> Result<Self, NoSession> {
+        #[derive(Deserialize)]
+        #[serde(rename_all = "PascalCase")]
+        struct Answer {
+            credentials: Keys,
+        }
+        #[derive(Deserialize)]
+        #[serde(rename_all = "PascalCase")]
+        struct Keys {
+            access_key_id: String,
+            secret_access_key: String,
+            session_token: String,
+        }
+
+        let Ok(Answer { credentials }) = quick_xml::de::from_reader(body) else {
+            // The status "not implemented" keeps the request from being retried.
+            note(Outcome {
+                status: Some(501),
+                ..Default::default()
+            });
+            let problem = "the answer to CreateSession has no keys; only a directory \
+                bucket's name may end in --x-s3";
+            return Err(failed(std::io::Error::other(problem)));
+        };
+        // The key's id goes into a header too, when a request is signed.
+        HeaderValue::try_from(&credentials.access_key_id).map_err(failed)?;
+        let mut token = HeaderValue::try_from(credentials.session_token).map_err(failed)?;
+        token.set_sensitive(true);
+        let keys = AwsCredential {
+            key_id: credentials.access_key_id,
+            secret_key: credentials.secret_access_key,
+            token: None,
+        };
+        Ok(Session {
+            keys,
+            token,
+            created,
+        })
+    }
+}
+
+/// The answer to a request that needed a session.
+enum Reply {
+    /// The answer goes to the caller.
+    Final(HttpResponse),
+    /// The answer says that the session has ended.
+    SessionEnded(HttpResponse),
+}
+
+/// A failed CreateSession. The failure is passed on as the answer to the request that needed the
+/// session, so it is retried or reported like any other answer.
 enum NoSession {
     Refused(Box<HttpResponse>),
     Failed(HttpError),
@@ -74,6 +125,7 @@ impl SessionSigner {
         })
     }
 
+    /// The current session, if it is younger than `age`.
     fn younger_than(&self, age: Duration) -> Option<Arc<Session>> {
         self.current
             .lock()
@@ -81,6 +133,7 @@ impl SessionSigner {
             .filter(|session| session.created.elapsed() < age)
     }
 
+    /// A session to sign with. Waits for a new session only if the current one is unusable.
     async fn session(&self) -> Result<Arc<Session>, NoSession> {
         let Some(usable) = self.younger_than(USE_FOR) else {
             let _renewing = self.renewing.lock().await;
@@ -111,25 +164,14 @@ impl SessionSigner {
     }
 
     async fn create(&self) -> Result<Session, NoSession> {
-        #[derive(Deserialize)]
-        #[serde(rename_all = "PascalCase")]
-        struct Answer {
-            credentials: Keys,
-        }
-        #[derive(Deserialize)]
-        #[serde(rename_all = "PascalCase")]
-        struct Keys {
-            access_key_id: String,
-            secret_access_key: String,
-            session_token: String,
-        }
         let url = format!("{}?session", self.config.bucket_url());
         let created = BootInstant::now();
         let mut request = http::Request::get(url)
             .body(HttpRequestBody::empty())
             .map_err(failed)?;
         let own_keys = self.credentials.get_credential().await.map_err(|error| {
-            // The credentials have expired. Fail at once, as requests to ordinary buckets do.
+            // The credentials have expired. Status 400 makes the request fail at once, as requests
+            // to ordinary buckets do.
             note(Outcome {
                 status: Some(400),
                 ..Default::default()
@@ -145,35 +187,16 @@ impl SessionSigner {
         if !answer.status().is_success() {
             return Err(NoSession::Refused(Box::new(answer)));
         }
-        // If the body breaks off, the request that waits has had no answer, and is retried.
-        note(Default::default());
+
+        // The success of CreateSession is not the outcome of the request that waits. If the body
+        // breaks off, that request has had no answer, and is retried.
+        note(Outcome::default());
         let body = answer
             .into_body()
             .bytes()
             .await
             .map_err(NoSession::Failed)?;
-        let Ok(Answer { credentials }) = quick_xml::de::from_reader(&body[..]) else {
-            note(Outcome {
-                status: Some(501),
-                ..Default::default()
-            });
-            let problem = "the answer to CreateSession has no keys; only a directory \
-                bucket's name may end in --x-s3";
-            return Err(failed(std::io::Error::other(problem)));
-        };
-        HeaderValue::try_from(&credentials.access_key_id).map_err(failed)?;
-        let mut token = HeaderValue::try_from(credentials.session_token).map_err(failed)?;
-        token.set_sensitive(true);
-        let keys = AwsCredential {
-            key_id: credentials.access_key_id,
-            secret_key: credentials.secret_access_key,
-            token: None,
-        };
-        Ok(Session {
-            keys,
-            token,
-            created,
-        })
+        Session::parse(&body, created)
     }
 
     /// Signs for the service `s3`, as `object_store` does for directory buckets.
@@ -183,11 +206,11 @@ impl SessionSigner {
             .authorize(request, None);
     }
 
-    /// Returns the answer, and whether it says that the session has ended.
-    async fn send(&self, mut request: HttpRequest) -> Result<(HttpResponse, bool), HttpError> {
+    /// Signs and sends a request. Forgets the session if the store says that it has ended.
+    async fn send(&self, mut request: HttpRequest) -> Result<Reply, HttpError> {
         let session = match self.session().await {
             Ok(session) => session,
-            Err(NoSession::Refused(answer)) => return Ok((*answer, false)),
+            Err(NoSession::Refused(answer)) => return Ok(Reply::Final(*answer)),
             Err(NoSession::Failed(error)) => return Err(error),
         };
         request
@@ -196,27 +219,35 @@ impl SessionSigner {
         self.sign(&mut request, &session.keys);
         let answer = self.inner.execute(request).await?;
         if !matches!(answer.status().as_u16(), 400 | 403) {
-            return Ok((answer, false));
+            return Ok(Reply::Final(answer));
         }
+
         let (parts, body) = answer.into_parts();
         let body = body.bytes().await?;
         let code = ErrorBody::of(&String::from_utf8_lossy(&body)).code;
-        let has_ended = code.is_some_and(|code| ENDED.contains(&code.as_str()));
+        let answer = HttpResponse::from_parts(parts, body.into());
+        let has_ended = code.is_some_and(|code| SESSION_ENDED_CODES.contains(&code.as_str()));
+        if !has_ended {
+            return Ok(Reply::Final(answer));
+        }
+        // Another request may have replaced the session already.
         self.current
             .lock()
-            .take_if(|current| has_ended && Arc::ptr_eq(current, &session));
-        Ok((HttpResponse::from_parts(parts, body.into()), has_ended))
+            .take_if(|current| Arc::ptr_eq(current, &session));
+        Ok(Reply::SessionEnded(answer))
     }
 }
 
 #[async_trait]
 impl HttpService for SessionSigner {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        match self.send(request.clone()).await? {
-            // Retry with a new session. A session can expire unnoticed, since our clock stands
-            // still while the host is suspended.
-            (_, true) => Ok(self.send(request).await?.0),
-            (answer, false) => Ok(answer),
+        if let Reply::Final(answer) = self.send(request.clone()).await? {
+            return Ok(answer);
+        }
+        // Retry once with a new session. A session can expire unnoticed, since our clock may stand
+        // still while the host is suspended.
+        match self.send(request).await? {
+            Reply::Final(answer) | Reply::SessionEnded(answer) => Ok(answer),
         }
     }
 }

@@ -1,8 +1,10 @@
 //! The HTTP clients of both S3 clients. They connect to the endpoint directly, without the
-//! environment's proxies, and trust the same certificates. The SDK's own HTTP client, which
-//! `just layers` compares, can't skip the check of a certificate. So it is used only with the
-//! system's certificate authorities; otherwise the SDK sends through the same kind of HTTP client
-//! as `object_store` ([`SdkAdapter`]).
+//! environment's proxies, and trust the same certificates.
+//!
+//! The SDK uses its own HTTP client where it can, because `just layers` measures that client. But
+//! that client can't skip the check of a certificate, so it is used only with the system's
+//! certificate authorities. Otherwise the SDK sends through the same kind of HTTP client as
+//! `object_store` ([`SdkAdapter`]).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,23 +37,31 @@ fn simulated(read_timeout: Duration) -> Option<HttpClient> {
     Some(*client.downcast().ok()?)
 }
 
-/// The HTTP clients for the queue's requests and for the SDK's.
-pub(in crate::storage) fn clients(
-    config: &Config,
-) -> Result<(HttpClient, SharedHttpClient), StoreError> {
-    if let Some(simulated) = simulated(Duration::MAX) {
-        let simulated = timed(simulated, config.request_timeout);
-        return Ok((simulated.clone(), SdkAdapter(simulated).into_shared()));
+/// The HTTP clients of one connection.
+pub(in crate::storage) struct HttpClients {
+    pub(in crate::storage) for_queue: HttpClient,
+    pub(in crate::storage) for_sdk: SharedHttpClient,
+}
+
+impl HttpClients {
+    pub(in crate::storage) fn new(config: &Config) -> Result<Self, StoreError> {
+        if let Some(simulated) = simulated(Duration::MAX) {
+            let simulated = timed(simulated, config.request_timeout);
+            return Ok(Self {
+                for_queue: simulated.clone(),
+                for_sdk: SdkAdapter(simulated).into_shared(),
+            });
+        }
+        let pool = Pool::shared(config)?;
+        let for_sdk = match config.trust {
+            Trust::System => pool.sdk_client.get_or_init(|| sdk_client(config)).clone(),
+            Trust::Also(_) | Trust::Anyone => SdkAdapter(pool.clone().client()).into_shared(),
+        };
+        Ok(Self {
+            for_queue: pool.client(),
+            for_sdk,
+        })
     }
-    let pool = Pool::shared(config)?;
-    let of_sdk = match config.trust {
-        Trust::System => pool
-            .of_sdk
-            .get_or_init(|| direct(!config.plain_http()))
-            .clone(),
-        Trust::Also(_) | Trust::Anyone => SdkAdapter(pool.clone().client()).into_shared(),
-    };
-    Ok((pool.client(), of_sdk))
 }
 
 /// The HTTP client for notifications, whose answers have no end.
@@ -63,15 +73,15 @@ pub(in crate::storage) async fn stream_client(
         return Ok(simulated);
     }
     let builder = reqwest::Client::builder().read_timeout(read_timeout);
-    // Reading the system's certificates takes many milliseconds, and messages may be under way.
+    // Reading the system's certificates takes many milliseconds, which must not delay messages.
     let built = tokio::task::spawn_blocking(move || build(&config, builder)).await;
     built.map_err(|error| StoreError::other(error.to_string()))?
 }
 
 /// The SDK's own HTTP client, without proxies.
-fn direct(uses_tls: bool) -> SharedHttpClient {
-    // Reading the system's certificates takes much of a short command's time.
-    let trusted = TrustStore::empty().with_native_roots(uses_tls);
+fn sdk_client(config: &Config) -> SharedHttpClient {
+    // Only TLS needs the system's certificates. Reading them takes much of a short command's time.
+    let trusted = TrustStore::empty().with_native_roots(!config.plain_http());
     let tls = TlsContext::builder()
         .with_trust_store(trusted)
         .build()
@@ -103,32 +113,36 @@ impl SdkHttpClient for SdkAdapter {
 
 impl SdkHttpConnector for SdkAdapter {
     fn call(&self, request: HttpRequest) -> HttpConnectorFuture {
-        let client = self.0.clone();
-        HttpConnectorFuture::new(async move {
-            let user =
-                |error: &dyn std::fmt::Display| ConnectorError::user(error.to_string().into());
-            let (parts, body) = request
-                .try_into_http1x()
-                .map_err(|error| user(&error))?
-                .into_parts();
-            let body = body
-                .bytes()
-                .ok_or_else(|| user(&"a body that is not in memory"))?;
-            let request = http::Request::from_parts(parts, Bytes::copy_from_slice(body).into());
-            let answer = client
-                .execute(request)
-                .await
-                .map_err(|error| match error.kind() {
-                    HttpErrorKind::Timeout => ConnectorError::timeout(error.into()),
-                    _ => ConnectorError::io(error.into()),
-                })?;
-            let (parts, body) = answer.into_parts();
-            let body = body
-                .bytes()
-                .await
-                .map_err(|error| ConnectorError::io(error.into()))?;
-            HttpResponse::try_from(http::Response::from_parts(parts, SdkBody::from(body)))
-                .map_err(|error| ConnectorError::other(error.into(), None))
-        })
+        HttpConnectorFuture::new(send_for_sdk(self.0.clone(), request))
     }
+}
+
+/// Sends a request of the SDK through `client`, and reads the whole answer.
+async fn send_for_sdk(
+    client: HttpClient,
+    request: HttpRequest,
+) -> Result<HttpResponse, ConnectorError> {
+    let (parts, body) = request
+        .try_into_http1x()
+        .map_err(|error| ConnectorError::user(error.to_string().into()))?
+        .into_parts();
+    let Some(body) = body.bytes() else {
+        return Err(ConnectorError::user("a body that is not in memory".into()));
+    };
+    let request = http::Request::from_parts(parts, Bytes::copy_from_slice(body).into());
+
+    let answer = client
+        .execute(request)
+        .await
+        .map_err(|error| match error.kind() {
+            HttpErrorKind::Timeout => ConnectorError::timeout(error.into()),
+            _ => ConnectorError::io(error.into()),
+        })?;
+    let (parts, body) = answer.into_parts();
+    let body = body
+        .bytes()
+        .await
+        .map_err(|error| ConnectorError::io(error.into()))?;
+    HttpResponse::try_from(http::Response::from_parts(parts, SdkBody::from(body)))
+        .map_err(|error| ConnectorError::other(error.into(), None))
 }

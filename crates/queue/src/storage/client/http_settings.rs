@@ -13,11 +13,12 @@ use super::transfer::WatchBody;
 use crate::storage::config::{Config, Trust};
 use crate::storage::error::StoreError;
 
+/// Adds the common settings to `builder`, and builds the client.
 pub(in crate::storage) fn build(
     config: &Config,
     builder: reqwest::ClientBuilder,
 ) -> Result<HttpClient, StoreError> {
-    let builder = builder
+    let mut builder = builder
         .user_agent(concat!("s3mq/", env!("CARGO_PKG_VERSION")))
         .connect_timeout(config.connect_timeout())
         .tls_built_in_root_certs(!config.plain_http())
@@ -34,17 +35,16 @@ pub(in crate::storage) fn build(
         .dns_resolver(Arc::new(ShuffledAddresses))
         .danger_accept_invalid_certs(config.trust == Trust::Anyone);
     // `Config::resolve` has already checked that the authorities can be read.
-    let authorities = config.trust.authorities().unwrap_or_default();
-    let builder = authorities
-        .into_iter()
-        .fold(builder, reqwest::ClientBuilder::add_root_certificate);
+    for authority in config.trust.authorities().unwrap_or_default() {
+        builder = builder.add_root_certificate(authority);
+    }
     let client = builder
         .build()
         .map_err(|error| StoreError::other(crate::storage::one_line(&error)))?;
     Ok(HttpClient::new(Client(client)))
 }
 
-/// Sends as `object_store` does, but heeds [`WatchBody`].
+/// Sends requests as `object_store` does, but applies a request's [`WatchBody`] to its body.
 #[derive(Debug)]
 struct Client(reqwest::Client);
 
@@ -54,23 +54,24 @@ impl HttpService for Client {
         let Some(watch) = request.extensions_mut().remove::<WatchBody>() else {
             return self.0.call(request).await;
         };
-        let failed = |error: reqwest::Error| {
-            let kind = if error.is_timeout() {
-                HttpErrorKind::Timeout
-            } else {
-                HttpErrorKind::Request
-            };
-            HttpError::new(kind, error.without_url())
-        };
-        let request = request
-            .map(|body| reqwest::Body::wrap(watch(body)))
-            .try_into()
-            .map_err(failed)?;
-        let answer = http::Response::from(self.0.execute(request).await.map_err(failed)?);
-        Ok(answer.map(|body| HttpResponseBody::new(body.map_err(failed))))
+        let request = request.map(|body| reqwest::Body::wrap(watch(body)));
+        let request = request.try_into().map_err(http_error)?;
+        let answer = self.0.execute(request).await.map_err(http_error)?;
+        let answer = http::Response::from(answer);
+        Ok(answer.map(|body| HttpResponseBody::new(body.map_err(http_error))))
     }
 }
 
+fn http_error(error: reqwest::Error) -> HttpError {
+    let kind = if error.is_timeout() {
+        HttpErrorKind::Timeout
+    } else {
+        HttpErrorKind::Request
+    };
+    HttpError::new(kind, error.without_url())
+}
+
+/// Resolves a host name to its addresses in random order.
 struct ShuffledAddresses;
 
 impl Resolve for ShuffledAddresses {

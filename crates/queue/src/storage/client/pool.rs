@@ -2,14 +2,16 @@
 //! [`Pool`].
 //!
 //! A pool keeps a few connections for steady traffic, whose requests never wait. Further requests
-//! are a *burst*, as when a backlog is read. They take turns for the places of the process, and
-//! their connections are closed soon afterwards.
+//! are a *burst*, as when a backlog is read. Each of them needs one of the permits that the whole
+//! process shares, and their connections are closed soon afterwards.
 //!
-//! No request waits for a future that isn't polled, as delta-rs's kernel and cancelled calls leave
-//! them: each request of a burst has a task, which reads the whole answer. A pool also has reserved
-//! places for bursts, so that it goes on while another host hangs or another runtime stands still.
-//! The reserved places are divided into [`lane`]s, so that a commit or a lease never waits behind
-//! data files.
+//! delta-rs's kernel and cancelled calls leave futures that nobody polls, and such a future must
+//! not keep a permit from others. So each request of a burst runs in a task, which reads the whole
+//! answer.
+//!
+//! A pool also has reserved permits for bursts, so that it goes on while another host hangs or
+//! another runtime stands still. The reserved permits are divided into [`lane`]s, so that a commit
+//! or a lease never waits behind data files.
 
 use std::sync::{Arc, LazyLock, OnceLock, Weak};
 use std::time::Duration;
@@ -36,27 +38,28 @@ use crate::storage::flow::throttle::share_of_open_files;
 
 /// How long a connection of a burst is kept without a request.
 const BURST_IDLE: Duration = Duration::from_secs(2);
-/// The places that a pool has to itself in a burst, in each lane.
+/// How many permits for bursts a pool has to itself, in each lane.
 const RESERVED: usize = 4;
 const LANES: usize = 6;
 
-static PLACES: LazyLock<Arc<Semaphore>> =
-    LazyLock::new(|| Arc::new(Semaphore::new(burst_places())));
-/// The places of notification streams. A listener that gets no place polls instead.
-pub(in crate::storage) static STREAMS: LazyLock<Semaphore> =
+/// The permits for bursts that all pools of the process share.
+static BURST_PERMITS: LazyLock<Arc<Semaphore>> =
+    LazyLock::new(|| Arc::new(Semaphore::new(max_burst_connections())));
+/// The permits for notification streams. A listener that gets no permit polls instead.
+pub(in crate::storage) static STREAM_PERMITS: LazyLock<Semaphore> =
     LazyLock::new(|| Semaphore::new(share_of_open_files(8).clamp(2, 1024)));
 
 static POOLS: Mutex<Vec<(Key, Weak<Pool>)>> = Mutex::new(Vec::new());
-/// Keeps the connections of the latest burst through its gaps. The connections of any other burst
-/// are closed with its last request.
+/// Keeps the connections of the latest burst open between its requests. The connections of any
+/// other burst are closed with its last request.
 static LATEST_BURST: Mutex<Option<Arc<HttpClient>>> = Mutex::new(None);
 
-fn burst_places() -> usize {
+fn max_burst_connections() -> usize {
     share_of_open_files(4).clamp(2, 1024)
 }
 
-/// Data files, the log and all else (such as leases) each have one lane for reads and one for
-/// writes.
+/// The index of a request's lane. Data files, the log and all else (such as leases) each have one
+/// lane for reads and one for writes.
 fn lane(request: &HttpRequest) -> usize {
     let path = request.uri().path();
     let objects = match Target::new(path, None) {
@@ -64,7 +67,8 @@ fn lane(request: &HttpRequest) -> usize {
         _ if path.contains("/_delta_log/") => 1,
         _ => 2,
     };
-    2 * objects + usize::from(request.method().is_safe())
+    let is_read = request.method().is_safe();
+    2 * objects + usize::from(is_read)
 }
 
 /// What stores must have in common to share connections.
@@ -85,13 +89,13 @@ struct Key {
 pub(in crate::storage) struct Pool {
     config: Config,
     steady: HttpClient,
-    steady_places: Arc<Semaphore>,
+    steady_permits: Arc<Semaphore>,
     burst: tokio::sync::Mutex<Weak<HttpClient>>,
-    /// The places for bursts that all pools of the process share.
-    places: Arc<Semaphore>,
+    /// The permits for bursts that this pool shares with the other pools.
+    shared_permits: Arc<Semaphore>,
     reserved: [Semaphore; LANES],
     /// The SDK's own HTTP client, which sends few requests.
-    pub(in crate::storage) of_sdk: OnceLock<SharedHttpClient>,
+    pub(in crate::storage) sdk_client: OnceLock<SharedHttpClient>,
 }
 
 impl Pool {
@@ -107,39 +111,36 @@ impl Pool {
         };
         let mut pools = POOLS.lock();
         pools.retain(|(_, pool)| pool.strong_count() > 0);
-        if let Some(pool) = pools
-            .iter()
-            .filter(|(known, _)| *known == key)
-            .find_map(|(_, pool)| pool.upgrade())
-        {
-            return Ok(pool);
+        for (known_key, pool) in pools.iter() {
+            if *known_key == key
+                && let Some(pool) = pool.upgrade()
+            {
+                return Ok(pool);
+            }
         }
-        let pool = Arc::new(Self::new(
-            config,
-            share_of_open_files(16).clamp(4, 32),
-            PLACES.clone(),
-        )?);
+
+        let steady_connections = share_of_open_files(16).clamp(4, 32);
+        let pool = Self::new(config, steady_connections, BURST_PERMITS.clone())?;
+        let pool = Arc::new(pool);
         pools.push((key, Arc::downgrade(&pool)));
         Ok(pool)
     }
 
     fn new(
         config: &Config,
-        steady_places: usize,
-        places: Arc<Semaphore>,
+        steady_connections: usize,
+        shared_permits: Arc<Semaphore>,
     ) -> Result<Self, StoreError> {
-        let steady = reqwest::Client::builder();
+        let builder = reqwest::Client::builder().pool_max_idle_per_host(steady_connections);
+        let steady = build(config, builder)?;
         Ok(Self {
             config: config.clone(),
-            steady: timed(
-                build(config, steady.pool_max_idle_per_host(steady_places))?,
-                config.request_timeout,
-            ),
-            steady_places: Arc::new(Semaphore::new(steady_places)),
+            steady: timed(steady, config.request_timeout),
+            steady_permits: Arc::new(Semaphore::new(steady_connections)),
             burst: Default::default(),
-            places,
+            shared_permits,
             reserved: [RESERVED; LANES].map(Semaphore::new),
-            of_sdk: OnceLock::new(),
+            sdk_client: OnceLock::new(),
         })
     }
 
@@ -153,13 +154,14 @@ impl Pool {
     ) -> Result<HttpResponse, HttpError> {
         let client = self.burst_client().await?;
         let reserved = &self.reserved[lane(&request)];
-        let _place = tokio::select! {
+        let _permit = tokio::select! {
             biased;
-            place = self.places.acquire() => place,
-            place = reserved.acquire() => place,
+            permit = self.shared_permits.acquire() => permit,
+            permit = reserved.acquire() => permit,
         };
         let (head, body) = client.execute(request).await?.into_parts();
-        // A body that breaks off is an error of the body, as in any other answer.
+        // If the body breaks off, the caller gets the error when it reads the body, as it does
+        // outside a burst.
         let body = stream::iter([body.bytes().await.map(Frame::data)]);
         Ok(HttpResponse::from_parts(
             head,
@@ -167,28 +169,29 @@ impl Pool {
         ))
     }
 
+    /// The client of the current burst. A new burst gets a new client.
     async fn burst_client(&self) -> Result<Arc<HttpClient>, HttpError> {
         let mut known = self.burst.lock().await;
         let client = match known.upgrade() {
             Some(client) => client,
-            None => {
-                let config = self.config.clone();
-                let builder = reqwest::Client::builder();
-                // A request that gets a free connection while it connects leaves a spare one.
-                let builder = builder
-                    .pool_idle_timeout(BURST_IDLE)
-                    .pool_max_idle_per_host(burst_places());
-                // Reading the system's certificates takes many milliseconds.
-                let built = spawn_blocking(move || build(&config, builder)).await;
-                Arc::new(timed(
-                    built.map_err(unsent)?.map_err(unsent)?,
-                    self.config.request_timeout,
-                ))
-            }
+            None => Arc::new(self.build_burst_client().await?),
         };
         *known = Arc::downgrade(&client);
         *LATEST_BURST.lock() = Some(client.clone());
         Ok(client)
+    }
+
+    async fn build_burst_client(&self) -> Result<HttpClient, HttpError> {
+        let config = self.config.clone();
+        // Idle connections need a limit of their own. If a connection becomes free while a request
+        // opens another, the request takes the free connection and leaves the new one idle.
+        let builder = reqwest::Client::builder()
+            .pool_idle_timeout(BURST_IDLE)
+            .pool_max_idle_per_host(max_burst_connections());
+        // Reading the system's certificates takes many milliseconds.
+        let built = spawn_blocking(move || build(&config, builder)).await;
+        let client = built.map_err(unsent)?.map_err(unsent)?;
+        Ok(timed(client, self.config.request_timeout))
     }
 }
 
@@ -202,7 +205,7 @@ struct Pooled(Arc<Pool>);
 #[async_trait]
 impl HttpService for Pooled {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        let Ok(place) = self.0.steady_places.clone().try_acquire_owned() else {
+        let Ok(permit) = self.0.steady_permits.clone().try_acquire_owned() else {
             // Dropping the set cancels the request.
             let mut task = JoinSet::new();
             task.spawn(self.0.clone().send_in_burst(request));
@@ -212,13 +215,14 @@ impl HttpService for Pooled {
                 .unwrap_or_else(|| unreachable!("the set has a task"));
             return ended.map_err(unsent)?;
         };
-        // The connection is in use for as long as the body lives.
-        let keeping_the_place = move |error| {
-            let _ = &place;
+        // The connection is in use for as long as the body lives. This closure changes no error: it
+        // only makes the body own the permit.
+        let hold_permit = move |error| {
+            let _ = &permit;
             error
         };
         let answer = self.0.steady.execute(request).await?;
-        Ok(answer.map(|body| HttpResponseBody::new(body.map_err(keeping_the_place))))
+        Ok(answer.map(|body| HttpResponseBody::new(body.map_err(hold_permit))))
     }
 }
 
@@ -228,7 +232,7 @@ mod tests {
     use futures::future::join_all;
     use object_store::client::HttpRequestBody;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
-    use tokio::net::TcpListener;
+    use tokio::net::{TcpListener, TcpStream};
     use tokio::sync::watch;
 
     use super::*;
@@ -249,47 +253,40 @@ mod tests {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let endpoint = format!("http://{}", listener.local_addr().unwrap());
             let config = Config::of_server(&endpoint, "s3mq", "key", "secret").unwrap();
-            let (answers, held, sockets) = (
-                watch::Sender::new(answers),
-                Default::default(),
-                Default::default(),
-            );
             let server = Arc::new(Self {
                 config,
-                answers,
-                held,
-                sockets,
+                answers: watch::Sender::new(answers),
+                held: watch::Sender::new(0),
+                sockets: watch::Sender::new(0),
             });
             let serving = server.clone();
             tokio::spawn(async move {
-                while let Ok((mut socket, _)) = listener.accept().await {
-                    let server = serving.clone();
-                    server.sockets.send_modify(|open| *open += 1);
-                    tokio::spawn(async move {
-                        let mut request = [0; 1024];
-                        while let Ok(length @ 1..) = socket.read(&mut request).await {
-                            if String::from_utf8_lossy(&request[..length]).contains("held") {
-                                server.held.send_modify(|held| *held += 1);
-                                server
-                                    .answers
-                                    .subscribe()
-                                    .wait_for(|answers| *answers)
-                                    .await
-                                    .unwrap();
-                            }
-                            let _ = socket
-                                .write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok")
-                                .await;
-                        }
-                        server.sockets.send_modify(|open| *open -= 1);
-                    });
+                while let Ok((socket, _)) = listener.accept().await {
+                    serving.sockets.send_modify(|open| *open += 1);
+                    tokio::spawn(serving.clone().serve(socket));
                 }
             });
             server
         }
 
-        fn client(&self, places: &Arc<Semaphore>) -> HttpClient {
-            Arc::new(Pool::new(&self.config, 2, places.clone()).unwrap()).client()
+        /// Answers the requests of one connection until it is closed.
+        async fn serve(self: Arc<Self>, mut socket: TcpStream) {
+            let mut request = [0; 1024];
+            while let Ok(length @ 1..) = socket.read(&mut request).await {
+                if String::from_utf8_lossy(&request[..length]).contains("held") {
+                    self.held.send_modify(|held| *held += 1);
+                    let mut answers = self.answers.subscribe();
+                    answers.wait_for(|answers| *answers).await.unwrap();
+                }
+                let _ = socket
+                    .write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok")
+                    .await;
+            }
+            self.sockets.send_modify(|open| *open -= 1);
+        }
+
+        fn client(&self, permits: &Arc<Semaphore>) -> HttpClient {
+            Arc::new(Pool::new(&self.config, 2, permits.clone()).unwrap()).client()
         }
 
         async fn send(&self, client: &HttpClient, method: &str, key: &str) {
@@ -315,12 +312,11 @@ mod tests {
 
     #[tokio::test]
     async fn a_burst_is_bounded_holds_up_no_write_and_no_other_host_and_leaves_few_sockets() {
-        let (hanging, other, places) = (
-            Server::start(false).await,
-            Server::start(true).await,
-            Arc::new(Semaphore::new(10)),
-        );
-        let (client, of_other) = (hanging.client(&places), other.client(&places));
+        let hanging = Server::start(false).await;
+        let other = Server::start(true).await;
+        let permits = Arc::new(Semaphore::new(10));
+        let client = hanging.client(&permits);
+        let of_other = other.client(&permits);
         let burst = join_all((0..100).map(|_| hanging.send(&client, "GET", FILE)));
         let meanwhile = async {
             until(&hanging.held, |held| held >= 2 + 10 + RESERVED).await;

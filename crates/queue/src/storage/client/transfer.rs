@@ -1,11 +1,11 @@
 //! The request timeout, which doesn't count the time in which a body is moving.
 //!
-//! Each byte of a body pays for the time that it would take on the slowest line that we support. An
-//! attempt times out once it has run for the request timeout beyond what its bytes have paid for.
+//! Each byte of a body postpones the deadline by the time that the byte would take on the slowest
+//! network that we support. So a stuck transfer times out, and a slow transfer doesn't.
 //!
 //! The end of an upload can't be watched, since sockets and proxies buffer megabytes. So an upload
-//! gets a *grace* on top, which follows from the speed of the upload before it, and then from its
-//! own.
+//! gets extra time, its *grace*. The grace follows at first from the speed of the previous upload,
+//! and later from the upload's own speed.
 
 use std::io;
 use std::pin::Pin;
@@ -15,7 +15,6 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::header::CONTENT_LENGTH;
 use hyper::body::{Body, Frame, SizeHint};
 use object_store::client::{
     HttpClient, HttpError, HttpErrorKind, HttpRequest, HttpRequestBody, HttpResponse,
@@ -25,7 +24,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, Sleep, sleep_until};
 
 use crate::storage::connection::availability::Grace;
-use crate::storage::connection::{ConnectionState, text};
+use crate::storage::connection::{ConnectionState, content_length};
 use crate::storage::flow::bandwidth::{Direction, MIN_BYTES_PER_SECOND, is_large};
 
 /// An upload is handed to its connection in pieces of this size.
@@ -33,14 +32,15 @@ const PIECE_BYTES: usize = 64 << 10;
 /// Buffers take the first pieces of an upload within this time, even if the store is frozen.
 const FILLING_BUFFERS: Duration = Duration::from_secs(1);
 
-/// An extension of a request, which the HTTP client applies to the body. `object_store`'s own type
-/// of body can't be watched. The test kit's client knows this type too.
+/// An extension of a request: a function that wraps the body so that its progress is seen. The HTTP
+/// client applies it, since `object_store`'s own type of body can't be watched. The test kit's
+/// client knows this type too.
 pub(in crate::storage) type WatchBody =
     Arc<dyn Fn(HttpRequestBody) -> HttpResponseBody + Send + Sync>;
 
-/// An extension of a request: whose request it is, and the grace of its upload.
+/// An extension of a request: the connection that sends it, and the grace of its upload.
 #[derive(Clone, Default)]
-pub(in crate::storage) struct Sender {
+pub(in crate::storage) struct RequestContext {
     pub(in crate::storage) state: Option<Arc<ConnectionState>>,
     pub(in crate::storage) grace: Option<Grace>,
 }
@@ -59,42 +59,26 @@ struct Timed {
 #[async_trait::async_trait]
 impl HttpService for Timed {
     async fn call(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        let Sender { state, grace } = request.extensions_mut().remove().unwrap_or_default();
-        let began = Instant::now();
-        let attempt = Arc::new(Attempt {
-            state,
-            began,
-            paid_until: began.into(),
-            buffered: AtomicUsize::new(0),
-            timeout: self.timeout,
-            first_grace: grace.as_ref().map_or(Duration::ZERO, |grace| *grace.lock()),
-            grace,
-        });
+        let context = request.extensions_mut().remove().unwrap_or_default();
+        let attempt = Arc::new(Attempt::begin(context, self.timeout));
         if request.body().content_length() > PIECE_BYTES {
-            let attempt = attempt.clone();
-            let watch = move |body| {
-                HttpResponseBody::new(Upload {
-                    body,
-                    left: Bytes::new(),
-                    carried: 0,
-                    attempt: attempt.clone(),
-                })
-            };
-            request
-                .extensions_mut()
-                .insert::<WatchBody>(Arc::new(watch));
+            let watch = watch_upload(attempt.clone());
+            request.extensions_mut().insert(watch);
         }
+
         let mut timer = Box::pin(sleep_until(attempt.deadline()));
+        let timeout = std::future::poll_fn(|context| attempt.poll_timeout(&mut timer, context));
         let answer = tokio::select! {
             biased;
             answer = self.client.execute(request) => answer?,
-            error = std::future::poll_fn(|context| attempt.poll_timeout(&mut timer, context)) => return Err(error),
+            error = timeout => return Err(error),
         };
         if answer.status().is_success() {
             // Only the answer shows that the buffers have drained.
             attempt.note_uploaded(attempt.buffered.load(Relaxed));
         }
-        let length = text(answer.headers(), CONTENT_LENGTH).and_then(|length| length.parse().ok());
+
+        let length = content_length(answer.headers());
         let is_large_download = answer.status().is_success() && length.is_some_and(is_large);
         let state = if is_large_download {
             attempt.state.clone()
@@ -115,32 +99,61 @@ impl HttpService for Timed {
     }
 }
 
+/// Makes an upload report its progress to `attempt`.
+fn watch_upload(attempt: Arc<Attempt>) -> WatchBody {
+    Arc::new(move |body| {
+        HttpResponseBody::new(Upload {
+            body,
+            left: Bytes::new(),
+            carried: 0,
+            attempt: attempt.clone(),
+        })
+    })
+}
+
+/// The progress and the deadline of one attempt.
 struct Attempt {
     state: Option<Arc<ConnectionState>>,
     began: Instant,
-    /// The time up to which the body's bytes have paid. It is never in the future, so that a fast
-    /// start doesn't pay for a dead connection.
-    paid_until: Mutex<Instant>,
+    /// The time from which the timeout counts, which the body's bytes move forward. It is never in
+    /// the future, so that a fast start doesn't prolong the wait for a connection that dies later.
+    timeout_from: Mutex<Instant>,
     /// The bytes of the upload that the buffers took at once.
     buffered: AtomicUsize,
+    /// The grace with which the upload began. The grace never falls below this.
     first_grace: Duration,
     grace: Option<Grace>,
     timeout: Duration,
 }
 
 impl Attempt {
+    fn begin(context: RequestContext, timeout: Duration) -> Self {
+        let RequestContext { state, grace } = context;
+        let began = Instant::now();
+        Self {
+            state,
+            began,
+            timeout_from: Mutex::new(began),
+            buffered: AtomicUsize::new(0),
+            timeout,
+            first_grace: grace.as_ref().map_or(Duration::ZERO, |grace| *grace.lock()),
+            grace,
+        }
+    }
+
+    /// Postpones the deadline because `bytes` of the body have moved.
     fn moved(&self, direction: Direction, bytes: usize) {
-        // Large transfers share the line.
+        // Large transfers share the bandwidth, so each of them may be that many times slower.
         let sharing = self
             .state
             .as_ref()
             .map_or(1, |state| state.bandwidth.transfers(direction).max(1));
-        let paid = Duration::from_secs_f64(bytes as f64 / MIN_BYTES_PER_SECOND) * sharing;
-        let mut paid_until = self.paid_until.lock();
-        *paid_until = Instant::now().min(*paid_until + paid);
+        let allowance = Duration::from_secs_f64(bytes as f64 / MIN_BYTES_PER_SECOND) * sharing;
+        let mut timeout_from = self.timeout_from.lock();
+        *timeout_from = Instant::now().min(*timeout_from + allowance);
     }
 
-    /// Counts bytes that have crossed the line towards its throughput.
+    /// Counts bytes that have reached the store towards the throughput of all uploads.
     fn note_uploaded(&self, bytes: usize) {
         if bytes > 0
             && let Some(state) = &self.state
@@ -149,8 +162,8 @@ impl Attempt {
         }
     }
 
-    /// Notes that the store takes the upload, and allows for the buffers to drain at half the speed
-    /// so far.
+    /// Notes that the store is receiving the upload. Sets the grace to the time in which the
+    /// buffers drain at half the speed so far.
     fn note_speed(&self, carried: usize, buffered: usize) {
         let (Some(state), Some(grace)) = (&self.state, &self.grace) else {
             return;
@@ -166,15 +179,17 @@ impl Attempt {
     }
 
     fn deadline(&self) -> Instant {
+        // A longer timeout could overflow the `Instant`.
         const NEVER: Duration = Duration::from_secs(1 << 30);
-        *self.paid_until.lock()
-            + self.timeout.min(NEVER)
-            + self
-                .grace
-                .as_ref()
-                .map_or(Duration::ZERO, |grace| *grace.lock())
+        let timeout_from = *self.timeout_from.lock();
+        let grace = match &self.grace {
+            Some(grace) => *grace.lock(),
+            None => Duration::ZERO,
+        };
+        timeout_from + self.timeout.min(NEVER) + grace
     }
 
+    /// Becomes ready at the deadline. If the deadline has moved when `timer` fires, sets it again.
     fn poll_timeout(
         &self,
         timer: &mut Pin<Box<Sleep>>,
@@ -195,11 +210,12 @@ impl Attempt {
 
 type Polled = Poll<Option<Result<Frame<Bytes>, HttpError>>>;
 
+/// A request's body, which reports its progress.
 struct Upload {
     body: HttpRequestBody,
     /// The rest of the body's current frame.
     left: Bytes,
-    /// The bytes that the buffers took after they were full, as the line made room.
+    /// The bytes that the buffers took after they were full. The network has carried as many.
     carried: usize,
     attempt: Arc<Attempt>,
 }
@@ -238,6 +254,7 @@ impl Body for Upload {
     }
 }
 
+/// An answer's body, which reports its progress and fails at the deadline.
 struct Download {
     body: HttpResponseBody,
     attempt: Arc<Attempt>,
@@ -262,9 +279,8 @@ impl Body for Download {
                 .poll_timeout(timer, context)
                 .map(|error| Some(Err(error)));
         };
-        if let Some(data) = frame
-            .as_ref()
-            .and_then(|frame| frame.as_ref().ok()?.data_ref())
+        if let Some(Ok(frame)) = &frame
+            && let Some(data) = frame.data_ref()
         {
             attempt.moved(Direction::Down, data.len());
             if let Some(state) = state {

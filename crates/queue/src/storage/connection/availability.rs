@@ -16,9 +16,10 @@ use tokio::time::{Instant, sleep_until};
 use super::freezes::{Freezes, LOOK_INTERVAL};
 use s3mq_clock::monotonic_ns;
 
+/// Only outages that are longer than this are recorded.
 const MIN_OUTAGE_NS: u64 = 1_000_000_000;
-/// An outage of this length is logged while it lasts, and counts as a stall with any commit
-/// interval.
+/// An outage of this length is logged while it lasts. It counts as a stall, however long the commit
+/// interval is.
 pub(in crate::storage) const WARN_AFTER: Duration = Duration::from_secs(5);
 /// The shortest sleep between two readings of an [`AvailableTime`], which stands still during an
 /// outage.
@@ -30,7 +31,8 @@ pub struct Availability {
     state: Mutex<State>,
 }
 
-// Released programs may rely on this trait, which the shared state of a `Grace` would take away.
+// Released programs may rely on this trait. The compiler doesn't derive it, because a `Grace` is a
+// shared mutex.
 impl std::panic::UnwindSafe for Availability {}
 
 #[derive(Debug, Default)]
@@ -39,11 +41,14 @@ struct State {
     /// If requests are waiting: since when there has been no answer, in nanoseconds of the
     /// monotonic clock.
     unanswered_since_ns: u64,
+    /// Whether a warning about the current outage has been logged.
     is_warned_of: bool,
     /// How the last attempt failed; `None` if the store has answered since.
     failure: Option<Failure>,
-    kept: Vec<Outage>,
-    kept_ns: u64,
+    /// The outages that have ended and were longer than [`MIN_OUTAGE_NS`].
+    ended: Vec<Outage>,
+    /// The total length of the outages in `ended`.
+    ended_total_ns: u64,
     /// The large uploads that are under way.
     uploads: Vec<RunningUpload>,
     /// The freezes of this process that happened while a request waited.
@@ -62,8 +67,11 @@ struct RunningUpload {
 pub(in crate::storage) enum Failure {
     /// No answer came. The field is the connection's error.
     NoAnswer(String),
-    /// The answer was a temporary error. The fields are its status, and its code and message.
-    Refused(u16, String),
+    /// The answer was a temporary error.
+    Refused {
+        status: u16,
+        code_and_message: String,
+    },
 }
 
 /// A span in which a request waited and the store did not answer, in nanoseconds of the monotonic
@@ -102,14 +110,14 @@ impl StoreStalls {
     }
 }
 
-/// Marks a request that waits for an answer, until this is dropped.
+/// While this guard lives, a request counts as waiting for an answer.
 #[derive(Debug)]
 pub(in crate::storage) struct PendingRequest<'a>(&'a Availability);
 
-/// For how long an upload may be moving without any sign of it.
+/// For how long an upload may show no progress, because its bytes sit unseen in buffers.
 pub(in crate::storage) type Grace = Arc<Mutex<Duration>>;
 
-/// Marks a large upload, until this is dropped.
+/// While this guard lives, the grace of a large upload is left out of the current outage.
 pub(in crate::storage) struct Excused<'a> {
     availability: &'a Availability,
     grace: Grace,
@@ -157,7 +165,7 @@ impl Availability {
         }
     }
 
-    /// Sleeps, and shows meanwhile that this process runs.
+    /// Sleeps, but looks at the clock often enough that the sleep isn't taken for a freeze.
     pub(in crate::storage) async fn sleep(&self, time: Duration) {
         let end = Instant::now() + time;
         while Instant::now() < end {
@@ -166,6 +174,7 @@ impl Availability {
         }
     }
 
+    /// Notes that the store has answered, which ends the current outage.
     pub(in crate::storage) fn answered(&self) {
         let ended = self.with_state(State::answered);
         if let Some(outage) = ended {
@@ -185,11 +194,14 @@ impl Availability {
     /// store, if there is one.
     pub(crate) fn failure(&self) -> (String, String) {
         match &self.state.lock().failure {
-            Some(Failure::Refused(status, said)) => {
-                let said = if said.is_empty() {
+            Some(Failure::Refused {
+                status,
+                code_and_message,
+            }) => {
+                let said = if code_and_message.is_empty() {
                     String::new()
                 } else {
-                    format!(" ({said})")
+                    format!(" ({code_and_message})")
                 };
                 (format!("has answered nothing but status {status}"), said)
             }
@@ -208,7 +220,7 @@ impl Availability {
         self.outage() <= Duration::from_nanos(MIN_OUTAGE_NS) && self.state.lock().failure.is_none()
     }
 
-    /// Whether the current outage still has to be warned of: true once for each outage.
+    /// Returns true once for each outage, so that only one of the waiting requests logs a warning.
     pub(in crate::storage) fn take_warning(&self) -> bool {
         !std::mem::replace(&mut self.state.lock().is_warned_of, true)
     }
@@ -229,17 +241,17 @@ impl Availability {
     pub fn ended_since(&self, seen: usize, threshold: Duration) -> (usize, Vec<Outage>) {
         let state = self.state.lock();
         let new = state
-            .kept
+            .ended
             .iter()
             .skip(seen)
             .filter(|outage| outage.length() > threshold);
-        (state.kept.len(), new.copied().collect())
+        (state.ended.len(), new.copied().collect())
     }
 }
 
 impl Drop for PendingRequest<'_> {
     fn drop(&mut self) {
-        self.0.with_state(State::leave);
+        self.0.with_state(State::end_request);
     }
 }
 
@@ -252,27 +264,27 @@ impl State {
         self.waiting_requests += 1;
     }
 
-    fn leave(&mut self, now_ns: u64) {
+    fn end_request(&mut self, now_ns: u64) {
         self.waiting_requests -= 1;
         if self.waiting_requests == 0 {
             // If the request was given up without an answer, that was an outage too.
-            self.keep(now_ns);
+            self.end_outage(now_ns);
         }
     }
 
-    /// Notes an answer. Returns the outage that it ends, if that was warned of.
+    /// Notes an answer. Returns the outage that it ends, if a warning about it was logged.
     fn answered(&mut self, now_ns: u64) -> Option<Outage> {
         let was_warned_of = std::mem::take(&mut self.is_warned_of);
         self.failure = None;
         if self.waiting_requests == 0 {
             return None;
         }
-        let outage = self.keep(now_ns);
+        let outage = self.end_outage(now_ns);
         self.unanswered_since_ns = now_ns;
         was_warned_of.then_some(outage)
     }
 
-    /// The time since the last answer, without what an upload excuses.
+    /// The time since the last answer, less the most grace that a running upload has used.
     fn silence_ns(&self, now_ns: u64) -> u64 {
         let excused = self.uploads.iter().map(|upload| {
             let running_ns = now_ns.saturating_sub(upload.began_ns);
@@ -283,52 +295,61 @@ impl State {
             .saturating_sub(excused.max().unwrap_or(0))
     }
 
-    /// Ends the current outage, and keeps it if it is long enough to count.
-    fn keep(&mut self, now_ns: u64) -> Outage {
+    /// Ends the current outage, and records it if it is long enough to count.
+    fn end_outage(&mut self, now_ns: u64) -> Outage {
         let length_ns = self.silence_ns(now_ns);
         let outage = Outage {
             from_ns: now_ns - length_ns,
             until_ns: now_ns,
         };
         if length_ns > MIN_OUTAGE_NS {
-            self.kept.push(outage);
-            self.kept_ns += length_ns;
+            self.ended.push(outage);
+            self.ended_total_ns += length_ns;
         }
         outage
     }
 
     fn outage(&self, now_ns: u64) -> Duration {
-        let is_asked = self.waiting_requests > 0;
-        Duration::from_nanos(if is_asked { self.silence_ns(now_ns) } else { 0 })
+        if self.waiting_requests == 0 {
+            return Duration::ZERO;
+        }
+        Duration::from_nanos(self.silence_ns(now_ns))
     }
 
     fn unanswered(&self, now_ns: u64) -> Duration {
-        Duration::from_nanos(self.kept_ns) + self.outage(now_ns)
+        Duration::from_nanos(self.ended_total_ns) + self.outage(now_ns)
     }
 
-    /// The time without freezes, and the outages up to then.
-    fn readings(&mut self, now_ns: u64) -> (u64, Duration) {
-        (
-            now_ns.saturating_sub(self.freezes.total_ns()),
-            self.unanswered(now_ns),
-        )
+    fn reading(&mut self, now_ns: u64) -> Reading {
+        Reading {
+            running_ns: now_ns.saturating_sub(self.freezes.total_ns()),
+            unanswered: self.unanswered(now_ns),
+        }
     }
 
     fn stalls(&self, threshold: Duration, now_ns: u64) -> StoreStalls {
-        let lengths = self
-            .kept
-            .iter()
-            .map(|outage| outage.length())
-            .chain([self.outage(now_ns)]);
-        let stalls = lengths
-            .filter(|&length| length > threshold)
-            .map(|length| length.as_secs_f64());
-        stalls.fold(StoreStalls::default(), |all, seconds| StoreStalls {
-            count: all.count + 1,
-            longest_seconds: all.longest_seconds.max(seconds),
-            total_seconds: all.total_seconds + seconds,
-        })
+        let ended = self.ended.iter().map(|outage| outage.length());
+        let current = self.outage(now_ns);
+        let mut stalls = StoreStalls::default();
+        for length in ended.chain([current]) {
+            if length > threshold {
+                let seconds = length.as_secs_f64();
+                stalls.count += 1;
+                stalls.longest_seconds = stalls.longest_seconds.max(seconds);
+                stalls.total_seconds += seconds;
+            }
+        }
+        stalls
     }
+}
+
+/// What an [`AvailableTime`] reads at one moment.
+#[derive(Clone, Copy, Debug, Default)]
+struct Reading {
+    /// The monotonic clock, less the freezes of this process.
+    running_ns: u64,
+    /// The total length of the outages so far.
+    unanswered: Duration,
 }
 
 /// A stopwatch that stands still while the store doesn't answer. It leaves out outages up to a
@@ -338,8 +359,7 @@ impl State {
 pub struct AvailableTime<'a> {
     availability: &'a Availability,
     max_left_out: Duration,
-    began_ns: u64,
-    unanswered_before: Duration,
+    start: Reading,
 }
 
 impl<'a> AvailableTime<'a> {
@@ -347,24 +367,19 @@ impl<'a> AvailableTime<'a> {
         availability: &'a Availability,
         max_left_out: Duration,
     ) -> Self {
-        let (began_ns, unanswered_before) = availability.with_state(State::readings);
         Self {
             availability,
             max_left_out,
-            began_ns,
-            unanswered_before,
+            start: availability.with_state(State::reading),
         }
     }
 
     /// The time since the start, without outages.
     pub fn elapsed(&self) -> Duration {
-        let (now_ns, unanswered) = self.availability.with_state(State::readings);
-        let passed = Duration::from_nanos(now_ns.saturating_sub(self.began_ns));
-        passed.saturating_sub(
-            unanswered
-                .saturating_sub(self.unanswered_before)
-                .min(self.max_left_out),
-        )
+        let now = self.availability.with_state(State::reading);
+        let passed = Duration::from_nanos(now.running_ns.saturating_sub(self.start.running_ns));
+        let outages = now.unanswered.saturating_sub(self.start.unanswered);
+        passed.saturating_sub(outages.min(self.max_left_out))
     }
 
     /// Waits until [`AvailableTime::elapsed`] has reached `limit`.
@@ -402,12 +417,12 @@ mod tests {
             None,
             "nobody was warned of it"
         );
-        state.leave(103 * SECOND);
+        state.end_request(103 * SECOND);
         // An hour in which nothing is asked.
         state.begin_request(3_703 * SECOND);
         assert_eq!(state.unanswered(3_703 * SECOND), seconds(3));
         assert_eq!(
-            state.kept,
+            state.ended,
             [Outage {
                 from_ns: 100 * SECOND,
                 until_ns: 103 * SECOND
@@ -421,7 +436,7 @@ mod tests {
         state.begin_request(0);
         state.begin_request(5 * SECOND);
         state.answered(6 * SECOND);
-        state.leave(6 * SECOND);
+        state.end_request(6 * SECOND);
         assert_eq!(
             state.outage(8 * SECOND),
             seconds(2),
@@ -451,16 +466,16 @@ mod tests {
         for second in 0..1_000 {
             state.begin_request(second * SECOND);
             state.answered(second * SECOND + SECOND / 2);
-            state.leave(second * SECOND + SECOND / 2);
+            state.end_request(second * SECOND + SECOND / 2);
         }
-        assert!(state.kept.is_empty() && state.unanswered(2_000 * SECOND).is_zero());
+        assert!(state.ended.is_empty() && state.unanswered(2_000 * SECOND).is_zero());
     }
 
     #[test]
     fn whoever_gives_up_leaves_the_outage_behind() {
         let mut state = State::default();
         state.begin_request(0);
-        state.leave(7 * SECOND);
+        state.end_request(7 * SECOND);
         assert_eq!(state.unanswered(7 * SECOND), seconds(7));
         assert_eq!(state.outage(9 * SECOND), Duration::ZERO);
     }
@@ -485,12 +500,12 @@ mod tests {
         let clock = |max_left_out| AvailableTime {
             availability: &availability,
             max_left_out,
-            began_ns: 0,
-            unanswered_before: Duration::ZERO,
+            start: Reading::default(),
         };
         let passed = Duration::from_nanos(monotonic_ns());
-        availability.state.lock().kept_ns = 20 * SECOND;
-        let (all, some) = (clock(seconds(60)).elapsed(), clock(seconds(5)).elapsed());
+        availability.state.lock().ended_total_ns = 20 * SECOND;
+        let all = clock(seconds(60)).elapsed();
+        let some = clock(seconds(5)).elapsed();
         assert!(
             (passed - seconds(20)..passed - seconds(19)).contains(&all),
             "{all:?} of {passed:?}"

@@ -1,6 +1,6 @@
-//! Finds the time in which this process didn't run: it was stopped, or frozen between two
-//! invocations. No clock leaves that out. So waiting code looks at the clock often, and a long gap
-//! between two looks was a freeze.
+//! Finds *freezes*: the times in which this process didn't run, because it was stopped, or paused
+//! between two invocations of a serverless function. No clock leaves such times out. So waiting
+//! code looks at the clock often, and takes a long gap between two looks for a freeze.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ const LOOK_INTERVAL_NS: u64 = LOOK_INTERVAL.as_nanos() as u64;
 /// The shortest gap that counts as a freeze. The scheduler may cause shorter gaps.
 const MIN_FREEZE_NS: u64 = 3 * LOOK_INTERVAL_NS;
 
-/// Sleeps for `time`, in which a freeze counts as one interval.
+/// Sleeps for `time`. A freeze of any length counts as one [`LOOK_INTERVAL`] of the sleep.
 pub(in crate::storage) async fn sleep_unfrozen(mut time: Duration) {
     while !time.is_zero() {
         let step = time.min(LOOK_INTERVAL);
@@ -50,7 +50,7 @@ impl Freezes {
         self.total_ns
     }
 
-    /// Looks, and returns the time on a clock that stands still in freezes.
+    /// Looks for a freeze, and returns the time on a clock that stands still during freezes.
     pub(crate) fn running_time(&mut self, now_ns: u64) -> Duration {
         self.look(now_ns);
         Duration::from_nanos(self.looked_ns - self.total_ns)

@@ -12,7 +12,7 @@ pub(super) mod store_clock;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 
-use http::header::{AsHeaderName, DATE, SERVER};
+use http::header::{AsHeaderName, CONTENT_LENGTH, DATE, SERVER};
 use parking_lot::Mutex;
 
 use self::availability::{Availability, Failure};
@@ -25,7 +25,14 @@ use super::flow::bandwidth::Bandwidth;
 use super::flow::hedge::Hedging;
 use super::flow::throttle::Throttle;
 
-/// Shared by the clients and the clones of one [`super::Store`].
+/// The lengths of an attempt's two bodies.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct BodyBytes {
+    pub(super) sent: u64,
+    pub(super) received: u64,
+}
+
+/// What is known about a store. The clients and the clones of one [`super::Store`] share it.
 #[derive(Debug, Default)]
 pub(super) struct ConnectionState {
     pub(super) requests: Mutex<RequestBreakdown>,
@@ -44,8 +51,9 @@ pub(super) struct ConnectionState {
     pub(super) lacks_ranges: AtomicBool,
     /// Whether listings can't begin after a given key.
     pub(super) lacks_start_after: AtomicBool,
-    /// Whether an answer had the code `NoSuchKey`, so that a 404 without a code isn't the store's.
-    pub(super) names_absence: AtomicBool,
+    /// Whether an answer has had the code `NoSuchKey`. If so, a 404 without a code can't come from
+    /// the store itself.
+    pub(super) sends_no_such_key: AtomicBool,
     /// Whether `If-Match` works only without quotes.
     pub(super) takes_bare_etags: AtomicBool,
     /// Each GET of a Parquet file holds a clone until it ends.
@@ -75,51 +83,56 @@ impl ConnectionState {
         method: &str,
         uri: &http::Uri,
         outcome: &Outcome,
-        [sent, received]: [u64; 2],
+        bytes: BodyBytes,
     ) {
-        let status = outcome.status;
-        if outcome.code.as_deref() == Some(NO_SUCH_KEY) {
-            self.names_absence.store(true, Relaxed);
-        }
-        let is_foreign = outcome.is_foreign_404() && self.names_absence.load(Relaxed);
-        match status {
-            None => {}
-            // The GET that follows the HEAD shows whether the 404 came from the store.
-            Some(_) if is_foreign && method == "HEAD" => {}
-            Some(status) if is_foreign || outcome.is_temporary() || is_transient(status) => {
-                self.availability
-                    .failed(Failure::Refused(status, outcome.code_and_message()));
-            }
-            Some(_) => self.availability.answered(),
-        }
+        self.note_availability(method, outcome);
         if outcome.is_full() {
             self.full.send_replace(());
         }
+
         // An absent object and a condition that does not hold are answers, not failures.
-        let failed = u64::from(!matches!(status, Some(200..=399 | 404 | 412)));
-        let purpose = Purpose::of(method, uri.path(), uri.query(), status);
-        let throttled = u64::from(outcome.is_throttled());
-        if failed + throttled > 0 {
+        let has_failed = !matches!(outcome.status, Some(200..=399 | 404 | 412));
+        let is_throttled = outcome.is_throttled();
+        if has_failed || is_throttled {
             self.hedging.failed();
         }
+
         let row = RequestRow {
-            purpose,
+            purpose: Purpose::of(method, uri.path(), uri.query(), outcome.status),
             attempts: 1,
-            failed,
-            throttled,
-            bytes_sent: sent,
-            bytes_received: received,
+            failed: u64::from(has_failed),
+            throttled: u64::from(is_throttled),
+            bytes_sent: bytes.sent,
+            bytes_received: bytes.received,
         };
-        self.requests
-            .lock()
-            .add_row(Target::new(uri.path(), uri.query()), row);
+        let target = Target::new(uri.path(), uri.query());
+        self.requests.lock().add_row(target, row);
+    }
+
+    /// Notes whether an answer shows that the store works.
+    fn note_availability(&self, method: &str, outcome: &Outcome) {
+        if outcome.code.as_deref() == Some(NO_SUCH_KEY) {
+            self.sends_no_such_key.store(true, Relaxed);
+        }
+        let Some(status) = outcome.status else {
+            return;
+        };
+        let is_foreign = outcome.is_foreign_404() && self.sends_no_such_key.load(Relaxed);
+        if is_foreign && method == "HEAD" {
+            // The GET that follows the HEAD shows whether the 404 came from the store.
+            return;
+        }
+        if is_foreign || outcome.is_temporary() || is_transient(status) {
+            self.availability.failed(Failure::Refused {
+                status,
+                code_and_message: outcome.code_and_message(),
+            });
+        } else {
+            self.availability.answered();
+        }
     }
 
     /// Counts an attempt whose answer isn't waited for.
-    pub(super) fn count_sent(&self, purpose: Purpose, bytes_sent: u64) {
-        self.count_unanswered(purpose, Target::Other, bytes_sent);
-    }
-
     pub(super) fn count_unanswered(&self, purpose: Purpose, target: Target, bytes_sent: u64) {
         let row = RequestRow {
             purpose,
@@ -134,13 +147,12 @@ impl ConnectionState {
 
     /// Reads the store's name and clock from the headers of an answer.
     pub(super) fn inspect_headers(&self, headers: &http::HeaderMap, asked_us: i64) {
-        if self.server.get().is_none()
-            && let Some(server) = text(headers, SERVER)
-        {
-            let _ = self.server.set(server.to_owned());
+        let server = header_text(headers, SERVER);
+        if let Some(server) = server {
+            self.server.get_or_init(|| server.to_owned());
         }
-        if let Some(date) =
-            text(headers, DATE).and_then(|date| Date::parse(date, text(headers, SERVER)))
+        if let Some(date) = header_text(headers, DATE)
+            && let Some(date) = Date::parse(date, server)
         {
             self.date.lock().observe(date);
             self.clock
@@ -151,15 +163,20 @@ impl ConnectionState {
 
     /// Reads from the answer to a PUT how the store encrypts.
     pub(super) fn note_encryption(&self, headers: &http::HeaderMap) {
-        if let Some(encryption) = text(headers, "x-amz-server-side-encryption") {
-            let bucket_key = text(headers, "x-amz-server-side-encryption-bucket-key-enabled");
+        if let Some(encryption) = header_text(headers, "x-amz-server-side-encryption") {
+            let bucket_key =
+                header_text(headers, "x-amz-server-side-encryption-bucket-key-enabled");
             self.calls_kms
                 .get_or_init(|| calls_kms(encryption, bucket_key));
         }
     }
 }
 
-pub(super) fn text(headers: &http::HeaderMap, name: impl AsHeaderName) -> Option<&str> {
+pub(super) fn content_length(headers: &http::HeaderMap) -> Option<u64> {
+    header_text(headers, CONTENT_LENGTH)?.parse().ok()
+}
+
+fn header_text(headers: &http::HeaderMap, name: impl AsHeaderName) -> Option<&str> {
     headers.get(name).and_then(|value| value.to_str().ok())
 }
 
@@ -168,8 +185,8 @@ pub(super) fn text(headers: &http::HeaderMap, name: impl AsHeaderName) -> Option
 pub(super) enum Refusal {
     #[error("the store offers none")]
     NotOffered,
-    /// The store denied the request, with this error code. A store without a stream would have
-    /// taken the request for a listing, which is allowed.
+    /// The store denied the request, with this error code. So it has a stream: any other store
+    /// would have taken the request for a listing, which the credentials allow.
     #[error("the store refuses them ({0}); allow s3:ListenBucketNotification")]
     Denied(String),
 }
@@ -190,7 +207,10 @@ mod tests {
                 "PUT",
                 &http::Uri::from_static("/b/q/_delta_log/1.json"),
                 &outcome,
-                [10, 0],
+                BodyBytes {
+                    sent: 10,
+                    received: 0,
+                },
             );
         }
         let requests = state.requests.lock().all.clone();

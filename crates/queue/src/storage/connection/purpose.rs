@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::storage::flow::hedge::is_hedge;
+
 /// What an attempt on the wire is for.
 #[derive(
     Clone,
@@ -57,8 +59,8 @@ impl Purpose {
         let is_entry = in_log && path.ends_with(".json") && !path.ends_with(".compacted.json");
         match method {
             "GET" if query == "session" => Self::Other,
-            "GET" if crate::storage::flow::hedge::is_hedge() => Self::HedgedGet,
-            "PUT" if crate::storage::flow::hedge::is_hedge() => Self::HedgedPut,
+            "GET" if is_hedge() => Self::HedgedGet,
+            "PUT" if is_hedge() => Self::HedgedPut,
             "GET" if query.contains("list-type=2") => Self::List,
             "GET" if is_entry && status == Some(404) => Self::CommitGetMiss,
             "GET" if is_entry => Self::CommitGetHit,

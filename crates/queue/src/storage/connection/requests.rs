@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use super::purpose::{Purpose, Target};
 
-/// All attempts, and those among them that concern one kind of object. The rest is mostly for the
-/// log.
+/// The counts of all attempts, with separate counts for data files and for subscriptions. Most of
+/// the other attempts concern the log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RequestBreakdown {
@@ -55,12 +55,13 @@ pub struct RequestRow {
 }
 
 impl RequestRow {
-    fn change(&mut self, other: &Self, by: fn(u64, u64) -> u64) {
-        self.attempts = by(self.attempts, other.attempts);
-        self.failed = by(self.failed, other.failed);
-        self.throttled = by(self.throttled, other.throttled);
-        self.bytes_sent = by(self.bytes_sent, other.bytes_sent);
-        self.bytes_received = by(self.bytes_received, other.bytes_received);
+    /// Applies `operation` to each count and the same count of `other`.
+    fn combine(&mut self, other: &Self, operation: fn(u64, u64) -> u64) {
+        self.attempts = operation(self.attempts, other.attempts);
+        self.failed = operation(self.failed, other.failed);
+        self.throttled = operation(self.throttled, other.throttled);
+        self.bytes_sent = operation(self.bytes_sent, other.bytes_sent);
+        self.bytes_received = operation(self.bytes_received, other.bytes_received);
     }
 }
 
@@ -79,7 +80,7 @@ impl Requests {
         let mut since = self.clone();
         for row in &mut since.rows {
             if let Some(old) = earlier.rows.iter().find(|old| old.purpose == row.purpose) {
-                row.change(old, u64::wrapping_sub);
+                row.combine(old, u64::wrapping_sub);
             }
         }
         since.rows.retain(|row| row.attempts > 0);
@@ -94,17 +95,12 @@ impl Requests {
     }
 
     fn add_row(&mut self, row: RequestRow) {
-        match self
-            .rows
-            .iter_mut()
-            .find(|mine| mine.purpose == row.purpose)
-        {
-            Some(mine) => mine.change(&row, u64::wrapping_add),
-            None => {
-                let place = self.rows.partition_point(|mine| mine.purpose < row.purpose);
-                self.rows.insert(place, row);
-            }
+        if let Some(own) = self.rows.iter_mut().find(|own| own.purpose == row.purpose) {
+            own.combine(&row, u64::wrapping_add);
+            return;
         }
+        let index = self.rows.partition_point(|own| own.purpose < row.purpose);
+        self.rows.insert(index, row);
     }
 
     /// Attempts of all purposes.

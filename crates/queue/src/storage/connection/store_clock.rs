@@ -1,10 +1,10 @@
-//! How far this host's clock is from the store's, by the `Date` of every answer. No request is sent
-//! for it.
+//! Estimates the *offset*, which is the store's clock minus this host's, from the `Date` header of
+//! every answer. This takes no extra request.
 //!
-//! An answer with date `D`, in whole seconds, asked for at local time `a` and received at `b`, puts
-//! the store's clock minus ours between `D - b` and `D + 1 s - a`. Answers around the turn of a
-//! second narrow that to about a round trip. AWS rounds some dates up and others down, so its dates
-//! stand for two seconds.
+//! Say that a request is sent at local time `a`, and its answer comes at `b` with the date `D`. A
+//! date has whole seconds, so the offset is between `D - b` and `D + 1 s - a`. Answers around the
+//! turn of a second narrow these bounds to about a round trip. AWS rounds some dates up and others
+//! down, so each of its dates stands for a span of two seconds.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -35,23 +35,31 @@ impl Date {
     }
 }
 
-/// Where the store's clock minus ours may lie, in microseconds: the lowest and the highest offset.
+/// Where the offset may lie; `None` before the first answer.
 #[derive(Clone, Copy, Debug, Default)]
-pub(in crate::storage) struct OffsetBounds(Option<(i64, i64)>);
+pub(in crate::storage) struct OffsetBounds(Option<Bounds>);
+
+/// The lowest and the highest possible offset. They cross if no offset fits all answers.
+#[derive(Clone, Copy, Debug)]
+struct Bounds {
+    lower_us: i64,
+    upper_us: i64,
+}
 
 impl OffsetBounds {
     /// Narrows the bounds with an answer: its `Date` header, and when its request was sent and the
     /// answer was received by our wall clock.
     pub(in crate::storage) fn observe(&mut self, date: Date, asked_us: i64, received_us: i64) {
-        let new_lower_us = date.earliest_us - received_us;
-        let new_upper_us = date.latest_us - asked_us;
-        let (lower_us, upper_us) = self.0.unwrap_or((new_lower_us, new_upper_us));
-        self.0 = Some((lower_us.max(new_lower_us), upper_us.min(new_upper_us)));
+        let lower_us = date.earliest_us - received_us;
+        let upper_us = date.latest_us - asked_us;
+        let bounds = self.0.get_or_insert(Bounds { lower_us, upper_us });
+        bounds.lower_us = bounds.lower_us.max(lower_us);
+        bounds.upper_us = bounds.upper_us.min(upper_us);
     }
 
     /// The estimate from the answers so far; `None` before the first one.
     pub(in crate::storage) fn estimate(self) -> Option<StoreClock> {
-        let (lower_us, upper_us) = self.0?;
+        let Bounds { lower_us, upper_us } = self.0?;
         let width_us = upper_us - lower_us;
         Some(StoreClock {
             offset_us: lower_us + width_us / 2,
@@ -61,24 +69,28 @@ impl OffsetBounds {
     }
 }
 
-/// The store's time by its latest answer, whatever has happened to our wall clock: that answer's
-/// `Date`, and when it came on the boot-time clock, in microseconds.
+/// The date of the latest answer. It gives the store's time even if our wall clock is wrong.
 #[derive(Clone, Copy, Debug, Default)]
-pub(in crate::storage) struct LastDate(Option<(Date, i64)>);
+pub(in crate::storage) struct LastDate {
+    date: Option<Date>,
+    /// When that answer came, on the boot-time clock.
+    received_us: i64,
+}
 
 impl LastDate {
     pub(in crate::storage) fn observe(&mut self, date: Date) {
-        self.0 = Some((date, boottime_us()));
+        self.date = Some(date);
+        self.received_us = boottime_us();
     }
 
     /// The store's time in Unix microseconds. A date has whole seconds, and our wall clock gives
-    /// the rest if it agrees with the date.
+    /// the fraction if it agrees with the date.
     pub(in crate::storage) fn now_us(self) -> i64 {
         let wall_us = s3mq_clock::wall_us();
-        let Some((date, came_us)) = self.0 else {
+        let Some(date) = self.date else {
             return wall_us;
         };
-        let since_us = boottime_us() - came_us;
+        let since_us = boottime_us() - self.received_us;
         wall_us.clamp(date.earliest_us + since_us, date.latest_us + since_us)
     }
 }

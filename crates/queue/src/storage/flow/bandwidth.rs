@@ -4,15 +4,15 @@
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use super::throughput::Throughput;
 use super::upload_speeds::{Upload, UploadSpeeds};
 
-/// A line that carries less than this counts as broken.
+/// A network that carries less than this counts as broken.
 pub(in crate::storage) const MIN_BYTES_PER_SECOND: f64 = 4_000.0;
-/// An upload may be this many times slower than the one before it, as when others join it.
+/// An upload may be this many times slower than the previous upload, as when more uploads start.
 const SLOWDOWN: f64 = 8.0;
 
 /// Whether a transfer is so large that the bandwidth may matter more than the round trip.
@@ -26,28 +26,37 @@ pub(crate) enum Direction {
     Down,
 }
 
+/// The right to upload a data file while data files are uploaded one at a time.
+type Turn<'a> = tokio::sync::MutexGuard<'a, ()>;
+
 #[derive(Debug, Default)]
 pub(in crate::storage) struct Bandwidth {
-    usage: [Mutex<Usage>; 2],
+    uploads: Mutex<Usage>,
+    downloads: Mutex<Usage>,
     upload_speeds: Mutex<UploadSpeeds>,
-    /// After a timeout, data files take turns until one succeeds. Together, they might time out
-    /// again and again.
+    /// Whether data files are uploaded one at a time, as they are from a timeout until an upload
+    /// succeeds. Uploads that share the bandwidth might time out again and again.
     takes_turns: AtomicBool,
     turn: tokio::sync::Mutex<()>,
 }
 
+/// The large transfers in one direction.
 #[derive(Debug, Default)]
 struct Usage {
+    /// How many transfers are under way.
     transfers: u32,
     bytes: u64,
+    /// When the current busy period began; `None` if no transfer is under way.
     busy_since: Option<Instant>,
+    /// The total length of the earlier busy periods.
     busy_before: Duration,
+    /// The time in which a window was too narrow and couldn't widen.
     held_back: Duration,
     /// When `transfers` last changed.
     changed: Option<Instant>,
     /// The times of all transfers up to that change, added up.
     summed_before: Duration,
-    /// Only uploads are measured.
+    /// The throughput, which is measured only for uploads.
     throughput: Throughput,
 }
 
@@ -57,7 +66,7 @@ struct Usage {
 #[non_exhaustive]
 pub struct Transferred {
     pub bytes: u64,
-    /// The time in which any was under way.
+    /// The time in which at least one transfer was under way.
     pub busy: Duration,
     /// The time in which a window was too narrow and couldn't widen.
     pub held_back: Duration,
@@ -91,23 +100,34 @@ impl Usage {
 }
 
 impl Bandwidth {
+    fn usage(&self, direction: Direction) -> MutexGuard<'_, Usage> {
+        match direction {
+            Direction::Up => self.uploads.lock(),
+            Direction::Down => self.downloads.lock(),
+        }
+    }
+
+    /// Notes that a large transfer begins.
     pub(in crate::storage) fn begin(&self, direction: Direction) {
-        let mut usage = self.usage[direction as usize].lock();
+        let mut usage = self.usage(direction);
         let transfers = usage.transfers + 1;
         usage.set_transfers(transfers);
         usage.busy_since.get_or_insert_with(Instant::now);
     }
 
+    /// How many large transfers are under way.
     pub(in crate::storage) fn transfers(&self, direction: Direction) -> u32 {
-        self.usage[direction as usize].lock().transfers
+        self.usage(direction).transfers
     }
 
+    /// Adds to the bytes that large transfers have carried.
     pub(in crate::storage) fn carried(&self, direction: Direction, bytes: u64) {
-        self.usage[direction as usize].lock().bytes += bytes;
+        self.usage(direction).bytes += bytes;
     }
 
+    /// Notes that a large transfer has ended, with or without success.
     pub(in crate::storage) fn end(&self, direction: Direction) {
-        let mut usage = self.usage[direction as usize].lock();
+        let mut usage = self.usage(direction);
         let transfers = usage.transfers - 1;
         usage.set_transfers(transfers);
         if transfers == 0 {
@@ -118,12 +138,13 @@ impl Bandwidth {
         }
     }
 
+    /// Adds to the time in which a window was too narrow and couldn't widen.
     pub(in crate::storage) fn held_back(&self, direction: Direction, time: Duration) {
-        self.usage[direction as usize].lock().held_back += time;
+        self.usage(direction).held_back += time;
     }
 
-    /// The bytes a second of one connection, if more connections carry more. Only uploads are
-    /// watched for that.
+    /// The bytes a second of one connection, if more connections carry more. This is measured only
+    /// for uploads.
     pub(in crate::storage) fn connection_speed(&self, direction: Direction) -> Option<f64> {
         match direction {
             Direction::Up => self.upload_speeds.lock().connection_speed(),
@@ -131,11 +152,11 @@ impl Bandwidth {
         }
     }
 
-    /// The uploads and the downloads.
+    /// The totals of the uploads and of the downloads, in this order.
     pub(in crate::storage) fn totals(&self) -> [Transferred; 2] {
         [Direction::Up, Direction::Down].map(|direction| {
             let connection_speed = self.connection_speed(direction);
-            let usage = self.usage[direction as usize].lock();
+            let usage = self.usage(direction);
             Transferred {
                 bytes: usage.bytes,
                 busy: usage.busy(),
@@ -145,24 +166,23 @@ impl Bandwidth {
         })
     }
 
-    /// Notes that a part of a running upload has crossed the line.
+    /// Notes that a part of a running upload has reached the store.
     pub(in crate::storage) fn note_uploaded(&self, bytes: u64) {
-        let mut usage = self.usage[Direction::Up as usize].lock();
-        usage.throughput.add(bytes);
+        self.uploads.lock().throughput.add(bytes);
     }
 
-    /// The bytes a second of all uploads together; `None` unless they have kept the line busy.
+    /// The bytes a second of all uploads together; `None` unless they ran long enough to tell.
     pub(in crate::storage) fn upload_throughput(&self) -> Option<f64> {
-        let usage = self.usage[Direction::Up as usize].lock();
+        let usage = self.uploads.lock();
         usage.throughput.bytes_per_second(usage.busy_period())
     }
 
     fn summed_upload_time(&self) -> Duration {
-        self.usage[Direction::Up as usize].lock().summed_time()
+        self.uploads.lock().summed_time()
     }
 
     /// Waits for a data file's turn. Returns `None` if data files don't take turns.
-    async fn wait_for_turn(&self) -> Option<tokio::sync::MutexGuard<'_, ()>> {
+    pub(in crate::storage) async fn wait_for_turn(&self) -> Option<Turn<'_>> {
         if !self.takes_turns.load(Relaxed) {
             return None;
         }
@@ -178,18 +198,13 @@ impl Bandwidth {
         Duration::from_secs_f64(bytes as f64 / slowest_speed)
     }
 
-    /// Waits until a large upload may begin.
-    pub(in crate::storage) async fn upload(
-        &self,
+    /// Notes that a large upload begins. The upload keeps its `turn` until it ends.
+    pub(in crate::storage) fn begin_upload<'a>(
+        &'a self,
         bytes: u64,
-        is_data_file: bool,
+        turn: Option<Turn<'a>>,
         max_grace: Duration,
-    ) -> Uploading<'_> {
-        let turn = if is_data_file {
-            self.wait_for_turn().await
-        } else {
-            None
-        };
+    ) -> Uploading<'a> {
         let grace = self.longest_upload_time(bytes).min(max_grace);
         self.begin(Direction::Up);
         Uploading {
@@ -213,7 +228,7 @@ pub(in crate::storage) struct Uploading<'a> {
     began: Instant,
     /// The times of all uploads until this one began, added up.
     summed_time_before: Duration,
-    _turn: Option<tokio::sync::MutexGuard<'a, ()>>,
+    _turn: Option<Turn<'a>>,
 }
 
 impl Uploading<'_> {

@@ -8,6 +8,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use futures::future::{BoxFuture, OptionFuture, join};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use parking_lot::Mutex;
@@ -16,18 +17,18 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::storage::Store;
 
-/// Bodies up to each of these sizes are compared with each other. Larger ones aren't hedged: their
-/// time is bandwidth, which a second transfer would only share.
+/// The largest body of each size class. A request is compared only with others of its class. Larger
+/// bodies aren't hedged: bandwidth limits them, and a second transfer would only share it.
 const SIZE_CLASSES: [u64; 3] = [64 << 10, 256 << 10, 1 << 20];
-/// How many recent response times are kept, and after how many new ones the delay is calculated
-/// again.
+/// How many recent response times are kept.
 const WINDOW: usize = 64;
+/// After how many requests the percentiles are calculated again.
 const UPDATE_EVERY: usize = 8;
-/// The most hedges that can be saved up.
+/// The most hedges that the budget allows in a row.
 const BURST: f64 = 10.0;
 /// No hedge is sent for this long after an attempt failed or was throttled.
 const PAUSE_AFTER_A_FAILURE: Duration = Duration::from_secs(10);
-/// How long a GET that lost may go on. Cancelling it closes its connection.
+/// How long a GET may go on after another has won. Cancelling it would close its connection.
 const LOSER_GRACE: Duration = Duration::from_millis(500);
 
 tokio::task_local! {
@@ -39,8 +40,8 @@ pub(in crate::storage) fn is_hedge() -> bool {
     HEDGE.try_with(|()| ()).is_ok()
 }
 
-/// What is hedged. A PUT costs as much as twelve GETs on S3, so only real stragglers get a second
-/// one.
+/// The kind of request that is hedged. A PUT costs as much as twelve GETs on S3, so only very slow
+/// PUTs are hedged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Hedge {
     Get,
@@ -68,8 +69,8 @@ impl Hedge {
     }
 
     /// How long a request runs before it is hedged. Below the fixed minimum, a delay is more likely
-    /// this host's scheduler than the store.
-    fn delay(self, p50: Duration, p90: Duration) -> Duration {
+    /// caused by this host's scheduler than by the store.
+    fn delay(self, Percentiles { p50, p90 }: Percentiles) -> Duration {
         match self {
             // If more than a tenth of the GETs sleep on a lock, p90 is the time of a sleeping GET,
             // so it needs a cap.
@@ -86,7 +87,7 @@ pub(in crate::storage) struct Hedging {
     /// Recent response times, by [`Hedge`] and size class.
     recent: [[Mutex<Recent>; SIZE_CLASSES.len()]; 3],
     failed_at: Mutex<Option<Instant>>,
-    /// Each PUT that lost and is still on its way holds a receiver.
+    /// Each PUT that has lost and is still running holds a receiver of this channel.
     losing_puts: watch::Sender<()>,
 }
 
@@ -101,6 +102,29 @@ impl Hedging {
             .lock()
             .is_some_and(|at| at.elapsed() < PAUSE_AFTER_A_FAILURE)
     }
+
+    /// Lets the requests that have lost go on in a task: PUTs until they end, and GETs for
+    /// [`LOSER_GRACE`].
+    fn finish_losers(&self, hedge: Hedge, losers: BoxFuture<'static, ()>) {
+        if hedge == Hedge::Put {
+            let running = self.losing_puts.subscribe();
+            tokio::spawn(async move {
+                losers.await;
+                drop(running);
+            });
+        } else {
+            tokio::spawn(async move {
+                let _ = timeout(LOSER_GRACE, losers).await;
+            });
+        }
+    }
+}
+
+/// The percentiles of recent response times.
+#[derive(Clone, Copy, Debug)]
+struct Percentiles {
+    p50: Duration,
+    p90: Duration,
 }
 
 /// Recent requests of one kind and size.
@@ -108,9 +132,10 @@ impl Hedging {
 struct Recent {
     times: VecDeque<Duration>,
     count: usize,
-    /// p50 and p90; `None` while there are too few times.
-    percentiles: Option<(Duration, Duration)>,
-    /// Hedges that requests haven't paid off yet.
+    /// `None` while there are too few times.
+    percentiles: Option<Percentiles>,
+    /// How much of the budget is used. Each hedge adds 1, and each request takes off
+    /// [`Hedge::budget`].
     debt: f64,
 }
 
@@ -124,7 +149,10 @@ impl Recent {
             let mut sorted = Vec::from(self.times.clone());
             sorted.sort_unstable();
             let last = sorted.len() - 1;
-            self.percentiles = Some((sorted[last / 2], sorted[last * 9 / 10]));
+            self.percentiles = Some(Percentiles {
+                p50: sorted[last / 2],
+                p90: sorted[last * 9 / 10],
+            });
         }
     }
 
@@ -166,13 +194,14 @@ impl Store {
         let recent = &hedging.recent[hedge as usize][class];
         let percentiles = recent.lock().percentiles;
         let delay = match percentiles {
-            Some((p50, p90)) if self.hedges => Some(hedge.delay(p50, p90)),
+            Some(percentiles) if self.hedges => Some(hedge.delay(percentiles)),
             _ => None,
         };
 
         let mut hedges = FuturesUnordered::new();
         let mut turn = 0;
         let (answer, is_of_a_hedge) = loop {
+            // The first hedge is due after the delay, and the second after three times the delay.
             let due = match delay {
                 Some(delay) if turn < hedge.max_hedges() => Some(sent + delay * 3_u32.pow(turn)),
                 _ => None,
@@ -194,16 +223,9 @@ impl Store {
         };
         recent.lock().note(hedge, sent.elapsed());
         if is_of_a_hedge || !hedges.is_empty() {
-            let first = futures::future::OptionFuture::from(is_of_a_hedge.then_some(first));
-            let losers = futures::future::join(first, hedges.count());
-            let losing_put = (hedge == Hedge::Put).then(|| hedging.losing_puts.subscribe());
-            let finish = async move {
-                match losing_put {
-                    Some(_held) => drop(losers.await),
-                    None => drop(timeout(LOSER_GRACE, losers).await),
-                }
-            };
-            tokio::spawn(finish.boxed());
+            let losing_first = OptionFuture::from(is_of_a_hedge.then_some(first));
+            let losers = join(losing_first, hedges.count()).map(drop);
+            hedging.finish_losers(hedge, losers.boxed());
         }
         Ok((answer?, is_of_a_hedge))
     }
@@ -216,10 +238,9 @@ impl Store {
 
     /// The median time of recent small GETs; `None` while there were too few.
     pub(crate) fn usual_get(&self) -> Option<Duration> {
-        self.state.hedging.recent[Hedge::Get as usize][0]
-            .lock()
-            .percentiles
-            .map(|(p50, _)| p50)
+        let small_gets = &self.state.hedging.recent[Hedge::Get as usize][0];
+        let percentiles = small_gets.lock().percentiles?;
+        Some(percentiles.p50)
     }
 }
 
@@ -250,10 +271,11 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn slow_requests_are_hedged_within_the_budget() {
-        let (store, mut won) = (warmed_up(Hedge::Get, 1).await, 0);
+        let store = warmed_up(Hedge::Get, 1).await;
+        let mut won = 0;
         for i in 0..1_000 {
-            won +=
-                u32::from(request(&store, Hedge::Get, 1, if i % 3 == 0 { 900 } else { 10 }).await);
+            let takes_ms = if i % 3 == 0 { 900 } else { 10 };
+            won += u32::from(request(&store, Hedge::Get, 1, takes_ms).await);
         }
         assert!((100..=110).contains(&won), "{won}");
     }

@@ -1,6 +1,6 @@
 //! Limits the GETs in flight that read a backlog. The limit is halved when the store throttles, and
-//! grows by one for each round of answers, like TCP's congestion window. Requests at the end of the
-//! log never wait for it.
+//! grows by one for each round of answers, like TCP's congestion window. The limit doesn't apply to
+//! the requests that follow the end of the log.
 
 use parking_lot::Mutex;
 use rustix::process::{Resource, getrlimit};
@@ -16,8 +16,8 @@ const MIN_IN_FLIGHT: usize = 2;
 
 /// This process's limit of open files, divided by `parts`.
 pub(in crate::storage) fn share_of_open_files(parts: u64) -> usize {
-    usize::try_from(getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX) / parts)
-        .unwrap_or(usize::MAX)
+    let open_files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    usize::try_from(open_files / parts).unwrap_or(usize::MAX)
 }
 
 #[derive(Debug)]
@@ -29,8 +29,9 @@ pub(in crate::storage) struct Throttle {
 
 #[derive(Debug)]
 struct State {
-    size: f64,
-    /// The permits that exist, taken or not. Permits beyond `size` are given up as their requests
+    /// How many GETs may be in flight. Each answer raises it by a fraction.
+    limit: f64,
+    /// The permits that exist, taken or not. Permits beyond `limit` are given up as their requests
     /// end.
     issued: usize,
     shrunk_at: Option<Instant>,
@@ -40,14 +41,14 @@ impl Default for Throttle {
     fn default() -> Self {
         // Each request needs a connection, and macOS allows a process only 256 open files by
         // default.
-        Self::of(share_of_open_files(4).clamp(MIN_IN_FLIGHT, MAX_IN_FLIGHT))
+        Self::new(share_of_open_files(4).clamp(MIN_IN_FLIGHT, MAX_IN_FLIGHT))
     }
 }
 
 impl Throttle {
-    fn of(max: usize) -> Self {
+    fn new(max: usize) -> Self {
         let state = State {
-            size: max as f64,
+            limit: max as f64,
             issued: max,
             shrunk_at: None,
         };
@@ -58,19 +59,20 @@ impl Throttle {
         }
     }
 
-    /// Notes that the store throttled a GET that was sent at `sent`. All GETs that were in flight
-    /// together count once.
+    /// Halves the limit because the store throttled a GET that was sent at `sent`.
     pub(in crate::storage) fn throttled(&self, sent: Instant) {
         let mut state = self.state.lock();
-        if state.shrunk_at < Some(sent) {
-            state.size = (state.size / 2.0).max(MIN_IN_FLIGHT as f64);
-            state.shrunk_at = Some(Instant::now());
-            let surplus = state.issued.saturating_sub(state.size as usize);
-            state.issued -= self.permits.forget_permits(surplus);
-            let limit = state.size as usize;
-            drop(state);
-            tracing::debug!(limit, "the store throttles; limiting the GETs of a backlog");
+        // GETs that were in flight together halve the limit only once.
+        if state.shrunk_at.is_some_and(|shrunk_at| sent <= shrunk_at) {
+            return;
         }
+        state.limit = (state.limit / 2.0).max(MIN_IN_FLIGHT as f64);
+        state.shrunk_at = Some(Instant::now());
+        let limit = state.limit as usize;
+        let surplus = state.issued.saturating_sub(limit);
+        state.issued -= self.permits.forget_permits(surplus);
+        drop(state);
+        tracing::debug!(limit, "the store throttles; limiting the GETs of a backlog");
     }
 
     async fn run<T>(&self, request: impl Future<Output = T>) -> T {
@@ -83,13 +85,15 @@ impl Throttle {
         answer
     }
 
+    /// Raises the limit after an answer, and moves the number of permits one step towards it.
     fn release(&self, permit: SemaphorePermit<'_>) {
         let mut state = self.state.lock();
-        state.size = (state.size + 1.0 / state.size).min(self.max as f64);
-        if state.issued > state.size as usize {
+        state.limit = (state.limit + 1.0 / state.limit).min(self.max as f64);
+        let limit = state.limit as usize;
+        if state.issued > limit {
             state.issued -= 1;
             permit.forget();
-        } else if state.issued < state.size as usize {
+        } else if state.issued < limit {
             state.issued += 1;
             self.permits.add_permits(1);
         }
@@ -97,8 +101,8 @@ impl Throttle {
 }
 
 impl Store {
-    /// Runs one of many GETs when there is room for it. The GET keeps its place while it is
-    /// retried. Poll the future without pauses, as a task does: other GETs wait for its place.
+    /// Runs a GET of a backlog once it has a permit. The GET keeps the permit while it is retried.
+    /// Poll the future without pauses, as a task does, because other GETs wait for the permit.
     pub(crate) async fn in_turn<T>(&self, request: impl Future<Output = T>) -> T {
         self.state.throttle.run(request).await
     }
@@ -121,15 +125,17 @@ mod tests {
     /// Sends 5,000 GETs of 30 ms to a store that throttles those beyond `capacity` at once. Returns
     /// the most in flight during the last thousand, and how many attempts were throttled.
     async fn send(throttle: &Throttle, capacity: usize) -> (usize, usize) {
-        let [in_flight, most, throttled] = &[0; 3].map(Cell::new);
+        let in_flight = &Cell::new(0);
+        let most = &Cell::new(0);
+        let throttled = &Cell::new(0);
         let get = |number| async move {
             loop {
                 in_flight.set(in_flight.get() + 1);
-                most.set(
-                    most.get()
-                        .max(if number >= 4_000 { in_flight.get() } else { 0 }),
-                );
-                let (sent, is_throttled) = (Instant::now(), in_flight.get() > capacity);
+                if number >= 4_000 {
+                    most.set(most.get().max(in_flight.get()));
+                }
+                let sent = Instant::now();
+                let is_throttled = in_flight.get() > capacity;
                 tokio::time::sleep(Duration::from_millis(30)).await;
                 in_flight.set(in_flight.get() - 1);
                 if !is_throttled {
@@ -146,7 +152,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn the_limit_shrinks_to_what_the_store_takes_and_grows_back() {
-        let throttle = Throttle::of(64);
+        let throttle = Throttle::new(64);
         assert_eq!(send(&throttle, usize::MAX).await, (64, 0));
         let (most, throttled) = send(&throttle, 15).await;
         assert!(

@@ -1,19 +1,20 @@
 //! How many bytes a second all uploads carry together, measured while they are under way.
 //!
-//! On a thin line, the first upload takes minutes. A producer has to decide before then how many
-//! others may join it.
+//! On a slow network, the first upload takes minutes. A producer has to decide before its end how
+//! many more uploads to start.
 
 use std::time::Duration;
 
-/// In a shorter period, round trips and the network's buffers distort the speed.
+/// The shortest period that is measured. Round trips and the network's buffers distort the speed of
+/// a shorter period.
 const MIN_PERIOD: Duration = Duration::from_secs(10);
 
 /// The throughput of *busy periods*, in each of which some upload is always under way.
 #[derive(Debug, Default)]
 pub(in crate::storage) struct Throughput {
-    /// The bytes that have crossed the line in the current period.
+    /// The bytes that have reached the store in the current period.
     bytes: u64,
-    of_previous_period: Option<f64>,
+    previous_speed: Option<f64>,
 }
 
 impl Throughput {
@@ -22,17 +23,17 @@ impl Throughput {
     }
 
     pub(in crate::storage) fn end_period(&mut self, length: Duration) {
-        self.of_previous_period = self.of_current_period(length);
+        self.previous_speed = self.current_speed(length);
         self.bytes = 0;
     }
 
     /// The speed of the current period, which has lasted for `length`, or else that of the previous
     /// period. `None` if both are too short to tell.
     pub(in crate::storage) fn bytes_per_second(&self, length: Duration) -> Option<f64> {
-        self.of_current_period(length).or(self.of_previous_period)
+        self.current_speed(length).or(self.previous_speed)
     }
 
-    fn of_current_period(&self, length: Duration) -> Option<f64> {
+    fn current_speed(&self, length: Duration) -> Option<f64> {
         // A body that fits into the buffers shows no progress, which doesn't mean a speed of 0.
         if length < MIN_PERIOD || self.bytes == 0 {
             return None;

@@ -1,19 +1,20 @@
-//! How fast recent uploads were, and why they are slow: because they share a full line, or because
-//! each connection is slow.
+//! How fast recent uploads were, and why they are slow: because they saturate the network, or
+//! because each connection is slow.
 //!
-//! On a full line, more uploads at once only delay each other. On slow connections, more of them
-//! carry more. One upload can't tell the two cases apart, so we compare uploads that had different
-//! numbers of others beside them.
+//! On a saturated network, more uploads at once only delay each other. On slow connections, more
+//! uploads carry more. One upload can't tell the two cases apart, so we compare uploads that ran at
+//! different concurrencies.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// The speed of a shorter upload says more about the round trip than about the bandwidth.
+/// Shorter uploads aren't compared: their speed shows the round trip rather than the bandwidth.
 const MIN_TIME: Duration = Duration::from_secs(1);
 /// Two uploads are compared only if one had at least this many times the concurrency of the other.
 const MIN_CONCURRENCY_RATIO: f64 = 1.5;
 /// Two speeds count as equal if their ratio is below the ratio of their concurrencies, raised to
-/// this exponent. On a full line the exponent would be 1: twice the uploads get half the speed each.
+/// this exponent. On a saturated network the exponent would be 1: twice the uploads get half the
+/// speed each.
 const MAX_EXPONENT: f64 = 0.3;
 
 /// A finished upload.
@@ -38,7 +39,7 @@ impl Upload {
 
 #[derive(Debug, Default)]
 pub(in crate::storage) struct UploadSpeeds {
-    /// The latest upload of each whole concurrency, the newest first.
+    /// The latest upload for each concurrency, rounded to a whole number. The newest comes first.
     by_concurrency: VecDeque<Upload>,
     latest_speed: Option<f64>,
 }
@@ -69,9 +70,10 @@ impl UploadSpeeds {
     /// under way. `None` if it does, or if that isn't known.
     pub(in crate::storage) fn connection_speed(&self) -> Option<f64> {
         let newest = self.by_concurrency.front()?;
-        let is_comparable =
-            |earlier: &&Upload| newest.concurrency_ratio(earlier) >= MIN_CONCURRENCY_RATIO;
-        let earlier = self.by_concurrency.iter().find(is_comparable)?;
+        let earlier = self
+            .by_concurrency
+            .iter()
+            .find(|earlier| newest.concurrency_ratio(earlier) >= MIN_CONCURRENCY_RATIO)?;
         let speed_ratio = ratio(newest.bytes_per_second(), earlier.bytes_per_second());
         let is_equal = speed_ratio < newest.concurrency_ratio(earlier).powf(MAX_EXPONENT);
         is_equal.then(|| newest.bytes_per_second())

@@ -1,31 +1,33 @@
-//! When a 404 means that an object isn't there. Messages are skipped and files deleted because of
-//! that answer, and a gateway without a route to the store gives it too.
+//! Decides whether a 404 means that an object isn't there. Messages are skipped and files deleted
+//! because of a 404, but a gateway without a route to the store answers 404 too.
 //!
 //! Only the code `NoSuchKey` is believed at once. The answer to a HEAD has no code, so a GET
-//! follows it. Any other 404 is retried. Some stores and proxies drop the code, so until a store
-//! has sent the code once, a listing that lacks the key will do. A MinIO cluster's listings miss
-//! keys that were just overwritten, so such keys take several listings.
+//! follows it. Any other 404 is retried, with one exception: some stores and proxies drop the code.
+//! So until a store has sent the code once, a 404 is believed if a listing lacks the key too. A
+//! MinIO cluster's listings miss keys that were just overwritten, so such keys take several
+//! listings.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use object_store::list::{PaginatedListOptions, PaginatedListStore};
 use object_store::path::Path;
-use object_store::{Error as StoreError, GetOptions, GetResult, Result};
+use object_store::{Error, GetOptions, GetResult, Result};
 
 use super::RetryingStore;
 use crate::storage::answers::outcome::{NO_SUCH_KEY, OUTCOME, Outcome, note};
 
-/// How many listings have to lack a key of s3mq's own state, which is overwritten, and the pause
-/// between them.
+/// How many listings have to lack a key below `_s3mq`, where objects are overwritten.
 const LISTINGS: u32 = 5;
+/// The pause between two of these listings.
 const LISTING_PAUSE: Duration = Duration::from_millis(100);
 
+/// An extension that marks a GET as a poll.
 #[derive(Clone)]
 struct IsPoll;
 
-/// The options of a GET whose 404 only makes its sender ask again later. No listing confirms such
-/// an answer.
+/// The options of a poll: a GET whose sender just asks again later after a 404. A wrong 404 does no
+/// harm there, so it isn't confirmed by a listing.
 pub(crate) fn poll_options() -> GetOptions {
     let mut options = GetOptions::default();
     options.extensions.insert(IsPoll);
@@ -41,35 +43,39 @@ impl RetryingStore {
     ) -> Result<GetResult> {
         let is_head = options.head;
         let is_poll = options.extensions.get::<IsPoll>().is_some();
-        let mut answer = self.get(key.clone(), options).await;
-        if is_head && matches!(answer, Err(StoreError::NotFound { .. })) {
-            // Boxed, like the listing below: every GET would otherwise have room for these rare
-            // requests.
-            answer = Box::pin(self.get(key.clone(), GetOptions::default())).await;
+        let mut answer = self.get_once(key.clone(), options).await;
+        if is_head && matches!(answer, Err(Error::NotFound { .. })) {
+            // This future and the listing below are boxed, so that these rare requests don't make
+            // the future of every GET larger.
+            answer = Box::pin(self.get_once(key.clone(), GetOptions::default())).await;
         }
-        if answer.is_err() && OUTCOME.with(|noted| noted.borrow().is_unproven_404()) {
-            // The listing notes an outcome of its own.
-            let outcome = OUTCOME.with(|noted| noted.borrow().clone());
-            let is_absent = !self.state.names_absence.load(Relaxed)
-                && (is_poll || (self.lists_keys() && Box::pin(self.is_unlisted(key)).await?));
-            if is_absent {
-                note(Outcome {
-                    status: Some(404),
-                    code: Some(NO_SUCH_KEY.to_owned()),
-                    ..Outcome::default()
-                });
-            } else {
-                note(outcome);
-            }
+        let is_unproven = answer.is_err() && OUTCOME.with(|noted| noted.borrow().is_unproven_404());
+        if !is_unproven || self.state.sends_no_such_key.load(Relaxed) {
+            return answer;
+        }
+
+        // The GET's outcome is saved, because the listing overwrites it.
+        let outcome = OUTCOME.with(|noted| noted.borrow().clone());
+        let is_absent =
+            is_poll || (self.can_list_one_key() && Box::pin(self.is_unlisted(key)).await?);
+        if is_absent {
+            note(Outcome {
+                status: Some(404),
+                code: Some(NO_SUCH_KEY.to_owned()),
+                ..Outcome::default()
+            });
+        } else {
+            note(outcome);
         }
         answer
     }
 
-    /// Directory buckets list only whole directories.
-    fn lists_keys(&self) -> bool {
+    /// Whether a listing can ask for a single key. Directory buckets list only whole directories.
+    fn can_list_one_key(&self) -> bool {
         !self.config.is_directory_bucket()
     }
 
+    /// Whether enough listings in a row lack `key` to believe that it is absent.
     async fn is_unlisted(&self, key: &Path) -> Result<bool> {
         let is_overwritten = key.parts().any(|part| part.as_ref() == "_s3mq");
         let listings = if is_overwritten { LISTINGS } else { 1 };
@@ -89,24 +95,20 @@ impl RetryingStore {
             .list_paginated(Some(key.as_ref()), PaginatedListOptions::default())
             .await?;
         self.has_succeeded.store(true, Relaxed);
-        Ok(page
-            .result
-            .objects
-            .iter()
-            .find(|object| object.location == *key)
-            .map(|object| object.size))
+        let objects = page.result.objects;
+        let found = objects.iter().find(|object| object.location == *key);
+        Ok(found.map(|object| object.size))
     }
 
-    /// The size of an object by another request than a GET: a listing, if the bucket has one for a
-    /// single key.
+    /// Finds an object's size without a GET: by a listing, or by a HEAD in a directory bucket.
     pub(in crate::storage) async fn listed_size(&self, key: &Path) -> Result<Option<u64>> {
-        if self.lists_keys() {
+        if self.can_list_one_key() {
             return self
                 .retry("LIST", key.as_ref(), || self.list_key(key))
                 .await;
         }
         match object_store::ObjectStoreExt::head(self, key).await {
-            Err(StoreError::NotFound { .. }) => Ok(None),
+            Err(Error::NotFound { .. }) => Ok(None),
             found => found.map(|object| Some(object.size)),
         }
     }

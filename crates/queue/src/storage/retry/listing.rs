@@ -1,5 +1,5 @@
-//! Listings sorted by key, also for stores that list in another order. Whether a store does is
-//! noted in its [`ConnectionState`].
+//! Listings that are sorted by key, even if the store lists in another order. [`ConnectionState`]
+//! remembers whether the store sorts.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -8,7 +8,7 @@ use futures::stream::BoxStream;
 use futures::{Stream, StreamExt, TryStreamExt, future, stream};
 use object_store::list::{PaginatedListOptions, PaginatedListResult, PaginatedListStore};
 use object_store::path::Path;
-use object_store::{Error as StoreError, ObjectMeta, Result};
+use object_store::{Error, ObjectMeta, Result};
 
 use super::RetryingStore;
 use crate::storage::answers::outcome::RequestFailed;
@@ -22,7 +22,7 @@ pub(super) fn listing(
     after: Option<&Path>,
 ) -> BoxStream<'static, Result<ObjectMeta>> {
     let after = after.cloned();
-    let mut listing = Listing {
+    let listing = Listing {
         store: store.clone(),
         // With the closing slash, `queue/1000` doesn't match `queue/10000`.
         prefix: prefix
@@ -30,35 +30,12 @@ pub(super) fn listing(
             .filter(|prefix| prefix != "/"),
         after: after.as_ref().map(ToString::to_string),
     };
-    let is_after =
-        move |object: &ObjectMeta| after.as_ref().is_none_or(|after| object.location > *after);
-    let first = async move {
-        let PaginatedListResult { result, page_token } = listing.first_page().await?;
-        let state = listing.store.state.clone();
-        let mut objects = result.objects;
-        let mut rest = listing.pages_after(page_token).boxed();
-        // A store may sort each page but not the whole listing, which a caller that stops within
-        // the first page would never notice. So the second page is read as well, until a listing
-        // with two sorted pages has been seen.
-        if !state.has_sorted_pages.load(Relaxed)
-            && let Some(second) = rest.try_next().await?
-        {
-            objects.extend(second);
-            state.has_sorted_pages.store(is_sorted(&objects), Relaxed);
-        }
-        let last = objects.last().map(|object| object.location.clone());
-        if !state.is_unsorted.load(Relaxed) && is_sorted(&objects) {
-            let objects = stream::iter(objects.into_iter().map(Ok));
-            return Ok::<_, StoreError>(objects.chain(in_order(state, last, rest)).boxed());
-        }
-        state.is_unsorted.store(true, Relaxed);
-        objects.extend(rest.try_concat().await?);
-        objects.sort_unstable_by(|a, b| a.location.cmp(&b.location));
-        Ok(stream::iter(objects.into_iter().map(Ok)).boxed())
-    };
-    stream::once(first)
+    stream::once(listing.sorted_objects())
         .try_flatten()
-        .try_filter(move |object| future::ready(is_after(object)))
+        .try_filter(move |object| {
+            let is_after = after.as_ref().is_none_or(|after| object.location > *after);
+            future::ready(is_after)
+        })
         .boxed()
 }
 
@@ -70,43 +47,61 @@ struct Listing {
 }
 
 impl Listing {
-    /// If the store refuses `start-after`, lists from the beginning instead.
+    /// Reads enough pages to see whether the store sorts, and returns all objects in order.
+    async fn sorted_objects(mut self) -> Result<BoxStream<'static, Result<ObjectMeta>>> {
+        let PaginatedListResult { result, page_token } = self.first_page().await?;
+        let state = self.store.state.clone();
+        let mut objects = result.objects;
+        let mut rest = self.pages_after(page_token).boxed();
+        // A store may sort each page but not the whole listing, which a caller that stops within
+        // the first page would never notice. So the second page is read as well, until a listing
+        // with two sorted pages has been seen.
+        if !state.has_sorted_pages.load(Relaxed)
+            && let Some(second) = rest.try_next().await?
+        {
+            objects.extend(second);
+            state.has_sorted_pages.store(is_sorted(&objects), Relaxed);
+        }
+
+        if !state.is_unsorted.load(Relaxed) && is_sorted(&objects) {
+            let last = objects.last().map(|object| object.location.clone());
+            let objects = stream::iter(objects.into_iter().map(Ok));
+            return Ok(objects.chain(in_order(state, last, rest)).boxed());
+        }
+
+        state.is_unsorted.store(true, Relaxed);
+        objects.extend(rest.try_concat().await?);
+        objects.sort_unstable_by(|a, b| a.location.cmp(&b.location));
+        Ok(stream::iter(objects.into_iter().map(Ok)).boxed())
+    }
+
+    /// Reads the first page. If the store refuses `start-after`, lists from the beginning instead.
     async fn first_page(&mut self) -> Result<PaginatedListResult> {
         if self.store.state.lacks_start_after.load(Relaxed) {
             self.after = None;
         }
-        let is_unsupported = |failed: &RequestFailed| {
-            !failed.is_retryable && matches!(failed.outcome.status, Some(400 | 501))
-        };
         match self.page(None).await {
-            Err(error)
-                if self.after.is_some()
-                    && RequestFailed::among_causes(&error).is_some_and(is_unsupported) =>
-            {
+            Err(error) if self.after.is_some() && is_unsupported(&error) => {
                 self.after = None;
-                self.page(None)
-                    .await
-                    .inspect(|_| self.store.state.note_no_start_after())
+                let page = self.page(None).await?;
+                self.store.state.note_no_start_after();
+                Ok(page)
             }
             page => page,
         }
     }
 
     async fn page(&self, page_token: Option<String>) -> Result<PaginatedListResult> {
-        let place = self.prefix.as_deref().unwrap_or_default();
-        let page = || {
-            let page_token = page_token.clone();
-            let offset = self.after.clone();
-            let options = PaginatedListOptions {
-                offset,
-                page_token,
-                ..PaginatedListOptions::default()
-            };
-            self.store
-                .pages
-                .list_paginated(self.prefix.as_deref(), options)
+        let prefix = self.prefix.as_deref();
+        let options = PaginatedListOptions {
+            offset: self.after.clone(),
+            page_token,
+            ..PaginatedListOptions::default()
         };
-        self.store.retry("LIST", place, page).await
+        let list = || self.store.pages.list_paginated(prefix, options.clone());
+        self.store
+            .retry("LIST", prefix.unwrap_or_default(), list)
+            .await
     }
 
     fn pages_after(
@@ -123,7 +118,14 @@ impl Listing {
     }
 }
 
-/// Whether objects are sorted by key. Empty ones are ignored: they may stand for folders, whose
+/// Whether the store has refused a request as invalid or as not implemented.
+fn is_unsupported(error: &Error) -> bool {
+    RequestFailed::among_causes(error).is_some_and(|failed| {
+        !failed.is_retryable && matches!(failed.outcome.status, Some(400 | 501))
+    })
+}
+
+/// Whether objects are sorted by key. Empty objects are ignored: they may stand for folders, whose
 /// keys end with a slash that [`Path`] drops.
 fn is_sorted(objects: &[ObjectMeta]) -> bool {
     objects
@@ -132,28 +134,26 @@ fn is_sorted(objects: &[ObjectMeta]) -> bool {
         .is_sorted_by(|a, b| a.location < b.location)
 }
 
-/// The objects of further pages, `last` being the key before them. Fails if they aren't sorted.
+/// The objects of the pages that follow the key `last`. The stream fails if they aren't sorted.
 fn in_order(
     state: Arc<ConnectionState>,
     mut last: Option<Path>,
     pages: impl Stream<Item = Result<Vec<ObjectMeta>>> + Send + 'static,
 ) -> impl Stream<Item = Result<ObjectMeta>> + Send {
     let checked = pages.and_then(move |objects| {
-        let before = last.take();
-        let follows = match (objects.first(), &before) {
-            (Some(first), Some(before)) => first.location > *before,
+        let follows = match (objects.first(), &last) {
+            (Some(first), Some(last)) => first.location > *last,
             _ => true,
         };
-        last = objects
-            .last()
-            .map(|object| object.location.clone())
-            .or(before);
+        if let Some(object) = objects.last() {
+            last = Some(object.location.clone());
+        }
         if follows && is_sorted(&objects) {
             return future::ready(Ok(objects));
         }
         state.is_unsorted.store(true, Relaxed);
         let source = "a page of the listing is out of order".into();
-        future::ready(Err(StoreError::Generic {
+        future::ready(Err(Error::Generic {
             store: "S3",
             source,
         }))

@@ -1,6 +1,6 @@
-//! The GETs of a checkpoint. Few are in flight at once, and an observer sees what they read, to
-//! count the data files. Log entries are kept in memory after the first read, since delta-rs's
-//! kernel reads each of them twice (`docs/decisions/0005`).
+//! The GETs that are sent to write a checkpoint. Few are in flight at once, and an observer sees
+//! what they read, to count the data files. Log entries are kept in memory after the first read,
+//! since delta-rs's kernel reads each of them twice (`docs/decisions/0005`).
 
 use std::collections::HashMap;
 use std::fmt;
@@ -16,8 +16,8 @@ use tokio::sync::Semaphore;
 
 /// Observes the objects that are read.
 pub(crate) trait ReadObserver: fmt::Debug + Send + Sync {
-    /// Called after an object was read whole. Returns whether to keep the object for the next read;
-    /// it must never change.
+    /// Called after an object was read whole. Returns whether to keep the object for the next read.
+    /// Only an object that never changes may be kept.
     fn read(&self, location: &Path, body: &[u8]) -> bool;
 }
 
@@ -28,7 +28,7 @@ pub(crate) struct ObservedReads {
     observer: Arc<dyn ReadObserver>,
     kept: Arc<Mutex<Kept>>,
     /// Objects that needn't be fetched. The observer sees them when they are read.
-    known: Arc<Mutex<HashMap<Path, Bytes>>>,
+    prefilled: Arc<Mutex<HashMap<Path, Bytes>>>,
 }
 
 /// Objects that were read once and will be read once more.
@@ -50,21 +50,33 @@ pub(in crate::storage) struct CachedObject {
     pub body: Bytes,
 }
 
-impl From<CachedObject> for GetResult {
-    fn from(
-        CachedObject {
-            meta,
-            range,
-            attributes,
-            body,
-        }: CachedObject,
-    ) -> Self {
-        let payload = GetResultPayload::Stream(stream::iter([Ok(body)]).boxed());
+impl CachedObject {
+    /// An object of which only the content is known.
+    fn from_body(location: Path, body: Bytes) -> Self {
+        let size = body.len() as u64;
+        let meta = ObjectMeta {
+            location,
+            last_modified: Default::default(),
+            size,
+            e_tag: None,
+            version: None,
+        };
         Self {
-            payload,
             meta,
-            range,
-            attributes,
+            range: 0..size,
+            attributes: Attributes::default(),
+            body,
+        }
+    }
+}
+
+impl From<CachedObject> for GetResult {
+    fn from(object: CachedObject) -> Self {
+        Self {
+            payload: GetResultPayload::Stream(stream::iter([Ok(object.body)]).boxed()),
+            meta: object.meta,
+            range: object.range,
+            attributes: object.attributes,
         }
     }
 }
@@ -75,13 +87,13 @@ impl ObservedReads {
             permits: Arc::new(Semaphore::new(max_at_once)),
             observer,
             kept: Arc::default(),
-            known: Arc::default(),
+            prefilled: Arc::default(),
         }
     }
 
     /// Provides the contents of objects, so that they needn't be fetched.
     pub(crate) fn prefill(&self, objects: impl Iterator<Item = (Path, Bytes)>) {
-        self.known.lock().extend(objects);
+        self.prefilled.lock().extend(objects);
     }
 
     /// Shows an object to the observer, and keeps it if the observer says so.
@@ -90,43 +102,27 @@ impl ObservedReads {
             return;
         }
         let mut kept = self.kept.lock();
-        if kept.bytes + read.body.len() <= MAX_KEPT_BYTES {
-            kept.bytes += read.body.len();
-            // A copy, since the body may be a slice of a larger buffer and would keep all of it in
-            // memory.
-            let body = Bytes::copy_from_slice(&read.body);
-            let before = kept.objects.insert(
-                location,
-                CachedObject {
-                    body,
-                    ..read.clone()
-                },
-            );
-            kept.bytes -= before.map_or(0, |before| before.body.len());
+        if kept.bytes + read.body.len() > MAX_KEPT_BYTES {
+            return;
+        }
+        // The body is copied, since it may be a slice that keeps a larger buffer in memory.
+        let copy = CachedObject {
+            body: Bytes::copy_from_slice(&read.body),
+            ..read.clone()
+        };
+        kept.bytes += copy.body.len();
+        if let Some(replaced) = kept.objects.insert(location, copy) {
+            kept.bytes -= replaced.body.len();
         }
     }
 
-    /// Returns an object that needn't be fetched: a provided one or a kept one. A kept object is
-    /// returned only once.
+    /// Returns an object that needn't be fetched, because it was prefilled or kept. A kept object
+    /// is returned only once.
     pub(in crate::storage) fn take(&self, location: &Path) -> Option<CachedObject> {
-        if let Some(body) = self.known.lock().remove(location) {
-            let size = body.len() as u64;
-            let last_modified = Default::default();
-            let meta = ObjectMeta {
-                location: location.clone(),
-                last_modified,
-                size,
-                e_tag: None,
-                version: None,
-            };
-            let known = CachedObject {
-                meta,
-                range: 0..size,
-                attributes: Attributes::default(),
-                body,
-            };
-            self.note(location.clone(), &known);
-            return Some(known);
+        if let Some(body) = self.prefilled.lock().remove(location) {
+            let object = CachedObject::from_body(location.clone(), body);
+            self.note(location.clone(), &object);
+            return Some(object);
         }
         let mut kept = self.kept.lock();
         let object = kept.objects.remove(location)?;

@@ -1,9 +1,10 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::*;
-use crate::storage::{Config, Store};
+use crate::storage::{Config, RequestFailed, Store};
 
 /// A store that gives each request the next of these answers, and then the last one for ever. Also
 /// returns the count of answers given.
@@ -16,8 +17,8 @@ async fn answering(answers: Vec<(&'static str, &'static str)>) -> (Store, Arc<At
         while let Some(mut connection) = connections.recv().await {
             let mut request = [0; 8192];
             let _ = connection.read(&mut request).await;
-            let (status, body) =
-                answers[count.fetch_add(1, Ordering::Relaxed).min(answers.len() - 1)];
+            let number = count.fetch_add(1, Ordering::Relaxed);
+            let (status, body) = answers[number.min(answers.len() - 1)];
             let head = format!(
                 "HTTP/1.1 {status}\r\nContent-Length: {}\r\nConnection: close\r\n\r\n",
                 body.len()
@@ -33,8 +34,10 @@ async fn answering(answers: Vec<(&'static str, &'static str)>) -> (Store, Arc<At
     (Store::connect(config).await.unwrap(), given)
 }
 
-const DENIED: &str = "<DeleteResult><Error><Key>a</Key><Code>AccessDenied</Code><Message>no</Message></Error></DeleteResult>";
-const SLOW: &str = "<DeleteResult><Error><Key>a</Key><Code>SlowDown</Code><Message>later</Message></Error></DeleteResult>";
+const DENIED: &str = "<DeleteResult><Error><Key>a</Key><Code>AccessDenied</Code>\
+    <Message>no</Message></Error></DeleteResult>";
+const SLOW: &str = "<DeleteResult><Error><Key>a</Key><Code>SlowDown</Code>\
+    <Message>later</Message></Error></DeleteResult>";
 const DELETED: &str = "<DeleteResult><Deleted><Key>a</Key></Deleted></DeleteResult>";
 
 async fn delete(store: Store) -> Result<Vec<Path>> {
@@ -147,10 +150,7 @@ async fn a_request_that_failed_for_good_tells_its_attempts() {
         .await
         .unwrap_err();
     let failed = RequestFailed::among_causes(&error).unwrap();
-    assert!(
-        matches!(error, StoreError::PermissionDenied { .. }),
-        "{error}"
-    );
+    assert!(matches!(error, Error::PermissionDenied { .. }), "{error}");
     assert_eq!(
         (
             failed.attempts,
@@ -171,16 +171,17 @@ const NO_SUCH_KEY: (&str, &str) = ("404 Not Found", "<Error><Code>NoSuchKey</Cod
 const UNLISTED: (&str, &str) = ("200 OK", "<ListBucketResult></ListBucketResult>");
 const LISTED: (&str, &str) = (
     "200 OK",
-    "<ListBucketResult><Contents><Key>a</Key><Size>1</Size><LastModified>2026-01-01T00:00:00Z</LastModified>\
-     </Contents></ListBucketResult>",
+    "<ListBucketResult><Contents><Key>a</Key><Size>1</Size>\
+     <LastModified>2026-01-01T00:00:00Z</LastModified></Contents></ListBucketResult>",
 );
 
 #[s3mq_testkit::test]
 async fn a_404_without_the_stores_code_needs_another_request() {
-    let (get, head) = (GetOptions::default, || GetOptions {
+    let get = GetOptions::default;
+    let head = || GetOptions {
         head: true,
         ..GetOptions::default()
-    });
+    };
     // The answers, all of which are needed, and whether the object is found.
     for (options, answers, is_found) in [
         (get(), vec![NO_SUCH_KEY], false),
@@ -197,7 +198,7 @@ async fn a_404_without_the_stores_code_needs_another_request() {
     ] {
         let (store, given) = answering(answers.clone()).await;
         let found = match store.objects().get_opts(&Path::from("a"), options).await {
-            Err(StoreError::NotFound { .. }) => false,
+            Err(Error::NotFound { .. }) => false,
             found => found.map(|_| true).unwrap(),
         };
         assert_eq!(
@@ -217,7 +218,7 @@ async fn a_gateways_404_is_retried_but_not_for_long_at_the_start() {
         .await
         .unwrap_err();
     assert!(
-        matches!(error, StoreError::Generic { .. }) && error.to_string().contains("gateway"),
+        matches!(error, Error::Generic { .. }) && error.to_string().contains("gateway"),
         "{error}"
     );
     assert!(

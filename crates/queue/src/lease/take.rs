@@ -1,0 +1,212 @@
+//! Takes a lease that is free, or waits for another process's lease to run out and takes it over.
+
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use object_store::{PutMode, UpdateVersion};
+use s3mq_clock::boottime_ns;
+use s3mq_seam::random;
+use tokio::time::sleep;
+use uuid::Uuid;
+
+use super::cancelled::ReleaseGuard;
+use super::watch::Watch;
+use super::{LeaseObject, LeaseState, MAX_TRIES, POLL, Record, WriteOutcome, is_refused};
+use crate::error::CoreError;
+
+/// How often a waiting process reads a lease in its duration.
+const POLLS_PER_LEASE: u32 = 30;
+
+impl<T: LeaseState> LeaseObject<T> {
+    /// Takes the lease for `duration`; `holder` is shown to others. If another process holds it,
+    /// waits for it to run out, and fails if that process renews it. `watch` knows for how long the
+    /// object has stayed the same. `next` returns the new state, given the old record.
+    pub(crate) async fn take(
+        self,
+        watch: &mut Watch,
+        holder: &str,
+        duration: Duration,
+        next: impl Fn(Option<&Record<T>>) -> Result<T, CoreError>,
+    ) -> Result<Taken<T>, CoreError> {
+        let id = random::id();
+        let mut guard = ReleaseGuard {
+            held: None,
+            release: Claim::release,
+        };
+        let mut last_condition = None;
+        let mut refused = 0;
+        let mut has_warned = false;
+        let mut was_left = false;
+        let mut sent_ns = 0;
+        let (record, version) = loop {
+            let (before, mode) = match self.read().await? {
+                None => (None, PutMode::Create),
+                // A PUT whose answer was lost has taken the lease.
+                Some((record, version)) if record.id == id => break (record, version.tag),
+                Some((record, version)) => {
+                    guard.held = None;
+                    if let Some(holder) = &record.holder {
+                        let Some(left) = watch.time_left(&self, &record, &version).await? else {
+                            return Err(CoreError::LeaseHeld {
+                                key: self.key,
+                                holder: holder.clone(),
+                            });
+                        };
+                        if !left.is_zero() {
+                            self.pause_for_holder(&record, left, &mut has_warned).await;
+                            continue;
+                        }
+                        if refused == 0 {
+                            tracing::warn!(
+                                "taking over the lease {}, which {holder} hasn't renewed",
+                                self.key
+                            );
+                        }
+                    }
+
+                    // A store that has refused the current ETag may expect it without quotes.
+                    if last_condition.as_ref() == Some(&version.tag) {
+                        self.store.switch_to_bare_etags(&self.key).await;
+                    }
+                    last_condition = Some(version.tag.clone());
+                    (Some(record), PutMode::Update(version.tag))
+                }
+            };
+
+            let record = Record {
+                generation: before.as_ref().map_or(0, |before| before.generation) + 1,
+                holder: Some(holder.to_owned()),
+                id,
+                renewal: 0,
+                duration_ms: duration.as_millis() as u64,
+                state: next(before.as_ref())?,
+            };
+            was_left = before.is_some_and(|before| before.holder.is_some());
+            // If this call is cancelled, the guard releases the lease. It doesn't after a takeover,
+            // because the release would hide the previous holder's crash from the next holder.
+            guard.held = if was_left {
+                None
+            } else {
+                Some(Claim {
+                    object: self.clone(),
+                    id,
+                })
+            };
+            sent_ns = boottime_ns();
+            match self.put(&record, mode).await {
+                Ok(version) => break (record, version),
+                Err(error) if is_refused(&error) && refused < MAX_TRIES => {
+                    refused += 1;
+                    tracing::debug!(key = %self.key, refused, "a PUT to take a lease was refused");
+                }
+                Err(error) if is_refused(&error) => return Err(CoreError::NoConditions(self.key)),
+                Err(error) => return Err(self.failed(&error)),
+            }
+        };
+        Ok(Taken {
+            object: self,
+            record,
+            version,
+            sent_ns,
+            was_left,
+            guard,
+        })
+    }
+
+    /// Pauses before the next read of a lease that runs out after `left`. Warns once when less than
+    /// half of the lease is left.
+    async fn pause_for_holder(&self, record: &Record<T>, left: Duration, has_warned: &mut bool) {
+        if left < record.duration() / 2 && !*has_warned {
+            *has_warned = true;
+            tracing::warn!(
+                "{} doesn't renew the lease {}; it ends in {:.0} s",
+                record.holder(),
+                self.key,
+                left.as_secs_f64()
+            );
+        }
+        let poll_interval = (record.duration() / POLLS_PER_LEASE).min(POLL);
+        sleep(left.min(poll_interval)).await;
+    }
+}
+
+/// A PUT that was sent to take a lease. It may be applied even if it is cancelled.
+#[derive(Debug)]
+pub(super) struct Claim<T> {
+    object: LeaseObject<T>,
+    /// The id in the record that the PUT writes.
+    id: Uuid,
+}
+
+impl<T: LeaseState> Claim<T> {
+    /// Gives the lease back if the PUT has taken it.
+    fn release(self) -> BoxFuture<'static, ()> {
+        let Self { object, id } = self;
+        Box::pin(async move {
+            if let Ok(Some((record, version))) = object.read().await
+                && record.id == id
+            {
+                let released = Record {
+                    holder: None,
+                    ..record
+                };
+                let _ = object.write(&released, version.tag).await;
+            }
+        })
+    }
+}
+
+/// A lease that was just taken, and isn't renewed yet.
+#[derive(Debug)]
+pub(crate) struct Taken<T> {
+    pub(super) object: LeaseObject<T>,
+    pub(super) record: Record<T>,
+    pub(super) version: UpdateVersion,
+    /// When the PUT that took the lease was sent, on the boot-time clock.
+    pub(super) sent_ns: u64,
+    /// Whether the previous holder crashed.
+    pub was_left: bool,
+    pub(super) guard: ReleaseGuard<Claim<T>>,
+}
+
+impl<T: LeaseState> Taken<T> {
+    pub(crate) fn state(&self) -> &T {
+        &self.record.state
+    }
+
+    pub(crate) fn generation(&self) -> u64 {
+        self.record.generation
+    }
+
+    /// Checks that the store respects conditions. The lease is renewed once, and then the store has
+    /// to refuse a PUT with the ETag from before that renewal.
+    pub(crate) async fn with_conditions(mut self) -> Result<Self, CoreError> {
+        let Self {
+            object,
+            record,
+            version,
+            ..
+        } = &mut self;
+        let before = version.clone();
+        let renewed = Record {
+            renewal: record.renewal + 1,
+            ..record.clone()
+        };
+        *version = match object.write(&renewed, before.clone()).await? {
+            WriteOutcome::Written(version) => version,
+            WriteOutcome::Superseded(current) => {
+                return Err(CoreError::Superseded {
+                    key: object.key.clone(),
+                    generation: record.generation,
+                    holder: current.holder(),
+                });
+            }
+        };
+        *record = renewed;
+        match object.put(record, PutMode::Update(before)).await {
+            // The store accepted a PUT with an outdated ETag.
+            Ok(_) => Err(CoreError::NoConditions(object.key.clone())),
+            Err(_) => Ok(self),
+        }
+    }
+}
