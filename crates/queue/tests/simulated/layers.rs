@@ -44,14 +44,25 @@ fn layer(module: &str) -> Option<usize> {
     LAYERS.iter().position(|layer| layer.contains(&module))
 }
 
+/// All files at or below `path`.
 fn files(path: PathBuf) -> Vec<PathBuf> {
-    match path.is_dir() {
-        true => fs::read_dir(path)
-            .unwrap()
-            .flat_map(|entry| files(entry.unwrap().path()))
-            .collect(),
-        false => vec![path],
+    if !path.is_dir() {
+        return vec![path];
     }
+    fs::read_dir(path)
+        .unwrap()
+        .flat_map(|entry| files(entry.unwrap().path()))
+        .collect()
+}
+
+/// The path of the module in `file`, counted from the folder `root`.
+fn module_path<'a>(root: &Path, file: &'a Path) -> Vec<&'a str> {
+    let relative = file.strip_prefix(root).unwrap();
+    relative
+        .iter()
+        .map(|name| name.to_str().unwrap().trim_end_matches(".rs"))
+        .filter(|name| *name != "mod")
+        .collect()
 }
 
 /// The lines of code, without the re-exports of `compat`. `storage` is a public module, so it
@@ -69,33 +80,30 @@ fn code(source: &str) -> impl Iterator<Item = &str> {
     code.into_iter()
 }
 
-/// The names at the crate's root that a module uses, which is `depth` levels below it.
+/// The names at the crate's root that a module uses. The module is `depth` levels below the root.
 fn imports(source: &str, depth: usize) -> Vec<String> {
-    let source = source
-        .split("\nmod tests {")
-        .next()
-        .unwrap()
-        .replace(&"super::".repeat(depth), "crate::");
-    let name = |path: &str| {
-        path.chars()
-            .take_while(|c| c.is_alphanumeric() || *c == '_')
-            .collect()
-    };
-    let code: String = code(&source).collect::<Vec<_>>().join(" ");
-    let paths = code
-        .split("crate::")
-        .skip(1)
-        .flat_map(|path| match path.strip_prefix('{') {
-            Some(group) => group
-                .split('}')
-                .next()
-                .unwrap()
-                .split(',')
-                .map(str::trim)
-                .collect(),
-            None => vec![path],
-        });
-    paths.filter(|path| !path.is_empty()).map(name).collect()
+    let without_tests = source.split("\nmod tests {").next().unwrap();
+    let source = without_tests.replace(&"super::".repeat(depth), "crate::");
+    let code = code(&source).collect::<Vec<_>>().join(" ");
+
+    let mut paths = Vec::new();
+    for rest in code.split("crate::").skip(1) {
+        if let Some(group) = rest.strip_prefix('{') {
+            let members = group.split('}').next().unwrap();
+            paths.extend(members.split(',').map(str::trim));
+        } else {
+            paths.push(rest);
+        }
+    }
+    paths.retain(|path| !path.is_empty());
+    paths.into_iter().map(first_name).collect()
+}
+
+/// The identifier with which `path` begins.
+fn first_name(path: &str) -> String {
+    path.chars()
+        .take_while(|c| c.is_alphanumeric() || *c == '_')
+        .collect()
 }
 
 #[test]
@@ -103,12 +111,7 @@ fn imports_point_downwards() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
     let mut checked = 0;
     for file in files(root.clone()) {
-        let path = file.strip_prefix(&root).unwrap().with_extension("");
-        let modules: Vec<_> = path
-            .iter()
-            .map(|name| name.to_str().unwrap())
-            .filter(|name| *name != "mod")
-            .collect();
+        let modules = module_path(&root, &file);
         let own = layer(modules[0]).unwrap_or_else(|| panic!("{} is in no layer", modules[0]));
         if modules.contains(&"tests") || own == LAYERS.len() - 1 {
             continue;
@@ -133,30 +136,35 @@ fn folder(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("src").join(path)
 }
 
-/// Each part of a folder, with each other name in that folder that it imports.
-fn imports_within(path: &str) -> Vec<(String, String)> {
-    let (root, own, mut all) = (
-        folder(path),
-        format!("crate::{}::", path.replace('/', "::")),
-        Vec::new(),
-    );
+/// A file or subfolder, and another name of the same folder that it imports.
+#[derive(Debug, PartialEq)]
+struct Import {
+    from: String,
+    to: String,
+}
+
+/// The imports among the parts of a folder. The folder's own `mod.rs` is left out.
+fn imports_within(path: &str) -> Vec<Import> {
+    let root = folder(path);
+    let absolute = format!("crate::{}::", path.replace('/', "::"));
+    let mut all = Vec::new();
     for file in files(root.clone()) {
-        let path = file.strip_prefix(&root).unwrap().with_extension("");
-        let modules: Vec<_> = path
-            .iter()
-            .map(|name| name.to_str().unwrap())
-            .filter(|name| *name != "mod")
-            .collect();
-        if !modules.is_empty() && !modules.contains(&"tests") {
-            let source = fs::read_to_string(&file)
-                .unwrap()
-                .replace(&own, &"super::".repeat(modules.len()));
-            let names = imports(&source.replace("crate::", ""), modules.len()).into_iter();
-            all.extend(
-                names
-                    .filter(|name| name != modules[0])
-                    .map(|name| (modules[0].to_owned(), name)),
-            );
+        let modules = module_path(&root, &file);
+        if modules.is_empty() || modules.contains(&"tests") {
+            continue;
+        }
+        // Make the paths into the folder relative, and hide all other absolute paths. Then
+        // `imports` takes the folder for the crate's root.
+        let relative = "super::".repeat(modules.len());
+        let source = fs::read_to_string(&file).unwrap();
+        let source = source.replace(&absolute, &relative).replace("crate::", "");
+        for to in imports(&source, modules.len()) {
+            if to != modules[0] {
+                all.push(Import {
+                    from: modules[0].to_owned(),
+                    to,
+                });
+            }
         }
     }
     all
@@ -164,22 +172,32 @@ fn imports_within(path: &str) -> Vec<(String, String)> {
 
 #[test]
 fn the_files_of_a_folder_import_in_no_circle() {
+    // Each folder has more imports than its number, unless the search for them is broken.
     for (path, least) in [
         ("storage", 30),
+        ("storage/answers", 2),
+        ("storage/checks", 2),
+        ("storage/client", 2),
+        ("storage/config", 0),
+        ("storage/connection", 0),
+        ("storage/credentials", 0),
+        ("storage/flow", 0),
+        ("storage/retry", 2),
+        ("lease", 5),
         ("subscription/delivery", 5),
         ("subscription/ownership", 2),
         ("subscription/consumer", 5),
     ] {
         let mut left = imports_within(path);
-        assert!(left.len() > least, "{left:?}");
+        assert!(left.len() > least, "{path}: {left:?}");
         // An import of a file that imports nothing is part of no circle.
         while let Some(at) = left
             .iter()
-            .position(|(_, to)| left.iter().all(|(from, _)| from != to))
+            .position(|import| left.iter().all(|other| other.from != import.to))
         {
             left.swap_remove(at);
         }
-        assert_eq!(left, []);
+        assert_eq!(left, [], "{path}");
     }
 }
 
@@ -191,7 +209,7 @@ fn the_parts_of_a_subscription_import_one_way() {
     };
     let imports = imports_within("subscription");
     assert!(imports.len() > 50, "{imports:?}");
-    for (from, to) in imports {
+    for Import { from, to } in imports {
         assert!(layer(&to) < layer(&from), "`{from}` imports `{to}`");
     }
 }
