@@ -1,7 +1,8 @@
-//! The memory that a server holds for its clients, and its limit. It counts bodies being received,
-//! parts of unfinished uploads, objects in memory, and for each object or upload its key, its
-//! headers and a flat [`ENTRY_BYTES`]. Each of these is kept together with its
-//! [`Reservation`].
+//! The memory that a server holds for its clients, and its limit.
+//!
+//! The budget counts bodies being received, parts of unfinished uploads, and objects in memory. For
+//! each object or upload it also counts the key, the headers and a flat [`ENTRY_BYTES`]. Whatever
+//! holds such memory also holds a [`Reservation`], so that both are freed together.
 
 use std::io;
 use std::sync::Arc;
@@ -49,13 +50,10 @@ impl Reservation {
     /// Reserves more bytes, as [`Budget::take`] does. On an error the reservation stays as it was.
     pub(super) fn grow(&mut self, bytes: u64) -> io::Result<()> {
         let max_bytes = self.budget.max_bytes;
-        let room = |held: u64| held.checked_add(bytes).filter(|held| *held <= max_bytes);
-        if self
-            .budget
-            .held
-            .fetch_update(Relaxed, Relaxed, room)
-            .is_err()
-        {
+        let reserved = self.budget.held.fetch_update(Relaxed, Relaxed, |held| {
+            held.checked_add(bytes).filter(|total| *total <= max_bytes)
+        });
+        if reserved.is_err() {
             let problem = format!(
                 "it may hold {} MiB in memory, and this request would exceed that \
                  (--data-dir keeps objects in files, and \
@@ -88,8 +86,8 @@ impl Chunk {
         if pieces.len() == 1 {
             return Ok(pieces.remove(0));
         }
-        let held =
-            Arc::new(budget.take(pieces.iter().map(|piece| piece.bytes.len() as u64).sum())?);
+        let total_bytes = pieces.iter().map(|piece| piece.bytes.len() as u64).sum();
+        let held = Arc::new(budget.take(total_bytes)?);
         let pieces: Vec<&[u8]> = pieces.iter().map(|piece| &*piece.bytes).collect();
         Ok(Self {
             bytes: Bytes::from(pieces.concat()),

@@ -24,14 +24,14 @@ use super::faults::{Link, Plan};
 use super::idle_timeout;
 use super::listener::{Listener, Stream};
 use super::model::LatencyModel;
-use super::objects::refuse;
+use super::objects::discard;
 use super::refusal::Refusal;
 use super::socket::Socket;
 
 /// The server's name in the `Server` header.
 const NAME: &str = concat!("s3mq/", env!("CARGO_PKG_VERSION"));
 
-/// How long requests in flight may take once the server is to stop.
+/// How long requests in flight may still take after the server was told to stop.
 const GRACE: Duration = Duration::from_secs(1);
 
 /// The pause after a failed accept. The usual cause, no free file descriptors, doesn't go away at
@@ -48,31 +48,37 @@ const MAX_HEADER_BYTES: usize = 64 << 10;
 /// Maximum size of a key, as in S3.
 const MAX_KEY_BYTES: usize = 1024;
 
-/// Has another store answer a request.
+/// A function that sends a request to another store and returns its answer.
 pub(super) type Forward =
     Arc<dyn Fn(Request<Body>) -> BoxFuture<'static, Result<HttpResponse, HttpError>> + Send + Sync>;
 
+/// What answers the requests.
 #[derive(Clone)]
-pub(super) enum Worker {
+pub(super) enum Backend {
     /// This server's own store.
     Own(S3Service),
     /// A proxy to another store.
-    Other(Forward),
+    Proxy(Forward),
 }
 
-pub(super) struct Work {
-    pub(super) worker: Worker,
+/// What all connections share: the backend, and the model and faults in front of it.
+pub(super) struct Handler {
+    pub(super) backend: Backend,
     pub(super) model: Option<Arc<LatencyModel>>,
     pub(super) faults: Option<Arc<Plan>>,
-    /// How long a client may send nothing, or take nothing of an answer.
+    /// How long a client may send nothing, or read nothing of an answer.
     pub(super) idle_timeout: Duration,
 }
 
 /// Serves until the sender of `stopped` is dropped or used. No connection outlives the returned
 /// future, not even if it is dropped before it completes.
-pub(super) async fn serve(mut listener: Listener, work: Work, mut stopped: oneshot::Receiver<()>) {
-    let injected: Arc<str> = work.injected().into();
-    let work = Arc::new(work);
+pub(super) async fn serve(
+    mut listener: Listener,
+    handler: Handler,
+    mut stopped: oneshot::Receiver<()>,
+) {
+    let injected: Arc<str> = handler.injected().into();
+    let handler = Arc::new(handler);
     let graceful = GracefulShutdown::new();
     let mut connections = JoinSet::new();
     let mut warned_at: Option<Instant> = None;
@@ -84,7 +90,7 @@ pub(super) async fn serve(mut listener: Listener, work: Work, mut stopped: onesh
             Some(_) = connections.join_next() => {}
             accepted = listener.accept() => match accepted {
                 Ok(stream) => {
-                    let connection = connect(stream, work.clone(), Arc::clone(&injected));
+                    let connection = connect(stream, handler.clone(), Arc::clone(&injected));
                     let connection = graceful.watch(connection);
                     connections.spawn(async move {
                         // Clients may disconnect at any time, so this is not worth a warning.
@@ -107,10 +113,8 @@ pub(super) async fn serve(mut listener: Listener, work: Work, mut stopped: onesh
         }
     }
     drop(listener);
-    if tokio::time::timeout(GRACE, graceful.shutdown())
-        .await
-        .is_err()
-    {
+    let drained = tokio::time::timeout(GRACE, graceful.shutdown()).await;
+    if drained.is_err() {
         tracing::debug!(
             "ending {} connections that are still busy",
             connections.len()
@@ -119,29 +123,29 @@ pub(super) async fn serve(mut listener: Listener, work: Work, mut stopped: onesh
     connections.shutdown().await;
 }
 
+/// Sets up HTTP/1.1 on an accepted connection.
 fn connect(
     stream: Box<dyn Stream>,
-    work: Arc<Work>,
+    handler: Arc<Handler>,
     injected: Arc<str>,
 ) -> http1::Connection<TokioIo<Socket>, ConnectionService> {
-    let link = work.faults.as_ref().map(|_| Arc::<Link>::default());
-    let socket = Socket::new(stream, work.idle_timeout, link.clone());
+    let link = handler.faults.as_ref().map(|_| Arc::<Link>::default());
+    let socket = Socket::new(stream, handler.idle_timeout, link.clone());
+    let idle_timeout = handler.idle_timeout;
+    let service = ConnectionService {
+        handler,
+        injected,
+        link,
+    };
     http1::Builder::new()
         .max_header_size(MAX_HEADER_BYTES)
         .timer(TokioTimer::new())
-        .header_read_timeout(work.idle_timeout)
-        .serve_connection(
-            TokioIo::new(socket),
-            ConnectionService {
-                work,
-                injected,
-                link,
-            },
-        )
+        .header_read_timeout(idle_timeout)
+        .serve_connection(TokioIo::new(socket), service)
 }
 
-/// Appends the injected model and faults to the `Server` header, which names this server or the
-/// store behind a proxy, as in `s3mq/0.1.0 (modelled: s3-express)`.
+/// Appends the injected model and faults to the `Server` header, as in
+/// `s3mq/0.1.0 (modelled: s3-express)`. A proxy appends them to the name of the store behind it.
 fn set_server_header(headers: &mut HeaderMap, injected: &str) {
     let server = headers
         .get(SERVER)
@@ -161,7 +165,8 @@ fn set_date_header(headers: &mut HeaderMap) {
 
 #[derive(Clone)]
 struct ConnectionService {
-    work: Arc<Work>,
+    handler: Arc<Handler>,
+    /// The suffix of the `Server` header.
     injected: Arc<str>,
     /// The link between the fault rules and the socket; `None` without faults.
     link: Option<Arc<Link>>,
@@ -174,19 +179,19 @@ impl Service<Request<Incoming>> for ConnectionService {
 
     fn call(&self, request: Request<Incoming>) -> Self::Future {
         let Self {
-            work,
+            handler,
             injected,
             link,
         } = self.clone();
         Box::pin(async move {
-            let request = request.map(|body| idle_timeout::limited(body, work.idle_timeout));
-            let mut response = match (&work.faults, link) {
+            let request = request.map(|body| idle_timeout::limited(body, handler.idle_timeout));
+            let mut response = match (&handler.faults, link) {
                 (Some(faults), Some(link)) => {
                     faults
-                        .intercept(request, link, |request| work.answer(request))
+                        .intercept(request, link, |request| handler.answer(request))
                         .await?
                 }
-                _ => work.answer(request).await?,
+                _ => handler.answer(request).await?,
             };
             set_server_header(response.headers_mut(), &injected);
             set_date_header(response.headers_mut());
@@ -195,6 +200,7 @@ impl Service<Request<Incoming>> for ConnectionService {
     }
 }
 
+/// The length of the request's key after decoding.
 fn key_bytes(request: &Request<Body>) -> usize {
     let below_the_bucket = request.uri().path().splitn(3, '/').nth(2);
     percent_decode_str(below_the_bucket.unwrap_or_default()).count()
@@ -212,12 +218,11 @@ async fn refuse_key(request: Request<Body>, bytes: usize) -> HttpResponse {
         code: "KeyTooLongError".to_owned(),
         message: "A key has at most 1024 bytes.",
     };
-    refuse(StreamingBlob::from(request.into_body()), too_long)
-        .await
-        .answer(&method)
+    discard(StreamingBlob::from(request.into_body())).await;
+    too_long.answer(&method)
 }
 
-impl Worker {
+impl Backend {
     /// Answers a request without the model and without faults.
     async fn answer(&self, request: Request<Body>) -> Result<HttpResponse, HttpError> {
         match self {
@@ -228,12 +233,12 @@ impl Worker {
                 }
                 s3.call(request).await
             }
-            Self::Other(forward) => forward(request).await,
+            Self::Proxy(forward) => forward(request).await,
         }
     }
 }
 
-impl Work {
+impl Handler {
     /// The injected model and faults, as a suffix of the server's name; empty if nothing is
     /// injected.
     fn injected(&self) -> String {
@@ -251,11 +256,12 @@ impl Work {
         }
     }
 
+    /// Answers a request with the model, but without faults.
     async fn answer(&self, request: Request<Body>) -> Result<HttpResponse, HttpError> {
-        let work = |request| self.worker.answer(request);
+        let answer = |request| self.backend.answer(request);
         match &self.model {
-            Some(model) => model.intercept(request, work).await,
-            None => work(request).await,
+            Some(model) => model.intercept(request, answer).await,
+            None => answer(request).await,
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The only key pair that a server accepts, beside the keys of its sessions.
+//! The keys that a server accepts: one fixed pair, and the keys of its sessions.
 
 use std::fmt;
 
@@ -20,10 +20,10 @@ pub struct Credentials {
 impl Credentials {
     /// Generates a random pair with the thread's cryptographic generator.
     pub fn random() -> Self {
-        let draw = |length| Alphanumeric.sample_string(&mut rand::rng(), length);
+        let mut random = rand::rng();
         Self {
-            access_key: draw(16),
-            secret_key: draw(40),
+            access_key: Alphanumeric.sample_string(&mut random, 16),
+            secret_key: Alphanumeric.sample_string(&mut random, 40),
         }
     }
 }

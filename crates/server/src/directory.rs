@@ -1,5 +1,5 @@
-//! Imitates the directory buckets of S3 Express One Zone, for buckets that are named like one:
-//! sessions, and the limits of listings.
+//! Imitates the sessions and the restricted listings of S3 Express One Zone. A bucket gets them if
+//! it is named like a directory bucket.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -43,13 +43,14 @@ pub(super) fn check_listing(input: &ListObjectsV2Input) -> S3Result<()> {
     }
     let prefix = input.prefix.as_deref().unwrap_or_default();
     let delimiter = input.delimiter.as_deref().unwrap_or_default();
-    match (prefix.chars().last(), delimiter) {
-        (None | Some('/'), "" | "/") => Ok(()),
-        _ => Err(s3_error!(
+    let is_whole_directory = prefix.is_empty() || prefix.ends_with('/');
+    if !is_whole_directory || !matches!(delimiter, "" | "/") {
+        return Err(s3_error!(
             InvalidRequest,
             "In a directory bucket the delimiter is /, and a prefix ends with it."
-        )),
+        ));
     }
+    Ok(())
 }
 
 /// The sessions by their access keys.
@@ -70,7 +71,7 @@ pub(super) struct SessionCheck {
 }
 
 impl Session {
-    /// Whether the session is for this bucket and has this token. It may have ended.
+    /// Whether the session is for this bucket and has this token, even if it has ended.
     fn matches(&self, bucket: &str, token: Option<&HeaderValue>) -> bool {
         self.bucket == bucket && token.is_some_and(|token| *token == self.token)
     }

@@ -9,7 +9,7 @@
 //! A file is moved into its bucket after its conditions were checked, so that every file in a
 //! bucket is whole. Nothing is fsynced. No key becomes part of a path: `../x`, or `a` beside `a/b`,
 //! are keys like any other. A server that is killed between publishing a file and removing the
-//! previous one leaves two files of one key. The one with the higher number is the later.
+//! previous one leaves two files of one key. The file with the higher number is the newer.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -41,11 +41,13 @@ const CHUNK_BYTES: u64 = 1 << 20;
 /// and the headers come in one request.
 const MAX_HEADER_BYTES: u64 = 1 << 20;
 
+/// The version of the files' format.
 const FORMAT: u32 = 1;
 
 pub(super) struct Files {
     tmp: PathBuf,
     buckets: PathBuf,
+    /// How many files were staged so far. The count names the next file in `tmp`.
     staged: AtomicU64,
     /// The locked `s3mq.lock`. The system releases the lock when the process ends, however it ends.
     _lock: File,
@@ -65,38 +67,24 @@ impl Files {
     pub(super) fn open(root: PathBuf) -> Result<(Self, Recovered), ServerError> {
         let tmp = root.join("tmp");
         let buckets = root.join("buckets");
-        let lock_file = root.join("s3mq.lock");
-        fs::create_dir_all(&root).map_err(data_dir_error(&root))?;
-        let is_empty = fs::read_dir(&root)
-            .map_err(data_dir_error(&root))?
-            .next()
-            .is_none();
-        if !is_empty && !lock_file.exists() {
-            return Err(ServerError::NotADataDir(root));
-        }
-        let lock = File::options().create(true).append(true).open(&lock_file);
-        let lock = lock.map_err(data_dir_error(&lock_file))?;
-        lock.try_lock().map_err(|error| match error {
-            TryLockError::WouldBlock => ServerError::DataDirInUse(root.clone()),
-            TryLockError::Error(source) => data_dir_error(&lock_file)(source),
-        })?;
+        let lock = lock_directory(&root)?;
+
         fs::create_dir_all(&tmp).map_err(data_dir_error(&tmp))?;
         for unpublished in fs::read_dir(&tmp).map_err(data_dir_error(&tmp))? {
             unpublished
                 .and_then(|file| fs::remove_file(file.path()))
                 .map_err(data_dir_error(&tmp))?;
         }
+
         fs::create_dir_all(&buckets).map_err(data_dir_error(&buckets))?;
         let found = recover_buckets(&buckets).map_err(data_dir_error(&buckets))?;
-        Ok((
-            Self {
-                tmp,
-                buckets,
-                staged: AtomicU64::new(0),
-                _lock: lock,
-            },
-            found,
-        ))
+        let files = Self {
+            tmp,
+            buckets,
+            staged: AtomicU64::new(0),
+            _lock: lock,
+        };
+        Ok((files, found))
     }
 
     pub(super) fn create_bucket(&self, bucket: &str) -> io::Result<()> {
@@ -121,9 +109,8 @@ impl Files {
             info: info.clone(),
         })?;
         header.push(b'\n');
-        let path = self
-            .tmp
-            .join(self.staged.fetch_add(1, Ordering::Relaxed).to_string());
+        let number = self.staged.fetch_add(1, Ordering::Relaxed);
+        let path = self.tmp.join(number.to_string());
         let mut file = File::create_new(&path)?;
         // From here on, an error removes the file.
         let staged = StagedFile {
@@ -139,7 +126,28 @@ impl Files {
     }
 }
 
-/// For `map_err`: adds to an I/O error the path that it concerns.
+/// Creates the data directory if needed, and locks it. Refuses a directory with foreign files.
+fn lock_directory(root: &Path) -> Result<File, ServerError> {
+    let lock_file = root.join("s3mq.lock");
+    fs::create_dir_all(root).map_err(data_dir_error(root))?;
+    let is_empty = fs::read_dir(root)
+        .map_err(data_dir_error(root))?
+        .next()
+        .is_none();
+    if !is_empty && !lock_file.exists() {
+        return Err(ServerError::NotADataDir(root.to_owned()));
+    }
+
+    let lock = File::options().create(true).append(true).open(&lock_file);
+    let lock = lock.map_err(data_dir_error(&lock_file))?;
+    match lock.try_lock() {
+        Ok(()) => Ok(lock),
+        Err(TryLockError::WouldBlock) => Err(ServerError::DataDirInUse(root.to_owned())),
+        Err(TryLockError::Error(source)) => Err(ServerError::DataDir(lock_file, source)),
+    }
+}
+
+/// Returns a function for `map_err` that adds `path` to an I/O error.
 fn data_dir_error(path: &Path) -> impl FnOnce(io::Error) -> ServerError {
     move |source| ServerError::DataDir(path.to_owned(), source)
 }
@@ -153,7 +161,7 @@ pub(super) struct StagedFile {
 
 impl StagedFile {
     /// Moves the file into its bucket. If a key has two files, the one with the higher `sequence`
-    /// is the later.
+    /// is the newer.
     pub(super) fn publish(self, sequence: u64) -> io::Result<ObjectFile> {
         let path = self.bucket.join(format!("{sequence:016x}"));
         fs::rename(&self.path, &path)?;
@@ -183,7 +191,7 @@ impl ObjectFile {
         let path = self.path.clone();
         let range = self.offset + range.start..self.offset + range.end;
         let is_one_chunk = range.end - range.start <= CHUNK_BYTES;
-        let rest = (range.start + CHUNK_BYTES).min(range.end)..range.end;
+        let rest = after_first_chunk(&range);
         let (file, first) = blocking(move || {
             let file = File::open(path)?;
             let first = read_chunk(&file, &range)?;
@@ -198,7 +206,7 @@ impl ObjectFile {
             if rest.is_empty() {
                 return Ok(None);
             }
-            let next = (rest.start + CHUNK_BYTES).min(rest.end)..rest.end;
+            let next = after_first_chunk(&rest);
             let reader = file.clone();
             let chunk = blocking(move || read_chunk(&reader, &rest)).await?;
             Ok::<_, io::Error>(Some((chunk, (file, next))))
@@ -217,6 +225,12 @@ async fn blocking<T: Send + 'static>(
     s3mq_seam::spawn_blocking(work)
         .await
         .map_err(io::Error::other)?
+}
+
+/// What is left of a range once [`read_chunk`] has read from it.
+fn after_first_chunk(range: &Range<u64>) -> Range<u64> {
+    let start = (range.start + CHUNK_BYTES).min(range.end);
+    start..range.end
 }
 
 /// Reads the first chunk of a range.

@@ -42,7 +42,7 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
 use budget::Budget;
-use connections::{Forward, Work, Worker};
+use connections::{Backend, Forward, Handler};
 use faults::Plan;
 use files::Files;
 use listener::Listener;
@@ -82,8 +82,8 @@ pub struct Limits {
     /// [`Config::data_dir`], bodies being received, unfinished uploads, and the index. A write
     /// beyond it is answered 400 `InsufficientStorage`.
     pub max_memory_bytes: u64,
-    /// How long a client may send nothing, or take nothing of an answer, within a request and
-    /// between two requests. Then its connection is closed.
+    /// A connection is closed if its client sends nothing, or reads nothing of an answer, for this
+    /// long. That applies both within a request and between two requests.
     pub idle_timeout: Duration,
 }
 
@@ -141,35 +141,32 @@ impl Server {
     /// Starts a server, which accepts connections when this returns. A proxy sends no requests of
     /// its own to its store.
     pub async fn start(config: Config) -> Result<Self, ServerError> {
-        let forward = config.upstream.clone().map(|upstream| -> Forward {
-            let forwarder = Arc::new(Forwarder::new(upstream, config.limits.idle_timeout));
-            Arc::new(move |request| {
-                let forwarder = forwarder.clone();
-                Box::pin(async move { Ok(forwarder.forward(request).await) })
-            })
-        });
+        let idle_timeout = config.limits.idle_timeout;
+        let forward = config
+            .upstream
+            .clone()
+            .map(|upstream| forward_to(upstream, idle_timeout));
         Self::start_in_front_of(config, forward).await
     }
 
-    /// Like `start`, but `forward` replaces the upstream. The test kit puts faults and models
-    /// before its own store with it.
+    /// Like `start`, but `forward` replaces the upstream. The test kit uses this to put faults and
+    /// models in front of its own store.
     #[doc(hidden)]
     pub async fn start_in_front_of(
         config: Config,
         forward: Option<Forward>,
     ) -> Result<Self, ServerError> {
-        if let Some(name) = config
-            .buckets
-            .iter()
-            .find(|name| !s3s::path::check_bucket_name(name))
-        {
-            return Err(ServerError::InvalidBucket(name.clone()));
+        for name in &config.buckets {
+            if !s3s::path::check_bucket_name(name) {
+                return Err(ServerError::InvalidBucket(name.clone()));
+            }
         }
+
         let (listener, address) = Listener::bind(config.listen).await?;
         let credentials = config.credentials.unwrap_or_else(Credentials::random);
         let limits = config.limits;
-        let worker = match forward {
-            Some(forward) => Worker::Other(forward),
+        let backend = match forward {
+            Some(forward) => Backend::Proxy(forward),
             None => {
                 let budget = Budget::new(limits.max_memory_bytes);
                 let data_dir = config.data_dir;
@@ -177,7 +174,7 @@ impl Server {
                 // Opening a data directory reads the header of every object in it.
                 let opened = spawn_blocking(move || open_store(data_dir, &buckets, budget)).await;
                 let store = opened.map_err(|error| ServerError::Start(error.to_string()))??;
-                Worker::Own(service::build(
+                Backend::Own(service::build(
                     store,
                     credentials.clone(),
                     limits.max_object_bytes,
@@ -187,13 +184,13 @@ impl Server {
         let faults = config.faults.map(Plan::new).map(Arc::new);
         let model = config.model.map(LatencyModel::new).map(Arc::new);
         let (stop, stopped) = oneshot::channel();
-        let work = Work {
-            worker,
+        let handler = Handler {
+            backend,
             model: model.clone(),
             faults: faults.clone(),
             idle_timeout: limits.idle_timeout,
         };
-        let accepting = tokio::spawn(connections::serve(listener, work, stopped));
+        let accepting = tokio::spawn(connections::serve(listener, handler, stopped));
         Ok(Self {
             address,
             credentials,
@@ -245,7 +242,16 @@ impl Server {
     }
 }
 
-/// Opens the store, and creates those of `buckets` that it lacks.
+/// Makes the function with which a proxy forwards requests.
+fn forward_to(upstream: Upstream, idle_timeout: Duration) -> Forward {
+    let forwarder = Arc::new(Forwarder::new(upstream, idle_timeout));
+    Arc::new(move |request| {
+        let forwarder = forwarder.clone();
+        Box::pin(async move { Ok(forwarder.forward(request).await) })
+    })
+}
+
+/// Opens the store, and creates the `buckets` that don't exist yet.
 fn open_store(
     data_dir: Option<PathBuf>,
     buckets: &[String],

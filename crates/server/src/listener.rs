@@ -21,10 +21,7 @@ impl Listener {
             let (address, connections) = world.listen();
             return Ok((Self::Simulated(connections), address));
         }
-        let failed = |source: io::Error| match source.kind() {
-            io::ErrorKind::AddrInUse => ServerError::AddressInUse(address),
-            _ => ServerError::Listen(address, source),
-        };
+        let failed = |source| listen_error(address, source);
         let listener = TcpListener::bind(address).await.map_err(failed)?;
         let address = listener.local_addr().map_err(failed)?;
         Ok((Self::Tcp(listener), address))
@@ -42,16 +39,24 @@ impl Listener {
                 }
                 Ok(Box::new(stream))
             }
-            Self::Simulated(connections) => Ok(Box::new(
-                connections.recv().await.ok_or(io::ErrorKind::NetworkDown)?,
-            )),
+            Self::Simulated(connections) => {
+                let stream = connections.recv().await.ok_or(io::ErrorKind::NetworkDown)?;
+                Ok(Box::new(stream))
+            }
         }
+    }
+}
+
+fn listen_error(address: SocketAddr, source: io::Error) -> ServerError {
+    match source.kind() {
+        io::ErrorKind::AddrInUse => ServerError::AddressInUse(address),
+        _ => ServerError::Listen(address, source),
     }
 }
 
 /// The server's end of a connection.
 pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {
-    /// Makes dropping the stream reset the connection, and not close it in order.
+    /// Makes dropping the stream reset the connection instead of closing it gracefully.
     fn reset_on_drop(&self) -> io::Result<()> {
         Ok(())
     }

@@ -31,6 +31,15 @@ pub(super) struct Query<'a> {
     pub(super) max_keys: usize,
 }
 
+impl Query<'_> {
+    /// The common prefix into which the delimiter folds `key`, if any.
+    fn common_prefix<'k>(&self, key: &'k str) -> Option<&'k str> {
+        let delimiter = self.delimiter?;
+        let position = key.strip_prefix(self.prefix)?.find(delimiter)?;
+        Some(&key[..self.prefix.len() + position + delimiter.len()])
+    }
+}
+
 /// Where a page begins: after this key or prefix.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Position {
@@ -60,21 +69,16 @@ pub(super) fn page(all: &Objects, query: &Query<'_>) -> Page {
     loop {
         // A common prefix ends the scan, and the next scan starts behind all of its keys.
         let mut resume_at = None;
-        for (key, object) in
-            all.range::<str, _>((from.as_ref().map(String::as_str), Bound::Unbounded))
-        {
-            let Some(rest) = key.strip_prefix(query.prefix) else {
+        let start = from.as_ref().map(String::as_str);
+        for (key, object) in all.range::<str, _>((start, Bound::Unbounded)) {
+            if !key.starts_with(query.prefix) {
                 return page;
-            };
+            }
             if page.objects.len() + page.prefixes.len() == query.max_keys {
                 page.next = last;
                 return page;
             }
-            let group = query
-                .delimiter
-                .and_then(|delimiter| Some(rest.find(delimiter)? + delimiter.len()));
-            if let Some(length) = group {
-                let prefix = &key[..query.prefix.len() + length];
+            if let Some(prefix) = query.common_prefix(key) {
                 page.prefixes.push(prefix.to_owned());
                 last = Some(Position::Prefix(prefix.to_owned()));
                 resume_at = prefix_successor(prefix);

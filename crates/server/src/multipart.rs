@@ -1,5 +1,5 @@
-//! Multipart uploads. Parts stay in memory until their upload is completed or aborted, else until
-//! the server ends. All parts of an upload together may be at most as large as one object.
+//! Multipart uploads. Parts stay in memory until their upload is completed or aborted, or until the
+//! server ends. All parts of an upload together may be at most as large as one object.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -64,7 +64,7 @@ impl Uploads {
 }
 
 impl Upload {
-    /// The bytes of all parts except this one.
+    /// The bytes of all parts except the part with this number.
     pub(super) fn bytes_without(&self, number: i32) -> u64 {
         let others = self.parts.iter().filter(|(other, _)| **other != number);
         others.map(|(_, part)| part.size()).sum()
@@ -87,7 +87,7 @@ impl UploadedPart {
     }
 }
 
-/// The parts that a client lists to complete its upload.
+/// Checks the parts that a client lists to complete its upload, and returns their bytes.
 pub(super) fn select_parts(
     uploaded: &BTreeMap<i32, Arc<UploadedPart>>,
     asked: &[CompletedPart],

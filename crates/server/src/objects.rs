@@ -108,6 +108,7 @@ fn whole_seconds(time: SystemTime) -> SystemTime {
     SystemTime::UNIX_EPOCH + Duration::from_secs(since_epoch.as_secs())
 }
 
+/// The bytes of an object of this size that a request's `range` asks for.
 fn span(range: Option<Range>, size: u64) -> S3Result<Span<u64>> {
     match range {
         None => Ok(0..size),
@@ -125,6 +126,7 @@ pub(super) fn check_no_version(version: Option<&str>) -> S3Result<()> {
     }
 }
 
+/// Parses a header that has a condition on an ETag.
 pub(super) fn condition(
     headers: &HeaderMap,
     name: http::HeaderName,
@@ -159,25 +161,32 @@ pub(super) async fn receive(
     };
     let expected = length.and_then(|length| u64::try_from(length).ok());
     if expected.is_some_and(|length| length > max_bytes) {
-        return Err(refuse(body, too_large()).await);
+        discard(body).await;
+        return Err(too_large());
     }
-    // Reserves the announced length in advance, and bytes beyond it as they arrive.
+    // The announced length is reserved in advance, and bytes beyond it as they arrive.
     if let Err(error) = held.grow(expected.unwrap_or_default()) {
-        return Err(refuse(body, failed(error)).await);
+        let error = failed(error);
+        discard(body).await;
+        return Err(error);
     }
-    let mut bytes =
-        Vec::with_capacity(expected.unwrap_or_default().min(MAX_RESERVED_BYTES) as usize);
+
+    let capacity = expected.unwrap_or_default().min(MAX_RESERVED_BYTES);
+    let mut bytes = Vec::with_capacity(capacity as usize);
     while let Some(frame) = body.next().await {
         let frame = frame
             .map_err(|error| s3_error!(IncompleteBody, "The body did not come whole: {error}"))?;
         let size = (bytes.len() + frame.len()) as u64;
         if size > max_bytes {
-            return Err(refuse(body, too_large()).await);
+            discard(body).await;
+            return Err(too_large());
         }
         if expected.is_none_or(|length| size > length)
             && let Err(error) = held.grow(frame.len() as u64)
         {
-            return Err(refuse(body, failed(error)).await);
+            let error = failed(error);
+            discard(body).await;
+            return Err(error);
         }
         bytes.extend_from_slice(&frame);
     }
@@ -198,15 +207,14 @@ const MAX_DROPPED_BYTES: u64 = 64 << 20;
 /// A refused body is no longer read after a pause of this length.
 const DRAIN_IDLE_TIMEOUT: Duration = Duration::from_millis(250);
 
-/// Reads and discards a refused body, then returns `reason`.
-pub(super) async fn refuse<T>(mut body: StreamingBlob, reason: T) -> T {
+/// Reads and discards the body of a refused request.
+pub(super) async fn discard(mut body: StreamingBlob) {
     let mut dropped_bytes = 0;
     while dropped_bytes < MAX_DROPPED_BYTES
         && let Ok(Some(Ok(frame))) = tokio::time::timeout(DRAIN_IDLE_TIMEOUT, body.next()).await
     {
         dropped_bytes += frame.len() as u64;
     }
-    reason
 }
 
 pub(super) fn too_large() -> S3Error {

@@ -111,7 +111,7 @@ impl NoAnswer {
 pub(super) struct Forwarder {
     upstream: Upstream,
     client: Client<HttpConnector, Body>,
-    /// How long the upstream may take nothing more of a request and send nothing more of an answer.
+    /// How long the upstream may go without reading from a request or sending some of its answer.
     idle_timeout: Duration,
 }
 
@@ -128,23 +128,9 @@ impl Forwarder {
     }
 
     /// The upstream's answer; 502 if it gave none, 504 if it gave none in time.
-    pub(super) async fn forward(&self, mut request: Request<Body>) -> HttpResponse {
+    pub(super) async fn forward(&self, request: Request<Body>) -> HttpResponse {
         let method = request.method().clone();
-        let path = request.uri().path_and_query().cloned();
-        let uri = Uri::builder()
-            .scheme(Scheme::HTTP)
-            .authority(self.upstream.0.clone())
-            .path_and_query(path.unwrap_or_else(|| PathAndQuery::from_static("/")));
-        let sent = match uri.build() {
-            Ok(uri) => {
-                *request.uri_mut() = uri;
-                *request.version_mut() = Version::HTTP_11;
-                remove_hop_by_hop(request.headers_mut());
-                self.send(request).await
-            }
-            Err(error) => Err(NoAnswer::Failed(error.to_string())),
-        };
-        match sent {
+        match self.send(request).await {
             Ok(mut answer) => {
                 remove_hop_by_hop(answer.headers_mut());
                 *answer.version_mut() = Version::HTTP_11;
@@ -157,8 +143,24 @@ impl Forwarder {
         }
     }
 
-    /// Sends a request. The idle timeout starts anew with each frame of its body.
+    /// Points a client's request at the upstream.
+    fn readdress(&self, request: &mut Request<Body>) -> Result<(), NoAnswer> {
+        let path = request.uri().path_and_query().cloned();
+        let uri = Uri::builder()
+            .scheme(Scheme::HTTP)
+            .authority(self.upstream.0.clone())
+            .path_and_query(path.unwrap_or_else(|| PathAndQuery::from_static("/")));
+        *request.uri_mut() = uri
+            .build()
+            .map_err(|error| NoAnswer::Failed(error.to_string()))?;
+        *request.version_mut() = Version::HTTP_11;
+        remove_hop_by_hop(request.headers_mut());
+        Ok(())
+    }
+
+    /// Sends a request to the upstream. The idle timeout starts anew with each frame of its body.
     async fn send(&self, mut request: Request<Body>) -> Result<Response<Incoming>, NoAnswer> {
+        self.readdress(&mut request)?;
         let last_progress = Arc::new(Mutex::new(Instant::now()));
         if !request.body().is_end_stream() {
             request = request.map(|body| track_progress(body, last_progress.clone()));

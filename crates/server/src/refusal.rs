@@ -1,4 +1,4 @@
-//! S3 error answers that the store didn't give.
+//! S3 error answers that are made in front of the store, as by a fault rule or the proxy.
 
 use http::header::CONTENT_TYPE;
 use http::{HeaderValue, Method, StatusCode};
@@ -17,16 +17,13 @@ pub(super) struct Refusal {
 impl Refusal {
     /// The HTTP answer, without a body if HTTP allows none.
     pub(super) fn answer(&self, method: &Method) -> HttpResponse {
-        let bodiless = *method == Method::HEAD
-            || [
-                StatusCode::NO_CONTENT,
-                StatusCode::RESET_CONTENT,
-                StatusCode::NOT_MODIFIED,
-            ]
-            .contains(&self.status);
+        let forbids_body = matches!(
+            self.status,
+            StatusCode::NO_CONTENT | StatusCode::RESET_CONTENT | StatusCode::NOT_MODIFIED
+        );
         let mut answer = HttpResponse::new(Body::empty());
         *answer.status_mut() = self.status;
-        if !bodiless {
+        if *method != Method::HEAD && !forbids_body {
             answer
                 .headers_mut()
                 .insert(CONTENT_TYPE, HeaderValue::from_static("application/xml"));

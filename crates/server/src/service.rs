@@ -1,4 +1,4 @@
-//! The S3 operations. Missing ones answer `NotImplemented`, the default of the trait.
+//! The S3 operations. Any other operation answers `NotImplemented`, the default of the trait.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,8 +24,8 @@ use super::objects::{
 };
 use super::store::{Conditions, Store, failed, precondition_failed};
 
-/// The attributes of an object in the input of a PUT, a copy or a multipart upload, which share no
-/// type.
+/// Takes an object's attributes from the input of a PUT, a copy or a multipart upload. This is a
+/// macro because those inputs have the same fields, but no common type.
 macro_rules! attributes {
     ($input:ident) => {
         Attributes {
@@ -134,8 +134,8 @@ impl Service {
     }
 }
 
-/// Whether a fault rule says to ignore the request's conditions. They are signed, so they can't be
-/// removed before the signature is checked.
+/// Whether a fault rule says to ignore the request's conditions. The rule can't remove their
+/// headers itself, because the headers are signed and the signature is checked later.
 fn ignores_conditions<T>(request: &S3Request<T>) -> bool {
     request.extensions.get::<IgnoreCondition>().is_some()
 }
@@ -168,17 +168,20 @@ type Answer<T> = S3Result<S3Response<T>>;
 #[async_trait::async_trait]
 impl S3 for Service {
     async fn list_buckets(&self, _: S3Request<ListBucketsInput>) -> Answer<ListBucketsOutput> {
-        let bucket = |(name, created)| Bucket {
-            name: Some(name),
-            creation_date: Some(Timestamp::from(created)),
-            ..Bucket::default()
-        };
+        let mut buckets = Vec::new();
+        for (name, created) in self.store.bucket_names() {
+            buckets.push(Bucket {
+                name: Some(name),
+                creation_date: Some(Timestamp::from(created)),
+                ..Bucket::default()
+            });
+        }
         let owner = Owner {
             id: Some("s3mq".to_owned()),
             ..Owner::default()
         };
         let output = ListBucketsOutput {
-            buckets: Some(self.store.bucket_names().into_iter().map(bucket).collect()),
+            buckets: Some(buckets),
             owner: Some(owner),
             ..ListBucketsOutput::default()
         };
@@ -257,7 +260,7 @@ impl S3 for Service {
         )?;
         if is_directory(&input.bucket) {
             directory::check_listing(&input)?;
-            // AWS promises no order.
+            // AWS promises no order, so this exposes a client that relies on one.
             page.objects.reverse();
         }
         let encoding = NameEncoding::new(input.encoding_type.as_ref());
@@ -357,9 +360,9 @@ impl S3 for Service {
         if let Some(RacyCondition(gap)) = race
             && is_conditional
         {
-            // The conditions are checked now and taken away, so the write ignores them.
-            std::mem::take(&mut conditions)
-                .check(self.store.bucket(&bucket)?.object(&key).as_deref())?;
+            // The conditions are checked only now, so another write can slip in during the gap.
+            conditions.check(self.store.bucket(&bucket)?.object(&key).as_deref())?;
+            conditions = Conditions::default();
             tokio::time::sleep(gap).await;
         }
         let info = self
@@ -569,11 +572,13 @@ impl S3 for Service {
         }
         self.store.bucket(&input.bucket)?;
 
-        let delete_all = move |store: &Store| Ok(delete_each(store, &input.bucket, objects));
+        let deletions = self
+            .write(move |store| Ok(delete_each(store, &input.bucket, objects)))
+            .await?;
         let quiet = input.delete.quiet.unwrap_or_default();
         let mut deleted = Vec::new();
         let mut errors = Vec::new();
-        for Deletion { key, result } in self.write(delete_all).await? {
+        for Deletion { key, result } in deletions {
             match result {
                 Ok(()) if quiet => {}
                 Ok(()) => deleted.push(DeletedObject {
@@ -641,7 +646,7 @@ impl S3 for Service {
                 "A part's number is 1 to {MAX_PARTS}."
             ));
         }
-        // Checks the upload first, so that no body is received for an unknown one.
+        // The upload is looked up first, so that no body is received for an unknown upload.
         let other_parts_bytes = self
             .uploads
             .with(id, bucket, key, |upload| upload.bytes_without(number))?;
@@ -685,6 +690,7 @@ impl S3 for Service {
             self.uploads
                 .with(&input.upload_id, &input.bucket, &input.key, |upload| {
                     let later = upload.parts.iter().filter(|(number, _)| **number > after);
+                    // One part more than asked for shows whether the listing is truncated.
                     later
                         .take(count + 1)
                         .map(|(number, part)| part.describe(*number))
@@ -723,10 +729,8 @@ impl S3 for Service {
         let (attributes, pieces) =
             self.uploads
                 .with(&input.upload_id, &input.bucket, &input.key, |upload| {
-                    Ok::<_, s3s::S3Error>((
-                        upload.attributes.clone(),
-                        select_parts(&upload.parts, &asked)?,
-                    ))
+                    let pieces = select_parts(&upload.parts, &asked)?;
+                    Ok::<_, S3Error>((upload.attributes.clone(), pieces))
                 })??;
         let conditions = Conditions {
             if_match: input.if_match,
@@ -753,6 +757,7 @@ impl S3 for Service {
         request: S3Request<AbortMultipartUploadInput>,
     ) -> Answer<AbortMultipartUploadOutput> {
         let input = request.input;
+        // This fails unless the upload exists for this bucket and key.
         self.uploads
             .with(&input.upload_id, &input.bucket, &input.key, |_| ())?;
         self.uploads.remove(&input.upload_id);

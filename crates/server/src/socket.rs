@@ -37,7 +37,7 @@ impl Socket {
     }
 
     /// The result of a polled write, or `TimedOut` if it has been pending for the idle timeout.
-    fn in_time(
+    fn with_idle_timeout(
         &mut self,
         cx: &mut Context<'_>,
         polled: Poll<io::Result<usize>>,
@@ -81,7 +81,7 @@ impl AsyncWrite for Socket {
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         let polled = Pin::new(&mut self.stream).poll_write(cx, bytes);
-        self.in_time(cx, polled)
+        self.with_idle_timeout(cx, polled)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -105,6 +105,6 @@ impl AsyncWrite for Socket {
         bytes: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let polled = Pin::new(&mut self.stream).poll_write_vectored(cx, bytes);
-        self.in_time(cx, polled)
+        self.with_idle_timeout(cx, polled)
     }
 }

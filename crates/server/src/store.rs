@@ -31,6 +31,7 @@ pub(super) struct Store {
     buckets: RwLock<BTreeMap<String, Arc<Bucket>>>,
     stripes: [Mutex<()>; STRIPES],
     hasher: RandomState,
+    /// The number of the latest write.
     sequence: AtomicU64,
     pub(super) budget: Arc<Budget>,
     /// The files with the objects' bytes; `None` if the bytes are in memory.
@@ -100,7 +101,7 @@ impl Store {
         self.bucket(bucket)?.object(key).ok_or_else(no_such_key)
     }
 
-    /// Creates a bucket. Its name has been checked.
+    /// Creates a bucket. The caller must have checked its name.
     pub(super) fn create_bucket(&self, name: &str) -> S3Result<()> {
         let mut buckets = self.buckets.write();
         if buckets.contains_key(name) {
@@ -143,8 +144,7 @@ impl Store {
         attributes: Attributes,
         pieces: Vec<Chunk>,
     ) -> S3Result<ObjectInfo> {
-        // Checked early to save writing bytes in vain. The check that counts is the one under the
-        // lock.
+        // This early check only avoids staging bytes in vain. The check under the lock decides.
         conditions.check(self.bucket(bucket)?.object(key).as_deref())?;
         let info = ObjectInfo {
             etag: random::id().simple().to_string(),
@@ -152,11 +152,8 @@ impl Store {
             modified: now(),
             attributes,
         };
-        let held = Some(
-            self.budget
-                .take(info.attributes.entry_bytes(key))
-                .map_err(failed)?,
-        );
+        let entry_bytes = info.attributes.entry_bytes(key);
+        let held = self.budget.take(entry_bytes).map_err(failed)?;
         let staged = match &self.files {
             None => Staged::Memory(Chunk::join(pieces, &self.budget).map_err(failed)?),
             Some(files) => Staged::File(files.stage(bucket, key, &info, pieces).map_err(failed)?),
@@ -173,7 +170,7 @@ impl Store {
         let object = Arc::new(Object {
             info: info.clone(),
             blob,
-            _held: held,
+            _held: Some(held),
         });
         let replaced = target_bucket.objects.write().insert(key.to_owned(), object);
         if let Some(replaced) = replaced
@@ -263,7 +260,7 @@ pub(super) fn failed(error: io::Error) -> S3Error {
         return s3_error!(InternalError, "The server's disk failed: {error}");
     }
     let mut full = S3Error::new(S3ErrorCode::Custom("InsufficientStorage".into()));
-    // Not 507: clients retry after a 5xx, and there won't be more room.
+    // The status isn't 507, because clients retry after a 5xx, and there won't be more room.
     full.set_status_code(StatusCode::BAD_REQUEST);
     full.set_message(format!("The server has no more room: {error}"));
     full

@@ -11,15 +11,12 @@ pub fn read_toml<T: DeserializeOwned>(text: &str) -> Result<T, String> {
     toml::from_str(text).map_err(|mut error| {
         // Without the text, the error names the key instead of quoting the line.
         error.set_input(None);
-        at_line(
-            &one_line(&error),
-            text,
-            error.span().map_or(0, |span| span.start),
-        )
+        let offset = error.span().map_or(0, |span| span.start);
+        at_line(&one_line(&error), text, offset)
     })
 }
 
-/// Adds to a problem the line of `text` that has the byte at `offset`.
+/// Appends a line number to `problem`: the line of `text` that contains the byte at `offset`.
 pub(super) fn at_line(problem: &str, text: &str, offset: usize) -> String {
     let newlines = text.bytes().take(offset).filter(|byte| *byte == b'\n');
     let line = newlines.count() + 1;

@@ -18,7 +18,7 @@ use s3mq_clock::monotonic_ns;
 #[derive(Debug)]
 pub(super) struct Bandwidth {
     bytes_per_second: u64,
-    /// The monotonic time at which everything sent so far is through.
+    /// The monotonic time at which everything sent so far will have arrived.
     free_ns: Mutex<u64>,
 }
 
@@ -39,19 +39,15 @@ impl Bandwidth {
         (self.bytes_per_second / 20).clamp(1, MAX_PIECE_BYTES) as usize
     }
 
-    /// Waits until `bytes` are through, after everything that was sent before them.
-    async fn send(&self, bytes: usize) {
-        let wait_ns = {
-            let mut free_ns = self.free_ns.lock();
-            let now_ns = monotonic_ns();
-            let takes_ns =
-                u128::from(bytes as u64) * 1_000_000_000 / u128::from(self.bytes_per_second);
-            *free_ns = (*free_ns)
-                .max(now_ns)
-                .saturating_add(u64::try_from(takes_ns).unwrap_or(u64::MAX));
-            *free_ns - now_ns
-        };
-        tokio::time::sleep(Duration::from_nanos(wait_ns)).await;
+    /// Queues `bytes` behind everything that was sent before, and returns the time until they have
+    /// arrived.
+    fn enqueue(&self, bytes: usize) -> Duration {
+        let takes_ns = bytes as u128 * 1_000_000_000 / u128::from(self.bytes_per_second);
+        let takes_ns = u64::try_from(takes_ns).unwrap_or(u64::MAX);
+        let mut free_ns = self.free_ns.lock();
+        let now_ns = monotonic_ns();
+        *free_ns = now_ns.max(*free_ns).saturating_add(takes_ns);
+        Duration::from_nanos(*free_ns - now_ns)
     }
 }
 
@@ -61,49 +57,77 @@ pub(super) fn paced(body: Body, bandwidth: Arc<Bandwidth>) -> Body {
         // A request without a body must not get one.
         return body;
     }
-    let pieces = stream::unfold(
-        (body, Bytes::new(), bandwidth),
-        |(mut body, mut left, bandwidth)| async move {
-            while left.is_empty() {
-                match body.frame().await?.map(Frame::into_data) {
-                    Ok(Ok(data)) => left = data,
-                    Ok(Err(trailers)) => return Some((Ok(trailers), (body, left, bandwidth))),
-                    Err(error) => return Some((Err(error), (body, left, bandwidth))),
-                }
+    let paced = PacedBody {
+        body,
+        unsent: Bytes::new(),
+        bandwidth,
+    };
+    let frames = stream::unfold(paced, |mut paced| async move {
+        let frame = paced.next_frame().await?;
+        Some((frame, paced))
+    });
+    Body::http_body_unsync(StreamBody::new(frames))
+}
+
+struct PacedBody {
+    body: Body,
+    /// The rest of the body's current frame.
+    unsent: Bytes,
+    bandwidth: Arc<Bandwidth>,
+}
+
+impl PacedBody {
+    async fn next_frame(&mut self) -> Option<Result<Frame<Bytes>, StdError>> {
+        while self.unsent.is_empty() {
+            match self.body.frame().await?.map(Frame::into_data) {
+                Ok(Ok(data)) => self.unsent = data,
+                Ok(Err(trailers)) => return Some(Ok(trailers)),
+                Err(error) => return Some(Err(error)),
             }
-            let piece = left.split_to(left.len().min(bandwidth.piece_bytes()));
-            bandwidth.send(piece.len()).await;
-            Some((Ok(Frame::data(piece)), (body, left, bandwidth)))
-        },
-    );
-    Body::http_body_unsync(StreamBody::new(pieces))
+        }
+        let piece_bytes = self.unsent.len().min(self.bandwidth.piece_bytes());
+        let piece = self.unsent.split_to(piece_bytes);
+        tokio::time::sleep(self.bandwidth.enqueue(piece_bytes)).await;
+        Some(Ok(Frame::data(piece)))
+    }
 }
 
 /// The first `bytes` of a body, after which the connection breaks.
 pub(super) fn cut(body: Body, bytes: u64, link: Arc<Link>) -> Body {
-    let pieces = stream::unfold((body, bytes, link), |(mut body, left, link)| async move {
-        let frame = if left == 0 { None } else { body.frame().await };
-        match frame {
-            Some(Ok(frame)) => match frame.into_data() {
-                Ok(mut data) => {
-                    data.truncate(usize::try_from(left).unwrap_or(usize::MAX));
-                    let left = left - data.len() as u64;
-                    Some((Ok(Frame::data(data)), (body, left, link)))
-                }
-                Err(trailers) => Some((Ok(trailers), (body, left, link))),
-            },
-            Some(Err(error)) => Some((Err(error), (body, left, link))),
-            None => {
-                // Bytes that aren't flushed yet would be discarded with the connection.
-                link.flushed.notified().await;
-                Some((
-                    Err(StdError::from("a fault rule breaks off")),
-                    (body, left, link),
-                ))
-            }
-        }
+    let cut = CutBody {
+        body,
+        bytes_left: bytes,
+        link,
+    };
+    let frames = stream::unfold(cut, |mut cut| async move {
+        let frame = cut.next_frame().await;
+        Some((frame, cut))
     });
-    Body::http_body_unsync(StreamBody::new(pieces))
+    Body::http_body_unsync(StreamBody::new(frames))
+}
+
+struct CutBody {
+    body: Body,
+    bytes_left: u64,
+    link: Arc<Link>,
+}
+
+impl CutBody {
+    async fn next_frame(&mut self) -> Result<Frame<Bytes>, StdError> {
+        if self.bytes_left > 0
+            && let Some(frame) = self.body.frame().await
+        {
+            let mut frame = frame?;
+            if let Some(data) = frame.data_mut() {
+                data.truncate(usize::try_from(self.bytes_left).unwrap_or(usize::MAX));
+                self.bytes_left -= data.len() as u64;
+            }
+            return Ok(frame);
+        }
+        // Bytes that aren't flushed yet would be discarded with the connection.
+        self.link.flushed.notified().await;
+        Err(StdError::from("a fault rule breaks off"))
+    }
 }
 
 /// The same body with the byte at `offset` inverted.
@@ -111,20 +135,20 @@ pub(super) fn corrupted(body: Body, offset: u64) -> Body {
     let mut passed = 0;
     Body::http_body_unsync(body.map_frame(move |frame| {
         frame.map_data(|data| {
-            let at = offset
-                .checked_sub(passed)
-                .filter(|at| *at < data.len() as u64);
-            passed += data.len() as u64;
-            let Some(at) = at else { return data };
+            let span = passed..passed + data.len() as u64;
+            passed = span.end;
+            if !span.contains(&offset) {
+                return data;
+            }
             let mut data = data.to_vec();
-            data[at as usize] ^= 0xff;
+            data[(offset - span.start) as usize] ^= 0xff;
             Bytes::from(data)
         })
     }))
 }
 
 /// The length of an answer's body, if it is known.
-pub(in super::super) fn length(answer: &HttpResponse) -> Option<u64> {
+pub(crate) fn length(answer: &HttpResponse) -> Option<u64> {
     let announced = answer
         .headers()
         .get(CONTENT_LENGTH)

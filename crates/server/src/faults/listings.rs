@@ -1,5 +1,5 @@
-//! Listings that leave out keys that exist, as those of a MinIO cluster do while a key is
-//! overwritten. The answer's XML is edited, so that this also works in front of another store.
+//! Makes listings leave out keys that exist, as a MinIO cluster does while a key is overwritten.
+//! The answer's XML is edited, so that this also works in front of another store.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -12,13 +12,15 @@ use percent_encoding::percent_decode_str;
 use s3s::{Body, HttpError, HttpResponse};
 
 use super::rules::Omission;
+use crate::listing::NameEncoding;
 
 /// For each key that was written through this server: whether the last PUT replaced an object.
 #[derive(Debug, Default)]
 pub(super) struct Writes(Mutex<HashMap<String, bool>>);
 
 impl Writes {
-    /// What the conditions of a PUT say about whether it replaces an object if it succeeds.
+    /// Whether a PUT with these headers replaces an object if it succeeds; `None` if it has no
+    /// condition that tells.
     pub(super) fn replaces(headers: &HeaderMap) -> Option<bool> {
         if headers.contains_key(IF_MATCH) {
             Some(true)
@@ -29,6 +31,8 @@ impl Writes {
         }
     }
 
+    /// Notes a successful PUT. Without a condition, it replaced an object if the key was written
+    /// before.
     pub(super) fn note(&self, key: &str, replaces: Option<bool>) {
         let mut keys = self.0.lock();
         let replaces = replaces.unwrap_or_else(|| keys.contains_key(key));
@@ -72,23 +76,32 @@ impl Omission {
 
     /// The listing without the omitted entries; `None` if it has none that may be omitted.
     fn without(&self, xml: &str, nth: u64, writes: Option<&Writes>) -> Option<String> {
-        let is_url = text_of(xml, "EncodingType") == Some("url");
+        let encoding = match text_of(xml, "EncodingType") {
+            Some("url") => NameEncoding::Url,
+            _ => NameEncoding::Plain,
+        };
         let entries = elements(xml, "Contents").chain(elements(xml, "CommonPrefixes"));
         let mut omitted = Vec::new();
         for range in entries {
             let entry = &xml[range.clone()];
             let name = text_of(entry, "Key").or_else(|| text_of(entry, "Prefix"));
             if let Some(name) = name
-                && self.may_omit(&decoded(name, is_url), writes)
+                && self.may_omit(&decoded(name, encoding), writes)
             {
                 omitted.push(range);
             }
         }
 
-        // The candidates take turns.
-        let first = (nth - 1).checked_rem(omitted.len() as u64)?;
+        if omitted.is_empty() {
+            return None;
+        }
+
+        // Each match begins at the next candidate, so that all of them are omitted in turn.
+        let first = (nth - 1) % omitted.len() as u64;
         omitted.rotate_left(first as usize);
-        omitted.truncate(self.keys.map_or(usize::MAX, |keys| keys.0 as usize));
+        if let Some(max_keys) = self.keys {
+            omitted.truncate(max_keys.0 as usize);
+        }
         omitted.sort_by_key(|entry| entry.start);
 
         let mut shorter = xml.to_owned();
@@ -107,7 +120,7 @@ impl Omission {
     }
 }
 
-/// Where the elements of this name are, with their tags.
+/// The byte ranges of the elements with this name, including their tags.
 fn elements(xml: &str, name: &str) -> impl Iterator<Item = Range<usize>> {
     let open = format!("<{name}>");
     let close = format!("</{name}>");
@@ -119,14 +132,15 @@ fn elements(xml: &str, name: &str) -> impl Iterator<Item = Range<usize>> {
     })
 }
 
+/// The text of the first element with this name.
 fn text_of<'a>(xml: &'a str, name: &str) -> Option<&'a str> {
     let (_, after_tag) = xml.split_once(&format!("<{name}>"))?;
     let (text, _) = after_tag.split_once('<')?;
     Some(text)
 }
 
-fn decoded(name: &str, is_url: bool) -> String {
-    if is_url {
+fn decoded(name: &str, encoding: NameEncoding) -> String {
+    if matches!(encoding, NameEncoding::Url) {
         return percent_decode_str(&name.replace('+', " "))
             .decode_utf8_lossy()
             .into_owned();

@@ -9,15 +9,17 @@
 //! socket: this module only marks the request or its [`Link`].
 
 mod bodies;
+mod file;
 mod listings;
+mod pattern;
 mod plan;
 mod rules;
 #[cfg(test)]
 mod tests;
 
+pub use file::{Faults, FaultsError};
 pub use plan::FaultCount;
 pub(super) use plan::Plan;
-pub use rules::{Faults, FaultsError};
 
 use std::future::Future;
 use std::sync::Arc;
@@ -82,8 +84,8 @@ impl Plan {
     {
         let summary = RequestSummary::new(&request);
         let decision = self.decide(&summary);
-        // As on a slow network: a write takes effect late. A read returns what is there now, but
-        // its answer is late.
+        // A delay acts like a slow network. A write takes effect late. A read returns what is there
+        // now, but its answer is late.
         let is_write = [Method::PUT, Method::POST, Method::DELETE].contains(request.method());
         if is_write {
             pause(decision.delay).await;
@@ -92,19 +94,7 @@ impl Plan {
             request = request.map(|body| paced(body, bandwidth.clone()));
         }
 
-        let is_put = request.method() == Method::PUT;
-        let key = &summary.key;
-        let replaces = Writes::replaces(request.headers());
-        let work = |request| async move {
-            let answer = work(request).await?;
-            if let Some(writes) = &self.writes
-                && is_put
-                && answer.status().is_success()
-            {
-                writes.note(key, replaces);
-            }
-            Ok::<_, HttpError>(answer)
-        };
+        let work = |request| self.noting_writes(&summary.key, request, work);
         let answer = match decision.hit {
             None => work(request).await,
             Some(hit) => self.inject(hit, &summary, request, link, work).await,
@@ -116,6 +106,28 @@ impl Plan {
         let mut answer = answer?;
         for bandwidth in decision.bandwidths {
             answer = replace_body(answer, |body| paced(body, bandwidth));
+        }
+        Ok(answer)
+    }
+
+    /// Runs `work`, and notes a successful PUT if a rule needs to know which keys were overwritten.
+    async fn noting_writes<F>(
+        &self,
+        key: &str,
+        request: Request<Body>,
+        work: impl FnOnce(Request<Body>) -> F,
+    ) -> Result<HttpResponse, HttpError>
+    where
+        F: Future<Output = Result<HttpResponse, HttpError>>,
+    {
+        let is_put = request.method() == Method::PUT;
+        let replaces = Writes::replaces(request.headers());
+        let answer = work(request).await?;
+        if let Some(writes) = &self.writes
+            && is_put
+            && answer.status().is_success()
+        {
+            writes.note(key, replaces);
         }
         Ok(answer)
     }
@@ -170,9 +182,8 @@ impl Plan {
                 work(request).await
             }
             Action::RacyCondition { delay_ms } => {
-                request
-                    .extensions_mut()
-                    .insert(RacyCondition(Duration::from_millis(delay_ms.0)));
+                let gap = Duration::from_millis(delay_ms.0);
+                request.extensions_mut().insert(RacyCondition(gap));
                 work(request).await
             }
             Action::Omit(omission) => {
@@ -197,20 +208,23 @@ impl Plan {
                     return Ok(answer);
                 }
                 self.log(hit, summary);
-                Ok(match action {
-                    Action::Truncate { bytes } => {
-                        replace_body(answer, |body| cut(body, bytes.0, link))
-                    }
-                    Action::Corrupt { offset } => {
-                        replace_body(answer, |body| corrupted(body, offset.0))
-                    }
-                    Action::SlowBody { bytes_per_second } => replace_body(answer, |body| {
-                        paced(body, Arc::new(Bandwidth::new(bytes_per_second.0)))
-                    }),
-                    _ => no_such_key().answer(&method),
-                })
+                Ok(spoil(answer, action, &method, link))
             }
         }
+    }
+}
+
+/// Applies an action that damages, slows down or hides a successful answer.
+fn spoil(answer: HttpResponse, action: &Action, method: &Method, link: Arc<Link>) -> HttpResponse {
+    match action {
+        Action::Truncate { bytes } => replace_body(answer, |body| cut(body, bytes.0, link)),
+        Action::Corrupt { offset } => replace_body(answer, |body| corrupted(body, offset.0)),
+        Action::SlowBody { bytes_per_second } => {
+            let bandwidth = Arc::new(Bandwidth::new(bytes_per_second.0));
+            replace_body(answer, |body| paced(body, bandwidth))
+        }
+        Action::Hide { .. } => no_such_key().answer(method),
+        _ => answer,
     }
 }
 

@@ -12,8 +12,9 @@ use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
 use super::bodies::Bandwidth;
+use super::file::Faults;
 use super::listings::Writes;
-use super::rules::{Action, Bounded, Faults, Rule, Trigger};
+use super::rules::{Action, Bounded, Rule, Trigger};
 use s3mq_clock::monotonic_ns;
 
 /// How often a rule matched and fired.
@@ -41,8 +42,9 @@ pub(super) struct RequestSummary {
     pub(super) key: String,
 }
 
+/// The rules of a running server, with their counts.
 #[derive(Debug)]
-pub(in super::super) struct Plan {
+pub(crate) struct Plan {
     rules: Vec<Rule>,
     start_ns: u64,
     states: Mutex<Vec<RuleState>>,
@@ -65,6 +67,7 @@ struct RuleState {
     bandwidth: Option<Arc<Bandwidth>>,
 }
 
+/// What the rules do to one request.
 #[derive(Default)]
 pub(super) struct Decision<'a> {
     pub(super) delay: Duration,
@@ -73,15 +76,18 @@ pub(super) struct Decision<'a> {
     pub(super) hit: Option<Hit<'a>>,
 }
 
+/// A rule that fires on a request.
 #[derive(Clone, Copy)]
 pub(super) struct Hit<'a> {
+    /// The rule's index in the plan.
     index: usize,
+    /// Which of the rule's matches this is, counted from 1.
     pub(super) nth: u64,
     pub(super) rule: &'a Rule,
 }
 
 impl Plan {
-    pub(in super::super) fn new(faults: Faults) -> Self {
+    pub(crate) fn new(faults: Faults) -> Self {
         let mut states = Vec::new();
         let mut writes = None;
         for (index, rule) in faults.rules.iter().enumerate() {
@@ -125,9 +131,7 @@ impl Plan {
                 rule,
             };
             match &rule.action {
-                Action::Delay {
-                    delay_ms: Bounded(ms),
-                } => decision.delay += Duration::from_millis(*ms),
+                Action::Delay { delay_ms } => decision.delay += Duration::from_millis(delay_ms.0),
                 Action::Bandwidth { .. } => decision.bandwidths.extend(state.bandwidth.clone()),
                 _ if decision.hit.is_some() => continue,
                 _ => decision.hit = Some(hit),
@@ -136,8 +140,8 @@ impl Plan {
             if let Action::Hide { .. } = rule.action {
                 *state.hidden.entry(summary.key.clone()).or_default() += 1;
             }
-            // The other actions are logged once they have an effect, since there may be nothing to
-            // change.
+            // An action that changes the answer is logged later, since the answer may have nothing
+            // to change.
             if !rule.action.changes_answer() {
                 self.log(hit, summary);
             }
@@ -158,7 +162,7 @@ impl Plan {
         }
     }
 
-    pub(in super::super) fn counts(&self) -> Vec<FaultCount> {
+    pub(crate) fn counts(&self) -> Vec<FaultCount> {
         let states = self.states.lock();
         let mut counts = Vec::new();
         for (index, (rule, state)) in self.rules.iter().zip(states.iter()).enumerate() {
@@ -213,21 +217,23 @@ impl RuleState {
             Trigger::Nth(nth) => nth.contains(&Bounded(self.matched)),
             Trigger::Every(every) => self.matched.is_multiple_of(every.0),
             Trigger::Probability(probability) => self.random.random_bool(*probability),
-            Trigger::Above(Bounded(per_second)) => {
-                let per_second = *per_second as f64;
-                let gained =
-                    since_start.saturating_sub(self.refilled_at).as_secs_f64() * per_second;
-                self.tokens = (self.tokens + gained).min(per_second);
-                self.refilled_at = since_start;
-                let is_above = self.tokens < 1.0;
-                if !is_above {
-                    self.tokens -= 1.0;
-                }
-                is_above
-            }
+            Trigger::Above(per_second) => !self.take_token(per_second.0 as f64, since_start),
         }
     }
 
+    /// Refills the token bucket and takes a token. Returns false if there is none.
+    fn take_token(&mut self, per_second: f64, since_start: Duration) -> bool {
+        let gained = since_start.saturating_sub(self.refilled_at).as_secs_f64() * per_second;
+        self.tokens = (self.tokens + gained).min(per_second);
+        self.refilled_at = since_start;
+        if self.tokens < 1.0 {
+            return false;
+        }
+        self.tokens -= 1.0;
+        true
+    }
+
+    /// Whether a `hide` rule has reads of `key` left to hide. True for any other action.
     fn still_hides(&self, action: &Action, key: &str) -> bool {
         match action {
             Action::Hide {

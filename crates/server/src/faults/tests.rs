@@ -11,20 +11,19 @@ fn plan(text: &str) -> Plan {
 
 /// What happens to these requests, one after the other: the action of the hit, or a dash.
 fn hits(plan: &Plan, requests: &[(&str, &str)]) -> Vec<&'static str> {
-    let ask = |(method, key): &(&str, &str)| RequestSummary {
-        method: (*method).to_owned(),
-        key: (*key).to_owned(),
-    };
-    requests
-        .iter()
-        .map(|summary| {
-            plan.decide(&ask(summary))
-                .hit
-                .map_or("-", |hit| hit.rule.kind)
-        })
-        .collect()
+    let mut actions = Vec::new();
+    for &(method, key) in requests {
+        let summary = RequestSummary {
+            method: method.to_owned(),
+            key: key.to_owned(),
+        };
+        let hit = plan.decide(&summary).hit;
+        actions.push(hit.map_or("-", |hit| hit.rule.kind));
+    }
+    actions
 }
 
+/// How often each rule has matched, and how often it has fired.
 fn counts(plan: &Plan) -> Vec<(u64, u64)> {
     plan.counts()
         .iter()

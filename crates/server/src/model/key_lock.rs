@@ -13,9 +13,16 @@ pub(super) struct KeyLocks {
     pub collisions: AtomicU64,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Access {
+    Read,
+    Write,
+}
+
+/// The requests that hold the lock of one key.
 #[derive(Debug)]
 struct Holders {
-    write: bool,
+    access: Access,
     count: usize,
 }
 
@@ -26,25 +33,27 @@ pub(super) struct KeyGuard<'a> {
 }
 
 impl KeyLocks {
+    /// Takes the lock of `key`, and sleeps for `pause()` whenever it finds the lock taken.
     pub(super) async fn take(
         &self,
         key: String,
-        write: bool,
+        access: Access,
         pause: impl Fn() -> Duration,
     ) -> KeyGuard<'_> {
-        while !self.try_take(&key, write) {
+        while !self.try_take(&key, access) {
             self.collisions.fetch_add(1, Relaxed);
             tokio::time::sleep(pause()).await;
         }
         KeyGuard { locks: self, key }
     }
 
-    fn try_take(&self, key: &str, write: bool) -> bool {
+    fn try_take(&self, key: &str, access: Access) -> bool {
         let mut locks = self.held.lock();
         let holders = locks
             .entry(key.to_owned())
-            .or_insert(Holders { write, count: 0 });
-        let is_free = holders.count == 0 || !(write || holders.write);
+            .or_insert(Holders { access, count: 0 });
+        let can_share = access == Access::Read && holders.access == Access::Read;
+        let is_free = holders.count == 0 || can_share;
         if is_free {
             holders.count += 1;
         }
@@ -71,12 +80,13 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_lock_collision_sleeps_for_the_whole_pause() {
-        let (locks, pause) = (KeyLocks::default(), || Duration::from_millis(50));
-        for (first, second, waits_ms) in [(false, false, 0), (true, false, 50), (false, true, 50)] {
-            let (held, start) = (
-                locks.take("key".into(), first, pause).await,
-                tokio::time::Instant::now(),
-            );
+        use Access::{Read, Write};
+
+        let locks = KeyLocks::default();
+        let pause = || Duration::from_millis(50);
+        for (first, second, waits_ms) in [(Read, Read, 0), (Write, Read, 50), (Read, Write, 50)] {
+            let held = locks.take("key".into(), first, pause).await;
+            let start = tokio::time::Instant::now();
             futures::join!(locks.take("key".into(), second, pause), async {
                 drop(held)
             });

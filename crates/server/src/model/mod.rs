@@ -1,10 +1,10 @@
 //! A latency model: every request takes as long as it would on a store whose figures are published
-//! (`docs/simulating.md`). The time that this server itself needs is included and not added.
+//! (`docs/simulating.md`). This server's own work happens within that time, and isn't added to it.
 //!
 //! A write takes effect once its body has arrived and half of its time has passed. A read looks for
 //! its object after half of its time and sends the body after all of it. A GET can't know in
-//! advance whether its object exists: it draws one deviate for the times of both cases and looks
-//! after half of the shorter one.
+//! advance whether its object exists. So one random draw gives the times of both cases, and the GET
+//! looks after half of the shorter time.
 
 mod key_lock;
 mod notifications;
@@ -27,7 +27,7 @@ use serde::Deserialize;
 
 use super::faults::length;
 use crate::toml_file::{at_line, read_toml};
-use key_lock::KeyLocks;
+use key_lock::{Access, KeyGuard, KeyLocks};
 use notifications::Notifications;
 use s3mq_clock::{Timer, monotonic_ns};
 use times::{Times, draw};
@@ -159,16 +159,16 @@ impl Model {
         let written = read_toml::<File<_>>(text).map_err(ModelError)?.operations;
         let start = name.span().start;
         let name = name.into_inner();
-        let wrong = |problem: &str| Err(ModelError(at_line(problem, text, start)));
         if origin == Origin::User && Self::built_in_names().any(|built_in| built_in == name) {
-            return wrong(&format!(
+            let problem = format!(
                 "`name` must not be the name of a built-in model, `{name}`: \
                  results would not tell them apart; rename it"
-            ));
+            );
+            return Err(ModelError(at_line(&problem, text, start)));
         }
-        let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
-        if name.is_empty() || name.len() > 64 || !name.chars().all(is_plain) {
-            return wrong("`name` must be up to 64 letters, digits, hyphens, underscores and dots");
+        if !is_valid_name(&name) {
+            let problem = "`name` must be up to 64 letters, digits, hyphens, underscores and dots";
+            return Err(ModelError(at_line(problem, text, start)));
         }
         Ok(Self {
             name,
@@ -215,25 +215,21 @@ impl Model {
     }
 
     fn times(&self, operation: Operation) -> &Times {
-        let Operations {
-            get,
-            get_absent,
-            head,
-            put,
-            put_conditional,
-            list,
-            delete,
-        } = &self.operations;
         match operation {
-            Operation::Get => get,
-            Operation::GetAbsent => get_absent,
-            Operation::Head => head,
-            Operation::Put => put,
-            Operation::PutConditional => put_conditional,
-            Operation::List => list,
-            Operation::Delete => delete,
+            Operation::Get => &self.operations.get,
+            Operation::GetAbsent => &self.operations.get_absent,
+            Operation::Head => &self.operations.head,
+            Operation::Put => &self.operations.put,
+            Operation::PutConditional => &self.operations.put_conditional,
+            Operation::List => &self.operations.list,
+            Operation::Delete => &self.operations.delete,
         }
     }
+}
+
+fn is_valid_name(name: &str) -> bool {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+    (1..=64).contains(&name.len()) && name.chars().all(is_plain)
 }
 
 /// Makes requests take the time that a model gives them.
@@ -278,24 +274,32 @@ impl LatencyModel {
         let uri = request.uri().clone();
         let bytes = sent_bytes(&request);
         let is_put = request.method() == Method::PUT;
-        let is_of_bucket = Operation::classify(&request) == Operation::List;
-        let longest = Duration::from_millis(self.model.key_lock_ms.into());
-        let pause = || longest.mul_f64(self.random.lock().random());
-        let lock = if longest.is_zero() || is_of_bucket {
+        let concerns_bucket = Operation::classify(&request) == Operation::List;
+        let lock = if self.model.key_lock_ms == 0 || concerns_bucket {
             None
         } else {
-            Some(self.locks.take(uri.path().to_owned(), is_put, pause).await)
+            let access = if is_put { Access::Write } else { Access::Read };
+            Some(self.lock_key(uri.path(), access).await)
         };
         let answer = self.paced(request, work).await?;
         drop(lock);
+
         if self.model.notifications {
             if is_put && answer.status().is_success() {
                 self.notifications.written(&uri, bytes);
             } else if answer.status() == StatusCode::NOT_IMPLEMENTED {
+                // `Listen` gives this answer to a request for notifications.
                 return Ok(self.notifications.stream(&uri).unwrap_or(answer));
             }
         }
         Ok(answer)
+    }
+
+    /// Takes the lock of a key, with a random sleep after each collision.
+    async fn lock_key(&self, path: &str, access: Access) -> KeyGuard<'_> {
+        let longest = Duration::from_millis(self.model.key_lock_ms.into());
+        let pause = || longest.mul_f64(self.random.lock().random());
+        self.locks.take(path.to_owned(), access, pause).await
     }
 
     /// Runs `work` for a request so that its answer takes the time that the model gives it.
@@ -323,6 +327,7 @@ impl LatencyModel {
             timer.until_ns(arrived_ns + time_ns).await;
             return Ok(answer);
         }
+
         let absent = self.model.times(Operation::GetAbsent);
         let absent_ns = if operation == Operation::Get {
             absent.at_ns(deviate)
@@ -331,21 +336,20 @@ impl LatencyModel {
         };
         timer.until_ns(begun_ns + time_ns.min(absent_ns) / 2).await;
         let answer = work(request).await?;
-        let is_absent = operation == Operation::Get && answer.status() == StatusCode::NOT_FOUND;
-        let (times, time_ns) = if is_absent {
-            (absent, absent_ns)
-        } else {
-            (times, time_ns)
-        };
+
         // The answer to a HEAD has the length of the body, but not the body.
         let received = if operation == Operation::Head {
             0
         } else {
             length(&answer).unwrap_or(0)
         };
-        timer
-            .until_ns(begun_ns + time_ns + times.transfer_ns(received, deviate))
-            .await;
+        let is_absent = operation == Operation::Get && answer.status() == StatusCode::NOT_FOUND;
+        let total_ns = if is_absent {
+            absent_ns + absent.transfer_ns(received, deviate)
+        } else {
+            time_ns + times.transfer_ns(received, deviate)
+        };
+        timer.until_ns(begun_ns + total_ns).await;
         Ok(answer)
     }
 }
@@ -471,8 +475,9 @@ mod tests {
         "delete",
     ];
 
-    fn file(head: &str, other: impl Fn(&str) -> String) -> String {
-        let tables = OPERATIONS.map(|name| format!("[operations.{name}]\n{}\n", other(name)));
+    /// A model's file, in which `times` gives the table of each operation.
+    fn file(head: &str, times: impl Fn(&str) -> String) -> String {
+        let tables = OPERATIONS.map(|name| format!("[operations.{name}]\n{}\n", times(name)));
         format!("{head}\n{}", tables.concat())
     }
 

@@ -1,4 +1,5 @@
-//! Holds the models of S3 to published measurements, and `reference.md` to both.
+//! Checks that the models of S3 agree with published measurements, and that `reference.md` shows
+//! both correctly.
 
 use std::fmt::Write;
 
@@ -29,13 +30,16 @@ struct Published {
 
 #[rustfmt::skip]
 const REQUESTS: [Published; 12] = [
-    Published { model: STANDARD, operation: Operation::Put, bytes: 4 * KIB, request: "PUT, 1 to 4 KiB",
+    Published { model: STANDARD, operation: Operation::Put, bytes: 4 * KIB,
+        request: "PUT, 1 to 4 KiB",
         sources: "Skyrise, warp", p50: &[40.3, 28.0, 29.0], p99: &[123.0, 67.0, 81.0] },
-    Published { model: STANDARD, operation: Operation::Get, bytes: 4 * KIB, request: "GET, 1 to 4 KiB",
+    Published { model: STANDARD, operation: Operation::Get, bytes: 4 * KIB,
+        request: "GET, 1 to 4 KiB",
         sources: "Skyrise, warp", p50: &[26.9, 24.0, 25.0], p99: &[105.0, 77.0, 98.0] },
     Published { model: STANDARD, operation: Operation::List, bytes: 0, request: "LIST of 100 keys",
         sources: "warp", p50: &[25.0], p99: &[59.0, 63.0] },
-    Published { model: STANDARD, operation: Operation::Put, bytes: 500 * KIB, request: "PUT, 500 KiB",
+    Published { model: STANDARD, operation: Operation::Put, bytes: 500 * KIB,
+        request: "PUT, 500 KiB",
         sources: "endive", p50: &[70.0], p99: &[137.0] },
     Published { model: STANDARD, operation: Operation::Put, bytes: 2 * MIB, request: "PUT, 2 MiB",
         sources: "Inkless", p50: &[], p99: &[200.0] },
@@ -49,9 +53,11 @@ const REQUESTS: [Published; 12] = [
         sources: "Inkless", p50: &[100.0], p99: &[] },
     Published { model: STANDARD, operation: Operation::Get, bytes: 8 * MIB, request: "GET, 8 MiB",
         sources: "Inkless", p50: &[200.0], p99: &[] },
-    Published { model: EXPRESS, operation: Operation::Put, bytes: KIB, request: "Express PUT, 1 KiB",
+    Published { model: EXPRESS, operation: Operation::Put, bytes: KIB,
+        request: "Express PUT, 1 KiB",
         sources: "Skyrise", p50: &[7.3], p99: &[12.3] },
-    Published { model: EXPRESS, operation: Operation::Get, bytes: KIB, request: "Express GET, 1 KiB",
+    Published { model: EXPRESS, operation: Operation::Get, bytes: KIB,
+        request: "Express GET, 1 KiB",
         sources: "Skyrise", p50: &[4.8], p99: &[6.9] },
 ];
 
@@ -60,9 +66,11 @@ const REQUESTS: [Published; 12] = [
 #[rustfmt::skip]
 const LOGS: [Published; 2] = [
     Published { model: STANDARD, operation: Operation::PutConditional, bytes: 16_000,
-        request: "a write to a log, 16 kB", sources: "SlateDB", p50: &[90.0, 92.0], p99: &[169.0, 183.0] },
+        request: "a write to a log, 16 kB",
+        sources: "SlateDB", p50: &[90.0, 92.0], p99: &[169.0, 183.0] },
     Published { model: STANDARD, operation: Operation::PutConditional, bytes: 290_000,
-        request: "a write to a log, 290 kB", sources: "SlateDB", p50: &[114.0, 117.0], p99: &[215.0, 221.0] },
+        request: "a write to a log, 290 kB",
+        sources: "SlateDB", p50: &[114.0, 117.0], p99: &[215.0, 221.0] },
 ];
 
 /// The times that a model gives, in milliseconds.
@@ -72,6 +80,10 @@ struct Percentiles {
 }
 
 impl Published {
+    fn load_model(&self) -> Model {
+        Model::built_in(self.model).unwrap().unwrap()
+    }
+
     fn modelled_ms(&self, model: &Model, deviate: f64) -> f64 {
         let times = model.times(self.operation);
         (times.at_ns(deviate) + times.transfer_ns(self.bytes, deviate)) as f64 / 1e6
@@ -133,10 +145,9 @@ fn format_ms(ms: f64) -> String {
 
 #[test]
 fn the_models_meet_the_published_times_as_the_documentation_says() {
-    let model = |published: &Published| Model::built_in(published.model).unwrap().unwrap();
     let mut table = String::new();
     for request in &REQUESTS {
-        let model = model(request);
+        let model = request.load_model();
         let percentiles = Percentiles {
             p50: request.modelled_ms(&model, 0.0),
             p99: request.modelled_ms(&model, P99),
@@ -144,7 +155,7 @@ fn the_models_meet_the_published_times_as_the_documentation_says() {
         table += &request.checked_row(percentiles);
     }
     for log in &LOGS {
-        table += &log.checked_row(log.modelled_log_ms(&model(log)));
+        table += &log.checked_row(log.modelled_log_ms(&log.load_model()));
     }
     let documentation = include_str!("../../reference.md");
     assert!(

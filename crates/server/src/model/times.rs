@@ -1,14 +1,16 @@
-//! The distribution of the time that one operation takes, given by some of its percentiles. Between
-//! two of them, the logarithm of the time is linear in the standard normal deviate; the first and
-//! the last segment are extrapolated. So two percentiles make a log-normal distribution, and every
-//! given percentile is met exactly. The time for the request's body comes on top.
+//! The distribution of the time that one operation takes, given by some of its percentiles.
+//!
+//! A request draws a *deviate*: a number from the standard normal distribution, where 0 stands for
+//! the median. Between two given percentiles, the logarithm of the time is linear in the deviate;
+//! the first and the last segment are extrapolated. So two percentiles make a log-normal
+//! distribution, and every given percentile is met exactly. The time for the body comes on top.
 
 use std::collections::BTreeMap;
 
 use rand::Rng;
 use serde::Deserialize;
 
-use super::transfer::{self, Transfer};
+use super::transfer::{self, Transfer, TransferError};
 
 /// The percentiles that a model can give, by their key, with their standard normal deviates.
 const PERCENTILES: [(&str, f64); 11] = [
@@ -22,11 +24,12 @@ const PERCENTILES: [(&str, f64); 11] = [
     ("p95_ms", 1.644_854),
     ("p99_ms", P99),
     ("p999_ms", 3.090_232),
-    ("p9999_ms", FURTHEST),
+    ("p9999_ms", MAX_DEVIATE),
 ];
 
-/// Draws lie between the percentiles 0.01 and 99.99, since nothing is known of rarer times.
-const FURTHEST: f64 = 3.719_016;
+/// The largest deviate. Draws are kept between the percentiles 0.01 and 99.99, since nothing is
+/// known of rarer times.
+const MAX_DEVIATE: f64 = 3.719_016;
 
 /// The standard normal deviate of the 99th percentile.
 pub(super) const P99: f64 = 2.326_348;
@@ -54,32 +57,50 @@ struct Point {
     ln_ns: f64,
 }
 
+/// What is wrong with an operation's table.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum TimesError {
+    #[error("there is no key `{}`; there are {}", .0.escape_debug(), known_keys().join(", "))]
+    UnknownKey(String),
+    #[error("`{0}` must be a number from {MIN_MS} to {MAX_MS}")]
+    OutOfRange(&'static str),
+    #[error("`{key}` must not be below `{previous_key}`")]
+    Descending {
+        key: &'static str,
+        previous_key: &'static str,
+    },
+    #[error("must have `p50_ms` and another percentile")]
+    TooFewPercentiles,
+    #[error(transparent)]
+    Transfer(#[from] TransferError),
+}
+
+/// The keys that an operation's table may have.
+fn known_keys() -> Vec<&'static str> {
+    let percentiles = PERCENTILES.into_iter().map(|(key, _)| key);
+    percentiles.chain(transfer::KEYS).collect()
+}
+
 impl TryFrom<BTreeMap<String, f64>> for Times {
-    type Error = String;
+    type Error = TimesError;
 
     /// Reads one table of a model's file.
-    fn try_from(table: BTreeMap<String, f64>) -> Result<Self, String> {
-        let mut names = Vec::from(PERCENTILES.map(|(name, _)| name));
-        names.extend(transfer::KEYS);
-        if let Some(unknown) = table.keys().find(|key| !names.contains(&key.as_str())) {
-            let unknown = unknown.escape_debug();
-            return Err(format!(
-                "there is no key `{unknown}`; there are {}",
-                names.join(", ")
-            ));
+    fn try_from(table: BTreeMap<String, f64>) -> Result<Self, TimesError> {
+        let known = known_keys();
+        if let Some(unknown) = table.keys().find(|key| !known.contains(&key.as_str())) {
+            return Err(TimesError::UnknownKey(unknown.clone()));
         }
+
         let mut points = Vec::new();
         let mut previous_key = "";
         let mut previous_ms = MIN_MS;
         for (key, deviate) in PERCENTILES {
             let Some(&ms) = table.get(key) else { continue };
             if !(MIN_MS..=MAX_MS).contains(&ms) {
-                return Err(format!(
-                    "`{key}` must be a number from {MIN_MS} to {MAX_MS}"
-                ));
+                return Err(TimesError::OutOfRange(key));
             }
             if ms < previous_ms {
-                return Err(format!("`{key}` must not be below `{previous_key}`"));
+                return Err(TimesError::Descending { key, previous_key });
             }
             previous_key = key;
             previous_ms = ms;
@@ -89,7 +110,7 @@ impl TryFrom<BTreeMap<String, f64>> for Times {
             });
         }
         if !table.contains_key("p50_ms") || points.len() < 2 {
-            return Err("must have `p50_ms` and another percentile".to_owned());
+            return Err(TimesError::TooFewPercentiles);
         }
         Ok(Self {
             points,
@@ -101,7 +122,7 @@ impl TryFrom<BTreeMap<String, f64>> for Times {
 impl Times {
     /// The time at a standard normal deviate, in nanoseconds.
     pub(super) fn at_ns(&self, deviate: f64) -> u64 {
-        let deviate = deviate.clamp(-FURTHEST, FURTHEST);
+        let deviate = deviate.clamp(-MAX_DEVIATE, MAX_DEVIATE);
         let above = self.points.partition_point(|point| point.deviate < deviate);
         let upper = above.clamp(1, self.points.len() - 1);
         let left = self.points[upper - 1];
@@ -112,12 +133,12 @@ impl Times {
         ln_ns.exp().clamp(MIN_MS * 1e6, MAX_MS * 1e6).round() as u64
     }
 
-    /// The additional time for a body, in nanoseconds. The deviate is that of its request.
+    /// The additional time for a body, in nanoseconds, at the deviate that its request has drawn.
     pub(super) fn transfer_ns(&self, bytes: u64, deviate: f64) -> u64 {
         let Some(transfer) = &self.transfer else {
             return 0;
         };
-        let seconds = transfer.seconds(bytes, deviate.clamp(-FURTHEST, FURTHEST));
+        let seconds = transfer.seconds(bytes, deviate.clamp(-MAX_DEVIATE, MAX_DEVIATE));
         (seconds * 1e9) as u64
     }
 }
@@ -157,7 +178,10 @@ mod tests {
             seed: u64,
             // Eleven doublings stay below the longest time allowed.
             first_ms in 0.05_f64..20.0,
-            chosen in proptest::collection::vec((proptest::bool::ANY, 1.01_f64..2.0), PERCENTILES.len()),
+            chosen in proptest::collection::vec(
+                (proptest::bool::ANY, 1.01_f64..2.0),
+                PERCENTILES.len(),
+            ),
         ) {
             let mut ms = first_ms;
             let mut given = Vec::new();
@@ -172,7 +196,8 @@ mod tests {
             const DRAWS: usize = 20_000;
             let drawn: Vec<_> = (0..DRAWS).map(|_| times.at_ns(draw(&mut random))).collect();
             for (key, ms) in given {
-                let below = drawn.iter().filter(|ns| **ns as f64 <= ms * 1e6).count() as f64 / DRAWS as f64;
+                let count = drawn.iter().filter(|ns| **ns as f64 <= ms * 1e6).count();
+                let below = count as f64 / DRAWS as f64;
                 // Five standard deviations of a count, at least a few draws.
                 let allowed = 5.0 * (share(key) * (1.0 - share(key)) / DRAWS as f64).sqrt() + 5e-4;
                 prop_assert!((below - share(key)).abs() < allowed, "{key}: {below} of {times:?}");
@@ -196,8 +221,8 @@ mod tests {
                 .unwrap();
             assert_eq!(times.at_ns(deviate), (ms * 1e6) as u64, "{key}");
         }
-        assert_eq!(times.at_ns(9.0), times.at_ns(FURTHEST));
-        assert_eq!(times.at_ns(-9.0), times.at_ns(-FURTHEST));
+        assert_eq!(times.at_ns(9.0), times.at_ns(MAX_DEVIATE));
+        assert_eq!(times.at_ns(-9.0), times.at_ns(-MAX_DEVIATE));
         let factor = |from: f64, to: f64| times.at_ns(to) as f64 / times.at_ns(from) as f64;
         assert!((factor(1.5, 2.0) - factor(3.0, 3.5)).abs() < 1e-6);
         assert!((factor(-1.0, -0.5) - factor(-3.0, -2.5)).abs() < 1e-6);

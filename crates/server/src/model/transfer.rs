@@ -30,6 +30,21 @@ const MAX_FACTOR: Max = Max {
     text: "100",
 };
 
+/// What is wrong with the keys that describe a transfer.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum TransferError {
+    #[error("`{key}` needs `{needed}` too")]
+    MissingKey {
+        key: &'static str,
+        needed: &'static str,
+    },
+    #[error("`{key}` must be a number from 1 to {max}")]
+    OutOfRange {
+        key: &'static str,
+        max: &'static str,
+    },
+}
+
 /// The speeds at which a body is transferred.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Transfer {
@@ -44,7 +59,7 @@ pub(super) struct Transfer {
 
 impl Transfer {
     /// Reads the transfer from an operation's table; `None` if a body takes no time.
-    pub(super) fn read(table: &BTreeMap<String, f64>) -> Result<Option<Self>, String> {
+    pub(super) fn read(table: &BTreeMap<String, f64>) -> Result<Option<Self>, TransferError> {
         for (key, needed) in [
             (FIRST_BYTES, FIRST_SPEED),
             (FIRST_SPEED, FIRST_BYTES),
@@ -52,7 +67,7 @@ impl Transfer {
             (P99_FACTOR, SPEED),
         ] {
             if table.contains_key(key) && !table.contains_key(needed) {
-                return Err(format!("`{key}` needs `{needed}` too"));
+                return Err(TransferError::MissingKey { key, needed });
             }
         }
         let Some(bytes_per_second) = number(table, SPEED, MAX_BYTES)? else {
@@ -76,11 +91,15 @@ impl Transfer {
     }
 }
 
-/// The value of a key, if the table has it.
-fn number(table: &BTreeMap<String, f64>, key: &str, max: Max) -> Result<Option<f64>, String> {
+/// The value of a key, if the table has it. Fails unless the value is between 1 and `max`.
+fn number(
+    table: &BTreeMap<String, f64>,
+    key: &'static str,
+    max: Max,
+) -> Result<Option<f64>, TransferError> {
     let value = table.get(key).copied();
     if value.is_some_and(|value| !(1.0..=max.value).contains(&value)) {
-        return Err(format!("`{key}` must be a number from 1 to {}", max.text));
+        return Err(TransferError::OutOfRange { key, max: max.text });
     }
     Ok(value)
 }

@@ -1,4 +1,4 @@
-//! Who gets in, and what an answer says about the server.
+//! Which requests are authorized, and what an answer says about the server.
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;

@@ -8,7 +8,7 @@ use futures::future::join_all;
 use object_store::path::Path;
 use object_store::{Error, ObjectStore, PutMode, PutOptions, UpdateVersion};
 
-use super::{BUCKET, TestServer, on_both_stores, refusal};
+use super::{BUCKET, Payload, TestServer, on_both_stores, refusal};
 
 on_both_stores!(
     a_put_under_conditions,
@@ -69,7 +69,7 @@ async fn a_put_under_conditions(s: &TestServer) {
         .e_tag
         .unwrap();
     assert_eq!(s.get("key").await, Some(Bytes::from("3")));
-    // The same bytes are another write, and so another ETag.
+    // Writing the same bytes again gives a new ETag.
     assert_ne!(
         put("3").if_match("*").send().await.unwrap().e_tag.unwrap(),
         three
@@ -201,7 +201,7 @@ async fn compare_and_swap_loses_no_increment(s: &TestServer) {
 }
 
 async fn object_store_creates_and_updates(s: &TestServer) {
-    let store = s.object_store(true);
+    let store = s.object_store(Payload::Unsigned);
     let key = Path::from("key");
     let create = || PutOptions::from(PutMode::Create);
     let one = store.put_opts(&key, "1".into(), create()).await.unwrap();

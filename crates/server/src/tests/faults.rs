@@ -7,7 +7,7 @@ use tokio::net::TcpStream;
 use super::super::{Faults, Server};
 use super::{BUCKET, Config, TestServer, refusal, sdk};
 
-/// A server with these rules, whose client tries nothing twice.
+/// A server with these rules, whose client doesn't retry.
 pub(super) async fn with_rules(rules: &str) -> TestServer {
     let faults = Some(Faults::parse(rules).unwrap());
     TestServer::start(Config {
@@ -25,7 +25,7 @@ pub(super) fn counts(s: &TestServer) -> Vec<(u64, u64)> {
         .collect()
 }
 
-/// A PUT that gets no answer.
+/// Sends a PUT, and asserts that it gets no answer.
 async fn fails_to_put(s: &TestServer, key: &str, body: &'static str) {
     let put = s
         .sdk

@@ -107,7 +107,7 @@ async fn a_restart_keeps_all_objects() {
     assert_eq!(s.get("a/b").await, Some(Bytes::from("new")));
 }
 
-/// The states a killed server can leave, and one that only a power cut can.
+/// Covers the states that a killed server can leave, and one state that only a power cut leaves.
 #[tokio::test]
 async fn leftovers_of_a_killed_server_are_cleaned_up() {
     let s = TestServer::on_disk().await;

@@ -14,7 +14,7 @@ use super::{BUCKET, Config, TestServer, config, refusal, stopped_clock};
 
 pub(super) const MIB: usize = 1 << 20;
 
-/// A server of either kind with these limits.
+/// A server with these limits, in memory or on disk.
 pub(super) async fn with_limits(limits: Limits, on_disk: bool) -> TestServer {
     let dir = on_disk.then(|| tempfile::tempdir().unwrap());
     let path = dir.as_ref().map(|dir| dir.path().join("data"));
@@ -35,7 +35,7 @@ fn small() -> Limits {
     }
 }
 
-/// Path and query of a request that may be made without knowing the key.
+/// The path and query of a presigned request, which needs no secret key.
 pub(super) async fn presigned(s: &TestServer, method: &str) -> String {
     let config = PresigningConfig::expires_in(Duration::from_secs(600)).unwrap();
     let uri = match method {
@@ -66,9 +66,10 @@ async fn connect(s: &TestServer) -> TcpStream {
     TcpStream::connect(s.server.address).await.unwrap()
 }
 
-/// What is answered until the connection ends, however it does.
+/// Reads all that the server sends until the connection is closed or reset.
 pub(super) async fn answer(stream: &mut (impl AsyncRead + Unpin)) -> String {
-    let (mut answer, mut part) = (Vec::new(), [0; 4096]);
+    let mut answer = Vec::new();
+    let mut part = [0; 4096];
     while let Ok(length @ 1..) = stream.read(&mut part).await {
         answer.extend_from_slice(&part[..length]);
     }
@@ -222,13 +223,15 @@ async fn limits_the_size_of_headers() {
     s.put("key", "value").await;
 }
 
-/// The protocol crate would read the whole file of a form before it asks who sent it.
+/// By default, `s3s` would read the whole file of a form before it checks the signature.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_unsigned_form_upload_is_refused() {
     let s = TestServer::in_memory().await;
     let mut stream = connect(&s).await;
-    let head = "POST /bucket HTTP/1.1\r\nHost: x\r\nContent-Type: multipart/form-data; boundary=b\r\n\
-                Content-Length: 99999999999\r\n\r\n--b\r\nContent-Disposition: form-data; name=\"key\"\r\n\r\nkey\r\n\
+    let head = "POST /bucket HTTP/1.1\r\nHost: x\r\n\
+                Content-Type: multipart/form-data; boundary=b\r\n\
+                Content-Length: 99999999999\r\n\r\n--b\r\n\
+                Content-Disposition: form-data; name=\"key\"\r\n\r\nkey\r\n\
                 --b\r\nContent-Disposition: form-data; name=\"file\"; filename=\"f\"\r\n\r\n";
     stream.write_all(head.as_bytes()).await.unwrap();
     let mut sent = 0;

@@ -1,4 +1,4 @@
-//! Listings against a plain model.
+//! Compares listings with a simple model of what they should contain.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use object_store::path::Path;
 use proptest::prelude::*;
 use tokio::runtime::Runtime;
 
-use super::{BUCKET, TestServer, on_both_stores, refusal, unlimited};
+use super::{BUCKET, Payload, TestServer, on_both_stores, refusal, unlimited};
 use crate::listing::{Page, Position, Query, page};
 use crate::store::{Conditions, Recovered, Store};
 
@@ -130,7 +130,7 @@ async fn object_store_lists(s: &TestServer) {
         s.put(&format!("many/{i:04}"), "").await;
     }
     fill(s).await;
-    let store = s.object_store(true);
+    let store = s.object_store(Payload::Unsigned);
     let (many, offset) = (Path::from("many"), Path::from("many/0001"));
     let all: Vec<_> = store.list(Some(&many)).try_collect().await.unwrap();
     assert_eq!(all.len(), 1005);
@@ -236,7 +236,12 @@ proptest! {
         let mut position = if after.is_empty() { Position::Start } else { Position::Key(after) };
         let mut shown = Vec::new();
         loop {
-            let query = Query { prefix: &prefix, delimiter: delimiter.as_deref(), after: position, max_keys };
+            let query = Query {
+                prefix: &prefix,
+                delimiter: delimiter.as_deref(),
+                after: position,
+                max_keys,
+            };
             let page = page(&bucket.objects.read(), &query);
             let rows = rows(&page);
             prop_assert!(rows.len() <= max_keys);

@@ -1,6 +1,6 @@
-//! One suite over both stores, through real HTTP, with the two clients that matter: the AWS SDK and
-//! `object_store`. Tests that depend on time are in `simulated`, or use `stopped_clock` if they
-//! need real sockets.
+//! Tests of the server in memory and on disk, through real HTTP, with the AWS SDK and
+//! `object_store` as clients. Tests that depend on time are in `simulated`, or use `stopped_clock`
+//! if they need real sockets.
 
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
@@ -39,6 +39,13 @@ use super::{Config, Credentials, Server};
 
 const BUCKET: &str = "bucket";
 
+/// Whether a request's signature covers its body.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Payload {
+    Signed,
+    Unsigned,
+}
+
 /// A server with a bucket, and clients of it.
 struct TestServer {
     server: Server,
@@ -47,7 +54,7 @@ struct TestServer {
 }
 
 impl TestServer {
-    /// A server whose client tries nothing twice.
+    /// Starts a server, with a client that doesn't retry.
     async fn start(config: Config) -> Self {
         let server = Server::start(config).await.unwrap();
         Self {
@@ -88,12 +95,8 @@ impl TestServer {
         Self::in_dir(self.dir.unwrap()).await
     }
 
-    fn object_store(&self, unsigned_payload: bool) -> AmazonS3 {
-        object_store_at(
-            &self.server.endpoint(),
-            self.server.credentials(),
-            unsigned_payload,
-        )
+    fn object_store(&self, payload: Payload) -> AmazonS3 {
+        object_store_at(&self.server.endpoint(), self.server.credentials(), payload)
     }
 
     async fn put(&self, key: &str, body: impl Into<Bytes>) -> String {
@@ -140,14 +143,14 @@ fn client_options() -> ClientOptions {
         .with_connect_timeout_disabled()
 }
 
-fn object_store_at(endpoint: &str, credentials: &Credentials, unsigned_payload: bool) -> AmazonS3 {
+fn object_store_at(endpoint: &str, credentials: &Credentials, payload: Payload) -> AmazonS3 {
     AmazonS3Builder::new()
         .with_endpoint(endpoint)
         .with_bucket_name(BUCKET)
         .with_region("us-east-1")
         .with_access_key_id(&credentials.access_key)
         .with_secret_access_key(&credentials.secret_key)
-        .with_unsigned_payload(unsigned_payload)
+        .with_unsigned_payload(payload == Payload::Unsigned)
         .with_client_options(client_options())
         .build()
         .unwrap()
@@ -204,7 +207,7 @@ fn refusal<E: ProvideErrorMetadata>(error: &SdkError<E>) -> (u16, &str) {
     (status, error.code().unwrap_or_default())
 }
 
-/// Runs each test against a server of either kind.
+/// Runs each test against a server in memory and a server on disk.
 macro_rules! on_both_stores {
     ($($test:ident),* $(,)?) => {
         mod in_memory {

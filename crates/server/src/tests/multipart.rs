@@ -5,7 +5,7 @@ use bytes::Bytes;
 use object_store::path::Path;
 use object_store::{ObjectStoreExt, PutPayload};
 
-use super::{BUCKET, TestServer, on_both_stores, refusal};
+use super::{BUCKET, Payload, TestServer, on_both_stores, refusal};
 
 on_both_stores!(
     completes_a_multipart_upload,
@@ -213,7 +213,7 @@ async fn aborted_uploads_are_gone(s: &TestServer) {
 }
 
 async fn object_store_uploads(s: &TestServer) {
-    let store = s.object_store(false);
+    let store = s.object_store(Payload::Signed);
     let key = Path::from("key");
     let mut upload = store.put_multipart(&key).await.unwrap();
     upload

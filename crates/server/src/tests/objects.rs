@@ -1,4 +1,4 @@
-//! Objects and buckets: what goes in comes out.
+//! Writing, reading and deleting objects and buckets.
 
 use aws_sdk_s3::types::{Delete, MetadataDirective, ObjectIdentifier};
 use bytes::Bytes;
@@ -6,7 +6,7 @@ use object_store::path::Path;
 use object_store::{Attribute, GetOptions, ObjectStoreExt, PutOptions, PutPayload};
 use object_store::{GetRange, ObjectStore};
 
-use super::{BUCKET, TestServer, on_both_stores, refusal};
+use super::{BUCKET, Payload, TestServer, on_both_stores, refusal};
 
 on_both_stores!(
     creates_and_deletes_buckets,
@@ -86,8 +86,8 @@ async fn creates_and_deletes_buckets(s: &TestServer) {
 }
 
 async fn objects_of_many_sizes(s: &TestServer) {
-    for unsigned_payload in [true, false] {
-        let store = s.object_store(unsigned_payload);
+    for payload in [Payload::Unsigned, Payload::Signed] {
+        let store = s.object_store(payload);
         for size in [
             0,
             1,
@@ -193,11 +193,15 @@ async fn attributes_are_kept(s: &TestServer) {
     assert!(absent.into_service_error().is_not_found());
 
     let options = PutOptions::from_iter_attribute(Attribute::ContentType, "text/csv");
-    s.object_store(true)
+    s.object_store(Payload::Unsigned)
         .put_opts(&Path::from("csv"), "1,2".into(), options)
         .await
         .unwrap();
-    let got = s.object_store(true).get(&Path::from("csv")).await.unwrap();
+    let got = s
+        .object_store(Payload::Unsigned)
+        .get(&Path::from("csv"))
+        .await
+        .unwrap();
     assert_eq!(
         got.attributes
             .get(&Attribute::ContentType)
@@ -276,7 +280,7 @@ async fn ranges(s: &TestServer) {
             .unwrap_err();
         assert_eq!(refusal(&refused), (416, "InvalidRange"), "{key} {range}");
     }
-    let store = s.object_store(true);
+    let store = s.object_store(Payload::Unsigned);
     assert_eq!(
         store.get_range(&Path::from("key"), 3..9).await.unwrap(),
         body.slice(3..9)
@@ -417,7 +421,7 @@ async fn copies(s: &TestServer) {
         (404, "NoSuchKey")
     );
 
-    let store = s.object_store(true);
+    let store = s.object_store(Payload::Unsigned);
     store
         .rename(&Path::from("kept"), &Path::from("renamed"))
         .await
@@ -469,7 +473,10 @@ async fn deletes(s: &TestServer) {
         assert_eq!(s.get(key).await, None);
     }
     s.put("e", "e").await;
-    s.object_store(true).delete(&Path::from("e")).await.unwrap();
+    s.object_store(Payload::Unsigned)
+        .delete(&Path::from("e"))
+        .await
+        .unwrap();
     assert_eq!(s.get("e").await, None);
 }
 
@@ -602,7 +609,7 @@ async fn the_sdk_with_its_default_checksums(s: &TestServer) {
 
 async fn readers_see_whole_objects_while_they_are_replaced(s: &TestServer) {
     // This client takes less processor time than the SDK, and doesn't hash the bodies.
-    let client = s.object_store(true);
+    let client = s.object_store(Payload::Unsigned);
     let put = async |body: Vec<u8>| client.put(&"key".into(), body.into()).await.unwrap();
     // Small objects are replaced between a reader's look-up and its opening, large ones while it
     // reads.

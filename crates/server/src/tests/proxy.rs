@@ -15,13 +15,14 @@ use tokio::time::advance;
 
 use super::super::{Config, Faults, Limits, Server, Upstream};
 use super::{
-    BUCKET, TestServer, object_store_at, refusal, sdk, sdk_at, stopped_clock, without_retries,
+    BUCKET, Payload, TestServer, object_store_at, refusal, sdk, sdk_at, stopped_clock,
+    without_retries,
 };
 use crate::proxy::Forwarder;
 
 const IDLE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A proxy with these rules before a server, and a client of the proxy that tries nothing twice.
+/// A proxy with these rules in front of a server, and a client of the proxy that doesn't retry.
 async fn before(s: &TestServer, rules: Option<&str>) -> (Server, Client) {
     let proxy = proxy(&s.server.endpoint(), rules).await;
     let client = sdk_at(&proxy.endpoint(), s.server.credentials());
@@ -317,12 +318,9 @@ async fn everything_goes_through_a_proxy_unchanged() {
     done.multipart_upload(parts).send().await.unwrap();
     assert_eq!(s.get("parts").await.unwrap(), "part");
 
-    for unsigned_payload in [false, true] {
-        let store = object_store_at(&proxy.endpoint(), s.server.credentials(), unsigned_payload);
-        let (key, create) = (
-            Path::from(format!("os/{unsigned_payload}")),
-            PutMode::Create,
-        );
+    for payload in [Payload::Signed, Payload::Unsigned] {
+        let store = object_store_at(&proxy.endpoint(), s.server.credentials(), payload);
+        let (key, create) = (Path::from(format!("os/{payload:?}")), PutMode::Create);
         let create = || PutOptions::from(create.clone());
         store
             .put_opts(&key, PutPayload::from_static(b"value"), create())

@@ -1,5 +1,5 @@
-//! The store itself under threads: without a client's round trip between them, the windows that a
-//! missing lock would leave open are hit.
+//! Threads that call the store directly. Without a client's round trips, their calls come close
+//! enough together to expose a missing lock.
 
 use std::sync::{Arc, Barrier};
 use std::thread;
@@ -150,9 +150,9 @@ async fn a_read_that_races_an_overwrite_gets_the_new_object() {
         let writer = {
             let store = service.store.clone();
             tokio::task::spawn_blocking(move || {
-                (0..3000).for_each(|_| {
-                    drop(put(&store, BUCKET, "key", &Conditions::default()).unwrap())
-                });
+                for _ in 0..3000 {
+                    put(&store, BUCKET, "key", &Conditions::default()).unwrap();
+                }
             })
         };
         while !writer.is_finished() {

@@ -74,7 +74,7 @@ async fn a_slow_client_that_goes_on_is_served() {
     );
     stream.write_all(head.as_bytes()).await.unwrap();
     for _ in 0..20 {
-        // Slow as a whole, quick enough piece by piece.
+        // The whole transfer exceeds the idle timeout, but no single piece does.
         sleep(Duration::from_millis(799)).await;
         stream.write_all(b"x").await.unwrap();
     }
@@ -83,7 +83,7 @@ async fn a_slow_client_that_goes_on_is_served() {
     assert_eq!(s.get("key").await.unwrap(), "x".repeat(20));
 }
 
-/// A server of either kind that may hold so many MiB in memory.
+/// A server that may hold `mib` MiB in memory.
 async fn with_memory(mib: u64, on_disk: bool) -> TestServer {
     with_limits(
         Limits {
@@ -126,7 +126,7 @@ async fn limits_the_total_size_of_objects_in_memory() {
         4 * MIB,
         "what was there is still there"
     );
-    // Room is found again where something is overwritten or deleted.
+    // Overwriting or deleting an object frees its memory.
     put("second", MIB).await.unwrap();
     put("third", 4 * MIB).await.unwrap();
     s.sdk
@@ -201,7 +201,7 @@ async fn limits_the_total_size_of_unfinished_uploads() {
             .key("key")
             .upload_id(&first);
         abort.send().await.unwrap();
-        // The parts become the object, whose bytes are then in memory or not.
+        // The parts become the object, which takes memory unless the server is on disk.
         let done = CompletedPart::builder()
             .part_number(1)
             .e_tag(uploaded.e_tag().unwrap())

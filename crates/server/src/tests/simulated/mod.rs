@@ -57,7 +57,7 @@ fn connect(s: &TestServer) -> DuplexStream {
     s3mq_testkit::connect(s.server.address).unwrap()
 }
 
-/// Returns a function that tells the milliseconds since its last call, or at first since now.
+/// Returns a function that gives the milliseconds since its previous call, or since its creation.
 fn stopwatch() -> impl FnMut() -> u128 {
     let mut begun = Instant::now();
     move || {
