@@ -118,8 +118,8 @@ impl<T: LeaseState> Renewer<T> {
             let written = self.write(next).await;
             if is_released && written.is_ok() {
                 let key = &self.object.key;
-                tracing::debug!(%key, "released a lease");
                 self.status.end(CoreError::LeaseEnded(key.clone()));
+                tracing::debug!(%key, "released a lease");
             }
 
             let pause = if written.is_ok() {
@@ -164,8 +164,7 @@ impl<T: LeaseState> Renewer<T> {
 
         match outcome {
             Ok(WriteOutcome::Written(version)) => {
-                status.log_if_late(&object.key);
-                status.renewed(sent_ns, next.duration());
+                status.renewed(&object.key, sent_ns, next.duration());
                 self.record = next;
                 self.version = version;
                 Ok(())
@@ -245,15 +244,14 @@ struct LeaseStatus {
 
 impl LeaseStatus {
     /// Extends the lease after a successful write that was sent at `sent_ns`.
-    fn renewed(&self, sent_ns: u64, duration: Duration) {
+    fn renewed(&self, key: &Path, sent_ns: u64, duration: Duration) {
         let ends_ns = sent_ns + duration.as_nanos() as u64;
-        self.ends_ns.store(ends_ns, SeqCst);
+        let old_end_ns = self.ends_ns.swap(ends_ns, SeqCst);
         self.writes.fetch_add(1, SeqCst);
-    }
 
-    /// Logs a write that succeeded after the lease had run out, since the holder paused meanwhile.
-    fn log_if_late(&self, key: &Path) {
-        if let Some(late_ns) = boottime_ns().checked_sub(self.ends_ns.load(SeqCst)) {
+        // A holder pauses while its lease has run out, so a late renewal explains a delay. It is
+        // logged last, because a slow log would prolong that pause.
+        if let Some(late_ns) = boottime_ns().checked_sub(old_end_ns) {
             tracing::debug!(%key, late_ms = late_ns / 1_000_000, "renewed a lease late");
         }
     }
