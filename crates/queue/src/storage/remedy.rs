@@ -23,6 +23,18 @@ pub const RETRY_TIMEOUT: &str = "(the retry timeout)";
 
 /// A change of settings that removes the cause of an error. It displays as the advice that the
 /// error's message gives.
+///
+/// ```no_run
+/// # async fn f() -> Result<(), s3mq_queue::Error> {
+/// use s3mq_queue::{Queue, Remedy};
+///
+/// match Queue::open("orders").await {
+///     Ok(queue) => println!("connected to {}", queue.url()),
+///     Err(error) if error.remedy() == Some(Remedy::Bucket) => eprintln!("set AWS_S3_BUCKET"),
+///     Err(error) => return Err(error),
+/// }
+/// # Ok(()) }
+/// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Remedy {
