@@ -6,12 +6,16 @@ use std::fmt::Debug;
 use bytes::Bytes;
 
 use crate::data::columns::Layout;
-use crate::data::parquet_file::{self, Chunk};
+use crate::data::parquet_file::{self, Chunk, FileError};
 use crate::log::entry::{Entry, StoredFile, commit_of_end, commit_of_files};
 use crate::table::access::Access;
 
 /// Decodes a data file completely and returns its number of messages.
 pub fn decode(file: Bytes) -> Result<usize, String> {
+    count_messages(file).map_err(|error| error.to_string())
+}
+
+fn count_messages(file: Bytes) -> Result<usize, FileError> {
     const PART_BYTES: usize = 64 << 20;
     let mut decoder =
         parquet_file::open(file, None, &Layout::OURS.without_keys())?.decoder(0, PART_BYTES);
@@ -32,7 +36,9 @@ pub struct LogEntry(Entry);
 impl LogEntry {
     /// Parses an entry.
     pub fn parse(bytes: &[u8]) -> Result<Self, String> {
-        Entry::parse(bytes).map(Self)
+        Entry::parse(bytes)
+            .map(Self)
+            .map_err(|error| error.to_string())
     }
 
     /// The paths of the data files that the entry adds.
@@ -60,8 +66,11 @@ impl LogEntry {
     /// Whether a table with the entry's protocol and schema may be read, and whether it may be
     /// written to.
     pub fn check(&self) -> [Result<(), String>; 2] {
-        [Access::Read, Access::Write]
-            .map(|access| access.check_entry(self.0.protocol.as_ref(), self.0.metadata.as_ref()))
+        [Access::Read, Access::Write].map(|access| {
+            access
+                .check_entry(self.0.protocol.as_ref(), self.0.metadata.as_ref())
+                .map_err(|error| error.to_string())
+        })
     }
 
     /// The entry as s3mq would write it; `None` if s3mq makes no such commits.

@@ -6,7 +6,7 @@ use crate::lease::Lease;
 use crate::retention::{self, Maintained, RetentionOptions};
 use crate::storage::{self, Requests};
 use crate::table::checkpoint::{self, CheckpointOptions};
-use crate::table::{bench_lock, clean, ownership};
+use crate::table::{bench_lock, clean, marker, ownership};
 
 /// The result of making a checkpoint: the requests that were sent, and the error if it failed.
 pub type CheckpointAnswer = (Requests, Result<(), QueueError>);
@@ -50,7 +50,7 @@ pub async fn delete_tables(tables: &[Lake]) -> Result<(), QueueError> {
 /// Marks the directory of `lake` as made by s3mq. A directory without a table needs this before
 /// anything else is written there. Fails if the store fails.
 pub async fn mark_directory(lake: &Lake) -> Result<(), QueueError> {
-    Ok(ownership::mark_directory(&lake.inner).await?)
+    Ok(marker::mark_directory(&lake.inner).await?)
 }
 
 /// Checks that everything below the prefix of `lake` was made by s3mq, and that the `directories`
@@ -72,7 +72,7 @@ pub struct Owned {
 /// Finds what s3mq made in the directory of `lake` and, if `nested`, in the directories below it.
 /// Fails with [`QueueError::Foreign`] if there are too many other objects to look through.
 pub async fn find_owned(lake: &Lake, nested: bool) -> Result<Owned, QueueError> {
-    let (tables, foreign) = ownership::find_owned(&lake.inner, nested).await?;
+    let ownership::Owned { tables, foreign } = ownership::find_owned(&lake.inner, nested).await?;
     let tables = tables
         .into_iter()
         .map(|(inner, objects)| (Lake::wrap(inner), objects));

@@ -247,7 +247,7 @@ impl Fetch {
 
         let decoded = match part {
             Ok(decoded) => decoded,
-            Err(problem) => return Ok(Err(problem)),
+            Err(error) => return Ok(Err(error.to_string())),
         };
         if let Some(mismatch) = &decoded.mismatch {
             let version = self.next.version;
@@ -298,7 +298,7 @@ impl Fetch {
         let (opened, took_us) = offload(opening_bytes, open).await?;
         let opened = match opened {
             Ok(opened) => opened.in_partition(&self.add.partition_values),
-            Err(problem) => return Ok(Err(problem)),
+            Err(error) => return Ok(Err(error.to_string())),
         };
         if let Some(stamps) = &mut self.add.stamps
             && stamps.handed_over.is_empty()

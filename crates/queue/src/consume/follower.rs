@@ -19,6 +19,7 @@ use super::tail::Tail;
 use crate::error::CoreError;
 use crate::log::entry::{Add, EndOfStream, Entry};
 use crate::log::lake::Lake;
+use crate::table::live_files::TimedFile;
 use crate::table::replay::Replay;
 
 /// If a version has more files than this, the further files are fetched like a backlog. All files
@@ -105,7 +106,7 @@ pub(super) struct Follower {
 
 /// The data files of a snapshot with their times, and the streams that ended before it.
 pub(super) struct Snapshot {
-    pub files: Vec<(i64, Add)>,
+    pub files: Vec<TimedFile>,
     pub ends: Vec<EndOfStream>,
 }
 
@@ -174,11 +175,11 @@ impl Follower {
         );
         // The origins are removed, so that nobody checks sequence numbers in a snapshot. Compacted
         // files have no origin, so the numbers of the other files would seem to have gaps.
-        let files = files.into_iter().map(|(time_ms, add)| CommittedFile {
-            committed_ms: add.origin.is_some().then_some(time_ms),
+        let files = files.into_iter().map(|file| CommittedFile {
+            committed_ms: file.add.origin.is_some().then_some(file.modified_ms),
             add: Add {
                 origin: None,
-                ..add
+                ..file.add
             },
         });
         self.fetch(first, files.collect(), None).await?;

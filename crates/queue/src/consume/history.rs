@@ -110,7 +110,7 @@ impl History {
             let files = timed_live_files(lake, table.version).await?;
             history.is_cut = files
                 .iter()
-                .any(|(_, file)| !history.added.contains(&file.path));
+                .any(|file| !history.added.contains(&file.add.path));
         }
         let removed = stream::iter(std::mem::take(&mut history.removed));
         let is_vacuumed = removed

@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::time::SystemTime;
 
 use arrow_array::{Array, RecordBatch};
+use arrow_schema::ArrowError;
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::dead_letter::DeadLetter;
@@ -91,7 +92,7 @@ impl ReceivedBatch {
     }
 
     /// Keeps only the messages with these indexes, which must ascend.
-    pub(crate) fn select(self, numbers: Vec<u32>) -> Result<Self, String> {
+    pub(crate) fn select(self, numbers: Vec<u32>) -> Result<Self, ArrowError> {
         if numbers.len() == self.len() {
             return Ok(self);
         }
@@ -246,7 +247,7 @@ impl<'a> BatchPart<'a> {
 
     /// Copies the messages into a batch that holds `permit` and keeps nothing of their file in
     /// memory.
-    pub(crate) fn copy(&self, permit: OwnedSemaphorePermit) -> Result<ReceivedBatch, String> {
+    pub(crate) fn copy(&self, permit: OwnedSemaphorePermit) -> Result<ReceivedBatch, ArrowError> {
         let position = self.batch.position_of(self.messages.start);
         let before = position.message - self.batch.position.message;
         let chunks = self

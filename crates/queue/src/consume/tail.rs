@@ -29,7 +29,8 @@ use crate::log::backlog::{Backlog, MIN_BACKLOG};
 use crate::log::cleaned::held_no_message;
 use crate::log::entry::{Entry, Metadata, Protocol};
 use crate::log::lake::Lake;
-use crate::table::access::{Access, is_created_by_s3mq};
+use crate::log::requests::PolledEntry;
+use crate::table::access::{Access, creator_of};
 use crate::table::commit::TIP_MAY_BE_STALE;
 use crate::table::identity::{check_entry, has_table, refuse_replaced};
 use crate::table::reading::Reading;
@@ -198,7 +199,10 @@ impl Tail {
 
             let version = self.next;
             let at_ns = monotonic_ns();
-            let (answer, was_overtaken) = match self.lake.poll_entry(version).await {
+            let PolledEntry {
+                bytes: answer,
+                was_overtaken,
+            } = match self.lake.poll_entry(version).await {
                 Ok(answer) => answer,
                 Err(error) => return Err(self.unreadable_error(version, error).await),
             };
@@ -274,8 +278,7 @@ impl Tail {
         self.check_at = Instant::now() + self.idle_after;
         self.probed = 0;
 
-        let entry =
-            Entry::parse(&bytes).map_err(|detail| CoreError::BadEntry { version, detail })?;
+        let entry = Entry::parse_version(version, &bytes)?;
         self.check_table(version, &entry).await?;
         // Only versions after `opened` can change the protocol and the schema. Both were checked
         // when the table was opened, and an older schema may even lack the column `data`. If a
@@ -306,10 +309,9 @@ impl Tail {
         if self.lake.table_id().is_none() {
             // The table didn't exist when the consumer was opened.
             match &entry.metadata {
-                Some(table) => {
-                    self.lake
-                        .found_table(&table.id, is_created_by_s3mq(table), version)?
-                }
+                Some(table) => self
+                    .lake
+                    .found_table(&table.id, creator_of(table), version)?,
                 None => drop(crate::table::open::open(&self.lake).await),
             }
         } else if entry.table_id.is_none() && pause > TIP_MAY_BE_STALE {
@@ -476,7 +478,7 @@ impl Tail {
         versions.sort_unstable();
         versions.dedup();
         let is_there = |version| async move {
-            let (entry, _) = lake.poll_entry(version).await?;
+            let entry = lake.poll_entry(version).await?.bytes;
             Ok::<_, CoreError>(entry.is_some().then_some(version))
         };
         let found = stream::iter(versions)

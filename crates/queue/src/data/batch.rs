@@ -83,7 +83,10 @@ impl Batch {
 
     /// An empty batch for rows of this schema, or else for bytes.
     pub(crate) fn new(schema: Option<&Schema>) -> Self {
-        schema.map_or_else(Self::default, Self::with_schema)
+        match schema {
+            Some(schema) => Self::with_schema(schema),
+            None => Self::default(),
+        }
     }
 
     /// An empty batch for a producer that was opened [with this
@@ -122,7 +125,8 @@ impl Batch {
         }
     }
 
-    /// An empty batch for messages like these, and about as many.
+    /// An empty batch of the same kind. A batch of bytes gets capacity for as many messages as this
+    /// one has, and for an eighth more bytes, up to `max_bytes`.
     pub(crate) fn successor(&self, max_bytes: usize) -> Self {
         match self.schema() {
             Some(schema) => Self::with_schema(schema),

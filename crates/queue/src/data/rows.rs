@@ -16,7 +16,8 @@ const BYTES_PER_ARRAY: usize = 384;
 #[derive(Clone, Debug)]
 pub(crate) struct Rows(pub RecordBatch);
 
-// Arrays are immutable; only their trait object doesn't say so.
+// A panic can't leave an array half changed, because arrays are immutable. The compiler doesn't see
+// that through `dyn Array`.
 impl UnwindSafe for Rows {}
 impl RefUnwindSafe for Rows {}
 
@@ -25,10 +26,10 @@ impl Rows {
     pub(crate) fn copy(&self, rows: Range<usize>) -> Self {
         let indexes = UInt32Array::from_iter_values(rows.start as u32..rows.end as u32);
         // This can't fail, since a subset of the rows can't overflow an array.
-        Self(
-            take_record_batch(&self.0, &indexes)
-                .unwrap_or_else(|_| self.0.slice(rows.start, rows.len())),
-        )
+        match take_record_batch(&self.0, &indexes) {
+            Ok(copy) => Self(copy),
+            Err(_) => Self(self.0.slice(rows.start, rows.len())),
+        }
     }
 
     pub(crate) fn json(&self, rows: Range<usize>) -> JsonRows {
@@ -44,13 +45,9 @@ impl Rows {
 
     /// The fixed memory cost of a copy in bytes, however few rows it has.
     pub(crate) fn overhead_bytes(&self) -> usize {
-        BYTES_PER_ARRAY
-            * self
-                .0
-                .columns()
-                .iter()
-                .map(|column| leaves(column.data_type()))
-                .sum::<usize>()
+        let columns = self.0.columns().iter();
+        let arrays: usize = columns.map(|column| leaves(column.data_type())).sum();
+        BYTES_PER_ARRAY * arrays
     }
 }
 
@@ -78,9 +75,9 @@ pub(crate) fn count_within(
     while fit + 1 < too_many {
         let middle = fit.midpoint(too_many);
         if bytes(middle) <= max_bytes {
-            fit = middle
+            fit = middle;
         } else {
-            too_many = middle
+            too_many = middle;
         }
     }
     fit

@@ -40,7 +40,9 @@ pub struct Stamps {
 impl ProducerStamps {
     /// The stamps of the messages from index `first` on.
     pub(crate) fn skip(mut self, first: u64) -> Self {
-        let runs_before = self.handed_over.partition_point(|run| run.0 <= first);
+        let runs_before = self
+            .handed_over
+            .partition_point(|&(index, _)| index <= first);
         self.handed_over.drain(..runs_before.saturating_sub(1));
         for (index, _) in &mut self.handed_over {
             *index = index.saturating_sub(first);
@@ -94,15 +96,22 @@ pub(crate) fn write_runs(runs: &[(u64, i64)], sealed_us: i64, text: &mut String)
 
 /// Reads what [`write_runs`] wrote.
 pub(crate) fn parse_runs(text: &str, sealed_us: i64) -> Option<Vec<(u64, i64)>> {
-    let run = |run: &str| {
-        let (index, us) = run.split_once(':')?;
-        Some((
-            index.parse().ok()?,
-            sealed_us.checked_add(us.parse().ok()?)?,
-        ))
-    };
-    let runs: Vec<(u64, i64)> = text.split(',').map(run).collect::<Option<_>>()?;
-    (runs[0].0 == 0 && runs.is_sorted_by(|a, b| a.0 < b.0)).then_some(runs)
+    let mut runs: Vec<(u64, i64)> = Vec::new();
+    for run in text.split(',') {
+        let (index, offset_us) = run.split_once(':')?;
+        let index: u64 = index.parse().ok()?;
+        let time_us = sealed_us.checked_add(offset_us.parse().ok()?)?;
+
+        let is_in_order = match runs.last() {
+            None => index == 0,
+            Some(&(previous_index, _)) => index > previous_index,
+        };
+        if !is_in_order {
+            return None;
+        }
+        runs.push((index, time_us));
+    }
+    Some(runs)
 }
 
 #[cfg(test)]

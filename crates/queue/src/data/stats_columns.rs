@@ -34,11 +34,15 @@ impl StatsColumns {
             Some("-1") => usize::MAX,
             Some(count) => count.parse().unwrap_or(0),
         };
-        let mut left = 0..count;
-        Self::choose(&schema, &[], &mut |_| left.next().is_some())
+        let mut columns_seen = 0;
+        Self::choose(&schema, &[], &mut |_| {
+            columns_seen += 1;
+            columns_seen <= count
+        })
     }
 
-    /// `is_chosen` gets the path of each column that isn't a struct, in lower case.
+    /// Chooses among the fields of the struct at the path `parent`. `is_chosen` gets the path of
+    /// each column that isn't a struct, in lower case.
     fn choose(
         of_struct: &Declared,
         parent: &[String],
@@ -59,10 +63,16 @@ impl StatsColumns {
         Self(chosen)
     }
 
+    /// Whether the column at this path has statistics.
     pub(crate) fn contains(&self, path: &[&str]) -> bool {
-        path.iter()
-            .try_fold(self, |columns, name| columns.0.get(*name))
-            .is_some()
+        let mut columns = self;
+        for name in path {
+            let Some(fields) = columns.0.get(*name) else {
+                return false;
+            };
+            columns = fields;
+        }
+        true
     }
 
     /// The `stats` of an `add` without the excluded columns; `None` if `stats` can't be parsed. A
@@ -70,9 +80,8 @@ impl StatsColumns {
     pub(crate) fn restrict(&self, stats: &str) -> Option<String> {
         let mut sections: Object = serde_json::from_str(stats).ok()?;
         for name in ["minValues", "maxValues", "nullCount"] {
-            if let Some(kept) = sections
-                .remove(name)
-                .and_then(|section| self.restrict_struct(&section))
+            if let Some(section) = sections.remove(name)
+                && let Some(kept) = self.restrict_struct(&section)
             {
                 sections.insert(name.to_owned(), kept);
             }

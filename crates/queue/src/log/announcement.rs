@@ -16,19 +16,20 @@ pub(crate) const DIRECTORY: &str = "batches";
 
 /// How many versions share a directory. With fewer, more commits would need a LIST of two
 /// directories.
-const VERSIONS_A_DIRECTORY: u64 = 128;
+const VERSIONS_PER_DIRECTORY: u64 = 128;
 
+/// The directory of the files that were announced after this version.
 fn directory(version: u64) -> String {
-    format!(
-        "{DIRECTORY}/{:020}",
-        version - version % VERSIONS_A_DIRECTORY + (VERSIONS_A_DIRECTORY - 1)
-    )
+    let first_version = version - version % VERSIONS_PER_DIRECTORY;
+    let last_version = first_version + (VERSIONS_PER_DIRECTORY - 1);
+    format!("{DIRECTORY}/{last_version:020}")
 }
 
 /// The directories of the files that were announced after these versions.
 pub(crate) fn directories(versions: &RangeInclusive<u64>) -> impl Iterator<Item = String> + use<> {
-    let numbers = versions.start() / VERSIONS_A_DIRECTORY..=versions.end() / VERSIONS_A_DIRECTORY;
-    numbers.map(|number| directory(number * VERSIONS_A_DIRECTORY))
+    let numbers =
+        versions.start() / VERSIONS_PER_DIRECTORY..=versions.end() / VERSIONS_PER_DIRECTORY;
+    numbers.map(|number| directory(number * VERSIONS_PER_DIRECTORY))
 }
 
 /// The directory of the table in which `key` announces a file; `None` if it announces none.
@@ -61,8 +62,8 @@ impl After {
         }
     }
 
-    /// How a producer names its table if its files must not be committed after its end of stream.
-    /// Releases that don't know that rule take such files for files of another table.
+    /// The form of `table` that a producer uses if its files must not be committed after its end of
+    /// stream. Releases without this rule see another table's id, and leave the files alone.
     pub(crate) fn fenceable(table: u32) -> u32 {
         !table
     }

@@ -76,7 +76,9 @@ async fn look_for_the_end(lake: Lake, mut end: u64, found: watch::Sender<u64>) {
     while stride >= MIN_BACKLOG
         && let Some(further) = end.checked_add(stride)
     {
-        if let Ok((Some(_), _)) = lake.poll_entry(further - 1).await {
+        if let Ok(polled) = lake.poll_entry(further - 1).await
+            && polled.bytes.is_some()
+        {
             end = further;
             found.send_replace(end);
         } else {

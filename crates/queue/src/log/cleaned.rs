@@ -1,7 +1,8 @@
 //! What is known of versions that retention has deleted. Before retention cuts the log, it writes a
 //! note beside the table, which answers two questions of consumers:
 //!
-//! - Did retention make the cut? Then the older messages have expired. Another client keeps them.
+//! - Did retention make the cut? Then the older messages have expired. If another client made it,
+//!   the table still has those messages.
 //! - Which versions before the cut held no messages? A consumer that has every message may still be
 //!   some versions behind, because of ends of streams, expiries and compactions.
 //!
@@ -25,13 +26,15 @@ struct Note {
     without_messages: RangeInclusive<u64>,
 }
 
-/// The versions of the bound table that the note names.
-async fn noted(lake: &Lake) -> Result<Option<RangeInclusive<u64>>, CoreError> {
-    let bytes = lake.read_file_twice(&lake.prefix().join(CLEANED)).await?;
-    let note = bytes.and_then(|bytes| serde_json::from_slice::<Note>(&bytes).ok());
-    Ok(note
-        .filter(|note| Some(&*note.table) == lake.table_id())
-        .map(|note| note.without_messages))
+/// The versions without messages that the note names; `None` if the bound table has no note.
+async fn read_note(lake: &Lake) -> Result<Option<RangeInclusive<u64>>, CoreError> {
+    if let Some(bytes) = lake.read_file_twice(&lake.prefix().join(CLEANED)).await?
+        && let Ok(note) = serde_json::from_slice::<Note>(&bytes)
+        && lake.table_id() == Some(note.table.as_str())
+    {
+        return Ok(Some(note.without_messages));
+    }
+    Ok(None)
 }
 
 /// Whether these deleted versions are known to have held no message.
@@ -39,15 +42,16 @@ pub(crate) async fn held_no_message(
     lake: &Lake,
     gone: &RangeInclusive<u64>,
 ) -> Result<bool, CoreError> {
-    Ok(noted(lake)
-        .await?
-        .is_some_and(|empty| empty.contains(gone.start()) && empty.contains(gone.end())))
+    let Some(empty) = read_note(lake).await? else {
+        return Ok(false);
+    };
+    Ok(empty.contains(gone.start()) && empty.contains(gone.end()))
 }
 
 /// Whether all versions before `oldest` are known to have outlived the retention. Releases up to
 /// 0.1.6 don't note every cut.
 pub(crate) async fn has_expired_before(lake: &Lake, oldest: u64) -> Result<bool, CoreError> {
-    let noted = noted(lake).await?;
+    let noted = read_note(lake).await?;
     Ok(noted.is_some_and(|versions| oldest <= versions.end().saturating_add(1)))
 }
 
@@ -73,7 +77,7 @@ pub(crate) async fn note_before(lake: &Lake, oldest: u64, cut: u64) -> Result<()
     };
     // If none of these versions holds a message, they continue the range of the previous note.
     if first == oldest
-        && let Some(earlier) = noted(lake).await?
+        && let Some(earlier) = read_note(lake).await?
         && earlier.end() + 1 >= oldest
     {
         first = first.min(*earlier.start());

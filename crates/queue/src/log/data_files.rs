@@ -18,13 +18,11 @@ const END_BYTES: u64 = 64 << 10;
 
 /// The name of an epoch's file that begins with this sequence number.
 pub(crate) fn predictable_name(by: ProducerEpoch, first_seq: u64) -> String {
-    // An odd factor gives each number another start of the name, which spreads the keys over S3's
-    // partitions.
+    // Multiplying by an odd factor gives each sequence number a name that begins differently, which
+    // spreads the keys over S3's partitions.
+    let scrambled_seq = first_seq.wrapping_mul(0x9e37_79b9_7f4a_7c15);
     let (high, low) = by.epoch.as_u64_pair();
-    name(Uuid::from_u64_pair(
-        high ^ first_seq.wrapping_mul(0x9e37_79b9_7f4a_7c15),
-        low,
-    ))
+    name(Uuid::from_u64_pair(high ^ scrambled_seq, low))
 }
 
 pub(crate) fn name(id: Uuid) -> String {
@@ -38,10 +36,10 @@ pub(crate) async fn store_again_if_old(
     files: &mut [StoredFile],
 ) -> Result<(), CoreError> {
     for file in files {
-        let Some((body, sent_ns)) = &mut file.upload else {
+        let Some(upload) = &mut file.upload else {
             continue;
         };
-        let age = Duration::from_nanos(boottime_ns() - *sent_ns);
+        let age = Duration::from_nanos(boottime_ns() - upload.sent_ns);
         if age > MIN_DELETED_FILE_RETENTION / 2 {
             tracing::debug!(
                 path = file.path,
@@ -49,8 +47,8 @@ pub(crate) async fn store_again_if_old(
                 "storing an old uncommitted file again"
             );
             file.path = name(random::id());
-            *sent_ns = boottime_ns();
-            lake.write_file(&file.path, body.clone()).await?;
+            upload.sent_ns = boottime_ns();
+            lake.write_file(&file.path, upload.body.clone()).await?;
         }
     }
     Ok(())
@@ -58,10 +56,10 @@ pub(crate) async fn store_again_if_old(
 
 /// Drops the statistics of the columns that the table excludes.
 pub(crate) fn restrict_stats(lake: &Lake, files: &mut [StoredFile]) {
-    for StoredFile { stats, .. } in files {
-        *stats = stats
-            .as_ref()
-            .and_then(|stats| lake.stats_columns().restrict(stats));
+    for file in files {
+        if let Some(stats) = &file.stats {
+            file.stats = lake.stats_columns().restrict(stats);
+        }
     }
 }
 

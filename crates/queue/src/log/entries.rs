@@ -39,12 +39,12 @@ pub(crate) struct ReadEntry {
 }
 
 impl ReadEntry {
+    /// Parses the entry; `None` if it doesn't exist.
     pub(crate) fn parse(&self) -> Result<Option<Entry>, CoreError> {
-        let entry = self.bytes.as_deref().map(Entry::parse).transpose();
-        entry.map_err(|detail| CoreError::BadEntry {
-            version: self.version,
-            detail,
-        })
+        match &self.bytes {
+            Some(bytes) => Entry::parse_version(self.version, bytes).map(Some),
+            None => Ok(None),
+        }
     }
 }
 
@@ -56,6 +56,7 @@ pub(crate) struct Entries<I = Range<u64>> {
     /// The versions that aren't requested yet.
     versions: I,
     requested: VecDeque<JoinHandle<Result<ReadEntry, CoreError>>>,
+    /// How many entries are requested beyond the next one.
     ahead: usize,
 }
 
@@ -76,19 +77,18 @@ impl<I: Iterator<Item = u64>> Entries<I> {
             && let Some(version) = self.versions.next()
         {
             let lake = self.lake.clone();
-            self.requested.push_back(tokio::spawn(
-                async move { read_twice(&lake, version).await },
-            ));
+            let request = tokio::spawn(async move { read_twice(&lake, version).await });
+            self.requested.push_back(request);
         }
         let Some(first) = self.requested.front_mut() else {
             return Ok(None);
         };
-        let was_waiting = first.is_finished();
+        let was_ready = first.is_finished();
         let read = first.await;
         self.requested.pop_front();
         let read = read??;
 
-        if was_waiting && read.asked.elapsed() > TOO_EARLY {
+        if was_ready && read.asked.elapsed() > TOO_EARLY {
             self.ahead = self.ahead.saturating_sub(1);
         } else {
             self.ahead += 1;
@@ -115,6 +115,7 @@ impl<I> Drop for Entries<I> {
     }
 }
 
+/// GETs an entry, and once more if it is missing, since a single 404 may be wrong.
 async fn read_twice(lake: &Lake, version: u64) -> Result<ReadEntry, CoreError> {
     match lake.read_backlog_entry(version).await? {
         ReadEntry { bytes: None, .. } => lake.read_backlog_entry(version).await,

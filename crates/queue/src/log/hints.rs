@@ -1,5 +1,5 @@
-//! What the store's notifications say about the log, and whether they can be relied on: they must
-//! have named the last versions no later than those were read.
+//! What the store's notifications say about the log, and whether they can be relied on. They are
+//! reliable if the notification of each recent version had arrived by the time its entry was read.
 
 use tokio::sync::mpsc;
 
@@ -8,7 +8,8 @@ use crate::log::lake::Lake;
 use crate::storage::{Created, Prefix};
 
 /// After a failure, notifications must be in time for this many versions in a row. One isn't
-/// enough: the event that fills a proxy's buffer is in time.
+/// enough, because a proxy that buffers events still passes on the last event of each buffer in
+/// time.
 const PROBATION: u32 = 3;
 
 #[derive(Debug)]
@@ -16,11 +17,12 @@ pub(crate) struct Hints {
     events: mpsc::Receiver<Created>,
     /// The start of the keys of the log.
     log: String,
-    /// The first and the highest version that was named.
+    /// The first version that a notification has named.
     first: Option<u64>,
+    /// The highest version that a notification has named.
     latest: Option<u64>,
     /// How many more versions must be named in time.
-    unproven: u32,
+    probation_left: u32,
     has_failed: bool,
 }
 
@@ -36,18 +38,22 @@ impl Hints {
             log,
             first: None,
             latest: None,
-            unproven: 1,
+            probation_left: 1,
             has_failed: false,
         }
     }
 
     pub(crate) fn are_reliable(&self) -> bool {
-        self.unproven == 0
+        self.probation_left == 0
     }
 
-    /// Waits until `version` or a later one is named; for ever without notifications. `other` gets
-    /// the objects that are written meanwhile. Cancel safe.
-    pub(crate) async fn wait_for_version(&mut self, version: u64, mut other: impl FnMut(Created)) {
+    /// Waits until a notification names `version` or a later version. Without notifications, it
+    /// waits for ever. `on_other_object` is called for new objects outside the log. Cancel safe.
+    pub(crate) async fn wait_for_version(
+        &mut self,
+        version: u64,
+        mut on_other_object: impl FnMut(Created),
+    ) {
         while self.latest < Some(version) {
             let Some(created) = self.events.recv().await else {
                 return std::future::pending().await;
@@ -57,13 +63,14 @@ impl Hints {
                     self.latest = self.latest.max(version_of_entry(name));
                     self.first = self.first.or(self.latest);
                 }
-                None => other(created),
+                None => on_other_object(created),
             }
         }
     }
 
     /// Notes that `version` was read. Returns whether it had been named by then.
     pub(crate) fn found(&mut self, version: u64) -> bool {
+        // Take in the notifications that have arrived, without waiting for more.
         let named = tokio::task::unconstrained(self.wait_for_version(version, drop));
         let is_named = futures::FutureExt::now_or_never(named).is_some();
         if !is_named {
@@ -77,10 +84,10 @@ impl Hints {
         }
 
         if self.latest == Some(version) {
-            if self.unproven == 1 {
+            if self.probation_left == 1 {
                 tracing::debug!(log = self.log, version, "notifications arrive in time");
             }
-            self.unproven = self.unproven.saturating_sub(1);
+            self.probation_left = self.probation_left.saturating_sub(1);
         }
         self.first <= Some(version)
     }
@@ -99,7 +106,7 @@ impl Hints {
                 "a notification was late or wrong, so the log is polled"
             );
         }
-        self.unproven = PROBATION;
+        self.probation_left = PROBATION;
         self.has_failed = true;
     }
 }
@@ -108,24 +115,21 @@ impl Hints {
 mod tests {
     use super::*;
 
-    /// Reads versions 0, 1, … after the events that are given for each. Returns when the hints were
-    /// reliable.
+    /// Reads the versions from 0 on, each after the notifications that `events` has for it. The
+    /// result has a `+` for each version after which the hints were reliable, and otherwise a `-`.
     fn reliable(events: &[&[u64]]) -> String {
         let (sender, receiver) = mpsc::channel(9);
         let mut hints = Hints::of(receiver, "log/".to_owned());
-        let read = |(version, named): (u64, &&[u64])| {
-            for named in *named {
-                sender
-                    .try_send(Created {
-                        key: format!("log/{named:020}.json").into(),
-                        size: 1,
-                    })
-                    .unwrap();
+        let mut result = String::new();
+        for (version, named_versions) in (0..).zip(events) {
+            for named in *named_versions {
+                let key = format!("log/{named:020}.json").into();
+                sender.try_send(Created { key, size: 1 }).unwrap();
             }
             hints.found(version);
-            if hints.are_reliable() { '+' } else { '-' }
-        };
-        (0..).zip(events).map(read).collect()
+            result.push(if hints.are_reliable() { '+' } else { '-' });
+        }
+        result
     }
 
     #[test]

@@ -50,6 +50,7 @@ struct Part {
 }
 
 impl Part {
+    /// Answers a GET of a range; `None` unless this part has the whole range.
     fn get(&self, location: &Path, range: &Range<u64>) -> Option<GetResult> {
         if *location != self.meta.location {
             return None;
@@ -88,33 +89,38 @@ impl KeptLog {
         self.kept.lock().by_version.get(&version).cloned()
     }
 
-    /// The first range that is requested is taken for the end of its file.
+    /// GETs a range of a checkpoint, from the kept end if possible. The first range that the kernel
+    /// requests is assumed to be the end of the file.
     async fn get_checkpoint_range(&self, location: &Path, range: Range<u64>) -> Result<GetResult> {
-        let get = |range| {
-            self.inner
-                .get_opts(location, GetOptions::new().with_range(Some(range)))
-        };
-        let fetch_end = || async {
-            let object = get(range.end.saturating_sub(CHECKPOINT_END_BYTES)..range.end).await?;
-            Result::<_>::Ok(Part {
-                meta: object.meta.clone(),
-                start: object.range.start,
-                bytes: object.bytes().await?,
-            })
-        };
-        let end = self.checkpoint.get_or_try_init(fetch_end).await?;
-        match end.get(location, &range) {
-            Some(kept) => Ok(kept),
-            None => get(range).await,
+        let end = self
+            .checkpoint
+            .get_or_try_init(|| self.fetch_checkpoint_end(location, range.end))
+            .await?;
+        if let Some(kept) = end.get(location, &range) {
+            return Ok(kept);
         }
+        let options = GetOptions::new().with_range(Some(range));
+        self.inner.get_opts(location, options).await
     }
 
+    async fn fetch_checkpoint_end(&self, location: &Path, size: u64) -> Result<Part> {
+        let range = size.saturating_sub(CHECKPOINT_END_BYTES)..size;
+        let options = GetOptions::new().with_range(Some(range));
+        let object = self.inner.get_opts(location, options).await?;
+        Ok(Part {
+            meta: object.meta.clone(),
+            start: object.range.start,
+            bytes: object.bytes().await?,
+        })
+    }
+
+    /// GETs an entry, and keeps it if there is room.
     async fn fetch(&self, location: &Path, version: u64) -> Result<ReadEntry> {
         let asked = BootInstant::now();
         let object = self.inner.get_opts(location, GetOptions::default()).await?;
         let written_ms = object.meta.last_modified.timestamp_millis();
-        // A copy, since the body may be a slice of a larger buffer and would keep all of it in
-        // memory.
+        // The body is copied, since it may be a slice of a larger buffer and would keep all of that
+        // buffer in memory.
         let bytes = Bytes::copy_from_slice(&object.bytes().await?);
         let size = bytes.len();
         let read = ReadEntry {
@@ -148,16 +154,14 @@ impl fmt::Debug for KeptLog {
 #[async_trait]
 impl ObjectStore for KeptLog {
     async fn get_opts(&self, location: &Path, options: GetOptions) -> Result<GetResult> {
+        let name = location.filename().unwrap_or_default();
         if let Some(GetRange::Bounded(range)) = &options.range
-            && location
-                .filename()
-                .and_then(version_of_checkpoint)
-                .is_some()
+            && version_of_checkpoint(name).is_some()
         {
             return self.get_checkpoint_range(location, range.clone()).await;
         }
         let is_whole = !options.head && options.range.is_none();
-        let version = match location.filename().and_then(version_of_entry) {
+        let version = match version_of_entry(name) {
             Some(version) if is_whole => version,
             _ => return self.inner.get_opts(location, options).await,
         };

@@ -22,8 +22,8 @@ pub(crate) struct OnThisThread(Handle);
 /// a thread that may block.
 pub(crate) fn engine(lake: &Lake) -> DefaultEngine<OnThisThread> {
     let executor = Arc::new(OnThisThread(Handle::current()));
-    // Each of these GETs takes a connection. The kernel waits for them in order, so about half are
-    // in flight.
+    // The kernel reads this many files ahead, and each GET takes a connection. It waits for the
+    // answers in order, so only about half of the GETs are in flight.
     let at_once =
         NonZero::new(2 * lake.store().max_backlog_gets()).unwrap_or(NonZero::<usize>::MIN);
     let builder = DefaultEngineBuilder::new(lake.log().root_object_store(None));

@@ -34,6 +34,7 @@
 //!   consumer doesn't report them as lost. It also shows that retention has cut the log, and not
 //!   another client.
 
+pub(crate) mod action_columns;
 pub(crate) mod announcement;
 pub(crate) mod backlog;
 pub(crate) mod cleaned;

@@ -1,18 +1,20 @@
-//! Fetches a large data file in several ranges at once, since the time of its GET is mostly that of
-//! one connection.
+//! Fetches a large data file in several ranges at once, since a single GET is limited by the speed
+//! of its one connection.
+
+use std::ops::Range;
 
 use bytes::Bytes;
 use futures::{StreamExt, stream};
 use object_store::path::Path;
-use object_store::{GetOptions, ObjectStore, Result};
+use object_store::{GetOptions, ObjectMeta, ObjectStore, Result};
 
 use crate::storage::RequestFailed;
 
 /// The size of a range that messages wait for. Each range is billed as a GET, and smaller ones gain
 /// little more.
 pub const RANGE_BYTES: u64 = 4 << 20;
-/// The files of a backlog are fetched beside each other anyway, unless they are so large that few
-/// fit the window.
+/// The size of a range in a backlog. It is larger, because a backlog fetches several files at once
+/// anyway, unless they are so large that few fit the window.
 pub(super) const BACKLOG_RANGE_BYTES: u64 = 8 << 20;
 const AT_ONCE: usize = 8;
 
@@ -21,6 +23,8 @@ pub fn ranges_of(size: u64, range_bytes: u64) -> u64 {
     (size.saturating_add(range_bytes / 2) / range_bytes).max(1)
 }
 
+/// Fetches an object of `size` bytes in `count` ranges.
+///
 /// Returns `None` if the answers aren't parts of one object of this size, as when the log is wrong
 /// or the store refuses ranges. A plain GET then has to decide. Only an outage is an error.
 pub(super) async fn read_ranges(
@@ -30,13 +34,10 @@ pub(super) async fn read_ranges(
     count: u64,
 ) -> Result<Option<Bytes>> {
     let length = size.div_ceil(count);
-    let get = |number: u64| async move {
-        let range = number * length..size.min((number + 1) * length);
-        let options = GetOptions::new().with_range(Some(range));
-        let answer = objects.get_opts(key, options).await?;
-        Result::<_>::Ok((answer.meta.clone(), answer.bytes().await?))
-    };
-    let mut parts = stream::iter(0..count).map(get).buffered(AT_ONCE);
+    let ranges = (0..count).map(|number| number * length..size.min((number + 1) * length));
+    let mut parts = stream::iter(ranges)
+        .map(|range| read_range(objects, key, range))
+        .buffered(AT_ONCE);
 
     let mut file = Vec::new();
     let mut first_e_tag = None;
@@ -54,6 +55,16 @@ pub(super) async fn read_ranges(
         file.extend_from_slice(&bytes);
     }
     Ok(Some(file.into()))
+}
+
+async fn read_range(
+    objects: &dyn ObjectStore,
+    key: &Path,
+    range: Range<u64>,
+) -> Result<(ObjectMeta, Bytes)> {
+    let options = GetOptions::new().with_range(Some(range));
+    let answer = objects.get_opts(key, options).await?;
+    Ok((answer.meta.clone(), answer.bytes().await?))
 }
 
 fn is_outage(error: &object_store::Error) -> bool {

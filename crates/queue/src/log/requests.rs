@@ -5,10 +5,11 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
+use deltalake::DeltaResult;
 use deltalake::kernel::transaction::TransactionError;
-use deltalake::logstore::CommitOrBytes;
+use deltalake::logstore::{CommitOrBytes, LogStoreRef};
 use futures::{StreamExt, TryStreamExt};
-use object_store::path::Path;
+use object_store::path::{Path, PathPart};
 use object_store::{GetOptions, ObjectMeta, ObjectStore, ObjectStoreExt};
 use s3mq_clock::BootInstant;
 use uuid::Uuid;
@@ -37,35 +38,38 @@ pub(crate) enum Written {
     Refused(String),
 }
 
+/// The answer to a GET of a log entry that may not exist yet.
+#[derive(Debug)]
+pub(crate) struct PolledEntry {
+    /// `None` if the store answered 404, which doesn't prove that the entry is absent.
+    pub bytes: Option<Bytes>,
+    /// Whether a hedge was answered before the first GET.
+    pub was_overtaken: bool,
+}
+
 impl Lake {
+    /// A GET that borrows nothing, so that it can go on after a hedge has overtaken it.
+    fn owned_get(&self, key: Path, options: GetOptions) -> impl Future<Output = Body> + use<> {
+        get(self.store().objects().clone(), key, options)
+    }
+
     /// GETs a version's entry; `None` when it isn't there.
     pub(crate) async fn read_entry(&self, version: u64) -> Result<Option<Bytes>, CoreError> {
-        let get = |_| {
-            let log = self.log().clone();
-            async move { log.read_commit_entry(version).await }
-        };
+        let get = |_is_hedge| get_from_log_store(self.log().clone(), version);
         let read = self.store().hedged(Hedge::Get, 0, get).await;
         let (entry, _) = read.map_err(|error| self.failed_entry(version, &error))?;
         Ok(entry)
     }
 
-    /// GETs an entry that may not exist yet, and says whether a hedge overtook the GET. `None`
-    /// proves nothing.
-    pub(crate) async fn poll_entry(
-        &self,
-        version: u64,
-    ) -> Result<(Option<Bytes>, bool), CoreError> {
-        let get = |_| {
-            get(
-                self.store().objects().clone(),
-                self.entry_key(version),
-                poll_options(),
-            )
-        };
-        self.store()
-            .hedged(Hedge::Get, 0, get)
-            .await
-            .map_err(|error| self.failed_entry(version, &error))
+    /// GETs an entry that may not exist yet.
+    pub(crate) async fn poll_entry(&self, version: u64) -> Result<PolledEntry, CoreError> {
+        let get = |_is_hedge| self.owned_get(self.entry_key(version), poll_options());
+        let read = self.store().hedged(Hedge::Get, 0, get).await;
+        let (bytes, was_overtaken) = read.map_err(|error| self.failed_entry(version, &error))?;
+        Ok(PolledEntry {
+            bytes,
+            was_overtaken,
+        })
     }
 
     /// GETs an entry within the limit on a backlog's GETs, unless the entry is cached.
@@ -73,21 +77,21 @@ impl Lake {
         if let Some(read) = self.kept_entry(version) {
             return Ok(read);
         }
-        let get = |_| {
-            let objects = self.store().objects().clone();
-            get_entry(
-                objects,
-                self.entry_key(version),
-                version,
-                BootInstant::now(),
-            )
-        };
-        let read = self
-            .store()
-            .in_turn(self.store().hedged(Hedge::BacklogGet, 0, get))
-            .await;
+        let store = self.store();
+        let get = |_is_hedge| self.owned_get_of_entry(version);
+        let read = store.in_turn(store.hedged(Hedge::BacklogGet, 0, get)).await;
         let (entry, _) = read.map_err(|error| self.failed_entry(version, &error))?;
         Ok(entry)
+    }
+
+    /// Like [`Lake::owned_get`], for an entry with its times.
+    fn owned_get_of_entry(
+        &self,
+        version: u64,
+    ) -> impl Future<Output = object_store::Result<ReadEntry>> + use<> {
+        let objects = self.store().objects().clone();
+        let key = self.entry_key(version);
+        get_entry(objects, key, version, BootInstant::now())
     }
 
     fn failed_entry(&self, version: u64, error: &(dyn Error + 'static)) -> CoreError {
@@ -117,29 +121,21 @@ impl Lake {
         commit_id: Uuid,
     ) -> Result<(Written, u32), CoreError> {
         let entry = CommitOrBytes::LogBytes(entry);
-        let (written, sent) =
+        let (written, attempts) =
             counting_attempts(self.log().write_commit_entry(version, entry, commit_id)).await;
         let written = match written {
             Ok(()) => Written::Yes,
             Err(TransactionError::VersionAlreadyExists(_)) => Written::Exists,
-            Err(error)
-                if RequestFailed::among_causes(&error)
-                    .is_some_and(|failed| failed.is_retryable) =>
-            {
-                return Err(self.failed(
-                    format!("PUT of version {version} of {}", self.describe()),
-                    &error,
-                ));
+            Err(error) if is_retryable(&error) => {
+                let what = format!("PUT of version {version} of {}", self.describe());
+                return Err(self.failed(what, &error));
             }
-            Err(error) => {
-                let refused = self
-                    .store()
-                    .diagnosis(&error)
-                    .map(|refused| refused.to_string());
-                Written::Refused(refused.unwrap_or_else(|| one_line(&error)))
-            }
+            Err(error) => match self.store().diagnosis(&error) {
+                Some(diagnosis) => Written::Refused(diagnosis.to_string()),
+                None => Written::Refused(one_line(&error)),
+            },
         };
-        Ok((written, sent))
+        Ok((written, attempts))
     }
 
     /// LISTs the versions in the log, ascending: those after `after`, at most `limit` of them.
@@ -154,10 +150,14 @@ impl Lake {
 
     /// The oldest version in the log; `None` if it has none.
     pub(crate) async fn oldest_version(&self) -> Result<Option<u64>, CoreError> {
-        match self.first_listed_version().await? {
-            Some(listed) => self.first_of_run(listed).await.map(Some),
-            None => Ok(self.read_entry(0).await?.map(|_| 0)),
+        if let Some(listed) = self.first_listed_version().await? {
+            return self.first_of_run(listed).await.map(Some);
         }
+        // The listing may lack the only entry of a new table.
+        if self.read_entry(0).await?.is_some() {
+            return Ok(Some(0));
+        }
+        Ok(None)
     }
 
     /// LISTs the log up to its first entry; `None` if there is no table. Fails if the log has only
@@ -182,7 +182,8 @@ impl Lake {
         let Some(&version) = checkpoint.get() else {
             return Ok(None);
         };
-        // For a table that was already opened, the checkpoint is what its deletion has left.
+        // If this table was opened before, it has been deleted since, and the checkpoint is a
+        // leftover.
         if self.table_id().is_some() {
             return Ok(None);
         }
@@ -218,7 +219,8 @@ impl Lake {
     /// LISTs the log up to its first checkpoint.
     pub(crate) async fn oldest_checkpoint(&self) -> Result<Option<u64>, CoreError> {
         let list = || self.list("checkpoints", None, 1, &version_of_checkpoint);
-        Ok(self.store().again_if_unsorted(list).await?.first().copied())
+        let checkpoints = self.store().again_if_unsorted(list).await?;
+        Ok(checkpoints.first().copied())
     }
 
     /// LISTs the log, and returns the versions that `version_of` finds in the names, ascending.
@@ -246,13 +248,10 @@ impl Lake {
                 self.failed(format!("LIST of the {what} of {}", self.describe()), &error)
             })?;
             // Objects in folders below the log don't belong to it.
-            let mut below = object
-                .location
-                .prefix_match(log.path())
-                .into_iter()
-                .flatten();
-            if let (Some(name), None) = (below.next(), below.next()) {
-                versions.extend(version_of(name.as_ref()));
+            if let Some(name) = name_in_directory(&object.location, log.path())
+                && let Some(version) = version_of(name.as_ref())
+            {
+                versions.push(version);
             }
         }
         versions.sort_unstable();
@@ -267,47 +266,48 @@ impl Lake {
         after: &str,
         max_age: Duration,
     ) -> Result<Vec<Created>, CoreError> {
-        let directory = directory
-            .split('/')
-            .fold(self.prefix().clone(), |above, name| above.child(name));
-        let list = || {
-            let files = self
-                .store()
-                .objects()
-                .list_with_offset(Some(directory.path()), &directory.join(after));
-            files.try_collect::<Vec<_>>()
-        };
-        let files = self.store().again_if_unsorted(list).await;
-        let what = || format!("LIST of {}", self.describe_key(directory.path()));
-        let files = files.map_err(|error| self.failed(what(), &error))?;
+        let mut prefix = self.prefix().clone();
+        for name in directory.split('/') {
+            prefix = prefix.child(name);
+        }
+        let offset = prefix.join(after);
+        let objects = self.store().objects();
+        let listed = self
+            .store()
+            .again_if_unsorted(|| {
+                let listing = objects.list_with_offset(Some(prefix.path()), &offset);
+                listing.try_collect::<Vec<_>>()
+            })
+            .await;
+        let files = listed.map_err(|error| self.failed_list_of(prefix.path(), &error))?;
 
         let since_ms = self.store().now_ms() - max_age.as_millis() as i64;
-        let recent = files
-            .into_iter()
-            .filter(|file| file.last_modified.timestamp_millis() >= since_ms);
-        Ok(recent
-            .map(|file| Created {
-                key: file.location,
-                size: file.size,
-            })
-            .collect())
+        let mut recent = Vec::new();
+        for file in files {
+            if file.last_modified.timestamp_millis() >= since_ms {
+                recent.push(Created {
+                    key: file.location,
+                    size: file.size,
+                });
+            }
+        }
+        Ok(recent)
     }
 
+    fn failed_list_of(&self, key: &Path, error: &(dyn Error + 'static)) -> CoreError {
+        self.failed(format!("LIST of {}", self.describe_key(key)), error)
+    }
+
+    /// GETs a whole object without a hedge; `None` if it isn't there.
     pub(crate) async fn read_file(&self, key: &Path) -> Result<Option<Bytes>, CoreError> {
-        let read = get(
-            self.store().objects().clone(),
-            key.clone(),
-            GetOptions::default(),
-        )
-        .await;
+        let read = self.owned_get(key.clone(), GetOptions::default()).await;
         read.map_err(|error| self.failed_file(key, &error))
     }
 
+    /// The error for a failed GET of a data file.
     pub(crate) fn failed_file(&self, key: &Path, error: &object_store::Error) -> CoreError {
-        self.failed(
-            format!("GET of data file {}", self.describe_key(key)),
-            error,
-        )
+        let what = format!("GET of data file {}", self.describe_key(key));
+        self.failed(what, error)
     }
 
     /// Like [`Lake::read_file`], for a file whose absence decides something: a single 404 may be
@@ -333,12 +333,9 @@ impl Lake {
 
     /// The last `bytes` bytes of a data file of this size.
     pub(crate) async fn read_end_of_file(&self, key: &Path, size: u64, bytes: u64) -> Body {
-        let range = Some((size.saturating_sub(bytes)..size).into());
-        let options = GetOptions {
-            range,
-            ..GetOptions::default()
-        };
-        let get = |_| get(self.store().objects().clone(), key.clone(), options.clone());
+        let range = size.saturating_sub(bytes)..size;
+        let options = GetOptions::new().with_range(Some(range));
+        let get = |_is_hedge| self.owned_get(key.clone(), options.clone());
         let (end, _) = self
             .store()
             .hedged(Hedge::Get, size.min(bytes), get)
@@ -362,17 +359,11 @@ impl Lake {
             }
         }
 
-        let get = |_| {
-            get(
-                self.store().objects().clone(),
-                key.clone(),
-                GetOptions::default(),
-            )
-        };
+        let get = |_is_hedge| self.owned_get(key.clone(), GetOptions::default());
         let (file, _) = self.store().hedged(hedge, size, get).await?;
         if tries_ranges && file.as_ref().is_some_and(|file| file.len() as u64 == size) {
-            // The size was right, so the store doesn't serve ranges. Without this note, each large
-            // file would wait for the retries of its ranges.
+            // The ranges failed although the size was right, so the store doesn't serve ranges.
+            // Without this note, each large file would wait for the retries of its ranges.
             self.store().note_no_ranges();
             tracing::debug!(size, "ranges failed, so large files now take a single GET");
         }
@@ -382,19 +373,17 @@ impl Lake {
     /// When an object was written, in Unix milliseconds of the store's clock, rounded down to
     /// seconds; `None` if it isn't there.
     pub(crate) async fn written_ms(&self, key: &Path) -> Result<Option<i64>, CoreError> {
-        Ok(self
-            .head(key)
-            .await?
-            .map(|object| object.last_modified.timestamp_millis()))
+        let object = self.head(key).await?;
+        Ok(object.map(|object| object.last_modified.timestamp_millis()))
     }
 
     /// Whether both a GET and a listing lack a file that is never overwritten.
     pub(crate) async fn is_absent(&self, key: &Path) -> Result<bool, CoreError> {
-        let failed = |error| self.failed(format!("LIST of {}", self.describe_key(key)), &error);
         if self.read_file(key).await?.is_some() {
             return Ok(false);
         }
-        let listed_size = self.store().listed_size(key).await.map_err(failed)?;
+        let listed = self.store().listed_size(key).await;
+        let listed_size = listed.map_err(|error| self.failed_list_of(key, &error))?;
         Ok(listed_size.is_none())
     }
 
@@ -406,15 +395,13 @@ impl Lake {
         }
     }
 
+    /// PUTs an object without a condition. `name` is relative to the table.
     pub(crate) async fn write_file(&self, name: &str, body: Bytes) -> Result<(), CoreError> {
-        let stored = self
-            .store()
-            .objects()
-            .put(&self.prefix().join(name), body.into())
-            .await;
-        stored
-            .map(drop)
-            .map_err(|error| self.failed(format!("PUT of {name} to {}", self.describe()), &error))
+        let key = self.prefix().join(name);
+        match self.store().objects().put(&key, body.into()).await {
+            Ok(_) => Ok(()),
+            Err(error) => Err(self.failed(format!("PUT of {name} to {}", self.describe()), &error)),
+        }
     }
 }
 
@@ -450,4 +437,24 @@ async fn get_entry(
         }),
         Err(error) => Err(error),
     }
+}
+
+/// GETs a version's entry through delta-rs.
+async fn get_from_log_store(log: LogStoreRef, version: u64) -> DeltaResult<Option<Bytes>> {
+    log.read_commit_entry(version).await
+}
+
+/// Whether a request failed for a reason that may pass, so that the store hasn't refused it.
+fn is_retryable(error: &TransactionError) -> bool {
+    RequestFailed::among_causes(error).is_some_and(|failed| failed.is_retryable)
+}
+
+/// The last segment of `key`; `None` unless the object lies directly in `directory`.
+fn name_in_directory<'a>(key: &'a Path, directory: &Path) -> Option<PathPart<'a>> {
+    let mut segments = key.prefix_match(directory)?;
+    let name = segments.next()?;
+    if segments.next().is_some() {
+        return None;
+    }
+    Some(name)
 }

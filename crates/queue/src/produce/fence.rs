@@ -18,7 +18,8 @@ use crate::error::CoreError;
 use crate::log::entry::{EndOfStream, Entry, ProducerEpoch, commit_of_end};
 use crate::log::lake::Lake;
 use crate::table::access::Access;
-use crate::table::commit::{Committer, Proposal};
+use crate::table::commit::Committer;
+use crate::table::proposal::Proposal;
 
 #[derive(Debug)]
 pub(crate) struct Fence {

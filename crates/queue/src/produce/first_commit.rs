@@ -30,7 +30,7 @@ impl FirstCommit {
         let stored_ns = files
             .first()
             .and_then(|file| file.upload.as_ref())
-            .map_or(0, |(_, sent_ns)| *sent_ns);
+            .map_or(0, |upload| upload.sent_ns);
         Self {
             version,
             commit_id,
@@ -70,10 +70,7 @@ impl FirstCommit {
     ) -> Result<Option<RangeInclusive<u64>>, CoreError> {
         let first = self.version;
         if let Some(entry) = lake.read_entry(first).await? {
-            let entry = Entry::parse(&entry).map_err(|detail| CoreError::BadEntry {
-                version: first,
-                detail,
-            })?;
+            let entry = Entry::parse_version(first, &entry)?;
             let is_replaced =
                 entry.commit_id != Some(self.commit_id) && !is_cleaned(lake, first).await?;
             return Ok(is_replaced.then_some(first..=first));

@@ -16,7 +16,9 @@ use crate::data::parquet_file::DataFormat;
 use crate::error::CoreError;
 use crate::log::lake::Lake;
 use crate::table::checkpoint::{CheckpointAnswer, CheckpointOptions};
-use crate::table::open::{Opened, open_for_rows, open_for_writing};
+use crate::table::open::Opened;
+use crate::table::open_to_append::{open_for_bytes, open_for_rows};
+use crate::table::ownership::IfForeign;
 
 /// `crate::ProducerOptions` documents the public fields.
 #[derive(Clone, Debug)]
@@ -50,11 +52,10 @@ impl ProducerOptions {
         &'a self,
         lake: &'a Lake,
     ) -> BoxFuture<'a, Result<Opened, CoreError>> {
+        let if_foreign = IfForeign::append_if(self.append_to_existing);
         match &self.schema {
-            Some(schema) => {
-                open_for_rows(lake, schema, self.key.as_deref(), self.append_to_existing)
-            }
-            None => open_for_writing(lake, &self.columns, self.append_to_existing),
+            Some(schema) => open_for_rows(lake, schema, self.key.as_deref(), if_foreign),
+            None => open_for_bytes(lake, &self.columns, if_foreign),
         }
     }
 }

@@ -23,7 +23,8 @@ use crate::log::entry::{ProducerEpoch, commit_of_files};
 use crate::log::lake::Lake;
 use crate::table::checkpoint::{CheckpointAnswer, CheckpointOptions, make_checkpoint, next_due};
 use crate::table::commit::Committer;
-use crate::table::open::open_for_writing;
+use crate::table::open_to_append::open_for_bytes;
+use crate::table::ownership::IfForeign;
 use s3mq_clock::Anchor;
 
 /// How a table is filled.
@@ -79,7 +80,8 @@ pub(crate) async fn preload(
     mut report: impl FnMut(u64),
 ) -> Result<Preloaded, CoreError> {
     let lake = &lake.without_hedging();
-    let opened = open_for_writing(lake, &options.columns, options.append_to_existing).await?;
+    let if_foreign = IfForeign::append_if(options.append_to_existing);
+    let opened = open_for_bytes(lake, &options.columns, if_foreign).await?;
     let epoch = |producer| ProducerEpoch {
         producer: i32::from(producer),
         epoch: random::id(),

@@ -234,8 +234,7 @@ impl Table {
                 && version > self.version.saturating_sub(NEWEST_ENTRIES)
                 && let Some(entry) = lake.read_entry(version).await?
             {
-                let entry = Entry::parse(&entry)
-                    .map_err(|detail| CoreError::BadEntry { version, detail })?;
+                let entry = Entry::parse_version(version, &entry)?;
                 for txn in entry.transactions {
                     self.last.entry(txn.app_id.clone()).or_insert(txn.value());
                 }

@@ -15,10 +15,10 @@ use crate::data::stamps::ProducerStamps;
 use crate::error::CoreError;
 use crate::log::announcement::{After, Announcement};
 use crate::log::data_files::{name, predictable_name};
-use crate::log::entry::{Origin, ProducerEpoch, StoredFile, commit_of_files};
+use crate::log::entry::{Origin, ProducerEpoch, StoredFile, Upload, commit_of_files};
 use crate::log::lake::Lake;
 use crate::storage::Hedge;
-use crate::table::commit::Proposal;
+use crate::table::proposal::Proposal;
 use s3mq_clock::{Anchor, boottime_ns, thread_cpu_us};
 
 /// How a data file is named.
@@ -91,7 +91,10 @@ pub(crate) async fn store_batch(
         let body = body.clone();
         async move { lake.write_file(&path, body).await.map(|()| path) }
     };
-    let upload = Some((body.clone(), boottime_ns()));
+    let upload = Some(Upload {
+        body: body.clone(),
+        sent_ns: boottime_ns(),
+    });
     let (path, _) = lake.store().hedged(Hedge::Put, size, put).await?;
     let stamps = ProducerStamps {
         handed_over,

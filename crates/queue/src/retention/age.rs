@@ -7,44 +7,64 @@ use std::collections::BTreeMap;
 use futures::{StreamExt, TryStreamExt, stream};
 
 use crate::error::CoreError;
-use crate::log::entry::LiveFile;
+use crate::log::entry::{LiveFile, ProducerEpoch};
 use crate::log::lake::Lake;
+use crate::storage::MAX_SKEW_MS;
 use crate::table::key_forms::is_data_file;
 
 /// Checking the age of another client's file takes a request. So its time in the log is trusted if
 /// it is this much older than the cutoff.
-const AGE_MARGIN_MS: i64 = 4 * crate::storage::MAX_SKEW_MS;
-/// Each run of `send` is a stream of its own, so a table may have many.
+const AGE_MARGIN_MS: i64 = 4 * MAX_SKEW_MS;
+/// How many streams are checked at once. A table may have many, since each run of `send` is one.
 const HEADS_AT_ONCE: usize = 64;
 
-/// Splits files, the oldest first, into those that are older than `before_ms` of the store's clock,
-/// and the others.
+/// A table's files, divided by their age.
+pub(super) struct ByAge<'a> {
+    /// The expired files, the oldest first.
+    pub expired: Vec<&'a LiveFile>,
+    pub kept: Vec<&'a LiveFile>,
+}
+
+/// Finds the files that are older than `before_ms` of the store's clock. `files` must be sorted,
+/// the oldest first.
 pub(super) async fn split<'a>(
     lake: &Lake,
     files: &'a [LiveFile],
     before_ms: i64,
-) -> Result<(Vec<&'a LiveFile>, Vec<&'a LiveFile>), CoreError> {
-    let (old, young) = files.split_at(files.partition_point(|file| file.committed_ms < before_ms));
-    let is_sure =
-        |file: &&LiveFile| file.origin.is_none() && file.committed_ms < before_ms - AGE_MARGIN_MS;
-    let (mut expired, unsure): (Vec<_>, Vec<_>) = old.iter().partition(is_sure);
+) -> Result<ByAge<'a>, CoreError> {
+    let old_count = files.partition_point(|file| file.committed_ms < before_ms);
+    let (old, young) = files.split_at(old_count);
     let mut kept: Vec<_> = young.iter().collect();
+    let mut expired = Vec::new();
+    let mut to_check = Vec::new();
+    for file in old {
+        if file.origin.is_none() && file.committed_ms < before_ms - AGE_MARGIN_MS {
+            expired.push(file);
+        } else {
+            to_check.push(file);
+        }
+    }
 
-    let streams = streams(unsure);
+    let streams = streams(to_check);
     let searches: Vec<_> = streams
         .iter()
         .map(|files| count_older(lake, files, before_ms))
         .collect();
-    let older: Vec<_> = stream::iter(searches)
+    let expired_counts: Vec<_> = stream::iter(searches)
         .buffered(HEADS_AT_ONCE)
         .try_collect()
         .await?;
-    for (files, older) in streams.iter().zip(older) {
-        expired.extend(&files[..older]);
-        kept.extend(&files[older..]);
+    for (files, count) in streams.iter().zip(expired_counts) {
+        expired.extend(&files[..count]);
+        kept.extend(&files[count..]);
     }
     expired.sort_by_key(|file| file.committed_ms);
 
+    warn_of_foreign_files(lake, &kept);
+    Ok(ByAge { expired, kept })
+}
+
+fn warn_of_foreign_files(lake: &Lake, kept: &[&LiveFile]) {
     let of_others = kept.iter().filter(|file| !is_data_file(&file.path)).count();
     if of_others > 0 {
         tracing::warn!(
@@ -55,7 +75,6 @@ pub(super) async fn split<'a>(
             lake.describe()
         );
     }
-    Ok((expired, kept))
 }
 
 /// How many files of a stream were written before `before_ms`.
@@ -86,22 +105,28 @@ pub(super) async fn youngest_ms(lake: &Lake, files: &[&LiveFile]) -> Result<i64,
         .buffered(HEADS_AT_ONCE)
         .try_collect()
         .await?;
-    Ok(times
-        .into_iter()
-        .chain(files.iter().map(|file| file.committed_ms))
-        .max()
-        .unwrap_or_default())
+    let times_in_log = files.iter().map(|file| file.committed_ms);
+    let youngest_ms = times.into_iter().chain(times_in_log).max();
+    Ok(youngest_ms.unwrap_or_default())
 }
 
-/// The files of each producer epoch in the order in which they were stored, and each other file
-/// alone. None is empty.
+/// What the files of one stream have in common.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum StreamId<'a> {
+    Epoch(ProducerEpoch),
+    SingleFile(&'a str),
+}
+
+/// Groups files into streams. A stream has the files of one producer epoch, in the order in which
+/// they were stored. A file without an origin is a stream by itself. No stream is empty.
 pub(super) fn streams<'a>(files: impl IntoIterator<Item = &'a LiveFile>) -> Vec<Vec<&'a LiveFile>> {
     let mut streams = BTreeMap::<_, Vec<_>>::new();
     for file in files {
-        streams
-            .entry(file.origin.map(|origin| origin.by).ok_or(&file.path))
-            .or_default()
-            .push(file);
+        let id = match file.origin {
+            Some(origin) => StreamId::Epoch(origin.by),
+            None => StreamId::SingleFile(&file.path),
+        };
+        streams.entry(id).or_default().push(file);
     }
     for files in streams.values_mut() {
         files.sort_by_key(|file| file.origin.map(|origin| origin.first_seq));
@@ -109,16 +134,19 @@ pub(super) fn streams<'a>(files: impl IntoIterator<Item = &'a LiveFile>) -> Vec<
     streams.into_values().collect()
 }
 
+/// When a file was written, by the store's clock if that can be found out.
 async fn written_ms(lake: &Lake, file: &LiveFile) -> Result<i64, CoreError> {
     // Our compacted files and dead letters have the store's time in the log.
-    let log_has_store_time = file.origin.is_none() && is_data_file(&file.path);
-    let path = percent_encoding::percent_decode_str(&file.path).decode_utf8_lossy();
-    match lake.data_key(&path) {
-        // A file that only seems to be missing must not expire early, nor the files before it.
-        Ok(key) if !log_has_store_time => Ok(lake
-            .written_ms(&key)
-            .await?
-            .unwrap_or(file.committed_ms + AGE_MARGIN_MS / 4)),
-        _ => Ok(file.committed_ms),
+    if file.origin.is_none() && is_data_file(&file.path) {
+        return Ok(file.committed_ms);
     }
+    let path = percent_encoding::percent_decode_str(&file.path).decode_utf8_lossy();
+    let Ok(key) = lake.data_key(&path) else {
+        return Ok(file.committed_ms);
+    };
+
+    // A 404 may be wrong, and must not make this file or the files before it expire early. So a
+    // missing file counts as written as late as the skew of the clocks allows.
+    let stored_ms = lake.written_ms(&key).await?;
+    Ok(stored_ms.unwrap_or(file.committed_ms + MAX_SKEW_MS))
 }

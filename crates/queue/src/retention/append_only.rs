@@ -1,7 +1,6 @@
 //! Append-only tables, which older builds created: no rows may be removed from them (Delta
 //! protocol, "Append-only Tables").
 
-use bytes::Bytes;
 use s3mq_seam::random;
 use serde_json::json;
 
@@ -9,7 +8,7 @@ use super::change::Change;
 use crate::error::{CoreError, Obstacle};
 use crate::log::entry::{ENGINE_INFO, commit_of_metadata};
 use crate::log::lake::Lake;
-use crate::table::access::{APPEND_ONLY, Access, CREATED_BY, is_append_only};
+use crate::table::access::{APPEND_ONLY, CREATED_BY, is_append_only};
 use crate::table::commit::Committer;
 use crate::table::open::{Opened, open};
 
@@ -25,26 +24,21 @@ pub(super) async fn open_for_removal(lake: &Lake, clear: bool) -> Result<Opened,
     }
     let mut metadata = opened
         .whole_metadata()
-        .map_err(|detail| lake.cannot("maintain", detail))?;
+        .map_err(|error| lake.cannot("maintain", error.to_string()))?;
     metadata["configuration"][APPEND_ONLY] = json!("false");
     // So far, version 0 shows that s3mq created the table. A cleanup of the log may now delete that
     // version, so record the creator here.
     metadata["configuration"][CREATED_BY] = json!(ENGINE_INFO);
     let commit_id = random::id();
-    let entry = Bytes::from(commit_of_metadata(
-        "SET TBLPROPERTIES",
+    let now_ms = lake.store().now_ms();
+    let entry = commit_of_metadata("SET TBLPROPERTIES", commit_id, now_ms, &metadata);
+    let mut change = Change {
+        lake,
         commit_id,
-        lake.store().now_ms(),
-        &metadata,
-    ));
-    let mut committer =
-        Committer::after(lake.clone(), opened.version, opened.asked).with_access(Access::Maintain);
-    committer
-        .commit_proposal(&mut Change {
-            lake,
-            commit_id,
-            entry,
-        })
-        .await?;
+        entry: entry.into(),
+    };
+
+    let mut committer = Committer::for_maintenance(lake, &opened);
+    committer.commit_proposal(&mut change).await?;
     open(lake).await
 }

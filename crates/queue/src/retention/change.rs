@@ -8,7 +8,8 @@ use uuid::Uuid;
 use crate::error::CoreError;
 use crate::log::entry::{Entry, LiveFile, commit_of_expired};
 use crate::log::lake::Lake;
-use crate::table::commit::{Committer, Proposal};
+use crate::table::commit::Committer;
+use crate::table::proposal::Proposal;
 
 /// An entry to commit, unless another writer removes files from the table or changes its `metaData`
 /// first.
@@ -55,18 +56,17 @@ pub(super) async fn expire(
     lake: &Lake,
     committer: &mut Committer,
     files: &[&LiveFile],
-    files_a_commit: usize,
+    files_per_commit: usize,
 ) -> Result<(), CoreError> {
-    for files in files.chunks(files_a_commit) {
+    for files in files.chunks(files_per_commit) {
         let commit_id = random::id();
         let entry = Bytes::from(commit_of_expired(commit_id, lake.store().now_ms(), files));
-        committer
-            .commit_proposal(&mut Change {
-                lake,
-                commit_id,
-                entry,
-            })
-            .await?;
+        let mut change = Change {
+            lake,
+            commit_id,
+            entry,
+        };
+        committer.commit_proposal(&mut change).await?;
     }
     Ok(())
 }
@@ -76,7 +76,6 @@ mod tests {
     use super::*;
     use crate::produce::options::ProducerOptions;
     use crate::produce::producer::Producer;
-    use crate::storage::{Config, Store};
     use s3mq_clock::BootInstant;
     use s3mq_server::Server;
 
@@ -85,19 +84,7 @@ mod tests {
         let server = Server::start(s3mq_server::Config::in_memory("s3mq"))
             .await
             .unwrap();
-        let keys = server.credentials();
-        let config = Config::of_server(
-            &server.endpoint(),
-            "s3mq",
-            &keys.access_key,
-            &keys.secret_key,
-        )
-        .unwrap();
-        let lake = Lake::new(
-            &Store::connect(config).await.unwrap(),
-            "queue".parse().unwrap(),
-        )
-        .unwrap();
+        let lake = Lake::on_server(&server, "queue").await;
         // Versions 0 (the table) and 1 (an end of stream).
         Producer::open(&lake, ProducerOptions::default())
             .await

@@ -35,14 +35,15 @@ use crate::table::access::Access;
 use crate::table::commit::Committer;
 use crate::table::key_forms::is_data_file;
 use crate::table::open::Opened as Table;
-use crate::table::reading::{has_rows, schema_for_reading};
+use crate::table::reading::schema_for_reading;
+use crate::table::schema::has_rows;
 
 /// Larger files aren't merged.
 const MAX_SMALL_BYTES: u64 = 4 << 20;
 /// The most bytes that are merged into one file. It is held in memory.
 const MAX_BYTES: u64 = 64 << 20;
 const GETS_AT_ONCE: usize = 64;
-/// The time of a file until all files of its stretch are known.
+/// The placeholder for a file's time, until `merge_stretch` has dated the file.
 const UNDATED: i64 = 0;
 
 /// Merges small files, `files_at_once` at a time or fewer if they reach [`MAX_BYTES`]. Returns how
@@ -99,34 +100,38 @@ fn is_small(file: &LiveFile) -> bool {
     file.size <= MAX_SMALL_BYTES
 }
 
-/// The batches of each commit. The last batches are left over until enough of them are small.
+/// Divides batches into groups, each of which is compacted by one commit.
+///
+/// A group ends when enough small batches have come together. It also ends after `files_at_once`
+/// large batches, which limits the size of its entry. The batches after the last full set of small
+/// ones are left for a later round.
 fn groups<'a>(batches: &'a [&'a LiveFile], files_at_once: usize) -> Vec<&'a [&'a LiveFile]> {
     let mut groups = Vec::new();
-    let mut ready = 0;
+    let mut ready_groups = 0;
     let mut first = 0;
-    let mut small = 0;
+    let mut small_files = 0;
     let mut small_bytes = 0;
-    let mut large = 0;
+    let mut large_files = 0;
     for (last, file) in batches.iter().enumerate() {
         if is_small(file) {
-            small += 1;
+            small_files += 1;
             small_bytes += file.size;
         } else {
-            large += 1;
+            large_files += 1;
         }
-        let has_enough = small >= files_at_once || small_bytes + MAX_SMALL_BYTES > MAX_BYTES;
-        if has_enough || large >= files_at_once {
+        let has_enough = small_files >= files_at_once || small_bytes + MAX_SMALL_BYTES > MAX_BYTES;
+        if has_enough || large_files >= files_at_once {
             groups.push(&batches[first..=last]);
             first = last + 1;
-            large = 0;
+            large_files = 0;
         }
         if has_enough {
-            ready = groups.len();
-            small = 0;
+            ready_groups = groups.len();
+            small_files = 0;
             small_bytes = 0;
         }
     }
-    groups.truncate(ready);
+    groups.truncate(ready_groups);
     groups
 }
 
@@ -160,15 +165,7 @@ impl Compaction<'_> {
             .map(|file| fetch(lake, file, &self.layout))
             .collect();
         let fetched: Vec<_> = stream::iter(fetches).buffered(GETS_AT_ONCE).collect().await;
-        // A store may refuse a corrupt file for ever. If it refuses many, the store is at fault,
-        // and a later round merges them.
-        let tolerated = (batches.iter().filter(|file| is_small(file)).count() / 20).max(1);
-        let mut refused = fetched
-            .iter()
-            .filter(|one| matches!(one, Fetched::Refused(_)));
-        if let Some(Fetched::Refused(error)) = refused.nth(tolerated) {
-            return Err(error.clone());
-        }
+        fail_if_many_refused(batches, &fetched)?;
 
         let mut fetched = fetched.into_iter();
         let mut added = Vec::new();
@@ -250,6 +247,25 @@ impl Compaction<'_> {
     }
 }
 
+/// Fails if the store has refused more than one of the small batches, and more than a twentieth.
+///
+/// A store may refuse a corrupt file for ever, which must not stop compaction. If it refuses many
+/// files, the store itself is at fault, and a later round merges them.
+fn fail_if_many_refused(batches: &[&LiveFile], fetched: &[Fetched]) -> Result<(), CoreError> {
+    let small_files = batches.iter().filter(|file| is_small(file)).count();
+    let tolerated = (small_files / 20).max(1);
+    let mut refusals = 0;
+    for result in fetched {
+        if let Fetched::Refused(error) = result {
+            refusals += 1;
+            if refusals > tolerated {
+                return Err(error.clone());
+            }
+        }
+    }
+    Ok(())
+}
+
 /// Like [`youngest_ms`], but goes by the listing for a file that couldn't be read. A guess with a
 /// safety margin would date the merged files after other clients' later appends.
 async fn youngest_fetched_ms(
@@ -318,6 +334,7 @@ async fn merge<'a>(
     }
 }
 
+/// A batch that is added to the table again as it is.
 fn unchanged(batch: &LiveFile, stats: Option<String>) -> CompactedFile {
     CompactedFile {
         is_new: false,
@@ -340,6 +357,7 @@ fn warn_unmerged(lake: &Lake, file: &LiveFile, problem: &str) {
     );
 }
 
+/// Fetches a small batch, or only the statistics of a large one.
 async fn fetch(lake: &Lake, file: &LiveFile, layout: &Layout) -> Fetched {
     if !is_small(file) {
         let stats = if layout.rows().is_some() {
@@ -349,28 +367,29 @@ async fn fetch(lake: &Lake, file: &LiveFile, layout: &Layout) -> Fetched {
         };
         return Fetched::Large(stats.and_then(|stats| lake.stats_columns().restrict(&stats)));
     }
-    match open(lake, file, layout.clone()).await {
-        Ok(Ok(opened)) => Fetched::Intact(Box::new(opened)),
-        Ok(Err(problem)) => Fetched::Damaged(problem),
+    match fetch_and_verify(lake, file, layout.clone()).await {
+        Ok(fetched) => fetched,
         Err(error) => Fetched::Refused(error),
     }
 }
 
-/// Fetches a file. The inner error says that it is missing or damaged: in the merged file, its
-/// damage would have a valid checksum.
-async fn open(
+/// Fetches a file and reads all of it. Damage has to be found now, because in the merged file it
+/// would have a valid checksum.
+async fn fetch_and_verify(
     lake: &Lake,
     file: &LiveFile,
     layout: Layout,
-) -> Result<Result<Opened, String>, CoreError> {
+) -> Result<Fetched, CoreError> {
     let key = lake.prefix().join(&file.path);
     let rows = file.origin.map(|origin| origin.rows);
     let Some(body) = lake.read_file_twice(&key).await? else {
-        return Ok(Err("it is no longer there".to_owned()));
+        return Ok(Fetched::Damaged("it is no longer there".to_owned()));
     };
+
     let bytes = parquet_file::opening_bytes(&body);
-    offload(bytes, move || {
-        parquet_file::open(body, rows, &layout)?.with_readable_pages()
-    })
-    .await
+    let verify = move || parquet_file::open(body, rows, &layout)?.with_readable_pages();
+    match offload(bytes, verify).await? {
+        Ok(opened) => Ok(Fetched::Intact(Box::new(opened))),
+        Err(error) => Ok(Fetched::Damaged(error.to_string())),
+    }
 }

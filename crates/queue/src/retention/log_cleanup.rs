@@ -1,7 +1,9 @@
-//! Deletes old files of the log (Delta protocol, "Metadata Cleanup"): everything before the newest
-//! checkpoint that isn't newer than the last old entry, the oldest first. The remaining log begins
-//! with an entry that has a checkpoint, so that the table can be opened at every remaining version,
-//! even after an interrupted cleanup.
+//! Deletes old files of the log (Delta protocol, "Metadata Cleanup").
+//!
+//! The log is cut at the newest checkpoint whose entry is old enough, and the files before that
+//! checkpoint are deleted, the oldest first. The remaining log begins with an entry that has a
+//! checkpoint, so the table can be opened at every remaining version, even after an interrupted
+//! cleanup.
 
 use std::collections::BTreeSet;
 
@@ -13,23 +15,31 @@ use crate::error::CoreError;
 use crate::log::cleaned::note_before;
 use crate::log::file_names::{checkpoint_name, version_of_entry, version_of_log_file};
 use crate::log::lake::Lake;
-use crate::table::objects::{KEYS_A_DELETE, delete};
+use crate::table::objects::{KEYS_PER_DELETE, delete};
 
-/// A longer gap in a listing is taken for a gap in the log, as after a late entry.
+/// The most consecutive entries that a listing is assumed to have left out. A longer gap is a real
+/// gap in the log, such as the one after a late entry.
 const MAX_UNLISTED: u64 = 1_000;
 
+/// The result of cleaning a log.
+#[derive(Default)]
+pub(super) struct CleanedLog {
+    pub deleted_files: u64,
+    /// When the oldest remaining entry was written, in Unix milliseconds, if that is known.
+    pub oldest_entry_ms: Option<i64>,
+}
+
 /// Deletes the files of the log that were written before `before_ms`, in Unix milliseconds, up to
-/// the newest checkpoint among them. Returns how many files were deleted, and when the oldest
-/// remaining entry was written.
-pub(super) async fn clean(lake: &Lake, before_ms: i64) -> Result<(u64, Option<i64>), CoreError> {
+/// the newest checkpoint among them.
+pub(super) async fn clean(lake: &Lake, before_ms: i64) -> Result<CleanedLog, CoreError> {
     lake.store()
         .again_if_unsorted(|| clean_once(lake, before_ms))
         .await
 }
 
-async fn clean_once(lake: &Lake, before_ms: i64) -> Result<(u64, Option<i64>), CoreError> {
+async fn clean_once(lake: &Lake, before_ms: i64) -> Result<CleanedLog, CoreError> {
     let Some(mut oldest) = lake.oldest_version().await? else {
-        return Ok((0, None));
+        return Ok(CleanedLog::default());
     };
     let log = lake.prefix().child("_delta_log");
     let mut listing = lake.store().objects().list(Some(log.path()));
@@ -38,14 +48,12 @@ async fn clean_once(lake: &Lake, before_ms: i64) -> Result<(u64, Option<i64>), C
     let mut deleted = 0;
     let mut oldest_ms = None;
     let mut checkpoint = None;
-    let mut next = oldest;
-    let mut has_young = false;
+    let mut expected_version = oldest;
+    let mut has_seen_young_entry = false;
     while let Some(object) = listing.next().await {
-        let object = object.map_err(|error| {
-            lake.failed(format!("LIST of the log of {}", lake.describe()), &error)
-        })?;
-        let place = lake.relative(&object.location);
-        let name = place.strip_prefix("_delta_log/").unwrap_or_default();
+        let object = object.map_err(|error| lake.failed_log_list(&error))?;
+        let path = lake.relative(&object.location);
+        let name = path.strip_prefix("_delta_log/").unwrap_or_default();
         let Some(version) = version_of_log_file(name) else {
             continue;
         };
@@ -59,28 +67,27 @@ async fn clean_once(lake: &Lake, before_ms: i64) -> Result<(u64, Option<i64>), C
             // The entry of a writer that was frozen may lie before the checkpoint with which the
             // log begins, and be younger than the rest.
             oldest_ms = oldest_ms.map(|oldest_ms: i64| oldest_ms.min(written_ms));
-            has_young |= written_ms >= before_ms;
-            if has_young {
+            has_seen_young_entry |= written_ms >= before_ms;
+            if has_seen_young_entry {
                 if checkpoint.is_some() {
                     break;
                 }
                 continue;
             }
 
-            // An entry that the listing lacks would stay, with a gap after it.
-            let unlisted = next.max(version.saturating_sub(MAX_UNLISTED))..version;
+            // Entries that the listing lacks are deleted too. Otherwise they would stay, with a gap
+            // after them.
+            let unlisted = expected_version.max(version.saturating_sub(MAX_UNLISTED))..version;
             found.extend(unlisted.map(|version| (version, lake.entry_key(version))));
-            next = version + 1;
+            expected_version = version + 1;
             // A checkpoint is listed before the entry of its version.
             if checkpoint == Some(version) {
-                // A full store is cleaned all the same.
+                // If the store has no room for the note, the log is cleaned without it.
                 lake.store()
                     .unless_full(note_before(lake, oldest, version))
                     .await
                     .transpose()?;
-                let kept = found.split_off(&(version, Path::default()));
-                let old = std::mem::replace(&mut found, kept);
-                let old_keys = old.into_iter().map(|(_, key)| key).collect();
+                let old_keys = take_keys_before(&mut found, version);
                 deleted += delete_before(lake, &object, old_keys).await?;
                 oldest = version;
                 oldest_ms = Some(written_ms);
@@ -88,23 +95,35 @@ async fn clean_once(lake: &Lake, before_ms: i64) -> Result<(u64, Option<i64>), C
         }
         found.insert((version, object.location));
     }
-    Ok((deleted, oldest_ms))
+    Ok(CleanedLog {
+        deleted_files: deleted,
+        oldest_entry_ms: oldest_ms,
+    })
 }
 
 /// Deletes these files in order, for as long as the log has the entry `kept` that was listed after
 /// them. While this process is suspended, another table with the same keys may replace the table.
 async fn delete_before(lake: &Lake, kept: &ObjectMeta, keys: Vec<Path>) -> Result<u64, CoreError> {
-    // A HEAD gives the time only in whole seconds.
-    let is_same =
-        |now: ObjectMeta| now.last_modified.timestamp() <= kept.last_modified.timestamp() + 1;
-    for keys in keys.chunks(KEYS_A_DELETE) {
-        if !lake.head(&kept.location).await?.is_some_and(is_same) {
-            return Err(lake.cannot(
-                "maintain",
-                "its log was deleted meanwhile; run it again".to_owned(),
-            ));
+    for keys in keys.chunks(KEYS_PER_DELETE) {
+        let current = lake.head(&kept.location).await?;
+        if !current.is_some_and(|current| is_same_object(kept, &current)) {
+            let problem = "its log was deleted meanwhile; run it again";
+            return Err(lake.cannot("maintain", problem.to_owned()));
         }
         delete(lake, stream::iter(keys.to_vec()).map(Ok).boxed()).await?;
     }
     Ok(keys.len() as u64)
+}
+
+/// Whether an object hasn't been written again since it was listed. A second of difference is
+/// allowed, because a HEAD gives the time only in whole seconds.
+fn is_same_object(listed: &ObjectMeta, current: &ObjectMeta) -> bool {
+    current.last_modified.timestamp() <= listed.last_modified.timestamp() + 1
+}
+
+/// Removes the files of the versions before `version` from `files`, and returns their keys.
+fn take_keys_before(files: &mut BTreeSet<(u64, Path)>, version: u64) -> Vec<Path> {
+    let kept = files.split_off(&(version, Path::default()));
+    let old = std::mem::replace(files, kept);
+    old.into_iter().map(|(_, key)| key).collect()
 }

@@ -45,6 +45,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
+use self::age::ByAge;
 use self::append_only::open_for_removal;
 use self::change::expire;
 use self::compaction::compact;
@@ -55,14 +56,14 @@ use crate::error::CoreError;
 use crate::lease::Lease;
 use crate::log::lake::Lake;
 use crate::storage::Requests;
-use crate::table::access::Access;
 use crate::table::checkpoint::{
-    CheckpointOptions, last_checkpoint, make_checkpoint, make_checkpoint_without, requests_for,
+    CheckpointOptions, make_checkpoint, make_checkpoint_without, requests_for,
 };
 use crate::table::commit::Committer;
 use crate::table::key_forms::MAINTAINER;
+use crate::table::last_checkpoint::last_checkpoint;
 use crate::table::open::{Opened, open};
-use crate::table::ownership::check_writable;
+use crate::table::ownership::{IfForeign, check_writable};
 
 /// What is kept, and for how long.
 #[derive(Clone, Debug)]
@@ -124,12 +125,12 @@ pub(crate) fn maintain<'a>(
     Box::pin(async move {
         let lake = &lake.bound();
         let opened = open(lake).await?;
-        check_writable(lake, &opened.protocol, &opened.metadata, false).await?;
+        check_writable(lake, &opened.protocol, &opened.metadata, IfForeign::Refuse).await?;
 
         let holder = format!("process {}", std::process::id());
         let lease = Lease::take(lake.store(), lake.prefix().join(MAINTAINER), &holder, LEASE);
         let Some(lease) = lake.store().unless_full(lease).await else {
-            return Err(make_room(lake, &opened, options).await?);
+            return make_room_and_fail(lake, &opened, options).await;
         };
         let lease = match lease {
             Ok(lease) => lease.released_on_drop(),
@@ -144,7 +145,7 @@ pub(crate) fn maintain<'a>(
             biased;
             maintained = lake.store().unless_full(round(lake, options)) => match maintained {
                 Some(maintained) => maintained,
-                None => make_room(lake, &opened, options).await.and_then(Err),
+                None => make_room_and_fail(lake, &opened, options).await,
             },
             holder = lease.superseded() => {
                 Err(lake.cannot("maintain", format!("{holder} has taken over")))
@@ -159,12 +160,12 @@ pub(crate) fn maintain<'a>(
 /// lease.
 async fn round(lake: &Lake, options: &RetentionOptions) -> Result<Maintained, CoreError> {
     tracing::debug!(retention = ?options.retention, "a round of retention begins");
-    let before = lake.store().requests();
+    let requests_before = lake.store().requests();
     // The listing comes first: it takes long, and a producer's checkpoint meanwhile would supersede
     // this round's.
     let stored = Arc::new(StoredFiles::list(lake, options.deleted_file_retention).await?);
-    // Read the clock before the table: if this process freezes, it must not judge files that it
-    // doesn't know.
+    // Read the clock before the table. Otherwise, after a freeze between the two, files that were
+    // committed meanwhile would look old and unused.
     let now_ms = lake.store().now_ms();
     let opened = open_for_removal(lake, options.clear_append_only).await?;
 
@@ -185,9 +186,8 @@ async fn round(lake: &Lake, options: &RetentionOptions) -> Result<Maintained, Co
     let files = TableFiles::read(lake, opened.version).await?;
 
     let expires_ms = expires_ms(lake, &opened, options, now_ms).await?;
-    let (expired, kept) = age::split(lake, &files.live, expires_ms).await?;
-    let mut committer =
-        Committer::after(lake.clone(), opened.version, opened.asked).with_access(Access::Maintain);
+    let ByAge { expired, kept } = age::split(lake, &files.live, expires_ms).await?;
+    let mut committer = Committer::for_maintenance(lake, &opened);
     expire(lake, &mut committer, &expired, options.files_a_commit).await?;
     let expired_files = expired.len() as u64;
     let mut compacted_files = 0;
@@ -214,7 +214,7 @@ async fn round(lake: &Lake, options: &RetentionOptions) -> Result<Maintained, Co
         made?;
         checkpoint_requests.add(&checkpoint);
     }
-    let mut requests = lake.store().requests().since(&before);
+    let mut requests = lake.store().requests().since(&requests_before);
     requests.add(&checkpoint_requests);
     tracing::debug!(
         expired_files,
@@ -268,25 +268,25 @@ async fn delete_old(
     known_ms: i64,
     expires_ms: i64,
 ) -> Result<Deleted, CoreError> {
-    let (log_files, oldest_ms) = log_cleanup::clean(lake, expires_ms).await?;
+    let cleaned = log_cleanup::clean(lake, expires_ms).await?;
     let mut data_files = 0;
-    if let Some(oldest_ms) = oldest_ms {
+    if let Some(oldest_ms) = cleaned.oldest_entry_ms {
         let before_ms = oldest_ms.min(known_ms);
         data_files = stored.delete_unused(lake, files, before_ms).await?;
     }
     Ok(Deleted {
-        log_files,
+        log_files: cleaned.deleted_files,
         data_files,
     })
 }
 
-/// Does what a round can do on a full store, from the last checkpoint. Returns the error that says
-/// so.
-async fn make_room(
+/// Takes the place of a round on a full store, where nothing can be committed. Deletes what the
+/// last checkpoint shows to be unused, and then fails with an error that says so.
+async fn make_room_and_fail(
     lake: &Lake,
     table: &Opened,
     options: &RetentionOptions,
-) -> Result<CoreError, CoreError> {
+) -> Result<Maintained, CoreError> {
     let expires_ms = expires_ms(lake, table, options, lake.store().now_ms()).await?;
     let mut deleted = Deleted::default();
     if let Some(&version) = lake.list_checkpoints(None).await?.last()
@@ -301,5 +301,5 @@ async fn make_room(
          {} unused objects were deleted; run it again once there is room",
         deleted.log_files + deleted.data_files
     );
-    Ok(lake.cannot("maintain", problem))
+    Err(lake.cannot("maintain", problem))
 }

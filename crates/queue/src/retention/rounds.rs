@@ -50,6 +50,7 @@ fn pause(options: &RetentionOptions, interval: Duration, took: Duration) -> Dura
 pub(crate) struct Rounds {
     place: String,
     task: JoinSet<()>,
+    /// Tells the task that the producer closes, so that an overdue round begins at once.
     closing: oneshot::Sender<()>,
     /// Closed once no round is overdue any more.
     caught_up: oneshot::Receiver<()>,
@@ -70,19 +71,21 @@ impl Rounds {
 
         let mut task = JoinSet::new();
         task.spawn(async move {
+            // The first round waits for a moment, or until the producer closes. A producer that
+            // closes so soon after its table was created runs no round.
             let is_closing = timeout(MIN_PAUSE, closes).await.is_ok();
             if is_closing && is_new {
                 return;
             }
 
-            let mut next = match until_next_round(&lake, &options, interval).await {
+            let mut next_pause = match until_next_round(&lake, &options, interval).await {
                 Some(left) => left,
                 None => run_round(&lake, &options, interval).await,
             };
             drop(catching_up);
             loop {
-                sleep(next).await;
-                next = run_round(&lake, &options, interval).await;
+                sleep(next_pause).await;
+                next_pause = run_round(&lake, &options, interval).await;
             }
         });
         Self {

@@ -1,18 +1,17 @@
 //! Reads from a checkpoint which data files the table has, and which left it recently.
 
 use std::collections::HashMap;
+use std::error::Error;
+use std::fmt::Display;
 
 use arrow_array::cast::AsArray;
-use arrow_array::types::Int64Type;
 use arrow_array::{Array, MapArray, RecordBatch};
 use bytes::Bytes;
-use parquet::arrow::ProjectionMask;
-use parquet::arrow::arrow_reader::{ArrowReaderOptions, ParquetRecordBatchReaderBuilder};
 use s3mq_seam::spawn_blocking;
 
 use crate::error::CoreError;
+use crate::log::action_columns::{ActionColumn, read_checkpoint};
 use crate::log::entry::{LiveFile, origin_of_tags};
-use crate::log::file_names::checkpoint_name;
 use crate::log::lake::Lake;
 
 /// The data files in a checkpoint.
@@ -20,39 +19,30 @@ use crate::log::lake::Lake;
 pub(super) struct TableFiles {
     /// The data files that the table has, the oldest first.
     pub live: Vec<LiveFile>,
-    /// The paths of data files that left the table, and when, in Unix milliseconds. Checkpoints
-    /// drop them after the table's `delta.deletedFileRetentionDuration`, or once we have deleted
-    /// the file.
-    pub removed: Vec<(String, i64)>,
+    /// The data files that have left the table. Checkpoints drop them after the table's
+    /// `delta.deletedFileRetentionDuration`, or once we have deleted the file.
+    pub removed: Vec<RemovedFile>,
+}
+
+#[derive(Debug)]
+pub(super) struct RemovedFile {
+    pub path: String,
+    /// When the file left the table, in Unix milliseconds.
+    pub removed_ms: i64,
 }
 
 impl TableFiles {
     /// Reads the data files from the checkpoint of this version.
     pub(super) async fn read(lake: &Lake, version: u64) -> Result<Self, CoreError> {
-        let failed = |detail: String| {
-            lake.cannot(
-                "maintain",
-                format!("the checkpoint of version {version} can't be read: {detail}"),
-            )
+        let Some(checkpoint) = lake.read_file(&lake.checkpoint_key(version)).await? else {
+            let problem = "it is missing, or split into several files";
+            return Err(unreadable(lake, version, problem));
         };
-        let checkpoint = lake
-            .prefix()
-            .child("_delta_log")
-            .join(&checkpoint_name(version));
-        let Some(checkpoint) = lake.read_file(&checkpoint).await? else {
-            return Err(failed(
-                "it is missing, or split into several files".to_owned(),
-            ));
-        };
-        spawn_blocking(move || Self::parse(checkpoint))
-            .await?
-            .map_err(failed)
+        let parsed = spawn_blocking(move || Self::parse(checkpoint)).await?;
+        parsed.map_err(|problem| unreadable(lake, version, problem))
     }
 
-    fn parse(checkpoint: Bytes) -> Result<Self, String> {
-        let options = ArrowReaderOptions::new().with_skip_arrow_metadata(true);
-        let builder = ParquetRecordBatchReaderBuilder::try_new_with_options(checkpoint, options)
-            .map_err(|error| error.to_string())?;
+    fn parse(checkpoint: Bytes) -> Result<Self, Box<dyn Error + Send + Sync>> {
         let columns = [
             "add.path",
             "add.size",
@@ -63,30 +53,17 @@ impl TableFiles {
             "remove.deletionTimestamp",
             "sidecar.path",
         ];
-        let columns = ProjectionMask::columns(builder.parquet_schema(), columns);
-        let reader = builder
-            .with_projection(columns)
-            .build()
-            .map_err(|error| error.to_string())?;
         let mut files = Self::default();
-        for rows in reader {
-            let rows = rows.map_err(|error| error.to_string())?;
-            if rows
-                .column_by_name("sidecar")
-                .is_some_and(|sidecars| sidecars.null_count() < rows.num_rows())
-            {
-                return Err("it has sidecars".to_owned());
+        for rows in read_checkpoint(checkpoint, &columns)? {
+            let rows = rows?;
+            if has_sidecars(&rows) {
+                return Err("it has sidecars".into());
             }
-            // A table that declares the feature was refused already. Merging such a file would
-            // bring its deleted rows back.
-            let vectors = rows
-                .column_by_name("add")
-                .and_then(|adds| adds.as_struct_opt()?.column_by_name("deletionVector"));
-            if vectors.is_some_and(|vectors| vectors.logical_null_count() < rows.num_rows()) {
-                return Err(
-                    "a data file has a deletion vector; have its writer rewrite the file"
-                        .to_owned(),
-                );
+            // A table may have deletion vectors without declaring the feature. Merging a file with
+            // a vector would bring its deleted rows back.
+            if has_deletion_vectors(&rows) {
+                let problem = "a data file has a deletion vector; have its writer rewrite the file";
+                return Err(problem.into());
             }
             files
                 .add_rows(&rows)
@@ -98,18 +75,12 @@ impl TableFiles {
 
     /// Adds the files in these rows of a checkpoint; `None` if a column is missing or mistyped.
     fn add_rows(&mut self, rows: &RecordBatch) -> Option<()> {
-        let adds = rows.column_by_name("add")?.as_struct_opt()?;
-        let paths = adds.column_by_name("path")?.as_string_opt::<i32>()?;
-        let sizes = adds
-            .column_by_name("size")?
-            .as_primitive_opt::<Int64Type>()?;
-        let times = adds
-            .column_by_name("modificationTime")?
-            .as_primitive_opt::<Int64Type>()?;
-        let tags = adds
-            .column_by_name("tags")
-            .and_then(|tags| tags.as_map_opt());
-        for row in (0..rows.num_rows()).filter(|&row| adds.is_valid(row)) {
+        let adds = ActionColumn::find(rows, "add")?;
+        let paths = adds.strings("path")?;
+        let sizes = adds.longs("size")?;
+        let times = adds.longs("modificationTime")?;
+        let tags = adds.field("tags").and_then(|tags| tags.as_map_opt());
+        for row in adds.rows() {
             self.live.push(LiveFile {
                 path: paths.value(row).to_owned(),
                 size: sizes.value(row) as u64,
@@ -119,17 +90,18 @@ impl TableFiles {
         }
 
         // A table from which nothing was ever removed may have no such column.
-        let Some(removes) = rows.column_by_name("remove") else {
+        if rows.column_by_name("remove").is_none() {
             return Some(());
-        };
-        let removes = removes.as_struct_opt()?;
-        let paths = removes.column_by_name("path")?.as_string_opt::<i32>()?;
-        let times = removes
-            .column_by_name("deletionTimestamp")?
-            .as_primitive_opt::<Int64Type>()?;
-        let removed = (0..rows.num_rows()).filter(|&row| removes.is_valid(row));
-        self.removed
-            .extend(removed.map(|row| (paths.value(row).to_owned(), times.value(row))));
+        }
+        let removes = ActionColumn::find(rows, "remove")?;
+        let paths = removes.strings("path")?;
+        let times = removes.longs("deletionTimestamp")?;
+        for row in removes.rows() {
+            self.removed.push(RemovedFile {
+                path: paths.value(row).to_owned(),
+                removed_ms: times.value(row),
+            });
+        }
         Some(())
     }
 }
@@ -141,12 +113,24 @@ fn tags_of(tags: &MapArray, row: usize) -> Option<HashMap<String, Option<String>
     let tags = tags.value(row);
     let names = tags.column(0).as_string_opt::<i32>()?;
     let values = tags.column(1).as_string_opt::<i32>()?;
-    Some(
-        names
-            .iter()
-            .flatten()
-            .map(str::to_owned)
-            .zip(values.iter().map(|value| value.map(str::to_owned)))
-            .collect(),
-    )
+    let mut by_name = HashMap::with_capacity(names.len());
+    for (name, value) in names.iter().flatten().zip(values) {
+        by_name.insert(name.to_owned(), value.map(str::to_owned));
+    }
+    Some(by_name)
+}
+
+fn has_sidecars(rows: &RecordBatch) -> bool {
+    let sidecars = rows.column_by_name("sidecar");
+    sidecars.is_some_and(|sidecars| sidecars.null_count() < rows.num_rows())
+}
+
+fn has_deletion_vectors(rows: &RecordBatch) -> bool {
+    let vectors = ActionColumn::find(rows, "add").and_then(|adds| adds.field("deletionVector"));
+    vectors.is_some_and(|vectors| vectors.logical_null_count() < rows.num_rows())
+}
+
+fn unreadable(lake: &Lake, version: u64, problem: impl Display) -> CoreError {
+    let detail = format!("the checkpoint of version {version} can't be read: {problem}");
+    lake.cannot("maintain", detail)
 }

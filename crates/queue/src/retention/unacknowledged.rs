@@ -11,7 +11,7 @@ use crate::subscription::{mark_delete_positions, slowest_subscription};
 use crate::table::open::Opened;
 
 /// The most time from a data file's `modificationTime` to the moment when the store has its commit.
-const COMMIT_TAKES: Duration = Duration::from_secs(600);
+const MAX_COMMIT_TIME: Duration = Duration::from_secs(600);
 
 /// The earliest `modificationTime` of data files with messages that a subscription hasn't
 /// acknowledged, in Unix milliseconds; `i64::MAX` if there are none.
@@ -30,9 +30,11 @@ pub(super) async fn since_ms(lake: &Lake, table: &Opened) -> Result<i64, CoreErr
         "the subscription {name} keeps what was committed from version {} on",
         mark.version
     );
-    // If that version is gone, the subscription has yet to acknowledge everything that is left.
-    let written_ms = lake.written_ms(&lake.entry_key(mark.version)).await?;
-    Ok(written_ms.map_or(0, |written_ms| written_ms - COMMIT_TAKES.as_millis() as i64))
+    let Some(written_ms) = lake.written_ms(&lake.entry_key(mark.version)).await? else {
+        // The version is gone, so the subscription has yet to acknowledge everything that is left.
+        return Ok(0);
+    };
+    Ok(written_ms - MAX_COMMIT_TIME.as_millis() as i64)
 }
 
 /// Warns of each subscription with unacknowledged messages that were committed before `before_ms`,
@@ -43,11 +45,11 @@ pub(super) async fn warn_if_older(
     before_ms: i64,
 ) -> Result<(), CoreError> {
     let marks = mark_delete_positions(lake).await?;
-    let oldest = if marks.is_empty() {
-        None
-    } else {
-        lake.oldest_version().await?
-    };
+    if marks.is_empty() {
+        return Ok(());
+    }
+
+    let oldest = lake.oldest_version().await?.unwrap_or(0);
     for (name, mark) in marks {
         // A snapshot has the rows of all earlier versions.
         let mark = if mark.is_in_snapshot() {
@@ -55,7 +57,7 @@ pub(super) async fn warn_if_older(
         } else {
             mark
         };
-        let mark = mark.max(Position::of_version(oldest.unwrap_or(0)));
+        let mark = mark.max(Position::of_version(oldest));
         if let Some(version) = first_older(lake, mark, table.version, before_ms).await? {
             tracing::warn!(
                 "{}: messages expire that the subscription `{name}` has not acknowledged, \

@@ -5,7 +5,7 @@
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
-use futures::{StreamExt, TryStreamExt, future, stream};
+use futures::{StreamExt, stream};
 use object_store::path::Path;
 
 use super::table_files::TableFiles;
@@ -32,14 +32,15 @@ impl StoredFiles {
         // data files' own directory wouldn't do: SeaweedFS leaves out a directory that the offset
         // names.
         let first = lake.prefix().join("_delta_log~");
-        let files = list(lake, Some(&first)).try_filter_map(|object| {
+        let mut listing = list(lake, Some(&first));
+        let mut written_ms = HashMap::new();
+        while let Some(object) = listing.next().await {
+            let object = object.map_err(|error| lake.failed_list(&error))?;
             let path = lake.relative(&object.location);
-            future::ok(is_data_file(&path).then(|| (path, object.last_modified.timestamp_millis())))
-        });
-        let written_ms = files
-            .try_collect()
-            .await
-            .map_err(|error| lake.failed(format!("LIST of {}", lake.describe()), &error))?;
+            if is_data_file(&path) {
+                written_ms.insert(path, object.last_modified.timestamp_millis());
+            }
+        }
         Ok(Self {
             written_ms,
             listed_ms,
@@ -63,10 +64,11 @@ impl StoredFiles {
         removed_ms >= self.listed_ms - self.grace_ms
     }
 
-    /// Deletes the files that aren't in the table, didn't leave it within the grace, and were
-    /// stored more than the grace before the log's oldest entry, which was written at `oldest_ms`.
-    /// A file is stored before the entry that adds its messages is written, so no remaining entry
-    /// needs one of these. Returns how many were deleted.
+    /// Deletes the unused files, and returns their number. A file is unused if all of this holds:
+    ///
+    /// - It isn't in the table, and didn't leave the table within the grace period.
+    /// - It was stored more than the grace period before `oldest_ms`, the time of the log's oldest
+    ///   entry. A file is committed within that period or never, so no remaining entry adds it.
     pub(super) async fn delete_unused(
         &self,
         lake: &Lake,
@@ -74,7 +76,7 @@ impl StoredFiles {
         oldest_ms: i64,
     ) -> Result<u64, CoreError> {
         let mut unused = self.unused_keys(lake, &files, oldest_ms);
-        // No request may depend on the order of a hash map.
+        // The keys are sorted, so that the requests don't depend on the order of a hash map.
         unused.sort_unstable();
         delete_all(lake, stream::iter(unused).map(Ok).boxed()).await
     }
@@ -82,9 +84,9 @@ impl StoredFiles {
     /// The keys that [`Self::delete_unused`] deletes, in any order.
     fn unused_keys(&self, lake: &Lake, files: &TableFiles, oldest_ms: i64) -> Vec<Path> {
         let mut used: HashSet<_> = files.live.iter().map(|file| name(&file.path)).collect();
-        for (path, removed_ms) in &files.removed {
-            if self.is_in_grace(*removed_ms) {
-                used.insert(name(path));
+        for file in &files.removed {
+            if self.is_in_grace(file.removed_ms) {
+                used.insert(name(&file.path));
             }
         }
 

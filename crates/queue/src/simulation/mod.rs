@@ -49,7 +49,7 @@ use crate::subscription::{
 use crate::table::bench_lock::{lock_out_benches, lock_prefix};
 use crate::table::checkpoint::make_checkpoint;
 use crate::table::clean::delete_tables;
-use crate::table::ownership::mark_directory;
+use crate::table::marker::mark_directory;
 // This brings in the public types that the core uses too. The imports above shadow the released
 // types of the same names.
 use crate::*;

@@ -21,7 +21,7 @@ use crate::blocking::offload;
 use crate::consume::position::Position;
 use crate::consume::received::ReceivedBatch;
 use crate::data::columns::Layout;
-use crate::data::parquet_file::{self, IsDeleted};
+use crate::data::parquet_file::{self, FileError, IsDeleted};
 use crate::error::CoreError;
 use crate::log::entries::{Entries, latest_version};
 use crate::log::entry::Add;
@@ -274,7 +274,7 @@ impl File {
         deleted: Option<IsDeleted>,
         layout: &Layout,
         with_slots: bool,
-    ) -> Result<Option<Self>, String> {
+    ) -> Result<Option<Self>, FileError> {
         let opened =
             parquet_file::open(file, add.rows, layout)?.in_partition(&add.partition_values);
         if layout.rows().is_some() && !with_slots && deleted.is_none() {
@@ -482,7 +482,7 @@ impl Reader {
         let lake = &self.lake;
         let key = lake
             .data_key(&add.path)
-            .map_err(|problem| lake.cannot("open", problem))?;
+            .map_err(|problem| lake.cannot("open", problem.to_string()))?;
         // Finding the layout means opening the table, which takes longer than decoding a file. So a
         // file of s3mq is first decoded as bytes, which most such files hold.
         let guesses =

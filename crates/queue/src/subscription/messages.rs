@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use arrow_schema::ArrowError;
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::cursor::{Failure, Offset};
@@ -179,7 +180,7 @@ impl Messages {
     }
 
     /// Copies the messages. The copy holds `permit`, and not the data file.
-    pub(super) fn copy(&self, permit: OwnedSemaphorePermit) -> Result<Self, String> {
+    pub(super) fn copy(&self, permit: OwnedSemaphorePermit) -> Result<Self, ArrowError> {
         let slots = match &self.slots {
             InSlots::One(slot) => InSlots::One(*slot),
             InSlots::Each(slots) => InSlots::Each(slots[self.range.clone()].into()),

@@ -12,7 +12,7 @@ use super::slot::Slot;
 use crate::consume::position::Position;
 use crate::error::CoreError;
 use crate::lease::Record;
-use crate::log::lake::Lake;
+use crate::log::lake::{Creator, Lake};
 use crate::log::subscription_keys::SubscriptionName;
 use crate::table::live_files::Order;
 use crate::table::reading::{Content, Reading};
@@ -307,7 +307,7 @@ impl State {
             },
         };
         if let Some(table) = &state.table {
-            lake.found_table(table, false, state.mark_delete().version)?;
+            lake.found_table(table, Creator::Unknown, state.mark_delete().version)?;
         }
         state.refuse_other_content(lake, name, &options.consumer.reading)?;
         if state.subscription_type != subscription_type {

@@ -15,7 +15,7 @@ use crate::consume::position::Position;
 use crate::error::CoreError;
 use crate::log::cleaned::held_no_message;
 use crate::log::entry::Entry;
-use crate::log::lake::Lake;
+use crate::log::lake::{Creator, Lake};
 use crate::log::subscription_keys::SubscriptionName;
 use crate::table::open::open_if_there;
 
@@ -141,7 +141,7 @@ impl SubscriptionMonitor {
         let gone = from.version..=oldest - 1;
         let lake = self.lake.bound();
         if let Some(table) = &self.table {
-            lake.found_table(table, false, *gone.start())?;
+            lake.found_table(table, Creator::Unknown, *gone.start())?;
         }
         if from.is_in_snapshot() || !held_no_message(&lake, &gone).await? {
             self.has_warned = true;

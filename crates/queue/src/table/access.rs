@@ -1,14 +1,18 @@
-//! Whether we may write or read a table. Commits bypass delta-rs's own checks, so those that matter
-//! to a queue are made here: when a table is opened, and for each log entry of another writer that
-//! has `protocol` or `metaData`.
+//! Whether we may write or read a table. Our commits bypass delta-rs's own checks, so this module
+//! makes the checks that matter to a queue. They run when a table is opened, and for each log entry
+//! of another writer that has `protocol` or `metaData`.
 
-use super::reading::has_rows;
-use super::schema::{declared, layout, mapping_mode, pathway_diff};
-use super::writing::schema_for_writing;
+use std::fmt::Display;
+
+use s3mq_rows::Declared;
+
+use super::schema::{declared, has_rows, layout, mapping_mode, pathway_diff};
+use super::unsupported::Unsupported;
+use super::writing::check_file_schema;
 use crate::data::columns::{DATA, OptionalColumn, PRODUCER, SEQ};
 use crate::error::{CoreError, Obstacle};
 use crate::log::entry::{Metadata, Protocol};
-use crate::log::lake::Lake;
+use crate::log::lake::{Creator, Lake};
 
 /// The table property that marks a table as ours. Its value is of the form `s3mq/0.1.0`.
 pub(crate) const CREATED_BY: &str = "s3mq.createdBy";
@@ -48,14 +52,23 @@ const WRITER_FEATURES: &[&str] = &[
     "timestampNtz",
 ];
 
-/// Whether s3mq created the table, according to its `metaData`. Older builds didn't write
-/// [`CREATED_BY`]. Their tables have exactly the columns and properties below; [`APPEND_ONLY`] may
-/// have been changed since.
+/// Whether s3mq created the table, according to its `metaData`.
 pub(crate) fn is_created_by_s3mq(metadata: &Metadata) -> bool {
     let creator = metadata.configuration.get(CREATED_BY);
     creator.is_some_and(|creator| creator.starts_with("s3mq/")) || is_of_an_older_build(metadata)
 }
 
+/// Who created the table, according to its `metaData`.
+pub(crate) fn creator_of(metadata: &Metadata) -> Creator {
+    if is_created_by_s3mq(metadata) {
+        Creator::S3mq
+    } else {
+        Creator::Unknown
+    }
+}
+
+/// Whether the table has exactly the columns and properties that builds without [`CREATED_BY`] gave
+/// it. The value of [`APPEND_ONLY`] may have been changed since.
 fn is_of_an_older_build(metadata: &Metadata) -> bool {
     let columns = declared(metadata).unwrap_or_default().fields;
     let columns = columns
@@ -69,6 +82,7 @@ fn is_of_an_older_build(metadata: &Metadata) -> bool {
         && log_cleanup.is_some_and(|value| value == "false")
 }
 
+/// What s3mq is going to do with a table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Access {
     /// Reading bytes. [`Reading`](super::reading::Reading) has the checks for rows.
@@ -77,14 +91,17 @@ pub(crate) enum Access {
     Write,
     /// Adding data files with this schema.
     WriteRows(s3mq_rows::Schema),
-    /// Commits and checkpoints that add no messages, be they bytes or rows.
+    /// Making commits and checkpoints that add no messages, in a table of bytes or of rows.
     Maintain,
 }
 
 impl Access {
     /// The access of a producer of rows with this schema, or else of bytes.
     pub(crate) fn to_write(schema: Option<&s3mq_rows::Schema>) -> Self {
-        schema.cloned().map_or(Self::Write, Self::WriteRows)
+        match schema {
+            Some(schema) => Self::WriteRows(schema.clone()),
+            None => Self::Write,
+        }
     }
 
     /// Checks whether we may read or write a table, given its protocol and metadata or those of
@@ -99,7 +116,8 @@ impl Access {
             .map_err(|reason| self.refused(lake, reason))
     }
 
-    pub(crate) fn refused(&self, lake: &Lake, reason: String) -> CoreError {
+    /// The error that refuses this access to the table in `lake`.
+    pub(crate) fn refused(&self, lake: &Lake, reason: impl Display) -> CoreError {
         let action = if *self == Self::Read {
             "read"
         } else {
@@ -108,15 +126,16 @@ impl Access {
         CoreError::Unsupported {
             action,
             place: lake.describe(),
-            reason,
+            reason: reason.to_string(),
         }
     }
 
+    /// Like [`Access::check`], with an error that doesn't name the table.
     pub(crate) fn check_entry(
         &self,
         protocol: Option<&Protocol>,
         metadata: Option<&Metadata>,
-    ) -> Result<(), String> {
+    ) -> Result<(), Unsupported> {
         if let Some(protocol) = protocol {
             self.check_protocol(protocol)?;
         }
@@ -136,42 +155,16 @@ impl Access {
         }
     }
 
-    fn check_protocol(&self, protocol: &Protocol) -> Result<(), String> {
-        match protocol.min_reader_version {
-            ..=1 => {}
-            2 => {} // column mapping
-            3 => check_features(
-                protocol.reader_features.as_deref(),
-                READER_FEATURES,
-                "reader",
-            )?,
-            other => {
-                return Err(format!(
-                    "the table needs reader version {other}; s3mq supports 1 to 3"
-                ));
-            }
-        }
+    fn check_protocol(&self, protocol: &Protocol) -> Result<(), Unsupported> {
+        check_reader_protocol(protocol)?;
         if *self != Self::Read {
-            match protocol.min_writer_version {
-                ..=4 => {}
-                7 => check_features(
-                    protocol.writer_features.as_deref(),
-                    WRITER_FEATURES,
-                    "writer",
-                )?,
-                other => {
-                    return Err(format!(
-                        "the table needs writer version {other}; \
-                         s3mq writes up to 4, and 7 with {WRITER_FEATURES:?}"
-                    ));
-                }
-            }
+            check_writer_protocol(protocol)?;
         }
         Ok(())
     }
 
     /// Checks the type of the column `data` in a table of bytes.
-    fn check_data_column(&self, schema: &s3mq_rows::Declared) -> Result<(), String> {
+    fn check_data_column(&self, schema: &Declared) -> Result<(), Unsupported> {
         let data_type = match self {
             Self::Read => schema.field(DATA).and_then(|field| field.primitive()),
             _ => schema.type_of(DATA),
@@ -179,102 +172,182 @@ impl Access {
         match data_type {
             Some("binary") => Ok(()),
             Some("string") if *self == Self::Read => Ok(()),
-            Some(other) => Err(format!("its column `data` is {other}, not binary")),
-            None => Err("it has no column `data` of binary or string".to_owned()),
+            Some(other) => Err(Unsupported::new(format!(
+                "its column `data` is {other}, not binary"
+            ))),
+            None => Err(Unsupported::new(
+                "it has no column `data` of binary or string",
+            )),
         }
     }
 
-    fn check_metadata(&self, protocol: &Protocol, metadata: &Metadata) -> Result<(), String> {
-        if let Some(mode) = mapping_mode(protocol, metadata)
-            && *self != Self::Read
-        {
-            return Err(format!(
-                "the table maps its columns (delta.columnMapping.mode={mode})"
-            ));
+    fn check_metadata(&self, protocol: &Protocol, metadata: &Metadata) -> Result<(), Unsupported> {
+        if *self == Self::Read {
+            self.check_metadata_for_reading(protocol, metadata)
+        } else {
+            self.check_metadata_for_writing(protocol, metadata)
+        }
+    }
+
+    fn check_metadata_for_reading(
+        &self,
+        protocol: &Protocol,
+        metadata: &Metadata,
+    ) -> Result<(), Unsupported> {
+        let schema = declared(metadata)?;
+        self.check_data_column(&schema)?;
+
+        // A partition column is not in the data files, so it must not be one that a reader needs.
+        let needed_fields = [schema.field(DATA), pathway_diff(&schema)];
+        for column in &metadata.partition_columns {
+            let is_needed = needed_fields
+                .iter()
+                .flatten()
+                .any(|field| field.name.eq_ignore_ascii_case(column));
+            if is_needed {
+                return Err(partitioned_by(column));
+            }
+        }
+
+        layout(protocol, metadata)?;
+        Ok(())
+    }
+
+    fn check_metadata_for_writing(
+        &self,
+        protocol: &Protocol,
+        metadata: &Metadata,
+    ) -> Result<(), Unsupported> {
+        if let Some(mode) = mapping_mode(protocol, metadata) {
+            let reason = format!("the table maps its columns (delta.columnMapping.mode={mode})");
+            return Err(Unsupported::new(reason));
         }
         let schema = declared(metadata)?;
-        let is_of_bytes = match self {
+        let has_bytes = match self {
             Self::Read | Self::Write => true,
             Self::WriteRows(_) => false,
             Self::Maintain => !has_rows(metadata),
         };
-        if is_of_bytes {
+
+        if has_bytes {
             self.check_data_column(&schema)?;
         }
-
-        // A column that the table is partitioned by is not in its files.
-        let read = [schema.field(DATA), pathway_diff(&schema)];
-        let is_read = |column| {
-            read.iter()
-                .flatten()
-                .any(|field| field.name.eq_ignore_ascii_case(column))
-        };
-        let mut partitions = metadata.partition_columns.iter();
-        if let Some(column) =
-            partitions.find(|column| *self != Self::Read || is_read(column.as_str()))
-        {
-            return Err(format!("it is partitioned by `{column}`"));
+        if let Some(column) = metadata.partition_columns.first() {
+            return Err(partitioned_by(column));
         }
-        if *self == Self::Read {
-            return layout(protocol, metadata).map(drop);
+        if has_bytes {
+            check_origin_columns(&schema)?;
         }
-
-        for (name, expected) in [(PRODUCER, "integer"), (SEQ, "long")] {
-            if is_of_bytes && schema.type_of(name) != Some(expected) {
-                return Err(format!(
-                    "it has no column `{name}` of type {expected}; \
-                     s3mq writes only to tables that it made"
-                ));
-            }
-        }
-        if let Some(name) = metadata
-            .configuration
-            .keys()
-            .find(|key| key.to_ascii_lowercase().starts_with("delta.constraints."))
-            && protocol.supports("checkConstraints", 3)
-        {
-            return Err(format!("it has the constraint `{name}`"));
-        }
-
+        refuse_constraints(protocol, metadata)?;
         for field in &schema.fields {
-            if field.metadata.get("delta.invariants").is_some()
-                && protocol.supports("invariants", 2)
-            {
-                return Err(format!("its column `{}` has an invariant", field.name));
-            }
-            if field.metadata.get("delta.generationExpression").is_some()
-                && protocol.supports("generatedColumns", 4)
-            {
-                return Err(format!("its column `{}` is generated", field.name));
-            }
-            if is_of_bytes
-                && field.is_nullable != Some(true)
-                && ![DATA, PRODUCER, SEQ].contains(&field.name.as_str())
-            {
-                let name = &field.name;
-                return Err(format!(
-                    "its column `{name}` must not be null, and s3mq doesn't write it"
-                ));
+            refuse_column_rules(protocol, field)?;
+            if has_bytes {
+                refuse_required_extra_column(field)?;
             }
         }
-        match self {
-            // Readers would take that column for the messages, and skip rows without it.
-            Self::WriteRows(_) if !has_rows(metadata) => {
-                Err("a column `data` was added to it".to_owned())
+
+        if let Self::WriteRows(written) = self {
+            if !has_rows(metadata) {
+                // Readers would deliver the column `data`, and skip the rows in which it is null.
+                return Err(Unsupported::new("a column `data` was added to it"));
             }
-            Self::WriteRows(written) => schema_for_writing(metadata)?.check_files(written),
-            _ => Ok(()),
+            check_file_schema(metadata, written)?;
         }
+        Ok(())
+    }
+}
+
+fn partitioned_by(column: &str) -> Unsupported {
+    Unsupported::new(format!("it is partitioned by `{column}`"))
+}
+
+/// Checks that a table of bytes has the columns for each message's producer and sequence number.
+fn check_origin_columns(schema: &Declared) -> Result<(), Unsupported> {
+    for (name, expected) in [(PRODUCER, "integer"), (SEQ, "long")] {
+        if schema.type_of(name) != Some(expected) {
+            return Err(Unsupported::new(format!(
+                "it has no column `{name}` of type {expected}; \
+                 s3mq writes only to tables that it made"
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Fails if the table has a CHECK constraint, because s3mq can't evaluate one.
+fn refuse_constraints(protocol: &Protocol, metadata: &Metadata) -> Result<(), Unsupported> {
+    if !protocol.supports("checkConstraints", 3) {
+        return Ok(());
+    }
+    for name in metadata.configuration.keys() {
+        if name.to_ascii_lowercase().starts_with("delta.constraints.") {
+            return Err(Unsupported::new(format!("it has the constraint `{name}`")));
+        }
+    }
+    Ok(())
+}
+
+/// Fails if a column has an invariant or is generated, because s3mq can't evaluate expressions.
+fn refuse_column_rules(protocol: &Protocol, field: &Declared) -> Result<(), Unsupported> {
+    let name = &field.name;
+    if field.metadata.get("delta.invariants").is_some() && protocol.supports("invariants", 2) {
+        let reason = format!("its column `{name}` has an invariant");
+        return Err(Unsupported::new(reason));
+    }
+    if field.metadata.get("delta.generationExpression").is_some()
+        && protocol.supports("generatedColumns", 4)
+    {
+        let reason = format!("its column `{name}` is generated");
+        return Err(Unsupported::new(reason));
+    }
+    Ok(())
+}
+
+/// Fails if a column must not be null although not every file of bytes has it.
+fn refuse_required_extra_column(field: &Declared) -> Result<(), Unsupported> {
+    let name = field.name.as_str();
+    if field.is_nullable == Some(true) || [DATA, PRODUCER, SEQ].contains(&name) {
+        return Ok(());
+    }
+    let reason = format!("its column `{name}` must not be null, and s3mq doesn't write it");
+    Err(Unsupported::new(reason))
+}
+
+fn check_reader_protocol(protocol: &Protocol) -> Result<(), Unsupported> {
+    let features = protocol.reader_features.as_deref();
+    match protocol.min_reader_version {
+        // Version 2 adds only column mapping.
+        ..=2 => Ok(()),
+        3 => check_features(features, READER_FEATURES, "reader"),
+        other => Err(Unsupported::new(format!(
+            "the table needs reader version {other}; s3mq supports 1 to 3"
+        ))),
+    }
+}
+
+fn check_writer_protocol(protocol: &Protocol) -> Result<(), Unsupported> {
+    let features = protocol.writer_features.as_deref();
+    match protocol.min_writer_version {
+        ..=4 => Ok(()),
+        7 => check_features(features, WRITER_FEATURES, "writer"),
+        other => Err(Unsupported::new(format!(
+            "the table needs writer version {other}; \
+             s3mq writes up to 4, and 7 with {WRITER_FEATURES:?}"
+        ))),
     }
 }
 
 /// Fails if one of the `needed` features isn't `allowed`. `kind` is "reader" or "writer".
-fn check_features(needed: Option<&[String]>, allowed: &[&str], kind: &str) -> Result<(), String> {
+fn check_features(
+    needed: Option<&[String]>,
+    allowed: &[&str],
+    kind: &str,
+) -> Result<(), Unsupported> {
     for name in needed.unwrap_or_default() {
         if !allowed.iter().any(|known| known.eq_ignore_ascii_case(name)) {
-            return Err(format!(
+            return Err(Unsupported::new(format!(
                 "the table needs the {kind} feature `{name}`, which s3mq doesn't have"
-            ));
+            )));
         }
     }
     Ok(())
@@ -286,14 +359,14 @@ impl OptionalColumn {
         let Ok(schema) = declared(metadata) else {
             return Vec::new();
         };
-        let is_there = |column: &Self| {
+        let mut present = Vec::new();
+        for column in [Self::Key, Self::DueUs] {
             let (name, data_type) = column.described();
-            schema.type_of(name) == Some(data_type)
-        };
-        [Self::Key, Self::DueUs]
-            .into_iter()
-            .filter(is_there)
-            .collect()
+            if schema.type_of(name) == Some(data_type) {
+                present.push(column);
+            }
+        }
+        present
     }
 }
 
@@ -312,11 +385,13 @@ pub(crate) fn check_columns(
     metadata: &Metadata,
     columns: &[OptionalColumn],
 ) -> Result<(), CoreError> {
-    let has = OptionalColumn::of(metadata);
-    let Some(missing) = columns.iter().find(|column| !has.contains(column)) else {
-        return Ok(());
-    };
-    Err(lake.obstructed(Obstacle::MissingColumn(*missing)))
+    let present = OptionalColumn::of(metadata);
+    for column in columns {
+        if !present.contains(column) {
+            return Err(lake.obstructed(Obstacle::MissingColumn(*column)));
+        }
+    }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -396,7 +471,7 @@ mod tests {
             (Access::Read, protocol(9, 9, &[]), "reader version 9"),
             (Access::Write, protocol(1, 5, &[]), "writer version 5"),
         ] {
-            let reason = access.check_protocol(&protocol).unwrap_err();
+            let reason = access.check_protocol(&protocol).unwrap_err().to_string();
             assert!(reason.contains(name), "{reason}");
         }
     }
@@ -532,7 +607,7 @@ mod tests {
         ] {
             let refused =
                 Access::Write.check_entry(Some(&protocol(1, 7, &[feature])), Some(&stray));
-            assert!(refused.unwrap_err().contains(named));
+            assert!(refused.unwrap_err().to_string().contains(named));
         }
         assert!(
             Access::Read

@@ -7,10 +7,11 @@ use s3mq_rows::Schema;
 use s3mq_seam::random;
 use uuid::Uuid;
 
-use super::access::Access;
-use super::commit::{Committer, Fixed, Proposal};
+use super::commit::Committer;
 use super::open::Opened;
+use super::proposal::{Fixed, Proposal};
 use super::schema::schema_string;
+use super::unsupported::Unsupported;
 use crate::error::CoreError;
 use crate::log::entry::{Entry, commit_of_metadata};
 use crate::log::lake::Lake;
@@ -18,23 +19,28 @@ use crate::log::lake::Lake;
 const CHANGE_FEED_COLUMNS: [&str; 3] = ["_change_type", "_commit_version", "_commit_timestamp"];
 
 /// The table's `schemaString` with the columns of `given` that it lacks; `None` if it lacks none.
-pub(crate) fn with_columns(table: &Opened, given: &Schema) -> Result<Option<String>, String> {
-    let has_feed = table.protocol.supports("changeDataFeed", 4)
-        && table
-            .metadata
-            .configuration
-            .get("delta.enableChangeDataFeed")
-            .is_some_and(|on| on.eq_ignore_ascii_case("true"));
-    let mut names = given.arrow().fields().iter().map(|field| field.name());
-    if has_feed && let Some(name) = names.find(|name| is_change_feed_column(name)) {
-        return Err(format!(
-            "its change data feed reserves the name `{name}`; rename that column"
-        ));
+pub(crate) fn with_columns(table: &Opened, given: &Schema) -> Result<Option<String>, Unsupported> {
+    if has_change_feed(table) {
+        for field in given.arrow().fields() {
+            let name = field.name();
+            if is_change_feed_column(name) {
+                return Err(Unsupported::new(format!(
+                    "its change data feed reserves the name `{name}`; rename that column"
+                )));
+            }
+        }
     }
+
+    let table_schema = schema_string(&table.metadata)?;
     let allows_ntz = table.protocol.supports("timestampNtz", 7);
-    given
-        .added_to(schema_string(&table.metadata)?, allows_ntz)
-        .map_err(|error| error.to_string())
+    Ok(given.added_to(table_schema, allows_ntz)?)
+}
+
+fn has_change_feed(table: &Opened) -> bool {
+    let properties = &table.metadata.configuration;
+    let enabled = properties.get("delta.enableChangeDataFeed");
+    table.protocol.supports("changeDataFeed", 4)
+        && enabled.is_some_and(|value| value.eq_ignore_ascii_case("true"))
 }
 
 fn is_change_feed_column(name: &str) -> bool {
@@ -52,17 +58,15 @@ pub(crate) async fn try_commit_schema(
 ) -> Result<(), CoreError> {
     let mut metadata = table
         .whole_metadata()
-        .map_err(|detail| lake.cannot("add columns to", detail))?;
+        .map_err(|error| lake.cannot("add columns to", error.to_string()))?;
     metadata["schemaString"] = schema.into();
     let commit_id = random::id();
     let entry =
         commit_of_metadata("ADD COLUMNS", commit_id, lake.store().now_ms(), &metadata).into();
-    let mut committer =
-        Committer::after(lake.clone(), table.version, table.asked).with_access(Access::Maintain);
-    match committer
-        .commit_proposal(&mut NewSchema(Fixed { commit_id, entry }))
-        .await
-    {
+    let mut proposal = NewSchema(Fixed { commit_id, entry });
+
+    let mut committer = Committer::for_maintenance(lake, table);
+    match committer.commit_proposal(&mut proposal).await {
         Ok(_) | Err(NotCommitted::Outdated) => Ok(()),
         Err(NotCommitted::Failed(error)) => Err(error),
     }
@@ -73,6 +77,7 @@ struct NewSchema(Fixed);
 
 enum NotCommitted {
     Failed(CoreError),
+    /// Another writer has changed the table, or may have, so the schema has to be derived again.
     Outdated,
 }
 

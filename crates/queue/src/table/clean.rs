@@ -2,12 +2,13 @@
 //! interruption.
 
 use futures::future::BoxFuture;
-use futures::{StreamExt, TryStreamExt, future, stream};
+use futures::{StreamExt, TryStreamExt, future};
 
 use super::commit::TIP_MAY_BE_STALE;
 use super::key_forms::{MARKER, is_of_this_directory};
-use super::objects::{delete, delete_all, list};
-use super::ownership::{is_made_by_s3mq, own_directory, write_marker};
+use super::marker::mark_as_deleting;
+use super::objects::{delete_all, delete_one, list};
+use super::ownership::{Directory, inspect_directory, is_made_by_s3mq};
 use crate::error::{CoreError, Foreign};
 use crate::log::lake::Lake;
 
@@ -15,11 +16,11 @@ use crate::log::lake::Lake;
 /// idle consumer renews its lease until it next checks the log, which it does once a minute.
 const MAX_PASSES: u32 = 30;
 
-/// Deletes what s3mq made in the directory of `lake`, which nobody may be using, and returns the
-/// other objects there, which it leaves.
+/// Deletes what s3mq made in the directory of `lake`. Nobody may be using the directory. Returns
+/// the objects of others, which are left in place.
 pub(crate) fn empty_directory(lake: &Lake) -> BoxFuture<'_, Result<Option<Foreign>, CoreError>> {
     Box::pin(async move {
-        let (true, foreign) = own_directory(lake).await? else {
+        let Directory::Ours { foreign } = inspect_directory(lake).await? else {
             return Ok(None);
         };
         delete_all_but_the_marker(lake).await?;
@@ -34,7 +35,9 @@ pub(crate) fn delete_tables(tables: &[Lake]) -> BoxFuture<'_, Result<(), CoreErr
         let mut in_use = Vec::new();
         for lake in tables {
             // The first check saves a listing of the whole table.
-            if is_made_by_s3mq(lake).await? || own_directory(lake).await?.0 {
+            if is_made_by_s3mq(lake).await?
+                || matches!(inspect_directory(lake).await?, Directory::Ours { .. })
+            {
                 delete_all_but_the_marker(lake).await?;
                 in_use.push(lake);
             }
@@ -48,13 +51,7 @@ pub(crate) fn delete_tables(tables: &[Lake]) -> BoxFuture<'_, Result<(), CoreErr
             tokio::time::sleep(TIP_MAY_BE_STALE * 5 / 4).await;
             for lake in std::mem::take(&mut in_use) {
                 let is_made_anew = lake.read_entry(0).await?.is_some();
-                // Twice, since a listing may lack what is being written.
-                let is_in_use = async || {
-                    delete_where(lake, |_| true)
-                        .await
-                        .map(|deleted| deleted > 0)
-                };
-                if !is_made_anew && (is_in_use().await? || is_in_use().await?) {
+                if !is_made_anew && delete_new_objects(lake).await? {
                     in_use.push(lake);
                 } else {
                     delete_marker(lake).await?;
@@ -69,10 +66,23 @@ pub(crate) fn delete_tables(tables: &[Lake]) -> BoxFuture<'_, Result<(), CoreErr
     })
 }
 
-/// The proof that the directory is ours is deleted last: the marker or, if there is no room for
-/// one, the log.
+/// Deletes our objects that were written since the last pass. Returns whether there were any.
+async fn delete_new_objects(lake: &Lake) -> Result<bool, CoreError> {
+    // List twice, since a listing may lack an object that is being written.
+    for _ in 0..2 {
+        if delete_where(lake, |_| true).await? > 0 {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Marks the directory as being deleted, and deletes all our other objects in it.
+///
+/// After an interruption, something must still prove that the directory is ours. Usually the marker
+/// does. If the store has no room for a marker, the log is the proof, so it is deleted last.
 async fn delete_all_but_the_marker(lake: &Lake) -> Result<(), CoreError> {
-    let marked = lake.store().unless_full(write_marker(lake, true)).await;
+    let marked = lake.store().unless_full(mark_as_deleting(lake)).await;
     let is_store_full = marked.transpose()?.is_none();
     if is_store_full {
         delete_where(lake, |key| !key.starts_with("_delta_log/")).await?;
@@ -82,27 +92,25 @@ async fn delete_all_but_the_marker(lake: &Lake) -> Result<(), CoreError> {
     delete_where(lake, |_| true).await?;
     // Delete version 0 by name: a listing may lack it, and it would then look like the start of a
     // new table.
-    delete(lake, stream::iter([Ok(lake.entry_key(0))]).boxed()).await?;
-    Ok(())
+    delete_one(lake, lake.entry_key(0)).await
 }
 
-/// Deletes those of our objects that `is_due` chooses by their relative keys, except the marker.
-/// Returns how many.
+/// Deletes our objects whose relative keys satisfy `should_delete`, except the marker. Returns how
+/// many were deleted.
 async fn delete_where(
     lake: &Lake,
-    is_due: impl Fn(&str) -> bool + Send + 'static,
+    should_delete: impl Fn(&str) -> bool + Send + 'static,
 ) -> Result<u64, CoreError> {
-    let place = lake.clone();
+    let owned_lake = lake.clone();
     let keys = list(lake, None)
         .map_ok(|object| object.location)
         .try_filter(move |key| {
-            let key = place.relative(key);
-            future::ready(is_of_this_directory(&key) && key != MARKER && is_due(&key))
+            let key = owned_lake.relative(key);
+            future::ready(is_of_this_directory(&key) && key != MARKER && should_delete(&key))
         });
     delete_all(lake, keys.boxed()).await
 }
 
 async fn delete_marker(lake: &Lake) -> Result<(), CoreError> {
-    delete(lake, stream::iter([Ok(lake.prefix().join(MARKER))]).boxed()).await?;
-    Ok(())
+    delete_one(lake, lake.prefix().join(MARKER)).await
 }

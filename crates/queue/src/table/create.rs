@@ -9,8 +9,9 @@ use uuid::Uuid;
 
 use super::access::{APPEND_ONLY, CREATED_BY, FIRST_ID, TEST_MESSAGES};
 use super::commit::{FIRST_PAUSE, TIP_MAY_BE_STALE, take_back_if_late};
-use super::ownership::{refuse_foreign_files, refuse_while_deleting};
-use super::reading::{HAS_ROWS, KEY_COLUMN};
+use super::marker::refuse_while_deleting;
+use super::ownership::{IfForeign, refuse_foreign_files};
+use super::schema::{HAS_ROWS, KEY_COLUMN};
 use crate::data::columns::{DATA, PRODUCER, SEQ};
 use crate::error::CoreError;
 use crate::log::entry::ENGINE_INFO;
@@ -73,11 +74,11 @@ impl<'a> NewTable<'a> {
 }
 
 /// Creates the table if it doesn't exist. Fails if files that s3mq didn't make are in its place,
-/// unless `append_to_existing` is set.
+/// unless `if_foreign` allows that.
 pub(crate) async fn create_if_absent(
     lake: &Lake,
     table: NewTable<'_>,
-    append_to_existing: bool,
+    if_foreign: IfForeign,
 ) -> Result<(), CoreError> {
     let asked = s3mq_clock::BootInstant::now();
     if lake.first_listed_version().await?.is_some() {
@@ -87,7 +88,7 @@ pub(crate) async fn create_if_absent(
         return Err(lake.made_anew(0));
     }
     refuse_while_deleting(lake, "create").await?;
-    if !append_to_existing {
+    if if_foreign == IfForeign::Refuse {
         refuse_foreign_files(lake).await?;
     }
     create(lake, table).await?;
@@ -105,11 +106,12 @@ pub(crate) async fn create_if_absent(
     }
 }
 
+/// Commits version 0. Also succeeds if another writer does so first.
 pub(crate) async fn create(lake: &Lake, table: NewTable<'_>) -> Result<(), CoreError> {
     let commit_id = random::id();
     let entry = Bytes::from(first_entry(commit_id, table, lake.is_for_tests));
     let store = lake.store().clone();
-    let tried = store.available_time();
+    let timer = store.available_time();
     let mut backoff = Backoff(FIRST_PAUSE);
     loop {
         let (written, _) = lake.write_entry(0, entry.clone(), commit_id).await?;
@@ -125,7 +127,7 @@ pub(crate) async fn create(lake: &Lake, table: NewTable<'_>) -> Result<(), CoreE
             (Ok(Some(_)), _) => return Ok(()),
             (_, Some(problem)) => return Err(lake.cannot("create", problem)),
             (Err(error), None) => return Err(error),
-            (Ok(None), None) if tried.elapsed() > store.config().retry_timeout => {
+            (Ok(None), None) if timer.elapsed() > store.config().retry_timeout => {
                 let detail = "the store says that version 0 exists, but it can't be read";
                 return Err(lake.cannot("create", detail.to_owned()));
             }
@@ -137,37 +139,39 @@ pub(crate) async fn create(lake: &Lake, table: NewTable<'_>) -> Result<(), CoreE
 fn first_entry(commit_id: Uuid, table: NewTable<'_>, is_for_tests: bool) -> String {
     let now_ms = wall_us().div_euclid(1_000);
     let table_id = random::id();
-    let mut actions = [
-        json!({ "commitInfo": {
-            "timestamp": now_ms,
-            "operation": "CREATE TABLE",
-            "operationParameters": {},
-            "engineInfo": ENGINE_INFO,
-            "s3mq.commitId": commit_id,
-            "s3mq.tableId": table_id,
-        }}),
-        json!({ "protocol": table.protocol() }),
-        json!({ "metaData": {
-            "id": table_id,
-            "format": { "provider": "parquet", "options": {} },
-            "schemaString": table.schema_string(),
-            "partitionColumns": [],
-            "createdTime": now_ms,
-            "configuration": {
-                CREATED_BY: ENGINE_INFO,
-                FIRST_ID: table_id,
-                // Retention (`retention`) removes messages.
-                APPEND_ONLY: "false",
-                // Consumers follow the log, so writers must not clean it up automatically. That is
-                // up to the operator.
-                "delta.enableExpiredLogCleanup": "false",
-                // Used by other tools if the operator runs them; these are Delta's defaults.
-                "delta.logRetentionDuration": "interval 30 days",
-                "delta.deletedFileRetentionDuration": "interval 7 days",
-            },
-        }}),
-    ];
-    let properties = &mut actions[2]["metaData"]["configuration"];
+    let info = json!({ "commitInfo": {
+        "timestamp": now_ms,
+        "operation": "CREATE TABLE",
+        "operationParameters": {},
+        "engineInfo": ENGINE_INFO,
+        "s3mq.commitId": commit_id,
+        "s3mq.tableId": table_id,
+    }});
+    let protocol = json!({ "protocol": table.protocol() });
+    let metadata = json!({ "metaData": {
+        "id": table_id,
+        "format": { "provider": "parquet", "options": {} },
+        "schemaString": table.schema_string(),
+        "partitionColumns": [],
+        "createdTime": now_ms,
+        "configuration": table_properties(table_id, table, is_for_tests),
+    }});
+    format!("{info}\n{protocol}\n{metadata}")
+}
+
+fn table_properties(table_id: Uuid, table: NewTable<'_>, is_for_tests: bool) -> Value {
+    let mut properties = json!({
+        CREATED_BY: ENGINE_INFO,
+        FIRST_ID: table_id,
+        // Retention has to be able to remove messages.
+        APPEND_ONLY: "false",
+        // Consumers follow the log, so writers must not clean it up automatically. That is up to
+        // the operator.
+        "delta.enableExpiredLogCleanup": "false",
+        // These are Delta's defaults. Other tools use them if the operator runs such tools.
+        "delta.logRetentionDuration": "interval 30 days",
+        "delta.deletedFileRetentionDuration": "interval 7 days",
+    });
     if is_for_tests {
         properties[TEST_MESSAGES] = json!("true");
     }
@@ -177,14 +181,13 @@ fn first_entry(commit_id: Uuid, table: NewTable<'_>, is_for_tests: bool) -> Stri
             properties[KEY_COLUMN] = json!(key);
         }
     }
-    actions.map(|action| action.to_string()).join("\n")
+    properties
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::log::entry::Entry;
-    use crate::storage::{Config, Store};
     use crate::table::access::Access;
     use s3mq_server::Server;
 
@@ -193,21 +196,9 @@ mod tests {
         let server = Server::start(s3mq_server::Config::in_memory("s3mq"))
             .await
             .unwrap();
-        let keys = server.credentials();
-        let config = Config::of_server(
-            &server.endpoint(),
-            "s3mq",
-            &keys.access_key,
-            &keys.secret_key,
-        )
-        .unwrap();
-        let lake = Lake::new(
-            &Store::connect(config).await.unwrap(),
-            "queue".parse().unwrap(),
-        )
-        .unwrap();
+        let lake = Lake::on_server(&server, "queue").await;
         let created = futures::future::join_all(
-            (0..8).map(|_| create_if_absent(&lake, NewTable::Bytes(&[]), false)),
+            (0..8).map(|_| create_if_absent(&lake, NewTable::Bytes(&[]), IfForeign::Refuse)),
         )
         .await;
         assert!(created.iter().all(Result::is_ok), "{created:?}");

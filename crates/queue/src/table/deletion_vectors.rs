@@ -46,20 +46,13 @@ pub(crate) async fn deleted_rows(lake: &Lake, add: &Add) -> Result<Option<IsDele
     let Some(vector) = &add.deletion_vector else {
         return Ok(None);
     };
-    // Boxed, so that the fetch of every other file stays small.
+    // The future is boxed, so that fetching a file without a vector needs no room for it.
     Box::pin(read(lake, add, vector)).await.map(Some)
 }
 
+/// Fetches and decodes the deletion vector of a data file.
 async fn read(lake: &Lake, add: &Add, vector: &DeletionVector) -> Result<IsDeleted, CoreError> {
-    let refused = |problem: Problem| {
-        let reason = format!(
-            "the deletion vector of the data file {} can't be read ({}); \
-             restore it, or start from a snapshot of a version that no longer needs it",
-            shortened(&add.path),
-            shortened(&problem.to_string())
-        );
-        Access::Read.refused(lake, reason)
-    };
+    let refused = |problem| unreadable(lake, add, problem);
     let (descriptor, key) = locate(lake, vector).map_err(refused)?;
     let Some(key) = key else {
         return decode(descriptor, None, add.rows).await.map_err(refused);
@@ -69,14 +62,14 @@ async fn read(lake: &Lake, add: &Add, vector: &DeletionVector) -> Result<IsDelet
     // As with a data file, a store or a proxy may give wrong answers for a while.
     let mut tries = 1;
     loop {
-        let stored = lake.read_end_of_file(&key, end, bytes).await;
-        let failed = |error| {
-            lake.failed(
-                format!("GET of deletion vector {}", lake.describe_key(&key)),
-                &error,
-            )
+        let stored = match lake.read_end_of_file(&key, end, bytes).await {
+            Ok(stored) => stored,
+            Err(error) => {
+                let what = format!("GET of deletion vector {}", lake.describe_key(&key));
+                return Err(lake.failed(what, &error));
+            }
         };
-        let decoded = match stored.map_err(failed)? {
+        let decoded = match stored {
             None => Err(format!("{} is not there", lake.relative(&key)).into()),
             stored => decode(descriptor.clone(), stored, add.rows).await,
         };
@@ -86,6 +79,17 @@ async fn read(lake: &Lake, add: &Add, vector: &DeletionVector) -> Result<IsDelet
         tries += 1;
         tokio::time::sleep(LISTED_PAUSE).await;
     }
+}
+
+/// The error for a data file whose deletion vector can't be read.
+fn unreadable(lake: &Lake, add: &Add, problem: Problem) -> CoreError {
+    let reason = format!(
+        "the deletion vector of the data file {} can't be read ({}); \
+         restore it, or start from a snapshot of a version that no longer needs it",
+        shortened(&add.path),
+        shortened(&problem.to_string())
+    );
+    Access::Read.refused(lake, reason)
 }
 
 /// Checks what the log says of a vector. Also returns the key of the vector's file, unless the
@@ -118,8 +122,10 @@ fn locate(
     Ok((descriptor, Some(key)))
 }
 
-/// `stored` is the vector's part of its file. `rows` is the number of rows in the data file, if the
-/// log has it.
+/// Has the kernel decode a vector, and checks the result against the log.
+///
+/// `stored` is the vector's part of its file, or `None` if the vector is inline. `rows` is the
+/// number of rows in the data file, if the log has it.
 async fn decode(
     mut descriptor: DeletionVectorDescriptor,
     stored: Option<Bytes>,
@@ -127,12 +133,9 @@ async fn decode(
 ) -> Result<IsDeleted, Problem> {
     let memory = InMemory::new();
     if let Some(stored) = stored {
-        memory
-            .put(
-                &Path::from("vector"),
-                [&[FORMAT_VERSION], &stored[..]].concat().into(),
-            )
-            .await?;
+        // The kernel reads a vector only from a store, so it gets a file with this vector alone.
+        let file = [&[FORMAT_VERSION], &stored[..]].concat();
+        memory.put(&Path::from("vector"), file.into()).await?;
         descriptor.storage_type = DeletionVectorStorageType::PersistedAbsolute;
         descriptor.path_or_inline_dv = format!("{ROOT}vector");
         descriptor.offset = None;
@@ -142,7 +145,9 @@ async fn decode(
     let deleted =
         spawn_blocking(move || descriptor.read(engine_in_memory(memory).storage_handler(), &root))
             .await??;
-    // Backlogs are counted from the log alone, and an inline vector has no checksum.
+
+    // The number of deleted rows must match the log, because backlogs are counted from the log
+    // alone, and because an inline vector has no checksum.
     if deleted.len() != cardinality {
         return Err(format!("it marks {} rows instead of {cardinality}", deleted.len()).into());
     }

@@ -12,11 +12,11 @@ use s3mq_clock::BootInstant;
 use tokio::task::JoinSet;
 
 use super::key_forms::MARKER;
+use super::marker::mark_directory;
 use super::open::{metadata_of_checkpoint, open};
-use super::ownership::mark_directory;
 use crate::error::CoreError;
 use crate::log::entry::{Entry, Metadata};
-use crate::log::lake::Lake;
+use crate::log::lake::{Creator, Lake};
 
 /// How often a writer checks that its table is still there. The store accepts commits to a log that
 /// was deleted.
@@ -31,7 +31,7 @@ pub(crate) async fn refuse_replaced(lake: &Lake) -> Result<(), CoreError> {
         Err(error) if !error.is_broken_table() => Err(error),
         // A commit of ours may have put a gap into the new table's log.
         Err(_) => match metadata_of_broken_log(lake).await? {
-            Some(table) => lake.found_table(&table.id, false, 0),
+            Some(table) => lake.found_table(&table.id, Creator::Unknown, 0),
             None => Ok(()),
         },
         Ok(_) => Ok(()),
@@ -52,14 +52,15 @@ pub(crate) async fn check_entry(lake: &Lake, entry: &Entry) -> Result<(), CoreEr
     let Some(table) = lake.identity() else {
         return Ok(());
     };
-    let other = entry.table_id.as_ref().filter(|named| !table.has(named));
-    if other.is_some() {
+    let unknown_id = entry.table_id.as_ref().filter(|id| !table.has(id));
+    if unknown_id.is_some() {
+        // Opening fails if the table was replaced. Otherwise the id is an alias of the bound table.
         open(lake).await?;
     }
 
     let new_id = entry.metadata.as_ref().map(|metadata| &metadata.id);
     let mut aliases = table.aliases.lock();
-    aliases.extend(other.cloned());
+    aliases.extend(unknown_id.cloned());
     aliases.extend(new_id.cloned());
     Ok(())
 }
@@ -72,11 +73,17 @@ pub(crate) async fn has_table(lake: &Lake) -> Result<bool, CoreError> {
 /// Marks the directory after a writer found its table deleted, so that `clean` may delete what was
 /// written since.
 pub(crate) async fn mark_remains(lake: &Lake) {
-    if lake.identity().is_some_and(|table| table.is_ours)
-        // The marker of a `clean` that still runs must stay.
-        && matches!(lake.read_file(&lake.prefix().join(MARKER)).await, Ok(None))
-        && let Err(error) = mark_directory(lake).await
-    {
+    let creator = lake.identity().map(|table| table.creator);
+    if creator != Some(Creator::S3mq) {
+        return;
+    }
+    // The marker of a `clean` that still runs must not be overwritten.
+    let marker = lake.read_file(&lake.prefix().join(MARKER)).await;
+    if !matches!(marker, Ok(None)) {
+        return;
+    }
+
+    if let Err(error) = mark_directory(lake).await {
         tracing::warn!(
             "what is left at {} has to be deleted by hand: {error}",
             lake.describe()
@@ -84,13 +91,14 @@ pub(crate) async fn mark_remains(lake: &Lake) {
     }
 }
 
-/// An entry that shows that a writer's table is still there. The writer's latest commit wouldn't
-/// show that: it may have been made after the deletion.
+/// Checks that a writer's table is still there, by reading an entry that the table had when it was
+/// opened. The writer's latest commit would prove nothing, since it may have been made after the
+/// table was deleted.
 #[derive(Debug)]
 pub(crate) struct IdentityCheck {
     version: u64,
     /// The entry's bytes, if they don't name the table.
-    known: Option<Bytes>,
+    known_entry: Option<Bytes>,
     checked: BootInstant,
     /// The check that runs beside the commits.
     running: JoinSet<Result<Self, CoreError>>,
@@ -101,7 +109,7 @@ impl IdentityCheck {
     pub(crate) fn new(version: u64, opened: BootInstant) -> Self {
         Self {
             version,
-            known: None,
+            known_entry: None,
             checked: opened,
             running: JoinSet::new(),
         }
@@ -119,7 +127,7 @@ impl IdentityCheck {
             self.checked = BootInstant::now();
             let lake = lake.clone();
             let mut copy = Self {
-                known: self.known.clone(),
+                known_entry: self.known_entry.clone(),
                 ..Self::new(self.version, self.checked)
             };
             self.running.spawn(async move {
@@ -136,27 +144,36 @@ impl IdentityCheck {
         if lake.table_id().is_none() {
             return Ok(());
         }
-        match lake.read_entry(self.version).await? {
-            Some(bytes) if self.known.as_ref() == Some(&bytes) || names_the_table(lake, &bytes) => {
+        let Some(bytes) = lake.read_entry(self.version).await? else {
+            return self.check_by_opening(lake).await;
+        };
+
+        let is_same_table =
+            self.known_entry.as_ref() == Some(&bytes) || names_the_table(lake, &bytes);
+        if !is_same_table {
+            refuse_replaced(lake).await?;
+            self.known_entry = Some(bytes);
+        }
+        Ok(())
+    }
+
+    /// Finds out why the entry is missing: the log was cleaned, or the table is gone.
+    async fn check_by_opening(&mut self, lake: &Lake) -> Result<(), CoreError> {
+        match open(lake).await {
+            // Retention has cleaned the log, so later checks read a newer entry.
+            Ok(opened) => {
+                self.version = opened.version;
+                self.known_entry = None;
             }
-            Some(bytes) => {
-                refuse_replaced(lake).await?;
-                self.known = Some(bytes);
-            }
-            None => match open(lake).await {
-                // Retention has cleaned the log.
-                Ok(opened) => {
-                    self.version = opened.version;
-                    self.known = None;
-                }
-                Err(error) if error.is_broken_table() && !has_table(lake).await? => {
+            Err(error) if error.is_broken_table() => {
+                if !has_table(lake).await? {
                     mark_remains(lake).await;
                     return Err(lake.made_anew(self.version));
                 }
                 // Opening may have lost a race with retention.
-                Err(error) if error.is_broken_table() => refuse_replaced(lake).await?,
-                Err(error) => return Err(error),
-            },
+                refuse_replaced(lake).await?;
+            }
+            Err(error) => return Err(error),
         }
         Ok(())
     }

@@ -8,6 +8,7 @@ use crate::log::file_names::is_log_file;
 use crate::log::subscription_keys::is_of_subscription;
 use crate::storage::PREFLIGHT;
 
+/// The object that marks a directory as made by s3mq (`marker`).
 pub(crate) const MARKER: &str = "_s3mq/marker.json";
 /// The lease of the process that maintains the table (`retention`).
 pub(crate) const MAINTAINER: &str = "_s3mq/maintainer.json";
@@ -25,32 +26,21 @@ pub(super) enum Form<'a> {
 
 /// The form of a key, which is relative to the surveyed prefix.
 pub(super) fn form_of(key: &str) -> Form<'_> {
-    let (directory, name) = key.rsplit_once('/').unwrap_or(("", key));
-    let (parent, last) = directory.rsplit_once('/').unwrap_or(("", directory));
-    if name == BENCH_LOCK
-        || (last == PREFLIGHT && is_uuid(name))
-        || (parent.rsplit('/').next() == Some(PREFLIGHT) && is_uuid(last))
-    {
+    let (directory, name) = split_last_segment(key);
+    let (parent, directory_name) = split_last_segment(directory);
+    let (_, parent_name) = split_last_segment(parent);
+
+    let is_of_preflight = (directory_name == PREFLIGHT && is_uuid(name))
+        || (parent_name == PREFLIGHT && is_uuid(directory_name));
+    if name == BENCH_LOCK || is_of_preflight {
         return Form::Temporary;
     }
-    if last == "_delta_log" && is_log_file(name) {
+    if directory_name == "_delta_log" && is_log_file(name) {
         return Form::Ours(parent);
     }
-    let beside = key
-        .strip_prefix("_s3mq/")
-        .map(|name| ("", name))
-        .or_else(|| key.split_once("/_s3mq/"));
-    if let Some((directory, name)) = beside {
-        let is_number =
-            |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-        // The marker, the objects of retention and of subscriptions, and what the plain loops of
-        // `benches/layers` write.
-        let is_ours = [MARKER, MAINTAINER, CLEANED].contains(&format!("_s3mq/{name}").as_str())
-            || is_of_subscription(name)
-            || name.strip_prefix("index/").is_some_and(is_number)
-            || name.strip_prefix("data-").is_some_and(is_number);
-        return if is_ours {
-            Form::Ours(directory)
+    if let Some((table, state_name)) = split_at_state_directory(key) {
+        return if is_state_object(state_name) {
+            Form::Ours(table)
         } else {
             Form::Foreign
         };
@@ -58,11 +48,38 @@ pub(super) fn form_of(key: &str) -> Form<'_> {
     if let Some(table) = table_of_announced(key) {
         return Form::Ours(table);
     }
-    if has_id(name) {
+    if is_part_name(name) {
         Form::Ours(directory)
     } else {
         Form::Foreign
     }
+}
+
+/// Splits a path into its directory, which may be empty, and its last segment.
+fn split_last_segment(path: &str) -> (&str, &str) {
+    path.rsplit_once('/').unwrap_or(("", path))
+}
+
+/// Splits a key into the parts before and after the directory `_s3mq`.
+fn split_at_state_directory(key: &str) -> Option<(&str, &str)> {
+    match key.strip_prefix("_s3mq/") {
+        Some(name) => Some(("", name)),
+        None => key.split_once("/_s3mq/"),
+    }
+}
+
+/// Whether s3mq writes an object of this name below `_s3mq/`. The numbered objects are written by
+/// the plain loops of `benches/layers`.
+fn is_state_object(name: &str) -> bool {
+    let key = format!("_s3mq/{name}");
+    [MARKER, MAINTAINER, CLEANED].contains(&key.as_str())
+        || is_of_subscription(name)
+        || name.strip_prefix("index/").is_some_and(is_number)
+        || name.strip_prefix("data-").is_some_and(is_number)
+}
+
+fn is_number(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
 /// Whether a relative key has a form that s3mq writes in a table's own directory.
@@ -72,12 +89,12 @@ pub(crate) fn is_of_this_directory(key: &str) -> bool {
 
 /// Whether a key, relative to a table's directory, is that of one of our data files.
 pub(crate) fn is_data_file(key: &str) -> bool {
-    has_id(key) || table_of_announced(key) == Some("")
+    is_part_name(key) || table_of_announced(key) == Some("")
 }
 
-/// Whether a name has the form `part-UUID.parquet`, that of data files that aren't announced for a
-/// group commit.
-fn has_id(name: &str) -> bool {
+/// Whether a name has the form `part-UUID.parquet`. Our data files have such names, unless they are
+/// announced for a group commit.
+fn is_part_name(name: &str) -> bool {
     name.strip_prefix("part-")
         .and_then(|name| name.strip_suffix(".parquet"))
         .is_some_and(is_uuid)

@@ -18,10 +18,29 @@ use serde_json::{Deserializer, Value};
 use super::key_forms::is_data_file;
 use super::open::{Opened, snapshot};
 use crate::error::CoreError;
+use crate::log::action_columns::{ActionColumn, paths};
 use crate::log::entry::{Add, AddLine};
 use crate::log::kernel::engine;
 use crate::log::lake::Lake;
 use crate::storage::RequestFailed;
+
+/// A data file of a table, with its modification time.
+#[derive(Debug)]
+pub(crate) struct TimedFile {
+    /// The time in Unix milliseconds. For a producer's file, it is the time of the commit.
+    pub modified_ms: i64,
+    pub add: Add,
+}
+
+impl TimedFile {
+    /// The file's place in [`Order::BatchesLast`]. Files without an origin come first, because
+    /// compacted files hold older rows than the batches that are left.
+    fn sort_key(&self) -> impl Ord {
+        let is_batch = self.add.origin.is_some();
+        let first_seq = self.add.origin.map(|origin| origin.first_seq);
+        (is_batch, self.modified_ms, first_seq, &self.add.path)
+    }
+}
 
 /// The order of a snapshot's files. Subscriptions save indexes into the list, so neither order may
 /// ever change.
@@ -30,14 +49,14 @@ pub(crate) enum Order {
     /// The producers' batches come after all other files. Releases up to 0.1.5 know only this
     /// order.
     BatchesLast,
-    /// Our own files keep that order, and those of other clients are placed among them by their
-    /// times.
+    /// Our own files are in the order of `BatchesLast`, and the files of other clients are placed
+    /// among them by their times.
     ByTime,
 }
 
 impl Order {
     /// Sorts what [`timed_live_files`] returns.
-    pub(crate) fn sort(self, files: Vec<(i64, Add)>) -> Vec<(i64, Add)> {
+    pub(crate) fn sort(self, files: Vec<TimedFile>) -> Vec<TimedFile> {
         let mut files: Vec<_> = sorting_times(&files).into_iter().zip(files).collect();
         if self == Self::ByTime {
             files.sort_by_key(|(ms, _)| *ms);
@@ -45,9 +64,9 @@ impl Order {
         files.into_iter().map(|(_, file)| file).collect()
     }
 
-    /// The order of a new snapshot. If both orders agree, it is the one that earlier releases can
-    /// continue.
-    pub(crate) fn for_new(files: &[(i64, Add)]) -> Self {
+    /// The order for a new snapshot. If both orders give the same list, this is `BatchesLast`, so
+    /// that earlier releases can continue the snapshot.
+    pub(crate) fn for_new(files: &[TimedFile]) -> Self {
         if sorting_times(files).is_sorted() {
             Self::BatchesLast
         } else {
@@ -56,16 +75,17 @@ impl Order {
     }
 }
 
-/// The files' times, raised so that those of our own files never fall.
-fn sorting_times(files: &[(i64, Add)]) -> Vec<i64> {
-    let mut ours_ms = i64::MIN;
+/// The time by which each file is sorted in [`Order::ByTime`]. A file of ours counts as no older
+/// than our files before it, so that sorting keeps their order.
+fn sorting_times(files: &[TimedFile]) -> Vec<i64> {
+    let mut latest_own_ms = i64::MIN;
     let mut times = Vec::with_capacity(files.len());
-    for (ms, add) in files {
+    for TimedFile { modified_ms, add } in files {
         if is_data_file(&add.path) || add.origin.is_some() {
-            ours_ms = ours_ms.max(*ms);
-            times.push(ours_ms);
+            latest_own_ms = latest_own_ms.max(*modified_ms);
+            times.push(latest_own_ms);
         } else {
-            times.push(*ms);
+            times.push(*modified_ms);
         }
     }
     times
@@ -78,60 +98,77 @@ pub(crate) async fn live_files(
     order: Order,
 ) -> Result<Vec<Add>, CoreError> {
     let files = order.sort(timed_live_files(lake, version).await?);
-    Ok(files.into_iter().map(|(_, add)| add).collect())
+    Ok(files.into_iter().map(|file| file.add).collect())
 }
 
-/// The files of a version with the batches last, each with its modification time in Unix
-/// milliseconds. For a producer's file, that is the time of its commit.
+/// The files of a version with their times, in the order [`Order::BatchesLast`].
 pub(crate) async fn timed_live_files(
     lake: &Lake,
     version: u64,
-) -> Result<Vec<(i64, Add)>, CoreError> {
+) -> Result<Vec<TimedFile>, CoreError> {
     let what = || format!("reading version {version} of {}", lake.describe());
-    let place = lake.clone();
-    let read = lake
+    let task_lake = lake.clone();
+    let task = spawn_blocking(move || read_files(&task_lake, version));
+    let joined = lake
         .store()
-        .unless_stalled(what, spawn_blocking(move || read(&place, version)))
-        .await;
-    let read = read.map_err(|outage| lake.stalled(what(), outage))??;
-    let mut files = read.map_err(|error| lake.failed(what(), &*error))?;
-    // A producer's files stay in sequence, though their times may come from the clocks of several
-    // hosts.
-    files.sort_by_key(|(_, add)| add.origin.map(|origin| (origin.by, origin.first_seq)));
-    for next in 1..files.len() {
-        let (earlier_ms, earlier) = &files[next - 1];
-        let earlier_ms = *earlier_ms;
-        let earlier_epoch = earlier.origin.map(|origin| origin.by);
-        let (ms, add) = &mut files[next];
-        if let Some(origin) = add.origin
-            && earlier_epoch == Some(origin.by)
-        {
-            *ms = earlier_ms.max(*ms);
-        }
-    }
-    // Compacted files, which have no origin, hold older rows than the batches that are left.
-    let key = |(ms, add): &(i64, Add)| {
-        (
-            add.origin.is_some(),
-            *ms,
-            add.origin.map(|origin| origin.first_seq),
-        )
-    };
-    files.sort_by(|a, b| (key(a), &a.1.path).cmp(&(key(b), &b.1.path)));
+        .unless_stalled(what, task)
+        .await
+        .map_err(|outage| lake.stalled(what(), outage))?;
+    let mut files = joined?.map_err(|error| lake.failed(what(), &*error))?;
+
+    raise_times_within_epochs(&mut files);
+    files.sort_by(|a, b| a.sort_key().cmp(&b.sort_key()));
     Ok(files)
 }
 
-/// Each file with its modification time. Blocks the thread.
-fn read(lake: &Lake, version: u64) -> Result<Vec<(i64, Add)>, Box<dyn Error + Send + Sync>> {
+/// Makes each batch at least as young as the previous batch of its producer epoch. The batches must
+/// stay in sequence, though their times may come from the clocks of several hosts.
+fn raise_times_within_epochs(files: &mut [TimedFile]) {
+    files.sort_by_key(|file| file.add.origin.map(|origin| (origin.by, origin.first_seq)));
+    for index in 1..files.len() {
+        let previous = &files[index - 1];
+        let previous_ms = previous.modified_ms;
+        let previous_epoch = previous.add.origin.map(|origin| origin.by);
+
+        let file = &mut files[index];
+        if let Some(origin) = file.add.origin
+            && previous_epoch == Some(origin.by)
+        {
+            file.modified_ms = file.modified_ms.max(previous_ms);
+        }
+    }
+}
+
+/// What identifies a file in the log: its path together with its deletion vector.
+#[derive(PartialEq, Eq, Hash)]
+struct FileId {
+    path: String,
+    vector: Option<String>,
+    vector_offset: Option<i64>,
+}
+
+impl FileId {
+    /// The file that an `add` or a `remove` refers to.
+    fn of(action: &Value) -> Self {
+        let vector = action.get("deletionVector");
+        Self {
+            path: action["path"].to_string(),
+            vector: vector.map(|vector| vector["pathOrInlineDv"].to_string()),
+            vector_offset: vector.and_then(|vector| vector["offset"].as_i64()),
+        }
+    }
+}
+
+/// Reads the files of a version with the kernel. Blocks the thread.
+fn read_files(lake: &Lake, version: u64) -> Result<Vec<TimedFile>, Box<dyn Error + Send + Sync>> {
     let snapshot = snapshot(lake, Some(version))?;
     let engine = engine(lake);
     let mut seen = HashSet::new();
     let mut files = Vec::new();
-    // The newest action of a file comes first, and decides.
-    for batch in snapshot
-        .log_segment()
-        .read_actions(&engine, Arc::new(actions()))?
-    {
+    // The newest action of a file comes first, and decides whether the table has the file.
+    let schema = Arc::new(action_schema());
+    for batch in snapshot.log_segment().read_actions(&engine, schema)? {
+        // The actions are converted to JSON, so that the parser of log entries can read them.
         let mut lines = LineDelimitedWriter::new(Vec::new());
         lines.write(&batch?.actions.try_into_record_batch()?)?;
         for line in Deserializer::from_slice(&lines.into_inner()).into_iter::<Value>() {
@@ -139,20 +176,13 @@ fn read(lake: &Lake, version: u64) -> Result<Vec<(i64, Add)>, Box<dyn Error + Se
             let Some(file) = line.get("add").or(line.get("remove")) else {
                 continue;
             };
-            let vector = file.get("deletionVector").map(|vector| {
-                (
-                    vector["pathOrInlineDv"].to_string(),
-                    vector["offset"].as_i64(),
-                )
-            });
-            let is_newest = seen.insert((file["path"].to_string(), vector));
-            if !is_newest || line.get("add").is_none() {
-                continue;
+            let is_newest = seen.insert(FileId::of(file));
+            if is_newest && line.get("add").is_some() {
+                files.push(TimedFile {
+                    modified_ms: file["modificationTime"].as_i64().unwrap_or(0),
+                    add: AddLine::deserialize(file)?.resolve()?,
+                });
             }
-            files.push((
-                file["modificationTime"].as_i64().unwrap_or(0),
-                AddLine::deserialize(file)?.resolve()?,
-            ));
         }
     }
     Ok(files)
@@ -167,25 +197,26 @@ pub(crate) struct Survey {
     pub has_compacted: bool,
 }
 
-/// Looks at each data file of an opened table, without holding their list. Finds none if the
-/// kernel can't read them.
+/// Looks at each data file of an opened table, without keeping a list of the files in memory. The
+/// survey is empty if the kernel can't read the log.
 pub(crate) async fn survey(lake: &Lake, table: &Opened) -> Result<Survey, CoreError> {
     let Some(snapshot) = table.snapshot.clone() else {
         return Ok(Survey::default());
     };
     let what = || format!("reading version {} of {}", table.version, lake.describe());
-    let place = lake.clone();
-    let read = spawn_blocking(move || read_survey(&place, &snapshot));
-    match lake
+    let task_lake = lake.clone();
+    let task = spawn_blocking(move || read_survey(&task_lake, &snapshot));
+    let joined = lake
         .store()
-        .unless_stalled(what, read)
+        .unless_stalled(what, task)
         .await
-        .map_err(|outage| lake.stalled(what(), outage))??
-    {
+        .map_err(|outage| lake.stalled(what(), outage))?;
+    match joined? {
+        Ok(survey) => Ok(survey),
         Err(error) if RequestFailed::among_causes(&error).is_some() => {
             Err(lake.failed(what(), &error))
         }
-        read => Ok(read.unwrap_or_default()),
+        Err(_) => Ok(Survey::default()),
     }
 }
 
@@ -194,84 +225,69 @@ fn read_survey(lake: &Lake, snapshot: &Snapshot) -> delta_kernel::DeltaResult<Su
     let mut survey = Survey::default();
     let mut removed = HashSet::new();
     // The newest actions come first.
-    for batch in snapshot
-        .log_segment()
-        .read_actions(&engine(lake), Arc::new(actions()))?
-    {
+    let schema = Arc::new(action_schema());
+    for batch in snapshot.log_segment().read_actions(&engine(lake), schema)? {
         let batch = batch?;
-        let is_of_entries = batch.is_log_batch;
         let actions = batch.actions.try_into_record_batch()?;
-        // A checkpoint never removes a file that it adds.
-        if is_of_entries {
-            removed.extend(paths(&actions, "remove").map(|(_, path)| path.to_owned()));
+        // Only the removals in log entries matter: a checkpoint never removes a file that it adds.
+        if batch.is_log_batch {
+            for (_, path) in paths(&actions, "remove") {
+                removed.insert(path.to_owned());
+            }
         }
-        let vectors = field(&actions, "add", "deletionVector");
-        survey.has_foreign |= paths(&actions, "add")
-            .any(|(row, _)| vectors.is_some_and(|vectors| vectors.is_valid(row)));
-        let tags = field(&actions, "add", "tags").and_then(|tags| tags.as_map_opt());
-        for (row, path) in paths(&actions, "add").filter(|(_, path)| !removed.contains(*path)) {
-            survey.has_foreign |= !is_data_file(path);
-            survey.has_compacted |=
-                tags.is_none_or(|tags| tags.is_null(row) || tags.value_length(row) == 0);
-        }
+        survey.note_adds(&actions, &removed);
     }
     Ok(survey)
 }
 
-fn field<'a>(actions: &'a RecordBatch, action: &str, name: &str) -> Option<&'a dyn Array> {
-    Some(
-        actions
-            .column_by_name(action)?
-            .as_struct_opt()?
-            .column_by_name(name)?
-            .as_ref(),
-    )
-}
+impl Survey {
+    /// Notes the files that `actions` add. `removed` has the paths that newer actions remove.
+    fn note_adds(&mut self, actions: &RecordBatch, removed: &HashSet<String>) {
+        let Some(adds) = ActionColumn::find(actions, "add") else {
+            return;
+        };
+        let vectors = adds.field("deletionVector");
+        let tags = adds.field("tags").and_then(|tags| tags.as_map_opt());
 
-/// The rows that have this action, with its path.
-fn paths<'a>(
-    actions: &'a RecordBatch,
-    action: &str,
-) -> impl Iterator<Item = (usize, &'a str)> + use<'a> {
-    let rows = actions.column_by_name(action);
-    let paths = field(actions, action, "path").and_then(|paths| paths.as_string_opt::<i32>());
-    let paths = paths.into_iter().flatten().enumerate();
-    paths.filter_map(move |(row, path)| {
-        let path = path?;
-        rows?.is_valid(row).then_some((row, path))
-    })
+        for (row, path) in paths(actions, "add") {
+            self.has_foreign |= vectors.is_some_and(|vectors| vectors.is_valid(row));
+            if removed.contains(path) {
+                continue;
+            }
+            self.has_foreign |= !is_data_file(path);
+            // A producer's batch always has tags.
+            let has_tags =
+                tags.is_some_and(|tags| tags.is_valid(row) && tags.value_length(row) != 0);
+            self.has_compacted |= !has_tags;
+        }
+    }
 }
 
 /// The fields of `add` and `remove` that are read.
-fn actions() -> StructType {
-    let text = |name| StructField::nullable(name, DataType::STRING);
-    let integer = |name| StructField::nullable(name, DataType::INTEGER);
-    let long = |name| StructField::nullable(name, DataType::LONG);
-    let group =
-        |name, fields: Vec<_>| StructField::nullable(name, StructType::new_unchecked(fields));
-    let vector = group(
-        "deletionVector",
-        vec![
-            text("storageType"),
-            text("pathOrInlineDv"),
-            integer("offset"),
-            integer("sizeInBytes"),
-            long("cardinality"),
-        ],
-    );
-    let map =
-        |name| StructField::nullable(name, MapType::new(DataType::STRING, DataType::STRING, true));
-    let add = vec![
-        text("path"),
-        long("size"),
-        long("modificationTime"),
-        text("stats"),
-        map("tags"),
-        map("partitionValues"),
-        vector.clone(),
-    ];
+fn action_schema() -> StructType {
+    let string_map = MapType::new(DataType::STRING, DataType::STRING, true);
+    let vector = StructType::new_unchecked([
+        StructField::nullable("storageType", DataType::STRING),
+        StructField::nullable("pathOrInlineDv", DataType::STRING),
+        StructField::nullable("offset", DataType::INTEGER),
+        StructField::nullable("sizeInBytes", DataType::INTEGER),
+        StructField::nullable("cardinality", DataType::LONG),
+    ]);
+    let add = StructType::new_unchecked([
+        StructField::nullable("path", DataType::STRING),
+        StructField::nullable("size", DataType::LONG),
+        StructField::nullable("modificationTime", DataType::LONG),
+        StructField::nullable("stats", DataType::STRING),
+        StructField::nullable("tags", string_map.clone()),
+        StructField::nullable("partitionValues", string_map),
+        StructField::nullable("deletionVector", vector.clone()),
+    ]);
+    let remove = StructType::new_unchecked([
+        StructField::nullable("path", DataType::STRING),
+        StructField::nullable("deletionVector", vector),
+    ]);
     StructType::new_unchecked([
-        group("add", add),
-        group("remove", vec![text("path"), vector]),
+        StructField::nullable("add", add),
+        StructField::nullable("remove", remove),
     ])
 }

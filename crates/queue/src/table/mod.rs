@@ -4,7 +4,7 @@
 //! table property only if the table's protocol has the feature that the property belongs to.
 //!
 //! - **Opening.** delta-rs's kernel opens the table from its last checkpoint. If that fails, an
-//!   earlier checkpoint is used, or all log entries are read. `reading` decides whether the table
+//!   earlier checkpoint is used, or all log entries are read. `schema` decides whether the table
 //!   has bytes or rows.
 //! - **Committing.** A commit is one conditional PUT, and any answer but success is checked against
 //!   the log.
@@ -17,6 +17,7 @@
 
 pub(crate) mod access;
 pub(crate) mod add_columns;
+pub(crate) mod append_once;
 pub(crate) mod bench_lock;
 pub(crate) mod checkpoint;
 pub(crate) mod clean;
@@ -26,15 +27,20 @@ pub(crate) mod deletion_vectors;
 pub(crate) mod earlier_ids;
 pub(crate) mod identity;
 pub(crate) mod key_forms;
+pub(crate) mod last_checkpoint;
 pub(crate) mod live_files;
+pub(crate) mod marker;
 pub(crate) mod objects;
 pub(crate) mod open;
+pub(crate) mod open_to_append;
 pub(crate) mod ownership;
+pub(crate) mod proposal;
 pub(crate) mod reading;
 pub(crate) mod replay;
 pub(crate) mod schema;
 pub(crate) mod totals;
 pub(crate) mod transaction;
+pub(crate) mod unsupported;
 pub(crate) mod writing;
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! Lists and deletes the objects of a table. A table with a week of commits has millions of
 //! objects, and a request handles a thousand.
 
-use futures::stream::{self, BoxStream};
+use futures::stream::{self, BoxStream, TryChunksError};
 use futures::{StreamExt, TryStreamExt, future};
 use object_store::ObjectMeta;
 use object_store::path::Path;
@@ -11,12 +11,12 @@ use crate::log::announcement;
 use crate::log::entries::latest_version;
 use crate::log::lake::Lake;
 
-/// A listing of more objects than this continues in several parts at once. Each part costs a page
-/// more, and MinIO a scan of the directory.
+/// A listing of more objects than this continues in several parts at once. Each part costs one
+/// more request, for which MinIO scans the directory.
 const LONG_LISTING: usize = 20_000;
 /// Into how many parts the log and the data files are each divided.
 const PARTS: u64 = 16;
-pub(crate) const KEYS_A_DELETE: usize = 1_000;
+pub(crate) const KEYS_PER_DELETE: usize = 1_000;
 const DELETES_AT_ONCE: usize = 8;
 
 type Objects = BoxStream<'static, object_store::Result<ObjectMeta>>;
@@ -27,26 +27,50 @@ pub(crate) fn list(lake: &Lake, after: Option<&Path>) -> Objects {
     list_in_parts(lake, after, LONG_LISTING)
 }
 
-fn list_in_parts(lake: &Lake, after: Option<&Path>, long: usize) -> Objects {
+/// Lists the first `split_after` objects in order, and the rest in several parts at once.
+fn list_in_parts(lake: &Lake, after: Option<&Path>, split_after: usize) -> Objects {
+    let listing = SingleListing {
+        lake: lake.clone(),
+        objects: list_in_order(lake, after),
+        count: 0,
+        split_after,
+    };
+    let pieces = stream::unfold(Some(listing), |listing| async { listing?.advance().await });
+    pieces.flatten().boxed()
+}
+
+fn list_in_order(lake: &Lake, after: Option<&Path>) -> Objects {
     let objects = lake.store().objects();
-    let listing = match after {
+    match after {
         Some(after) => objects.list_with_offset(Some(lake.prefix().path()), after),
         None => objects.list(Some(lake.prefix().path())),
-    };
-    let parts = stream::unfold(Some((lake.clone(), listing, 1)), move |state| async move {
-        let (lake, mut listing, count) = state?;
-        match listing.next().await? {
-            Ok(last) if count == long && lake.store().lists_from_an_offset() => {
-                let rest = in_parts(&lake, listing, &last.location).await;
-                Some((stream::iter([Ok(last)]).chain(rest).boxed(), None))
-            }
-            object => Some((
-                stream::iter([object]).boxed(),
-                Some((lake, listing, count + 1)),
-            )),
+    }
+}
+
+/// A listing that hasn't been split into parts yet.
+struct SingleListing {
+    lake: Lake,
+    objects: Objects,
+    /// How many objects were listed so far.
+    count: usize,
+    split_after: usize,
+}
+
+impl SingleListing {
+    /// Returns the next object, and this listing to continue with. When the listing is split, it
+    /// returns all remaining objects instead, and nothing to continue with.
+    async fn advance(mut self) -> Option<(Objects, Option<Self>)> {
+        let object = self.objects.next().await?;
+        self.count += 1;
+        if let Ok(last) = &object
+            && self.count == self.split_after
+            && self.lake.store().lists_from_an_offset()
+        {
+            let rest = in_parts(&self.lake, self.objects, &last.location).await;
+            return Some((stream::iter([object]).chain(rest).boxed(), None));
         }
-    });
-    parts.flatten().boxed()
+        Some((stream::iter([object]).boxed(), Some(self)))
+    }
 }
 
 /// The rest of `listing` after the key `last`, listed in several parts at once.
@@ -56,21 +80,17 @@ async fn in_parts(lake: &Lake, listing: Objects, last: &Path) -> Objects {
     cuts.retain(|cut| cut > last);
     cuts.sort_unstable();
     cuts.dedup();
-    let from = |cut| {
-        lake.store()
-            .objects()
-            .list_with_offset(Some(lake.prefix().path()), cut)
-    };
-    let ends = cuts.iter().cloned().map(Some).chain([None]);
-    let parts = [listing]
-        .into_iter()
-        .chain(cuts.iter().map(from))
-        .zip(ends)
-        .map(|(part, end)| {
-            part.try_take_while(move |object| {
-                future::ok(end.as_ref().is_none_or(|end| object.location <= *end))
-            })
-        });
+
+    // Each cut ends one part and begins the next.
+    let mut parts = Vec::new();
+    let mut part = listing;
+    for cut in cuts {
+        let next_part = list_in_order(lake, Some(&cut));
+        let up_to_cut = part.try_take_while(move |object| future::ok(object.location <= cut));
+        parts.push(up_to_cut.boxed());
+        part = next_part;
+    }
+    parts.push(part);
     stream::select_all(parts).boxed()
 }
 
@@ -83,7 +103,7 @@ async fn split_keys(lake: &Lake) -> Result<Vec<Path>, CoreError> {
     let mut cuts = Vec::new();
     for part in 0..PARTS {
         let version = oldest + versions / PARTS * part;
-        // No cut names a directory, which SeaweedFS would leave out.
+        // A cut must not name a directory, because SeaweedFS would leave that directory out.
         let announced = format!("{}/{version:020}-", announcement::DIRECTORY);
         cuts.push(lake.prefix().join(&announced));
         cuts.push(lake.prefix().join(&format!("part-{part:x}-")));
@@ -97,12 +117,11 @@ pub(crate) async fn delete_all(
     lake: &Lake,
     keys: BoxStream<'static, object_store::Result<Path>>,
 ) -> Result<u64, CoreError> {
-    let place = lake.clone();
-    let requests = keys.try_chunks(KEYS_A_DELETE).map(move |keys| {
-        let lake = place.clone();
+    let lake = lake.clone();
+    let requests = keys.try_chunks(KEYS_PER_DELETE).map(move |keys| {
+        let lake = lake.clone();
         async move {
-            let keys = keys
-                .map_err(|error| lake.failed(format!("LIST of {}", lake.describe()), &error.1))?;
+            let keys = keys.map_err(|TryChunksError(_, error)| lake.failed_list(&error))?;
             delete(&lake, stream::iter(keys).map(Ok).boxed()).await
         }
     });
@@ -127,6 +146,12 @@ pub(crate) async fn delete(
         .map_err(|error| lake.failed(format!("DELETE of objects in {}", lake.describe()), &error))
 }
 
+/// Deletes one object, if it exists.
+pub(crate) async fn delete_one(lake: &Lake, key: Path) -> Result<(), CoreError> {
+    delete(lake, stream::iter([Ok(key)]).boxed()).await?;
+    Ok(())
+}
+
 #[cfg(test)]
 mod tests {
     use s3mq_server::Server;
@@ -135,26 +160,13 @@ mod tests {
     use crate::Batch;
     use crate::produce::options::ProducerOptions;
     use crate::produce::producer::Producer;
-    use crate::storage::{Config, Store};
 
     #[s3mq_testkit::test]
     async fn a_listing_in_parts_has_each_object_once() {
         let server = Server::start(s3mq_server::Config::in_memory("s3mq"))
             .await
             .unwrap();
-        let keys = server.credentials();
-        let config = Config::of_server(
-            &server.endpoint(),
-            "s3mq",
-            &keys.access_key,
-            &keys.secret_key,
-        )
-        .unwrap();
-        let lake = Lake::new(
-            &Store::connect(config).await.unwrap(),
-            "queue".parse().unwrap(),
-        )
-        .unwrap();
+        let lake = Lake::on_server(&server, "queue").await;
         for group_commit in [None, Some(std::time::Duration::from_millis(1))] {
             let options = ProducerOptions {
                 group_commit,

@@ -6,15 +6,12 @@ use std::time::Duration;
 use delta_kernel::{DeltaResult, Snapshot, SnapshotRef};
 use futures::future::BoxFuture;
 use s3mq_clock::BootInstant;
-use s3mq_rows::Schema;
 use s3mq_seam::spawn_blocking;
 
-use super::access::{Access, check_columns, is_created_by_s3mq};
-use super::create::{NewTable, create_if_absent};
-use super::ownership::{check_writable, refuse_while_deleting};
-use super::reading::has_rows;
-use super::writing::check_key;
-use crate::data::columns::OptionalColumn;
+use super::access::creator_of;
+use super::last_checkpoint::{LAST_CHECKPOINT, last_checkpoint};
+use super::marker::refuse_while_deleting;
+use super::unsupported::Unsupported;
 use crate::error::CoreError;
 use crate::log::entries::Entries;
 use crate::log::entry::{Entry, Metadata, Protocol, convert_via_json};
@@ -37,62 +34,17 @@ pub(crate) struct Opened {
 
 impl Opened {
     /// The complete `metaData` as the log has it, with the fields that [`Metadata`] leaves out.
-    pub(crate) fn whole_metadata(&self) -> Result<serde_json::Value, String> {
-        let snapshot = self
-            .snapshot
-            .as_ref()
-            .ok_or("Delta's kernel can't open it")?;
+    pub(crate) fn whole_metadata(&self) -> Result<serde_json::Value, Unsupported> {
+        let Some(snapshot) = &self.snapshot else {
+            return Err(Unsupported::new("Delta's kernel can't open it"));
+        };
         let mut metadata = serde_json::to_value(snapshot.table_configuration().metadata())
-            .map_err(|error| error.to_string())?;
+            .map_err(|error| Unsupported::new(error.to_string()))?;
         if let Some(fields) = metadata.as_object_mut() {
             fields.retain(|_, value| !value.is_null());
         }
         Ok(metadata)
     }
-}
-
-/// Opens a table for appending bytes, and creates it if it doesn't exist. Fails if we may not write
-/// to it, or if it lacks one of these optional columns.
-pub(crate) fn open_for_writing<'a>(
-    lake: &'a Lake,
-    columns: &'a [OptionalColumn],
-    append_to_existing: bool,
-) -> BoxFuture<'a, Result<Opened, CoreError>> {
-    Box::pin(async move {
-        let described: Vec<_> = columns.iter().map(|column| column.described()).collect();
-        create_if_absent(lake, NewTable::Bytes(&described), append_to_existing).await?;
-        let opened = open(lake).await?;
-        Access::Write.check(lake, Some(&opened.protocol), Some(&opened.metadata))?;
-        check_writable(lake, &opened.protocol, &opened.metadata, append_to_existing).await?;
-        check_columns(lake, &opened.metadata, columns)?;
-        Ok(opened)
-    })
-}
-
-/// Like `open_for_writing`, for appending rows of this schema, with their keys in the column `key`.
-pub(crate) fn open_for_rows<'a>(
-    lake: &'a Lake,
-    schema: &'a Schema,
-    key: Option<&'a str>,
-    append_to_existing: bool,
-) -> BoxFuture<'a, Result<Opened, CoreError>> {
-    Box::pin(async move {
-        let access = Access::to_write(Some(schema));
-        let new =
-            NewTable::rows(schema, key).map_err(|error| access.refused(lake, error.to_string()))?;
-        create_if_absent(lake, new, append_to_existing).await?;
-        let opened = open(lake).await?;
-        if !has_rows(&opened.metadata) {
-            return Err(access.refused(
-                lake,
-                "its messages are the bytes in `data`; rows need another table".to_owned(),
-            ));
-        }
-        access.check(lake, Some(&opened.protocol), Some(&opened.metadata))?;
-        check_key(&opened.metadata, key).map_err(|reason| access.refused(lake, reason))?;
-        check_writable(lake, &opened.protocol, &opened.metadata, append_to_existing).await?;
-        Ok(opened)
-    })
 }
 
 /// Opens the table, which binds `lake` to it; `None` if there is none yet.
@@ -113,13 +65,7 @@ pub(crate) fn open(lake: &Lake) -> BoxFuture<'_, Result<Opened, CoreError>> {
 async fn open_unboxed(lake: &Lake) -> Result<Opened, CoreError> {
     let asked = BootInstant::now();
     let what = || format!("opening the table at {}", lake.describe());
-    let latest = async {
-        match state(lake, None).await {
-            Err(CoreError::Table { detail, .. }) => replay(lake, detail).await,
-            latest => latest,
-        }
-    };
-    let latest = lake.store().unless_stalled(what, latest).await;
+    let latest = lake.store().unless_stalled(what, latest_state(lake)).await;
     let latest = latest.map_err(|outage| lake.stalled(what(), outage))?;
     if latest.as_ref().is_err_and(CoreError::is_broken_table) {
         refuse_while_deleting(lake, "open").await?;
@@ -131,7 +77,7 @@ async fn open_unboxed(lake: &Lake) -> Result<Opened, CoreError> {
         metadata,
         snapshot,
     } = latest?;
-    lake.found_table(&metadata.id, is_created_by_s3mq(&metadata), version)?;
+    lake.found_table(&metadata.id, creator_of(&metadata), version)?;
     lake.found_metadata(version, &metadata);
     Ok(Opened {
         version,
@@ -151,7 +97,7 @@ pub(crate) async fn protocol_and_metadata_at(
     let what = || format!("reading version {version} of {}", lake.describe());
     let state = lake
         .store()
-        .unless_stalled(what, state(lake, Some(version)))
+        .unless_stalled(what, state_from_kernel(lake, Some(version)))
         .await;
     match state.map_err(|outage| lake.stalled(what(), outage))? {
         Ok(state) => Ok(Some((state.protocol, state.metadata))),
@@ -168,15 +114,28 @@ struct State {
     snapshot: Option<SnapshotRef>,
 }
 
-/// The table's state at a version, or at the latest version.
-async fn state(lake: &Lake, version: Option<u64>) -> Result<State, CoreError> {
-    let place = lake.clone();
-    let read = spawn_blocking(move || snapshot(&place, version)).await;
-    let snapshot = read.map_err(|ended| lake.cannot("open", ended.to_string()))?;
-    let snapshot = snapshot.map_err(|error| match RequestFailed::among_causes(&error) {
-        Some(_) => lake.failed(format!("opening the table at {}", lake.describe()), &error),
-        None => lake.cannot("open", one_line(&error)),
-    })?;
+/// The table's latest state, from the kernel if it can open the table, or else from all entries.
+async fn latest_state(lake: &Lake) -> Result<State, CoreError> {
+    match state_from_kernel(lake, None).await {
+        Err(CoreError::Table { detail, .. }) => state_from_entries(lake, detail).await,
+        result => result,
+    }
+}
+
+/// The table's state at a version, or at the latest version, as the kernel reads it.
+async fn state_from_kernel(lake: &Lake, version: Option<u64>) -> Result<State, CoreError> {
+    let task_lake = lake.clone();
+    let joined = spawn_blocking(move || snapshot(&task_lake, version)).await;
+    let result = joined.map_err(|error| lake.cannot("open", error.to_string()))?;
+    let snapshot = match result {
+        Ok(snapshot) => snapshot,
+        Err(error) if is_store_error(&error) => {
+            let what = format!("opening the table at {}", lake.describe());
+            return Err(lake.failed(what, &error));
+        }
+        Err(error) => return Err(lake.cannot("open", one_line(&error))),
+    };
+
     let (protocol, metadata) =
         protocol_and_metadata(&snapshot).map_err(|error| lake.cannot("open", error.to_string()))?;
     Ok(State {
@@ -192,8 +151,8 @@ pub(crate) async fn metadata_of_checkpoint(lake: &Lake) -> Result<Option<Metadat
     let Some(version) = last_checkpoint(lake).await? else {
         return Ok(None);
     };
-    let place = lake.clone();
-    let snapshot = spawn_blocking(move || snapshot(&place, Some(version))).await?;
+    let task_lake = lake.clone();
+    let snapshot = spawn_blocking(move || snapshot(&task_lake, Some(version))).await?;
     if let Ok(snapshot) = snapshot
         && let Ok((_, metadata)) = protocol_and_metadata(&snapshot)
     {
@@ -216,12 +175,11 @@ pub(crate) fn protocol_and_metadata(
 /// names a checkpoint that is missing or incomplete, the log is listed for another one. Blocks the
 /// thread.
 pub(crate) fn snapshot(lake: &Lake, version: Option<u64>) -> DeltaResult<SnapshotRef> {
-    let is_store_error = |error: &delta_kernel::Error| RequestFailed::among_causes(error).is_some();
-    let problem = match build(lake, version) {
+    let problem = match build_snapshot(lake, version) {
         Err(problem) if !is_store_error(&problem) => problem,
         built => return built,
     };
-    match build(&lake.hiding(LAST_CHECKPOINT), version) {
+    match build_snapshot(&lake.hiding(LAST_CHECKPOINT), version) {
         Ok(snapshot) => {
             let place = lake.describe();
             let problem = one_line(&problem);
@@ -235,47 +193,35 @@ pub(crate) fn snapshot(lake: &Lake, version: Option<u64>) -> DeltaResult<Snapsho
     }
 }
 
-/// Names the last checkpoint (Delta protocol, "Last Checkpoint File").
-pub(crate) const LAST_CHECKPOINT: &str = "_last_checkpoint";
-
-/// The version that `_last_checkpoint` names.
-pub(crate) async fn last_checkpoint(lake: &Lake) -> Result<Option<u64>, CoreError> {
-    let key = lake.prefix().child("_delta_log").join(LAST_CHECKPOINT);
-    let Some(bytes) = lake.read_file_twice(&key).await? else {
-        return Ok(None);
-    };
-    let Ok(last) = serde_json::from_slice::<serde_json::Value>(&bytes) else {
-        return Ok(None);
-    };
-    Ok(last["version"].as_u64())
+/// Whether the kernel failed because of a request, and not because of the table's contents.
+fn is_store_error(error: &delta_kernel::Error) -> bool {
+    RequestFailed::among_causes(error).is_some()
 }
 
-fn build(lake: &Lake, version: Option<u64>) -> DeltaResult<SnapshotRef> {
-    let builder = Snapshot::builder_for(lake.log().root_url());
-    let builder = match version {
-        Some(version) => builder.at_version(version),
-        None => builder,
-    };
+fn build_snapshot(lake: &Lake, version: Option<u64>) -> DeltaResult<SnapshotRef> {
+    let mut builder = Snapshot::builder_for(lake.log().root_url());
+    if let Some(version) = version {
+        builder = builder.at_version(version);
+    }
     builder.build(&engine(lake))
 }
 
 /// Reads all log entries for the latest protocol and metadata. Fails if an entry is missing.
 /// `problem` is the kernel's error.
-async fn replay(lake: &Lake, problem: String) -> Result<State, CoreError> {
-    let failed = |detail: String| lake.cannot("open", detail);
+async fn state_from_entries(lake: &Lake, problem: String) -> Result<State, CoreError> {
     let versions = lake.list_versions(None, usize::MAX).await?;
     let (Some(&first), Some(&last)) = (versions.first(), versions.last()) else {
-        return Err(failed(problem));
+        return Err(lake.cannot("open", problem));
     };
     let first = lake.first_of_run(first).await?;
 
     if first > 0 {
-        // A cleaned log has a checkpoint for the missing entries, even if it can't be read. Without
-        // one, the log has a gap.
+        // A cleaned log has a checkpoint in place of the missing entries, even if the kernel can't
+        // read it. A log without any checkpoint has a gap.
         let gap = gap_error(0, first);
         return Err(match lake.list_checkpoints(None).await {
             Ok(checkpoints) if checkpoints.is_empty() => gap,
-            _ => failed(format!("{problem}; {gap}")),
+            _ => lake.cannot("open", format!("{problem}; {gap}")),
         });
     }
     refuse_gaps(lake, &versions).await?;
@@ -290,14 +236,13 @@ async fn replay(lake: &Lake, problem: String) -> Result<State, CoreError> {
         } else {
             lake.read_listed_entry(version).await?
         };
-        let bytes = bytes.ok_or_else(|| failed(problem.clone()))?;
-        let entry =
-            Entry::parse(&bytes).map_err(|detail| CoreError::BadEntry { version, detail })?;
+        let bytes = bytes.ok_or_else(|| lake.cannot("open", problem.clone()))?;
+        let entry = Entry::parse_version(version, &bytes)?;
         protocol = entry.protocol.or(protocol);
         metadata = entry.metadata.or(metadata);
     }
     let (Some(protocol), Some(metadata)) = (protocol, metadata) else {
-        return Err(failed(problem));
+        return Err(lake.cannot("open", problem));
     };
 
     tracing::warn!(

@@ -4,25 +4,26 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::Bytes;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use object_store::ObjectMeta;
-use serde_json::{Value, json};
 
 use super::access::{Access, is_created_by_s3mq};
 use super::identity::has_table;
-use super::key_forms::{Form, MAINTAINER, MARKER, form_of};
+use super::key_forms::{Form, MAINTAINER, form_of};
+use super::marker::Marker;
 use super::objects;
 use super::open::{metadata_of_checkpoint, open};
 use crate::error::{CoreError, Foreign};
 use crate::log::announcement::table_of_announced;
 use crate::log::cleaned::CLEANED;
-use crate::log::entry::{ENGINE_INFO, Entry, Metadata, Protocol};
+use crate::log::entry::{Entry, Metadata, Protocol};
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::is_of_subscription;
 use crate::storage::one_line;
 
+/// The relative path of the surveyed directory itself.
+const THIS_DIRECTORY: &str = "";
 /// Foreign objects are counted up to this number. The message then says "at least".
 const MAX_COUNTED: u64 = 10_000;
 /// After this many foreign directories that have keys of our form, no more directories are checked.
@@ -31,48 +32,36 @@ const MAX_FOREIGN_DIRECTORIES: usize = 100;
 /// More entries than a producer commits before it notices that its table is gone.
 const MAX_STRAY_ENTRIES: usize = 10_000;
 
-/// Marks the directory of `lake` as made by s3mq.
-pub(crate) async fn mark_directory(lake: &Lake) -> Result<(), CoreError> {
-    write_marker(lake, false).await
+/// What a writer does if s3mq didn't make the table, or the files in the place of a new table.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum IfForeign {
+    Refuse,
+    Append,
 }
 
-/// Fails while `clean` works on the directory: it would delete the data files of a new table.
-pub(crate) async fn refuse_while_deleting(
-    lake: &Lake,
-    action: &'static str,
-) -> Result<(), CoreError> {
-    let advice =
-        "a table there is being deleted; wait for that, or delete it again if that was interrupted";
-    if read_marker(lake).await?["deleting"] == true {
-        Err(lake.cannot(action, advice.to_owned()))
-    } else {
-        Ok(())
+impl IfForeign {
+    /// The choice that the user has made with the option `append_to_existing`.
+    pub(crate) fn append_if(append_to_existing: bool) -> Self {
+        if append_to_existing {
+            Self::Append
+        } else {
+            Self::Refuse
+        }
     }
 }
 
 /// Whether the directory has only the remains of a table that s3mq has deleted, or has begun to
 /// delete.
 pub(crate) async fn is_deleted(lake: &Lake) -> Result<bool, CoreError> {
-    let marker = read_marker(lake).await?;
-    Ok(marker["deleting"] == true || (!marker.is_null() && !has_table(lake).await?))
+    let marker = Marker::read(lake).await?;
+    Ok(marker.is_deleting() || (marker.exists() && !has_table(lake).await?))
 }
 
-async fn read_marker(lake: &Lake) -> Result<Value, CoreError> {
-    let marker = lake.read_file_twice(&lake.prefix().join(MARKER)).await?;
-    Ok(marker
-        .and_then(|marker| serde_json::from_slice(&marker).ok())
-        .unwrap_or_default())
-}
-
-pub(crate) async fn write_marker(lake: &Lake, is_deleting: bool) -> Result<(), CoreError> {
-    let marker = json!({ "createdBy": ENGINE_INFO, "deleting": is_deleting });
-    lake.write_file(MARKER, Bytes::from(marker.to_string()))
-        .await
-}
-
-/// Checks that everything below the prefix of `lake` was made by s3mq, and that the `directories`
-/// in it, which will be emptied, have no tables of ours below or around them, except at the prefix
-/// itself.
+/// Checks that everything below the prefix of `lake` was made by s3mq.
+///
+/// The caller is going to empty the `directories`, which are relative to the prefix. So a table of
+/// ours is refused too if it lies inside one of them or contains one, unless it is the table at the
+/// prefix itself.
 pub(crate) fn refuse_foreign<'a>(
     lake: &'a Lake,
     directories: &'a [String],
@@ -86,14 +75,16 @@ pub(crate) fn refuse_foreign<'a>(
         } = survey(lake).await?;
 
         for folder in folders {
-            let is_used = |directory: &String| *directory == folder || is_below(directory, &folder);
-            if !directories.iter().chain(by_directory.keys()).any(is_used) {
-                add(
-                    &mut foreign,
-                    Foreign::one(format!("{}/", lake.key(&folder))),
-                );
+            let is_used = directories
+                .iter()
+                .chain(by_directory.keys())
+                .any(|directory| *directory == folder || is_below(directory, &folder));
+            if !is_used {
+                let key = format!("{}/", lake.key(&folder));
+                add_foreign(&mut foreign, Foreign::one(key));
             }
         }
+
         let mut foreign_directories = 0;
         for (directory, objects) in by_directory {
             if foreign_directories == MAX_FOREIGN_DIRECTORIES {
@@ -102,10 +93,11 @@ pub(crate) fn refuse_foreign<'a>(
                 }
                 break;
             }
-            let contains = |used: &String| is_below(&directory, used) || is_below(used, &directory);
-            let is_nested = directories.iter().any(contains);
+            let is_nested = directories
+                .iter()
+                .any(|emptied| is_below(&directory, emptied) || is_below(emptied, &directory));
             if is_nested || !is_ours(lake, &directory, &with_tables).await? {
-                add(&mut foreign, objects);
+                add_foreign(&mut foreign, objects);
                 foreign_directories += 1;
             }
         }
@@ -113,19 +105,22 @@ pub(crate) fn refuse_foreign<'a>(
     })
 }
 
-/// Checks that we can commit to a table, and that we may: s3mq created it, or `append_to_existing`
-/// is set.
+/// Checks that s3mq supports committing to a table, and that the table is ours unless `if_foreign`
+/// allows any table.
 pub(crate) fn check_writable<'a>(
     lake: &'a Lake,
     protocol: &'a Protocol,
     metadata: &'a Metadata,
-    append_to_existing: bool,
+    if_foreign: IfForeign,
 ) -> BoxFuture<'a, Result<(), CoreError>> {
     Box::pin(async move {
         Access::Maintain.check(lake, Some(protocol), Some(metadata))?;
         // The `metaData` may have been changed since the table was created. Its first version says
         // who created it.
-        if append_to_existing || is_created_by_s3mq(metadata) || is_made_by_s3mq(lake).await? {
+        if if_foreign == IfForeign::Append
+            || is_created_by_s3mq(metadata)
+            || is_made_by_s3mq(lake).await?
+        {
             return Ok(());
         }
         Err(CoreError::ForeignTable(lake.describe()))
@@ -136,12 +131,18 @@ pub(crate) fn check_writable<'a>(
 /// would take every file below the table for one of its data files. Data files with names of our
 /// form are allowed: they are left over from a table whose log is gone.
 pub(crate) async fn refuse_foreign_files(lake: &Lake) -> Result<(), CoreError> {
-    refuse(lake, survey(lake).await?.foreign_to_this_directory(true))
+    let mut found = survey(lake).await?;
+    found.by_directory.remove(THIS_DIRECTORY);
+    refuse(lake, found.into_foreign())
 }
 
-/// Each directory with a table or its remains, with the number of its objects; and all other
-/// objects.
-type Owned = (Vec<(Lake, u64)>, Option<Foreign>);
+/// The objects below a prefix, by their owner.
+pub(crate) struct Owned {
+    /// Each directory with a table of ours or its remains, with the number of its objects.
+    pub tables: Vec<(Lake, u64)>,
+    /// All other objects.
+    pub foreign: Option<Foreign>,
+}
 
 /// Finds what s3mq made in the directory of `lake` and, if `nested`, in the directories below it.
 pub(crate) fn find_owned(lake: &Lake, nested: bool) -> BoxFuture<'_, Result<Owned, CoreError>> {
@@ -161,30 +162,39 @@ pub(crate) fn find_owned(lake: &Lake, nested: bool) -> BoxFuture<'_, Result<Owne
             if (nested || directory.is_empty()) && is_ours(lake, &directory, &with_tables).await? {
                 tables.push((table, objects.count));
             } else {
-                add(&mut foreign, objects);
+                add_foreign(&mut foreign, objects);
             }
         }
-        Ok((tables, foreign))
+        Ok(Owned { tables, foreign })
     })
 }
 
-/// Whether s3mq has anything in the directory of `lake`, and the other objects there. Fails with
-/// [`CoreError::Foreign`] if there are only others.
-pub(crate) async fn own_directory(lake: &Lake) -> Result<(bool, Option<Foreign>), CoreError> {
-    let found = survey(lake).await?;
-    let is_ours =
-        found.by_directory.contains_key("") && is_ours(lake, "", &found.with_tables).await?;
-    let foreign = found.foreign_to_this_directory(is_ours);
-    if is_ours {
-        Ok((true, foreign))
-    } else {
-        refuse(lake, foreign)?;
-        Ok((false, None))
-    }
+/// What a directory holds.
+pub(super) enum Directory {
+    Empty,
+    /// The directory has objects of s3mq, and perhaps `foreign` objects beside or below them.
+    Ours {
+        foreign: Option<Foreign>,
+    },
 }
 
-/// Whether the objects of our form in a directory below `lake` are ours. The names of leases and of
-/// announced files show that without a table, which they may outlive.
+/// Finds out whether s3mq has anything in the directory of `lake`. Fails with
+/// [`CoreError::Foreign`] if the directory has only objects of others.
+pub(super) async fn inspect_directory(lake: &Lake) -> Result<Directory, CoreError> {
+    let mut found = survey(lake).await?;
+    if found.by_directory.contains_key(THIS_DIRECTORY)
+        && is_ours(lake, THIS_DIRECTORY, &found.with_tables).await?
+    {
+        found.by_directory.remove(THIS_DIRECTORY);
+        let foreign = found.into_foreign();
+        return Ok(Directory::Ours { foreign });
+    }
+    refuse(lake, found.into_foreign())?;
+    Ok(Directory::Empty)
+}
+
+/// Whether the objects of our form in a directory below `lake` are ours. Leases and announced files
+/// may outlive their table, so in a directory that has nothing else, their names are proof enough.
 async fn is_ours(
     lake: &Lake,
     directory: &str,
@@ -193,6 +203,7 @@ async fn is_ours(
     Ok(!with_tables.contains(directory) || is_made_by_s3mq(&lake.below(directory)?).await?)
 }
 
+/// Fails if there are any `foreign` objects.
 fn refuse(lake: &Lake, foreign: Option<Foreign>) -> Result<(), CoreError> {
     let place = lake.describe();
     match foreign {
@@ -201,8 +212,8 @@ fn refuse(lake: &Lake, foreign: Option<Foreign>) -> Result<(), CoreError> {
     }
 }
 
-/// Whether s3mq made the table in the directory of `lake` or, if there is no table, marked the
-/// directory or wrote all that is left of a log.
+/// Whether s3mq made the table in the directory of `lake`. If there is no table, the directory is
+/// ours if it has our marker, or if s3mq wrote all that is left of a log.
 pub(super) async fn is_made_by_s3mq(lake: &Lake) -> Result<bool, CoreError> {
     if let Some(entry) = lake.read_entry(0).await? {
         let metadata = Entry::parse(&entry).ok().and_then(|entry| entry.metadata);
@@ -215,15 +226,13 @@ pub(super) async fn is_made_by_s3mq(lake: &Lake) -> Result<bool, CoreError> {
         Err(error) => return Err(error),
     }
     // A stray entry may have put a gap after the checkpoint.
-    if metadata_of_checkpoint(lake)
-        .await?
-        .is_some_and(|metadata| is_created_by_s3mq(&metadata))
+    if let Some(metadata) = metadata_of_checkpoint(lake).await?
+        && is_created_by_s3mq(&metadata)
     {
         return Ok(true);
     }
-    let marker = read_marker(lake).await?;
-    let creator = marker["createdBy"].as_str().unwrap_or_default();
-    Ok(creator.starts_with("s3mq/") || has_only_stray_entries(lake).await?)
+    let marker = Marker::read(lake).await?;
+    Ok(marker.is_created_by_s3mq() || has_only_stray_entries(lake).await?)
 }
 
 /// Whether the log has a few commits of ours and nothing else. A producer leaves such a log if it
@@ -247,19 +256,20 @@ async fn has_only_stray_entries(lake: &Lake) -> Result<bool, CoreError> {
     Ok(true)
 }
 
-fn add(found: &mut Option<Foreign>, more: Foreign) {
+fn add_foreign(found: &mut Option<Foreign>, more: Foreign) {
     *found = match found.take() {
         Some(earlier) => Some(earlier.and(more)),
         None => Some(more),
     };
 }
 
+/// The objects below a prefix, sorted by the forms of their keys.
 #[derive(Default)]
 struct Survey {
     /// Objects whose keys have no form that s3mq writes.
     foreign: Option<Foreign>,
-    /// All other objects, by the directory that s3mq must have made for them to be ours. The
-    /// surveyed directory itself is the empty string.
+    /// All other objects, by the directory of their table. They are ours if s3mq made that
+    /// directory.
     by_directory: BTreeMap<String, Foreign>,
     /// The directories in `by_directory` that have more than leases and announced files.
     with_tables: BTreeSet<String>,
@@ -269,16 +279,37 @@ struct Survey {
 }
 
 impl Survey {
-    /// All objects that aren't ours. `is_ours` says whether the surveyed directory is; the
-    /// directories below it never count as ours.
-    fn foreign_to_this_directory(mut self, is_ours: bool) -> Option<Foreign> {
-        if is_ours {
-            self.by_directory.remove("");
+    /// Counts all objects that are left in the survey as foreign.
+    fn into_foreign(self) -> Option<Foreign> {
+        let mut foreign = self.foreign;
+        for objects in self.by_directory.into_values() {
+            add_foreign(&mut foreign, objects);
         }
-        self.foreign
-            .into_iter()
-            .chain(self.by_directory.into_values())
-            .reduce(Foreign::and)
+        foreign
+    }
+
+    /// Counts a listed object under the form of its key.
+    fn note(&mut self, lake: &Lake, listed: &ObjectMeta) {
+        let key = &listed.location;
+        let relative = lake.relative(key);
+        let object = Foreign::one(key.to_string());
+        let may_be_folder = listed.size == 0 && !key.as_ref().contains('.');
+        match form_of(&relative) {
+            Form::Ours(directory) => {
+                let key_in_table = relative[directory.len()..].trim_start_matches('/');
+                if !may_outlive_table(key_in_table) {
+                    self.with_tables.insert(directory.to_owned());
+                }
+                let objects = match self.by_directory.remove(directory) {
+                    Some(earlier) => earlier.and(object),
+                    None => object,
+                };
+                self.by_directory.insert(directory.to_owned(), objects);
+            }
+            Form::Temporary => {}
+            Form::Foreign if may_be_folder => self.folders.push(relative),
+            Form::Foreign => add_foreign(&mut self.foreign, object),
+        }
     }
 }
 
@@ -290,45 +321,17 @@ async fn survey_once(lake: &Lake) -> Result<Survey, CoreError> {
     let mut survey = Survey::default();
     let mut listing = objects::list(lake, None);
     while let Some(object) = listing.next().await {
-        let ObjectMeta {
-            location: key,
-            size,
-            ..
-        } = match object {
-            Ok(object) => object,
+        match object {
+            Ok(object) => survey.note(lake, &object),
             Err(object_store::Error::InvalidPath { source }) => {
                 // If a page has a key that isn't a valid path, the client returns nothing of that
-                // page.
-                add(
-                    &mut survey.foreign,
-                    Foreign {
-                        is_at_least: true,
-                        ..Foreign::one(one_line(&source))
-                    },
-                );
+                // page, so the number of objects is unknown.
+                let mut invalid = Foreign::one(one_line(&source));
+                invalid.is_at_least = true;
+                add_foreign(&mut survey.foreign, invalid);
                 break;
             }
-            Err(error) => return Err(lake.failed(format!("LIST of {}", lake.describe()), &error)),
-        };
-        let relative = lake.relative(&key);
-        let object = Foreign::one(key.to_string());
-        match form_of(&relative) {
-            Form::Ours(directory) => {
-                let own = relative[directory.len()..].trim_start_matches('/');
-                if !may_outlive_table(own) {
-                    survey.with_tables.insert(directory.to_owned());
-                }
-                let objects = match survey.by_directory.remove(directory) {
-                    Some(earlier) => earlier.and(object),
-                    None => object,
-                };
-                survey.by_directory.insert(directory.to_owned(), objects);
-            }
-            Form::Temporary => {}
-            Form::Foreign if size == 0 && !key.as_ref().contains('.') => {
-                survey.folders.push(relative)
-            }
-            Form::Foreign => add(&mut survey.foreign, object),
+            Err(error) => return Err(lake.failed_list(&error)),
         }
         if let Some(foreign) = &mut survey.foreign
             && foreign.count >= MAX_COUNTED

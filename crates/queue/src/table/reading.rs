@@ -1,34 +1,15 @@
 //! What the messages of a table are. If it has a column `data` of binary or string, the messages
 //! are that column's values. Otherwise they are the table's rows.
 
-use s3mq_rows::Declared;
-
 use super::access::Access;
-use super::schema::{declared, layout, mapping, schema_string};
-use crate::data::columns::{DATA, Layout, RowLayout};
+use super::schema::{KEY_COLUMN, has_rows, layout, mapping, schema_string};
+use super::unsupported::Unsupported;
+use crate::data::columns::{Layout, RowLayout};
 use crate::error::CoreError;
 use crate::log::entry::{Metadata, Protocol};
 use crate::log::lake::Lake;
 
-/// The table property that says that the messages are rows, even if somebody adds a column `data`.
-pub(crate) const HAS_ROWS: &str = "s3mq.rows";
-/// The table property that names the column with the keys of its rows.
-pub(crate) const KEY_COLUMN: &str = "s3mq.key";
-
-/// Whether the messages of a table are its rows.
-pub(crate) fn has_rows(metadata: &Metadata) -> bool {
-    let property = metadata.configuration.get(HAS_ROWS);
-    if property.is_some_and(|value| value == "true") {
-        return true;
-    }
-    let Ok(schema) = declared(metadata) else {
-        return false;
-    };
-    let data_type = schema.field(DATA).and_then(Declared::primitive);
-    !matches!(data_type, Some("binary" | "string"))
-}
-
-/// What a reader takes for the messages.
+/// Which part of a table a reader delivers as messages.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Content {
     /// The column `data`. A table without it is refused.
@@ -65,9 +46,11 @@ impl Reading {
         self.rows_are_chosen = rows;
     }
 
-    /// Where the table's files have the messages. Fails if they can't be read. The first call
-    /// settles the content: if rows became bytes later, those with a null in `data` would be
-    /// skipped. It also settles a key that is needed.
+    /// Where the table's files have the messages. Fails if the messages can't be read.
+    ///
+    /// The first call decides between bytes and rows for good. If rows became bytes later, the rows
+    /// with a null in `data` would be skipped. If a key is needed, the first call also fixes its
+    /// column.
     pub(crate) fn layout(
         &mut self,
         lake: &Lake,
@@ -78,7 +61,7 @@ impl Reading {
             .map_err(|reason| Access::Read.refused(lake, reason))
     }
 
-    fn check(&mut self, protocol: &Protocol, metadata: &Metadata) -> Result<Layout, String> {
+    fn check(&mut self, protocol: &Protocol, metadata: &Metadata) -> Result<Layout, Unsupported> {
         if self.content == Content::Any {
             self.content = if has_rows(metadata) {
                 Content::Rows
@@ -91,51 +74,61 @@ impl Reading {
             return self.row_layout(protocol, metadata).map(Layout::from);
         }
         Access::Read.check_entry(Some(protocol), Some(metadata))?;
-        match &self.key {
-            Some(key) => Err(format!(
-                "its messages are the bytes in `data`, so `{key}` can't be their key"
-            )),
-            None => layout(protocol, metadata),
+        if let Some(key) = &self.key {
+            let reason =
+                format!("its messages are the bytes in `data`, so `{key}` can't be their key");
+            return Err(Unsupported::new(reason));
         }
+        layout(protocol, metadata)
     }
 
     fn row_layout(
         &mut self,
         protocol: &Protocol,
         metadata: &Metadata,
-    ) -> Result<RowLayout, String> {
+    ) -> Result<RowLayout, Unsupported> {
         let schema = schema_for_reading(protocol, metadata)?;
-        // Another client may rename or drop the key column, and leaves our property as it is.
-        let own = metadata
-            .configuration
-            .get(KEY_COLUMN)
-            .and_then(|own| schema.current_name(own));
-        let given = self
-            .key
-            .as_deref()
-            .map(|key| schema.current_name(key).unwrap_or(key));
-        let key = match (own, given) {
-            (Some(own), Some(key)) if own != key => {
-                return Err(format!(
-                    "its key column is `{own}`, not `{key}`; \
-                     leave the key out, or replace a subscription that has kept it"
-                ));
-            }
-            (None, None) if self.needs_key => {
-                return Err(
-                    "it names no key column; give the key_shared subscription a key".to_owned(),
-                );
-            }
-            (own, key) => own.or(key).map(str::to_owned),
-        };
+        let key_column = self.key_column(&schema, metadata)?;
         if self.needs_key && self.key.is_none() {
             self.key = metadata.configuration.get(KEY_COLUMN).cloned();
         }
-        let key = key
-            .map(|key| schema.check_key(&key))
-            .transpose()
-            .map_err(|error| error.to_string())?;
+
+        let key = match key_column {
+            Some(name) => Some(schema.check_key(&name)?),
+            None => None,
+        };
         Ok(RowLayout { schema, key })
+    }
+
+    /// The current name of the key column that the table or the reader names.
+    fn key_column(
+        &self,
+        schema: &s3mq_rows::Schema,
+        metadata: &Metadata,
+    ) -> Result<Option<String>, Unsupported> {
+        // Another client may rename or drop the key column without updating our property.
+        let property = metadata.configuration.get(KEY_COLUMN);
+        let table_key = property.and_then(|name| schema.current_name(name));
+        let given_key = self
+            .key
+            .as_deref()
+            .map(|name| schema.current_name(name).unwrap_or(name));
+
+        if let Some(table_key) = table_key
+            && let Some(given_key) = given_key
+            && table_key != given_key
+        {
+            return Err(Unsupported::new(format!(
+                "its key column is `{table_key}`, not `{given_key}`; \
+                 leave the key out, or replace a subscription that has kept it"
+            )));
+        }
+        let key = table_key.or(given_key);
+        if key.is_none() && self.needs_key {
+            let reason = "it names no key column; give the key_shared subscription a key";
+            return Err(Unsupported::new(reason));
+        }
+        Ok(key.map(str::to_owned))
     }
 }
 
@@ -143,11 +136,11 @@ impl Reading {
 pub(crate) fn schema_for_reading(
     protocol: &Protocol,
     metadata: &Metadata,
-) -> Result<s3mq_rows::Schema, String> {
+) -> Result<s3mq_rows::Schema, Unsupported> {
     let mapping = mapping(protocol, metadata)?;
     let schema = schema_string(metadata)?;
     s3mq_rows::Schema::for_reading(schema, mapping, &metadata.partition_columns)
-        .map_err(|error| error.to_string())
+        .map_err(Unsupported::from)
 }
 
 #[cfg(test)]

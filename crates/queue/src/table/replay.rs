@@ -21,7 +21,7 @@ use crate::log::lake::Lake;
 #[derive(Debug)]
 pub(crate) struct Replay {
     latest_version: u64,
-    latest: Stored,
+    latest: StoredSchema,
     /// The protocol of the version that is being read.
     protocol: Protocol,
     /// Set while the latest schema doesn't apply.
@@ -31,7 +31,7 @@ pub(crate) struct Replay {
 impl Replay {
     /// The replay of a table that is read with `layout`; `None` if its messages are bytes.
     pub(crate) fn new(table: &Opened, layout: &Layout) -> Option<Self> {
-        let latest = Stored::new(layout.rows()?.clone(), &table.protocol, &table.metadata)?;
+        let latest = StoredSchema::new(layout.rows()?.clone(), &table.protocol, &table.metadata)?;
         Some(Self {
             latest_version: table.version,
             latest,
@@ -65,7 +65,7 @@ impl Replay {
             self.own_layout = None;
         } else if let Some(metadata) = metadata {
             self.own_layout = self
-                .unless_evolved(metadata)
+                .layout_unless_evolved(metadata)
                 .map(|rows| Arc::new(rows.into()));
         }
     }
@@ -75,9 +75,11 @@ impl Replay {
         self.own_layout.as_ref()
     }
 
-    fn unless_evolved(&self, metadata: &Metadata) -> Option<RowLayout> {
+    /// The layout of an earlier version; `None` if the latest schema has evolved from that
+    /// version's schema, or if that schema can't be read.
+    fn layout_unless_evolved(&self, metadata: &Metadata) -> Option<RowLayout> {
         let schema = schema_for_reading(&self.protocol, metadata).ok()?;
-        let earlier = Stored::new(RowLayout { schema, key: None }, &self.protocol, metadata)?;
+        let earlier = StoredSchema::new(RowLayout { schema, key: None }, &self.protocol, metadata)?;
         let key = self.latest.key_in(&earlier);
         if self.latest.has_evolved_from(&earlier) {
             return None;
@@ -91,7 +93,7 @@ impl Replay {
 
 /// How a version stores its rows.
 #[derive(Debug)]
-struct Stored {
+struct StoredSchema {
     rows: RowLayout,
     is_mapped: bool,
     columns: Vec<StoredColumn>,
@@ -106,27 +108,24 @@ struct StoredColumn {
     primitive_type: Option<String>,
 }
 
-impl Stored {
+impl StoredSchema {
     fn new(rows: RowLayout, protocol: &Protocol, metadata: &Metadata) -> Option<Self> {
         let schema = declared(metadata).ok()?;
         let mapping = mapping(protocol, metadata).ok()?;
         let is_mapped = mapping != ColumnMapping::None;
-        let physical_name = |field: &Declared| {
-            field
-                .physical(mapping)
-                .map_or(&*field.name, |(name, _)| name)
-                .to_owned()
-        };
-        let column = |field: &Declared| StoredColumn {
-            physical_name: physical_name(field),
-            primitive_type: field.primitive().map(str::to_owned),
-        };
-        let columns = schema.fields.iter().map(column).collect();
+
+        let mut columns = Vec::new();
+        for field in &schema.fields {
+            columns.push(StoredColumn {
+                physical_name: physical_name(field, mapping),
+                primitive_type: field.primitive().map(str::to_owned),
+            });
+        }
         let partition_columns = metadata
             .partition_columns
             .iter()
             .filter_map(|name| schema.field(name))
-            .map(physical_name)
+            .map(|field| physical_name(field, mapping))
             .collect();
         Some(Self {
             rows,
@@ -142,7 +141,8 @@ impl Stored {
             .position(|column| column.physical_name == physical_name)
     }
 
-    /// Whether columns were only added since, or, where they are mapped, also renamed or dropped.
+    /// Whether columns were only added since `earlier`. With column mapping, columns may also have
+    /// been renamed or dropped.
     fn has_evolved_from(&self, earlier: &Self) -> bool {
         let keeps_columns = if self.is_mapped {
             self.keeps_shared_types(earlier)
@@ -170,15 +170,21 @@ impl Stored {
     /// The index that this version's key column had in `earlier`.
     fn key_in(&self, earlier: &Self) -> Option<usize> {
         let key = self.rows.key?;
-        let renamed = earlier
-            .find(&self.columns[key].physical_name)
-            .filter(|index| earlier.columns[*index].primitive_type.is_some());
-        renamed.or_else(|| {
-            earlier
-                .rows
-                .schema
-                .check_key(self.rows.schema.arrow().field(key).name())
-                .ok()
-        })
+        // The physical name finds the column even if it was renamed since.
+        if let Some(index) = earlier.find(&self.columns[key].physical_name)
+            && earlier.columns[index].primitive_type.is_some()
+        {
+            return Some(index);
+        }
+        let name = self.rows.schema.arrow().field(key).name();
+        earlier.rows.schema.check_key(name).ok()
+    }
+}
+
+/// The name that a column has in data files.
+fn physical_name(field: &Declared, mapping: ColumnMapping) -> String {
+    match field.physical(mapping) {
+        Some((name, _)) => name.to_owned(),
+        None => field.name.clone(),
     }
 }

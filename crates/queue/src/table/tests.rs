@@ -50,7 +50,8 @@ async fn lake(stall_timeout: Duration, answer: fn(&str) -> &'static str) -> Lake
 
 /// Sends every kind of request that the queue makes, and returns the error of each.
 async fn errors(lake: &Lake) -> Vec<(&'static str, CoreError)> {
-    let (key, body) = (Path::from("queue/part"), Bytes::from_static(b"body"));
+    let key = Path::from("queue/part");
+    let body = Bytes::from_static(b"body");
     vec![
         (
             "GET of an entry",

@@ -1,22 +1,20 @@
 //! Counts the messages in a long range of versions, without reading their entries. The `txn` of
-//! each producer epoch counts what it has committed, and checkpoints keep these, also after the
-//! messages have expired.
+//! each producer epoch counts the messages that it has committed. Checkpoints keep these actions
+//! even after the messages have expired.
 
 use std::ops::Range;
 
+use arrow_array::RecordBatch;
 use arrow_array::cast::AsArray;
-use arrow_array::types::Int64Type;
-use arrow_array::{Array, RecordBatch};
 use bytes::Bytes;
-use futures::TryStreamExt;
-use parquet::arrow::ProjectionMask;
-use parquet::arrow::arrow_reader::{ArrowReaderOptions, ParquetRecordBatchReaderBuilder};
+use futures::StreamExt;
 use uuid::Uuid;
 
-use super::checkpoint::last_checkpoint;
 use super::key_forms::is_data_file;
+use super::last_checkpoint::last_checkpoint;
 use crate::blocking::offload;
 use crate::error::CoreError;
+use crate::log::action_columns::{ActionColumn, read_checkpoint};
 use crate::log::file_names::{checkpoint_name, version_of_log_file};
 use crate::log::lake::Lake;
 
@@ -24,6 +22,7 @@ use crate::log::lake::Lake;
 /// quickly as two checkpoints.
 const MIN_SAVED: u64 = 1_000;
 
+/// How many messages a range of versions has.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Totals {
     pub versions: Range<u64>,
@@ -40,40 +39,64 @@ pub(crate) async fn between_checkpoints(
     if wanted.end < wanted.start + MIN_SAVED {
         return Ok(None);
     }
-    let last = last_checkpoint(lake).await?;
-    let Some(last) = last.filter(|last| (wanted.start + MIN_SAVED..wanted.end).contains(last))
-    else {
+    let Some(last) = last_checkpoint(lake).await? else {
         return Ok(None);
     };
-    let before = async {
-        // The entries before `wanted` may be fewer than those up to the next checkpoint.
-        let has_start = lake.read_entry(0).await?.is_some();
-        let until = if has_start {
-            last.min(2 * wanted.start)
-        } else {
-            last
-        };
-        // Checkpoints are a twentieth of their version apart, so this finds the nearer one.
-        match first_checkpoint(lake, wanted.start - wanted.start / 40..until).await? {
-            Some(first) => Ok(total(lake, first)
-                .await?
-                .map(|messages| (first + 1, messages))),
-            None => Ok((has_start && until < last).then_some((0, 0))),
-        }
-    };
-    let (before, total) = futures::try_join!(before, total(lake, last))?;
-    let (Some((first, before)), Some(total)) = (before, total) else {
+    if !(wanted.start + MIN_SAVED..wanted.end).contains(&last) {
+        return Ok(None);
+    }
+
+    let (before, total) = futures::try_join!(
+        totals_before(lake, wanted.start, last),
+        messages_up_to(lake, last)
+    )?;
+    let (Some(before), Some(total)) = (before, total) else {
         return Ok(None);
     };
-    let Some(messages) = total.checked_sub(before) else {
+    let Some(messages) = total.checked_sub(before.messages) else {
         return Ok(None);
     };
     Ok(Some(Totals {
-        versions: first..last + 1,
+        versions: before.versions.end..last + 1,
         messages,
     }))
 }
 
+/// The totals from version 0 up to a checkpoint near `start`, which lies before `last_checkpoint`.
+/// Their range is empty if the beginning of the log is nearer than any checkpoint.
+async fn totals_before(
+    lake: &Lake,
+    start: u64,
+    last_checkpoint: u64,
+) -> Result<Option<Totals>, CoreError> {
+    // A checkpoint beyond `2 * start` is further from `start` than version 0 is.
+    let has_version_0 = lake.read_entry(0).await?.is_some();
+    let search_end = if has_version_0 {
+        last_checkpoint.min(2 * start)
+    } else {
+        last_checkpoint
+    };
+    // Checkpoints are a twentieth of their version apart. A search that begins half of that
+    // distance before `start` finds the nearest checkpoint.
+    let search_start = start - start / 40;
+
+    if let Some(checkpoint) = first_checkpoint(lake, search_start..search_end).await? {
+        let messages = messages_up_to(lake, checkpoint).await?;
+        return Ok(messages.map(|messages| Totals {
+            versions: 0..checkpoint + 1,
+            messages,
+        }));
+    }
+    if has_version_0 && search_end < last_checkpoint {
+        return Ok(Some(Totals {
+            versions: 0..0,
+            messages: 0,
+        }));
+    }
+    Ok(None)
+}
+
+/// The first of these versions that has a checkpoint in a single file.
 async fn first_checkpoint(lake: &Lake, versions: Range<u64>) -> Result<Option<u64>, CoreError> {
     let log = lake.prefix().child("_delta_log");
     let after = lake.entry_key(versions.start.saturating_sub(1));
@@ -81,8 +104,8 @@ async fn first_checkpoint(lake: &Lake, versions: Range<u64>) -> Result<Option<u6
         .store()
         .objects()
         .list_with_offset(Some(log.path()), &after);
-    let failed = |error| lake.failed(format!("LIST of the log of {}", lake.describe()), &error);
-    while let Some(object) = listing.try_next().await.map_err(failed)? {
+    while let Some(object) = listing.next().await {
+        let object = object.map_err(|error| lake.failed_log_list(&error))?;
         let name = object.location.filename().unwrap_or_default();
         match version_of_log_file(name) {
             Some(version) if version >= versions.end => break,
@@ -94,21 +117,15 @@ async fn first_checkpoint(lake: &Lake, versions: Range<u64>) -> Result<Option<u6
 }
 
 /// The number of messages up to a checkpoint's version; `None` if the checkpoint doesn't tell.
-async fn total(lake: &Lake, version: u64) -> Result<Option<u64>, CoreError> {
-    let key = lake
-        .prefix()
-        .child("_delta_log")
-        .join(&checkpoint_name(version));
+async fn messages_up_to(lake: &Lake, version: u64) -> Result<Option<u64>, CoreError> {
+    let key = lake.checkpoint_key(version);
     let Some(checkpoint) = lake.read_file(&key).await? else {
         return Ok(None);
     };
-    offload(checkpoint.len(), move || parse(checkpoint)).await
+    offload(checkpoint.len(), move || count_in_checkpoint(checkpoint)).await
 }
 
-fn parse(checkpoint: Bytes) -> Option<u64> {
-    let options = ArrowReaderOptions::new().with_skip_arrow_metadata(true);
-    let builder =
-        ParquetRecordBatchReaderBuilder::try_new_with_options(checkpoint, options).ok()?;
+fn count_in_checkpoint(checkpoint: Bytes) -> Option<u64> {
     let columns = [
         "txn.appId",
         "txn.version",
@@ -117,55 +134,63 @@ fn parse(checkpoint: Bytes) -> Option<u64> {
         "sidecar.path",
         "metaData.configuration",
     ];
-    let columns = ProjectionMask::columns(builder.parquet_schema(), columns);
-    builder
-        .with_projection(columns)
-        .build()
-        .ok()?
-        .map(|rows| count_messages(&rows.ok()?))
-        .sum()
+    let mut messages = 0;
+    for actions in read_checkpoint(checkpoint, &columns).ok()? {
+        messages += count_messages(&actions.ok()?)?;
+    }
+    Some(messages)
 }
 
 /// The messages that the `txn` actions in these rows count. The count is unknown if another
 /// client has written files, or if the table lets `txn` actions expire.
 fn count_messages(rows: &RecordBatch) -> Option<u64> {
-    let field = |action: &str, field: &str| {
-        let actions = rows.column_by_name(action)?.as_struct_opt()?;
-        Some((
-            (0..actions.len()).filter(|&row| actions.is_valid(row)),
-            actions.column_by_name(field)?,
-        ))
-    };
-    for (mut rows, paths) in ["add", "remove", "sidecar"]
-        .into_iter()
-        .filter_map(|action| field(action, "path"))
-    {
-        let paths = paths.as_string_opt::<i32>()?;
-        if !rows.all(|row| is_data_file(paths.value(row))) {
-            return None;
-        }
-    }
-    let (_, properties) = field("metaData", "configuration")?;
-    let mut properties = properties
-        .as_map_opt()?
-        .keys()
-        .as_string_opt::<i32>()?
-        .iter()
-        .flatten();
-    if properties.any(|name| name == "delta.setTransactionRetentionDuration") {
+    if has_foreign_files(rows)? || lets_transactions_expire(rows)? {
         return None;
     }
 
-    let (rows, app_ids) = field("txn", "appId")?;
-    let (_, counts) = field("txn", "version")?;
-    let app_ids = app_ids.as_string_opt::<i32>()?;
-    let counts = counts.as_primitive_opt::<Int64Type>()?;
-    // The `txn` actions of dead letters have other ids, and don't count messages.
-    let of_epoch = |row: usize| {
-        let (producer, epoch) = app_ids.value(row).split_once('/')?;
-        producer.parse::<i32>().ok()?;
-        Uuid::try_parse(epoch).ok()?;
-        u64::try_from(counts.value(row)).ok()
+    let transactions = ActionColumn::find(rows, "txn")?;
+    let app_ids = transactions.strings("appId")?;
+    let counts = transactions.longs("version")?;
+    let mut messages = 0;
+    for row in transactions.rows() {
+        // Other `txn` actions, such as those of dead letters, don't count their messages.
+        if !is_producer_epoch(app_ids.value(row)) {
+            return None;
+        }
+        messages += u64::try_from(counts.value(row)).ok()?;
+    }
+    Some(messages)
+}
+
+/// Whether an action names a file that s3mq didn't write; `None` if the paths can't be read.
+fn has_foreign_files(rows: &RecordBatch) -> Option<bool> {
+    for action in ["add", "remove", "sidecar"] {
+        if let Some(actions) = ActionColumn::find(rows, action)
+            && let Some(paths) = actions.field("path")
+        {
+            let paths = paths.as_string_opt::<i32>()?;
+            if actions.rows().any(|row| !is_data_file(paths.value(row))) {
+                return Some(true);
+            }
+        }
+    }
+    Some(false)
+}
+
+/// Whether a property lets `txn` actions expire; `None` if the properties can't be read.
+fn lets_transactions_expire(rows: &RecordBatch) -> Option<bool> {
+    let properties = ActionColumn::find(rows, "metaData")?.field("configuration")?;
+    let names = properties.as_map_opt()?.keys().as_string_opt::<i32>()?;
+    let expires = names
+        .iter()
+        .any(|name| name == Some("delta.setTransactionRetentionDuration"));
+    Some(expires)
+}
+
+/// Whether an application id has the form `PRODUCER/EPOCH`.
+fn is_producer_epoch(app_id: &str) -> bool {
+    let Some((producer, epoch)) = app_id.split_once('/') else {
+        return false;
     };
-    rows.map(of_epoch).sum()
+    producer.parse::<i32>().is_ok() && Uuid::try_parse(epoch).is_ok()
 }

@@ -5,19 +5,18 @@
 use std::collections::{HashMap, HashSet};
 
 use arrow_array::RecordBatch;
-use arrow_array::cast::AsArray;
-use arrow_array::types::Int64Type;
 use bytes::Bytes;
+use delta_kernel::DeltaResult;
 use delta_kernel::actions::LOG_TXN_SCHEMA;
 use delta_kernel::engine::arrow_data::EngineDataArrowExt;
-use s3mq_seam::random;
 use s3mq_seam::spawn_blocking;
 use uuid::Uuid;
 
-use super::commit::{Committer, Fixed, Proposal};
 use super::open::snapshot;
+use super::proposal::Proposal;
 use crate::error::CoreError;
-use crate::log::entry::{Entry, StoredFile, Txn, commit_of_file, push_transactions};
+use crate::log::action_columns::ActionColumn;
+use crate::log::entry::{Entry, StoredFile, Txn, push_transactions};
 use crate::log::kernel::engine;
 use crate::log::lake::Lake;
 use crate::storage::one_line;
@@ -43,142 +42,88 @@ pub(crate) async fn find_transactions(
     enough: usize,
     is_wanted: impl Fn(&str) -> bool + Send + 'static,
 ) -> Result<HashMap<String, i64>, CoreError> {
-    let place = lake.clone();
-    let read = spawn_blocking(move || {
-        let table = snapshot(&place, Some(version))?;
-        let engine = engine(&place);
-        let mut last = HashMap::new();
-        // The newest actions come first.
-        for actions in table
-            .log_segment()
-            .read_actions(&engine, LOG_TXN_SCHEMA.clone())?
-        {
-            let actions = actions?.actions.try_into_record_batch()?;
-            for (app_id, version) in transactions(&actions).into_iter().flatten() {
-                if is_wanted(app_id) && !last.contains_key(app_id) {
-                    last.insert(app_id.to_owned(), version);
-                }
-            }
-            if last.len() == enough {
-                break;
-            }
-        }
-        last.retain(|_, version| *version != Txn::UNSET);
-        Ok::<_, delta_kernel::Error>(last)
-    });
-    read.await?
-        .map_err(|error| lake.cannot("open", one_line(&error)))
+    let task_lake = lake.clone();
+    let read = spawn_blocking(move || read_transactions(&task_lake, version, enough, is_wanted));
+    let mut last = read
+        .await?
+        .map_err(|error| lake.cannot("open", one_line(&error)))?;
+    last.retain(|_, version| *version != Txn::UNSET);
+    Ok(last)
 }
 
-/// Whether the producer with this id has committed up to a version, or up to the latest. Its `txn`s
-/// outlive its messages.
+/// Reads the latest version of each wanted application with the kernel. Blocks the thread.
+fn read_transactions(
+    lake: &Lake,
+    version: u64,
+    enough: usize,
+    is_wanted: impl Fn(&str) -> bool,
+) -> DeltaResult<HashMap<String, i64>> {
+    let table = snapshot(lake, Some(version))?;
+    let engine = engine(lake);
+    let schema = LOG_TXN_SCHEMA.clone();
+    let mut last = HashMap::new();
+    // The newest actions come first.
+    for batch in table.log_segment().read_actions(&engine, schema)? {
+        let actions = batch?.actions.try_into_record_batch()?;
+        for (app_id, version) in transactions(&actions) {
+            if is_wanted(app_id) && !last.contains_key(app_id) {
+                last.insert(app_id.to_owned(), version);
+            }
+        }
+        if last.len() == enough {
+            break;
+        }
+    }
+    Ok(last)
+}
+
+/// Whether the producer with this id has ever committed, as of `version` or else of the latest
+/// version. Its `txn` actions show that even after its messages have expired.
 pub(crate) async fn has_producer(
     lake: &Lake,
     version: Option<u64>,
     producer: i32,
 ) -> Result<bool, CoreError> {
-    let place = lake.clone();
-    let start = format!("{producer}/");
-    let read = spawn_blocking(move || {
-        let table = snapshot(&place, version)?;
-        let engine = engine(&place);
-        for actions in table
-            .log_segment()
-            .read_actions(&engine, LOG_TXN_SCHEMA.clone())?
-        {
-            let actions = actions?.actions.try_into_record_batch()?;
-            if transactions(&actions)
-                .into_iter()
-                .flatten()
-                .any(|(app_id, _)| app_id.starts_with(&start))
-            {
-                return Ok(true);
-            }
-        }
-        Ok::<_, delta_kernel::Error>(false)
-    });
+    let task_lake = lake.clone();
+    let prefix = format!("{producer}/");
+    let read = spawn_blocking(move || has_app_id_with_prefix(&task_lake, version, &prefix));
     read.await?
         .map_err(|error| lake.failed(format!("reading the log of {}", lake.describe()), &error))
 }
 
-/// The ids and versions of the `txn` actions in a part of the log.
-fn transactions(actions: &RecordBatch) -> Option<impl Iterator<Item = (&str, i64)>> {
-    let txn = actions.column_by_name("txn")?.as_struct_opt()?;
-    let app_ids = txn.column_by_name("appId")?.as_string_opt::<i32>()?;
-    let versions = txn
-        .column_by_name("version")?
-        .as_primitive_opt::<Int64Type>()?;
-    Some(
-        app_ids
-            .iter()
-            .zip(versions)
-            .filter_map(|(app_id, version)| app_id.zip(version)),
-    )
-}
-
-/// Adds a file, given with its size and number of rows, and sets these versions. Fails with
-/// [`CoreError::TxnConflict`], and adds nothing, if another writer has set one of them since the
-/// committer's tip. Returns the commit's version, and the applications that other writers have set
-/// since that tip.
-pub(crate) async fn append_once(
-    lake: &Lake,
-    committer: &mut Committer,
-    transactions: Vec<Txn>,
-    file: (&str, u64, u64),
-) -> Result<(u64, Vec<String>), CoreError> {
-    let commit_id = random::id();
-    let entry = commit_of_file(commit_id, lake.store().now_ms(), file);
-    let entry = Bytes::from(entry);
-    let mut last = HashMap::new();
-    let once = TxnProposal {
-        lake,
-        inner: Fixed { commit_id, entry },
-        transactions: &transactions,
-        last: &mut last,
-    };
-    let mut noting = Noting {
-        once,
-        app_ids: Vec::new(),
-    };
-    let committed = committer.commit_proposal(&mut noting).await?;
-    Ok((committed.version, noting.app_ids))
-}
-
-/// Notes the applications in the entries that a proposal passes.
-struct Noting<'a> {
-    once: TxnProposal<'a, Fixed>,
-    app_ids: Vec<String>,
-}
-
-impl Proposal for Noting<'_> {
-    type Error = CoreError;
-
-    fn commit_id(&self) -> Uuid {
-        self.once.commit_id()
-    }
-
-    fn entry(&self) -> Bytes {
-        self.once.entry()
-    }
-
-    fn passed(&mut self, version: u64, entry: &Entry) -> Result<(), CoreError> {
-        for txn in &entry.transactions {
-            match txn.value() {
-                Some(_) => self.app_ids.push(txn.app_id.clone()),
-                // A stray commit was taken back, so what is known of the earlier entries no longer
-                // holds.
-                None => return Err(conflict(self.once.lake, &txn.app_id)),
+/// Whether the id of any application in the log begins with `prefix`. Blocks the thread.
+fn has_app_id_with_prefix(lake: &Lake, version: Option<u64>, prefix: &str) -> DeltaResult<bool> {
+    let table = snapshot(lake, version)?;
+    let engine = engine(lake);
+    let schema = LOG_TXN_SCHEMA.clone();
+    for batch in table.log_segment().read_actions(&engine, schema)? {
+        let actions = batch?.actions.try_into_record_batch()?;
+        for (app_id, _) in transactions(&actions) {
+            if app_id.starts_with(prefix) {
+                return Ok(true);
             }
         }
-        self.once.passed(version, entry)
     }
-
-    fn skipped(&mut self, next: u64) -> Result<(), CoreError> {
-        self.once.skipped(next)
-    }
+    Ok(false)
 }
 
-/// Another writer has set this application's version.
+/// The ids and versions of the `txn` actions in a part of the log.
+fn transactions(actions: &RecordBatch) -> Vec<(&str, i64)> {
+    let mut found = Vec::new();
+    if let Some(column) = ActionColumn::find(actions, "txn")
+        && let Some(app_ids) = column.strings("appId")
+        && let Some(versions) = column.longs("version")
+    {
+        for row in app_ids.iter().zip(versions) {
+            if let (Some(app_id), Some(version)) = row {
+                found.push((app_id, version));
+            }
+        }
+    }
+    found
+}
+
+/// The error for an application whose version another writer has set.
 pub(crate) fn conflict(lake: &Lake, app_id: &str) -> CoreError {
     CoreError::TxnConflict {
         place: lake.describe(),
@@ -215,11 +160,11 @@ impl<P: Proposal> Proposal for TxnProposal<'_, P> {
 
     fn passed(&mut self, _version: u64, entry: &Entry) -> Result<(), CoreError> {
         for theirs in &entry.transactions {
-            if self
+            let is_conflict = self
                 .transactions
                 .iter()
-                .any(|ours| ours.app_id == theirs.app_id)
-            {
+                .any(|ours| ours.app_id == theirs.app_id);
+            if is_conflict {
                 return Err(conflict(self.lake, &theirs.app_id));
             }
             if let Some(last) = self.last.get_mut(&theirs.app_id) {

@@ -2,25 +2,31 @@
 
 use s3mq_rows::Schema;
 
-use super::reading::KEY_COLUMN;
-use super::schema::schema_string;
+use super::schema::{KEY_COLUMN, schema_string};
+use super::unsupported::Unsupported;
 use crate::log::entry::Metadata;
 
 /// The schema of the rows that are written to a table. Fails if the table has a type or a rule that
 /// s3mq can't write.
-pub(crate) fn schema_for_writing(metadata: &Metadata) -> Result<Schema, String> {
-    Schema::for_appending(schema_string(metadata)?).map_err(|error| error.to_string())
+pub(crate) fn schema_for_writing(metadata: &Metadata) -> Result<Schema, Unsupported> {
+    Schema::for_appending(schema_string(metadata)?).map_err(Unsupported::from)
+}
+
+/// Checks that data files with the schema `written` fit the table.
+pub(super) fn check_file_schema(metadata: &Metadata, written: &Schema) -> Result<(), Unsupported> {
+    let table_schema = schema_for_writing(metadata)?;
+    table_schema.check_files(written).map_err(Unsupported::new)
 }
 
 /// Checks that a table has its keys in the column `key`, if one is given.
-pub(crate) fn check_key(metadata: &Metadata, key: Option<&str>) -> Result<(), String> {
-    match (metadata.configuration.get(KEY_COLUMN), key) {
-        (Some(own), Some(key)) if own != key => {
-            Err(format!("its key column is `{own}`, not `{key}`"))
-        }
-        (None, Some(key)) => Err(format!(
-            "it was created without a key column; give `{key}` to its subscriptions"
-        )),
-        _ => Ok(()),
-    }
+pub(crate) fn check_key(metadata: &Metadata, key: Option<&str>) -> Result<(), Unsupported> {
+    let Some(key) = key else {
+        return Ok(());
+    };
+    let reason = match metadata.configuration.get(KEY_COLUMN) {
+        Some(table_key) if table_key == key => return Ok(()),
+        Some(table_key) => format!("its key column is `{table_key}`, not `{key}`"),
+        None => format!("it was created without a key column; give `{key}` to its subscriptions"),
+    };
+    Err(Unsupported::new(reason))
 }

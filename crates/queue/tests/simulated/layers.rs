@@ -184,6 +184,7 @@ fn the_files_of_a_folder_import_in_no_circle() {
         ("storage/flow", 0),
         ("storage/retry", 2),
         ("lease", 5),
+        ("table", 30),
         ("subscription/delivery", 5),
         ("subscription/ownership", 2),
         ("subscription/consumer", 5),

@@ -9,14 +9,18 @@ use parquet::arrow::ArrowWriter;
 use parquet::file::metadata::{FileMetaData, KeyValue};
 use parquet::file::writer::SerializedFileWriter;
 
+use super::FileError;
+
 const KEY: &str = "s3mq.crc32";
 const DIGITS: usize = 8;
 
 /// Ends a file, with its checksum. The writer's `created_by` must be [`super::CREATED_BY`].
 pub(crate) fn finish(writer: ArrowWriter<Vec<u8>>) -> parquet::errors::Result<Bytes> {
-    finish_file(writer.into_serialized_writer()?.0)
+    let (file_writer, _) = writer.into_serialized_writer()?;
+    finish_file(file_writer)
 }
 
+/// Like [`finish`], for the Parquet crate's low-level writer.
 pub(super) fn finish_file(
     mut writer: SerializedFileWriter<Vec<u8>>,
 ) -> parquet::errors::Result<Bytes> {
@@ -29,7 +33,7 @@ pub(super) fn finish_file(
 }
 
 /// Fails if a file with this footer has a checksum that doesn't match.
-pub(super) fn verify(file: &[u8], footer: &FileMetaData) -> Result<(), String> {
+pub(super) fn verify(file: &[u8], footer: &FileMetaData) -> Result<(), FileError> {
     // Other writers, such as pyarrow, copy the metadata of a file that they rewrite.
     let is_ours = footer
         .created_by()
@@ -42,7 +46,7 @@ pub(super) fn verify(file: &[u8], footer: &FileMetaData) -> Result<(), String> {
 
     match calculate(file) {
         Some((place, checksum)) if file[place.clone()] == *checksum.as_bytes() => Ok(()),
-        _ => Err("its checksum doesn't match".to_owned()),
+        _ => Err(FileError::WrongChecksum),
     }
 }
 

@@ -1,27 +1,27 @@
 //! Decodes the rows of a data file within a bound of memory.
+//!
+//! The caller gets a file in parts of about the size that it asks for. A part consists of chunks,
+//! which are the rows that the Parquet crate decodes in one call.
 
-use std::ops::Range;
 use std::sync::Arc;
 
 use arrow_array::cast::AsArray;
 use arrow_array::types::{ArrowPrimitiveType, Int8Type, Int16Type, Int32Type, Int64Type};
-use arrow_array::{
-    Array, ArrayRef, BinaryArray, BooleanArray, Int64Array, RecordBatch, StringArray, StructArray,
-    UInt32Array,
-};
+use arrow_array::{Array, ArrayRef, BinaryArray, BooleanArray, RecordBatch, StructArray};
 use arrow_cast::cast;
-use arrow_schema::{ArrowError, DataType};
-use arrow_select::filter::{filter, filter_record_batch};
-use arrow_select::take::take;
+use arrow_schema::DataType;
+use arrow_select::filter::filter_record_batch;
 use bytes::Bytes;
 use parquet::arrow::ProjectionMask;
 use parquet::arrow::arrow_reader::{
     ArrowReaderMetadata, ParquetRecordBatchReader, ParquetRecordBatchReaderBuilder,
 };
 
-use super::{Found, Opened, RowReader, catch_panic, expect_rows, guard};
+use super::{
+    Chunk, Data, FileError, FoundColumns, Opened, RowReader, SchemaMismatch, catch_panic,
+    expect_rows, guard,
+};
 use crate::data::columns::DEAD_LETTER;
-use crate::data::rows::Rows;
 
 /// Consecutive rows of a data file: all of them, or as many as the memory bound allows.
 #[derive(Debug, Default)]
@@ -38,26 +38,7 @@ pub(crate) struct Decoded {
     pub nulls: u64,
     /// Why the rows don't fit the table's schema, in which case no rows are returned. Such a file
     /// is intact, and must not be skipped.
-    pub mismatch: Option<String>,
-}
-
-/// Some rows: the messages, with their sequence numbers and due times if the file has them, and
-/// with their keys if these were requested too.
-#[derive(Clone, Debug)]
-pub(crate) struct Chunk {
-    pub data: Data,
-    pub key: Option<StringArray>,
-    pub seq: Option<Int64Array>,
-    pub due_us: Option<Int64Array>,
-    /// A struct of the columns [`DEAD_LETTER`].
-    pub dead_letter: Option<ArrayRef>,
-}
-
-/// The contents of some messages.
-#[derive(Clone, Debug)]
-pub(crate) enum Data {
-    Bytes(BinaryArray),
-    Rows(Rows),
+    pub mismatch: Option<SchemaMismatch>,
 }
 
 /// Says whether the row with this index in its data file is deleted.
@@ -76,27 +57,31 @@ const JOINED_ROWS: u64 = 8 * 1024;
 impl Opened {
     /// Decodes the file from row `first_row` on, in parts of about `part_bytes`.
     pub(crate) fn decoder(self, first_row: u64, part_bytes: usize) -> Decoder {
-        let fits_one_part = self
-            .decoded_bytes()
-            .is_some_and(|bytes| bytes <= part_bytes as u64);
+        let decoded_bytes = self.decoded_bytes();
+        let fits_one_part = decoded_bytes.is_some_and(|bytes| bytes <= part_bytes as u64);
         let are_sizes_known =
-            fits_one_part || (self.decoded_bytes().is_some() && !self.hides_large_rows());
-        let max_rows = if are_sizes_known {
+            fits_one_part || (decoded_bytes.is_some() && !self.hides_large_rows());
+
+        // If the decoded size is unknown, the encoded size is a lower bound for it.
+        let file_bytes = decoded_bytes.unwrap_or_else(|| self.uncompressed_bytes());
+        let rows_per_part =
+            part_bytes as u128 * u128::from(self.rows) / u128::from(file_bytes.max(1));
+        let max_chunk_rows = if are_sizes_known {
             CHUNK_ROWS as u64
         } else {
             MAX_UNSIZED_ROWS
         };
-        // Rows take at least as many bytes decoded as encoded.
-        let bytes = self
-            .decoded_bytes()
-            .unwrap_or_else(|| self.uncompressed_bytes());
-        let rows_of_a_part = part_bytes as u128 * u128::from(self.rows) / u128::from(bytes.max(1));
-        let chunk_rows = rows_of_a_part.clamp(1, max_rows.into()) as usize;
-        let max_part_rows = match self.row_reader {
-            None => u64::MAX,
-            Some(_) if max_rows == MAX_UNSIZED_ROWS => JOINED_ROWS,
-            Some(_) => 1,
+        let chunk_rows = rows_per_part.clamp(1, max_chunk_rows.into()) as usize;
+
+        let max_part_rows = if self.row_reader.is_none() {
+            u64::MAX
+        } else if are_sizes_known {
+            // A part of typed rows ends after its first chunk, because joining chunks copies them.
+            1
+        } else {
+            JOINED_ROWS
         };
+
         let Self {
             file,
             footer,
@@ -113,8 +98,8 @@ impl Opened {
             columns,
             are_pages_checked: false,
             fits_one_part,
-            rows,
-            row: first_row,
+            file_rows: rows,
+            next_row: first_row,
             part_bytes,
             max_part_rows,
             chunk_rows,
@@ -146,7 +131,7 @@ impl Opened {
 pub(crate) struct Decoder {
     file: Bytes,
     footer: ArrowReaderMetadata,
-    found: Found,
+    found: FoundColumns,
     row_reader: Option<RowReader>,
     /// The columns to read.
     columns: ProjectionMask,
@@ -154,15 +139,15 @@ pub(crate) struct Decoder {
     /// Whether the whole file is known to decode to at most `part_bytes`.
     fits_one_part: bool,
     /// How many rows the file has.
-    rows: u64,
-    /// The number of the next row.
-    row: u64,
+    file_rows: u64,
+    /// The index of the next row to decode.
+    next_row: u64,
     part_bytes: usize,
     /// A part also ends once it has this many rows.
     max_part_rows: u64,
     /// Rows that are decoded at a time. Reduced if some rows are much larger than most.
     chunk_rows: usize,
-    /// Reads the rows from `row` on.
+    /// Reads the rows from `next_row` on.
     reader: Option<ParquetRecordBatchReader>,
     is_deleted: Option<IsDeleted>,
 }
@@ -174,39 +159,26 @@ impl Decoder {
     }
 
     /// Decodes the next part, or says what is wrong with the file. Never panics.
-    pub(crate) fn next_part(&mut self) -> Result<Decoded, String> {
+    pub(crate) fn next_part(&mut self) -> Result<Decoded, FileError> {
         catch_panic(|| self.decode())
     }
 
-    fn decode(&mut self) -> Result<Decoded, String> {
+    fn decode(&mut self) -> Result<Decoded, FileError> {
         if self.found.data.is_none() && self.row_reader.is_none() {
-            // A column that was added later is null in older files (Delta protocol, "Schema
-            // Serialization Format").
-            let rows = self.rows.saturating_sub(self.row);
-            return Ok(Decoded {
-                rows,
-                is_last: true,
-                nulls: rows,
-                ..Decoded::default()
-            });
+            // The file is older than the column `data`, so that column is null in all its rows
+            // (Delta protocol, "Schema Serialization Format").
+            let rows = self.file_rows.saturating_sub(self.next_row);
+            return Ok(Decoded::only_nulls(rows));
         }
 
         let mut decoded = Decoded::default();
         let mut bytes = 0;
-        let mut pieces = Vec::new();
-        // After the last row, read on to see the end of the file.
-        while (bytes < self.part_bytes && decoded.rows < self.max_part_rows)
-            || self.row == self.rows
-        {
-            let Some(rows) = self.next_chunk()? else {
-                expect_rows(self.row, self.rows)?;
+        let mut typed_chunks = Vec::new();
+        while self.should_read_on(bytes, decoded.rows) {
+            let Some(rows) = self.next_counted_chunk()? else {
                 decoded.is_last = true;
                 break;
             };
-            self.row += rows.num_rows() as u64;
-            if self.row > self.rows {
-                expect_rows(self.row, self.rows)?;
-            }
             decoded.rows += rows.num_rows() as u64;
             let rows = self.without_deleted(rows)?;
 
@@ -217,64 +189,89 @@ impl Decoder {
                     Err(mismatch) => return Ok(Decoded::mismatch(mismatch)),
                 };
                 chunk_bytes = rows.get_array_memory_size();
-                pieces.push(rows);
+                typed_chunks.push(rows);
             } else {
                 decoded.push_bytes(&rows, self.found)?;
                 chunk_bytes = rows.get_array_memory_size();
             }
+
             bytes += chunk_bytes;
             if chunk_bytes / 2 > self.part_bytes {
-                self.read_fewer_at_a_time(chunk_bytes / self.part_bytes.max(1));
+                self.shrink_chunks(chunk_bytes / self.part_bytes.max(1));
             }
         }
 
         if let Some(reader) = &self.row_reader
-            && !pieces.is_empty()
+            && !typed_chunks.is_empty()
         {
-            match reader.chunk(pieces) {
+            match reader.join(typed_chunks) {
                 Ok(chunk) => decoded.chunks = vec![chunk],
-                Err(problem) => return Ok(Decoded::mismatch(problem)),
+                Err(mismatch) => return Ok(Decoded::mismatch(mismatch)),
             }
         }
         Ok(decoded)
     }
 
+    /// Whether to read another chunk for a part that has so many bytes and rows.
+    fn should_read_on(&self, bytes: usize, rows: u64) -> bool {
+        let has_room = bytes < self.part_bytes && rows < self.max_part_rows;
+        // After the last row, one more read confirms that the file ends there.
+        has_room || self.next_row == self.file_rows
+    }
+
+    /// Reads the next rows and moves past them. Fails if the file ends too early or too late.
+    fn next_counted_chunk(&mut self) -> Result<Option<RecordBatch>, FileError> {
+        let Some(rows) = self.next_chunk()? else {
+            expect_rows(self.next_row, self.file_rows)?;
+            return Ok(None);
+        };
+        self.next_row += rows.num_rows() as u64;
+        if self.next_row > self.file_rows {
+            expect_rows(self.next_row, self.file_rows)?;
+        }
+        Ok(Some(rows))
+    }
+
     /// Drops the deleted rows from `rows`, which must be the rows that were read last.
-    fn without_deleted(&self, rows: RecordBatch) -> Result<RecordBatch, String> {
+    fn without_deleted(&self, rows: RecordBatch) -> Result<RecordBatch, FileError> {
         let Some(is_deleted) = &self.is_deleted else {
             return Ok(rows);
         };
-        let kept = (self.row - rows.num_rows() as u64..self.row).map(|row| Some(!is_deleted(row)));
-        filter_record_batch(&rows, &kept.collect()).map_err(|error| error.to_string())
+        let first_row = self.next_row - rows.num_rows() as u64;
+        let is_kept: BooleanArray = (first_row..self.next_row)
+            .map(|row| Some(!is_deleted(row)))
+            .collect();
+        Ok(filter_record_batch(&rows, &is_kept)?)
     }
 
     /// The next rows. If the Parquet crate can't decode so many at a time, tries fewer: an array
     /// has at most 2 GiB.
-    fn next_chunk(&mut self) -> Result<Option<RecordBatch>, String> {
+    fn next_chunk(&mut self) -> Result<Option<RecordBatch>, FileError> {
         loop {
             let mut reader = match self.reader.take() {
                 Some(reader) => reader,
-                None => self.reader_from_here()?,
+                None => self.reader_from_next_row()?,
             };
             match reader.next().transpose() {
                 Ok(rows) => {
                     self.reader = Some(reader);
                     return Ok(rows);
                 }
-                Err(error) if self.chunk_rows == 1 => return Err(error.to_string()),
-                Err(_) => self.read_fewer_at_a_time(16),
+                Err(error) if self.chunk_rows == 1 => return Err(error.into()),
+                Err(_) => self.shrink_chunks(16),
             }
         }
     }
 
-    fn read_fewer_at_a_time(&mut self, times: usize) {
-        self.chunk_rows = (self.chunk_rows / times).max(1);
+    /// Divides the rows of a chunk by `factor`. The Parquet reader has to be built again for that.
+    fn shrink_chunks(&mut self, factor: usize) {
+        self.chunk_rows = (self.chunk_rows / factor).max(1);
         self.reader = None;
     }
 
     /// Checks the pages, and fits the chunks to the largest rows in them. The file's mean says
     /// nothing about a stretch of large rows among many small ones.
-    fn check_pages_and_fit_chunks(&mut self) -> Result<(), String> {
+    fn check_pages_and_fit_chunks(&mut self) -> Result<(), FileError> {
         let is_read = |column| self.columns.leaf_included(column);
         let row_bytes = guard::check_pages(&self.file, self.footer.metadata(), is_read)?;
         self.are_pages_checked = true;
@@ -287,21 +284,32 @@ impl Decoder {
         Ok(())
     }
 
-    fn reader_from_here(&mut self) -> Result<ParquetRecordBatchReader, String> {
+    fn reader_from_next_row(&mut self) -> Result<ParquetRecordBatchReader, FileError> {
         if !self.are_pages_checked {
             self.check_pages_and_fit_chunks()?;
         }
         ParquetRecordBatchReaderBuilder::new_with_metadata(self.file.clone(), self.footer.clone())
             .with_projection(self.columns.clone())
             .with_batch_size(self.chunk_rows)
-            .with_offset(usize::try_from(self.row).unwrap_or(usize::MAX))
+            .with_offset(usize::try_from(self.next_row).unwrap_or(usize::MAX))
             .build()
-            .map_err(|error| error.to_string())
+            .map_err(FileError::from)
     }
 }
 
 impl Decoded {
-    fn mismatch(reason: String) -> Self {
+    /// The last part of a file, in which no row has a message.
+    fn only_nulls(rows: u64) -> Self {
+        Self {
+            rows,
+            is_last: true,
+            nulls: rows,
+            ..Self::default()
+        }
+    }
+
+    /// The part that ends a file whose rows don't fit the table's schema.
+    fn mismatch(reason: SchemaMismatch) -> Self {
         Self {
             is_last: true,
             mismatch: Some(reason),
@@ -310,25 +318,16 @@ impl Decoded {
     }
 
     /// Adds a chunk of messages of bytes. Retractions and nulls are counted and left out.
-    fn push_bytes(&mut self, rows: &RecordBatch, found: Found) -> Result<(), String> {
-        let column = |index| found.column(rows, index);
-        let data = column(found.data).ok_or("it has no column `data`")?;
-        let numbers = |index| column(index)?.as_primitive_opt::<Int64Type>().cloned();
-        let key = column(found.key).and_then(|keys| keys.as_string_opt().cloned());
-        let dead_letter = dead_letter_columns(rows, found);
-        let mut chunk = Chunk {
-            data: Data::Bytes(as_binary(data)?),
-            key,
-            seq: numbers(found.seq),
-            due_us: numbers(found.due_us),
-            dead_letter,
-        };
-        if let Some(diff) = column(found.diff) {
+    fn push_bytes(&mut self, rows: &RecordBatch, found: FoundColumns) -> Result<(), FileError> {
+        let mut chunk = chunk_of_bytes(rows, found)?;
+        if let Some(diff) = found.column(rows, found.diff) {
             let additions = is_addition(diff)?;
             self.retractions += additions.false_count() as u64;
             chunk = chunk.keep(&additions)?;
         }
-        if let Some(data) = chunk.bytes().filter(|data| data.null_count() > 0) {
+        if let Some(data) = chunk.bytes()
+            && data.null_count() > 0
+        {
             self.nulls += data.null_count() as u64;
             let present: BooleanArray = data.iter().map(|value| Some(value.is_some())).collect();
             chunk = chunk.keep(&present)?;
@@ -340,100 +339,25 @@ impl Decoded {
     }
 }
 
-impl Chunk {
-    pub(crate) fn new(data: Data, key: Option<StringArray>) -> Self {
-        Self {
-            data,
-            key,
-            seq: None,
-            due_us: None,
-            dead_letter: None,
-        }
-    }
-
-    pub(crate) fn len(&self) -> usize {
-        match &self.data {
-            Data::Bytes(data) => data.len(),
-            Data::Rows(rows) => rows.0.num_rows(),
-        }
-    }
-
-    /// The messages, unless they are rows.
-    pub(crate) fn bytes(&self) -> Option<&BinaryArray> {
-        match &self.data {
-            Data::Bytes(data) => Some(data),
-            Data::Rows(_) => None,
-        }
-    }
-
-    /// The size of some of the messages in bytes, without their keys.
-    pub(crate) fn size(&self, messages: Range<usize>) -> usize {
-        match &self.data {
-            Data::Bytes(data) => {
-                (data.value_offsets()[messages.end] - data.value_offsets()[messages.start]) as usize
-            }
-            Data::Rows(rows) => s3mq_rows::bytes(&rows.0, messages),
-        }
-    }
-
-    pub(crate) fn keep(self, rows: &BooleanArray) -> Result<Self, String> {
-        if rows.false_count() == 0 {
-            return Ok(self);
-        }
-        self.map(|column| filter(column, rows))
-    }
-
-    /// Copies these rows into buffers of their own.
-    pub(crate) fn copy(&self, rows: Range<usize>) -> Result<Self, String> {
-        let rows = UInt32Array::from_iter_values(rows.start as u32..rows.end as u32);
-        self.map(|column| take(column, &rows, None))
-    }
-
-    fn map(
-        &self,
-        select: impl Fn(&dyn Array) -> Result<ArrayRef, ArrowError>,
-    ) -> Result<Self, String> {
-        let select = |column: &dyn Array| select(column).map_err(|error| error.to_string());
-        let numbers = |numbers: &Option<Int64Array>| -> Result<_, String> {
-            let selected = numbers
-                .as_ref()
-                .map(|numbers| select(numbers))
-                .transpose()?;
-            Ok(selected.map(|selected| selected.as_primitive().clone()))
-        };
-        let data = match &self.data {
-            Data::Bytes(data) => Data::Bytes(select(data)?.as_binary().clone()),
-            Data::Rows(Rows(rows)) => {
-                let columns = rows
-                    .columns()
-                    .iter()
-                    .map(|column| select(column))
-                    .collect::<Result<_, _>>()?;
-                Data::Rows(Rows(
-                    RecordBatch::try_new(rows.schema(), columns)
-                        .map_err(|error| error.to_string())?,
-                ))
-            }
-        };
-        let key = self
-            .key
-            .as_ref()
-            .map(|key| select(key))
-            .transpose()?
-            .map(|key| key.as_string().clone());
-        let dead_letter = self.dead_letter.as_deref().map(select).transpose()?;
-        Ok(Self {
-            data,
-            key,
-            seq: numbers(&self.seq)?,
-            due_us: numbers(&self.due_us)?,
-            dead_letter,
-        })
-    }
+/// Picks the columns of messages of bytes from decoded rows.
+fn chunk_of_bytes(rows: &RecordBatch, found: FoundColumns) -> Result<Chunk, FileError> {
+    let Some(data) = found.column(rows, found.data) else {
+        return Err(FileError::NoDataColumn);
+    };
+    let key = found.column(rows, found.key);
+    let seq = found.column(rows, found.seq);
+    let due_us = found.column(rows, found.due_us);
+    Ok(Chunk {
+        data: Data::Bytes(as_binary(data)?),
+        key: key.and_then(|column| column.as_string_opt().cloned()),
+        seq: seq.and_then(|column| column.as_primitive_opt().cloned()),
+        due_us: due_us.and_then(|column| column.as_primitive_opt().cloned()),
+        dead_letter: dead_letter_columns(rows, found),
+    })
 }
 
 /// The columns [`DEAD_LETTER`] as one struct; `None` unless the file has all of them.
-fn dead_letter_columns(rows: &RecordBatch, found: Found) -> Option<ArrayRef> {
+fn dead_letter_columns(rows: &RecordBatch, found: FoundColumns) -> Option<ArrayRef> {
     let mut columns = Vec::new();
     for (index, (name, _)) in found.dead_letter.into_iter().zip(DEAD_LETTER) {
         columns.push((name, found.column(rows, index)?.clone()));
@@ -441,26 +365,26 @@ fn dead_letter_columns(rows: &RecordBatch, found: Found) -> Option<ArrayRef> {
     Some(Arc::new(StructArray::try_from(columns).ok()?))
 }
 
-fn as_binary(data: &ArrayRef) -> Result<BinaryArray, String> {
+/// Converts the column `data` to binary, from any type that other writers use for it.
+fn as_binary(data: &ArrayRef) -> Result<BinaryArray, FileError> {
     match data.data_type() {
-        // arrow-cast isn't optimized, so the copy is made here. A column over 2 GiB gets its error
-        // from `cast` below.
+        // The crate arrow-cast is compiled without optimizations, so the values are copied here. A
+        // column over 2 GiB gets its error from `cast` below.
         DataType::FixedSizeBinary(_)
             if i32::try_from(data.as_fixed_size_binary().values().len()).is_ok() =>
         {
             Ok(data.as_fixed_size_binary().iter().collect())
         }
         DataType::Binary | DataType::Utf8 | DataType::FixedSizeBinary(_) => {
-            let data = cast(data, &DataType::Binary).map_err(|error| error.to_string())?;
+            let data = cast(data, &DataType::Binary)?;
             Ok(data.as_binary().clone())
         }
-        other => Err(format!(
-            "its column `data` is {other}, not binary or string"
-        )),
+        other => Err(FileError::WrongDataType(other.clone())),
     }
 }
 
-fn is_addition(diff: &ArrayRef) -> Result<BooleanArray, String> {
+/// Says for each row whether it adds a message. A row with a negative `diff` retracts one.
+fn is_addition(diff: &ArrayRef) -> Result<BooleanArray, FileError> {
     fn not_negative<T: ArrowPrimitiveType<Native: Into<i64>>>(diff: &ArrayRef) -> BooleanArray {
         diff.as_primitive::<T>()
             .iter()
@@ -472,6 +396,6 @@ fn is_addition(diff: &ArrayRef) -> Result<BooleanArray, String> {
         DataType::Int16 => Ok(not_negative::<Int16Type>(diff)),
         DataType::Int32 => Ok(not_negative::<Int32Type>(diff)),
         DataType::Int64 => Ok(not_negative::<Int64Type>(diff)),
-        other => Err(format!("its column `diff` is {other}, not a whole number")),
+        other => Err(FileError::WrongDiffType(other.clone())),
     }
 }

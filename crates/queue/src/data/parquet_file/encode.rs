@@ -8,6 +8,7 @@ use arrow_buffer::{Buffer, OffsetBuffer, ScalarBuffer};
 use parquet::arrow::ArrowWriter;
 use parquet::arrow::arrow_writer::ArrowWriterOptions;
 use parquet::basic::{Compression, Encoding, ZstdLevel};
+use parquet::errors::ParquetError;
 use parquet::file::metadata::KeyValue;
 use parquet::file::properties::{EnabledStatistics, WriterProperties, WriterPropertiesBuilder};
 use parquet::schema::types::ColumnPath;
@@ -80,7 +81,7 @@ impl From<DataEncoding> for DataFormat {
 
 /// The Parquet crate's default limit for the size of a page, in bytes.
 const PAGE_BYTES: usize = 1 << 20;
-/// Other readers hold a whole page in memory.
+/// The most bytes that are written as one page, since other readers hold a whole page in memory.
 const MAX_ONE_PAGE_BYTES: usize = 16 << 20;
 /// The Parquet crate's default write batch size, in rows. With large messages, it makes pages
 /// larger than [`PAGE_BYTES`].
@@ -96,14 +97,11 @@ impl Batch {
             .schema()
             .map(|schema| schema.to_json())
             .unwrap_or_default();
-        encode(
-            self,
-            0,
-            0,
-            format,
-            &StatsColumns::new(&schema, &Default::default()),
-        )
-        .map(|file| file.body.len() as u64)
+        let stats_columns = StatsColumns::new(&schema, &Default::default());
+        match encode(self, 0, 0, format, &stats_columns) {
+            Ok(file) => Ok(file.body.len() as u64),
+            Err(error) => Err(error.to_string()),
+        }
     }
 }
 
@@ -115,7 +113,7 @@ pub(crate) fn encode(
     first_seq: u64,
     format: DataFormat,
     stats_columns: &StatsColumns,
-) -> Result<Encoded, String> {
+) -> Result<Encoded, ParquetError> {
     let mut metadata = Vec::new();
     if let Some(sealed_us) = batch.sealed_us
         && !batch.handed_over.is_empty()
@@ -130,34 +128,16 @@ pub(crate) fn encode(
             let properties = WriterProperties::builder()
                 .set_key_value_metadata(Some(metadata))
                 .set_compression(format.compression.codec());
-            let write = || {
-                let mut writer = RowWriter::new(rows.schema(), stats_columns, properties)?;
-                writer.write(&rows.finish())?;
-                writer.finish()
-            };
-            return write().map_err(|error| error.to_string());
+            let mut writer = RowWriter::new(rows.schema(), stats_columns, properties)?;
+            writer.write(&rows.finish())?;
+            return writer.finish();
         }
     };
 
     let rows = offsets.len() - 1;
     let payload_bytes = values.len();
     let key_bytes = batch.keys.as_ref().map_or(0, |keys| keys.text.len());
-    let data = BinaryArray::new(
-        OffsetBuffer::new(ScalarBuffer::from(offsets)),
-        Buffer::from_vec(values),
-        None,
-    );
-    let first_seq = first_seq as i64;
-    let columns: [(&str, ArrayRef); 3] = [
-        (DATA, Arc::new(data)),
-        (PRODUCER, Arc::new(Int32Array::from_value(producer, rows))),
-        (
-            SEQ,
-            Arc::new(Int64Array::from_iter_values(
-                first_seq..first_seq + rows as i64,
-            )),
-        ),
-    ];
+    let columns = required_columns(values, offsets, producer, first_seq);
     let keys = batch.keys.map(|keys| (KEY, key_column(keys, rows)));
     let due_us = if batch.due_us.is_empty() {
         None
@@ -172,10 +152,12 @@ pub(crate) fn encode(
             payload_bytes.to_string(),
         ));
     }
-    let mut properties = byte_properties(format, rows, payload_bytes)
-        .set_key_value_metadata((!metadata.is_empty()).then_some(metadata));
+    let mut properties = byte_properties(format, rows, payload_bytes);
+    if !metadata.is_empty() {
+        properties = properties.set_key_value_metadata(Some(metadata));
+    }
     if keys.is_some() {
-        // Only with statistics does the footer have the size of the keys without the dictionary.
+        // The footer has the decoded size of the keys only if their column has statistics.
         properties = properties
             .set_column_dictionary_enabled(ColumnPath::from(KEY), true)
             .set_column_statistics_enabled(ColumnPath::from(KEY), EnabledStatistics::Chunk);
@@ -190,19 +172,35 @@ pub(crate) fn encode(
 
     // Length prefixes and the number columns take less than six bytes per row.
     let file = Vec::with_capacity(payload_bytes + key_bytes + 6 * rows + 4096);
-    let write = || {
-        // This declares columns without nulls as non-nullable.
-        let rows = RecordBatch::try_from_iter(columns.into_iter().chain(keys).chain(due_us))?;
-        let mut writer = ArrowWriter::try_new_with_options(file, rows.schema(), options)?;
-        if format == DataFormat::default()
-            && (PAGE_BYTES..=MAX_ONE_PAGE_BYTES).contains(&payload_bytes)
-        {
-            return one_page::write(writer, &rows).map(Encoded::from);
-        }
-        writer.write(&rows)?;
-        checksum::finish(writer).map(Encoded::from)
-    };
-    write().map_err(|error| error.to_string())
+    // This declares columns without nulls as non-nullable.
+    let rows = RecordBatch::try_from_iter(columns.into_iter().chain(keys).chain(due_us))?;
+    let mut writer = ArrowWriter::try_new_with_options(file, rows.schema(), options)?;
+    let suits_one_page = (PAGE_BYTES..=MAX_ONE_PAGE_BYTES).contains(&payload_bytes);
+    if format == DataFormat::default() && suits_one_page {
+        return one_page::write(writer, &rows).map(Encoded::from);
+    }
+    writer.write(&rows)?;
+    checksum::finish(writer).map(Encoded::from)
+}
+
+/// The columns that every file of bytes has, with their names. The messages aren't copied.
+fn required_columns(
+    values: Vec<u8>,
+    offsets: Vec<i32>,
+    producer: i32,
+    first_seq: u64,
+) -> [(&'static str, ArrayRef); 3] {
+    let rows = offsets.len() - 1;
+    let offsets = OffsetBuffer::new(ScalarBuffer::from(offsets));
+    let data = BinaryArray::new(offsets, Buffer::from_vec(values), None);
+    let producers = Int32Array::from_value(producer, rows);
+    let first_seq = first_seq as i64;
+    let seqs = Int64Array::from_iter_values(first_seq..first_seq + rows as i64);
+    [
+        (DATA, Arc::new(data)),
+        (PRODUCER, Arc::new(producers)),
+        (SEQ, Arc::new(seqs)),
+    ]
 }
 
 /// The keys of `rows` messages as a column. A message without a key has a null.

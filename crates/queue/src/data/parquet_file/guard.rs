@@ -9,38 +9,45 @@ use std::sync::Arc;
 use bytes::{Buf, Bytes};
 use parquet::basic::Encoding;
 use parquet::column::page::Page;
-use parquet::errors::ParquetError;
 use parquet::file::metadata::{ColumnChunkMetaData, ParquetMetaData};
 use parquet::file::serialized_reader::SerializedPageReader;
+
+use super::FileError;
 
 /// The most levels of nested structures. The format has less than ten, and a schema not many more.
 const MAX_DEPTH: usize = 64;
 /// The most values in one page. Writers put some ten thousand into one.
 const MAX_PAGE_VALUES: u32 = 1 << 27;
 
-/// The field ids of the enclosing field and of the field itself.
-type Path = [u64; 2];
-type Visitor<'s> = dyn FnMut(Path, Seen) + 's;
+/// Identifies a field of a Thrift structure, by its own id and that of the enclosing field.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Field {
+    parent: u64,
+    id: u64,
+}
 
-const ROOT: Path = [0, 0];
+type Visitor<'s> = dyn FnMut(Field, Seen) + 's;
+
+const ROOT: Field = Field { parent: 0, id: 0 };
 
 // The fields of `FileMetaData` and `PageHeader` that are checked, from `parquet.thrift`.
-const COLUMN_ENCODINGS: Path = [3, 2];
-const REPETITION_HISTOGRAM: Path = [16, 2];
-const DEFINITION_HISTOGRAM: Path = [16, 3];
-const SCHEMA: Path = [0, 2];
-const NUM_CHILDREN: Path = [2, 5];
-const UNCOMPRESSED_PAGE_SIZE: Path = [0, 2];
-const COMPRESSED_PAGE_SIZE: Path = [0, 3];
-const DICTIONARY_VALUES: Path = [7, 1];
-const ENCODING: Path = [5, 2];
-const ENCODING_V2: Path = [8, 4];
-const NUM_VALUES: Path = [5, 1];
-const NUM_VALUES_V2: Path = [8, 1];
+const COLUMN_ENCODINGS: Field = Field { parent: 3, id: 2 };
+const REPETITION_HISTOGRAM: Field = Field { parent: 16, id: 2 };
+const DEFINITION_HISTOGRAM: Field = Field { parent: 16, id: 3 };
+const SCHEMA: Field = Field { parent: 0, id: 2 };
+const NUM_CHILDREN: Field = Field { parent: 2, id: 5 };
+const UNCOMPRESSED_PAGE_SIZE: Field = Field { parent: 0, id: 2 };
+const COMPRESSED_PAGE_SIZE: Field = Field { parent: 0, id: 3 };
+const DICTIONARY_VALUES: Field = Field { parent: 7, id: 1 };
+const ENCODING: Field = Field { parent: 5, id: 2 };
+const ENCODING_V2: Field = Field { parent: 8, id: 4 };
+const NUM_VALUES: Field = Field { parent: 5, id: 1 };
+const NUM_VALUES_V2: Field = Field { parent: 8, id: 1 };
 
 /// The ids of `DELTA_LENGTH_BYTE_ARRAY` and `DELTA_BYTE_ARRAY`, whose values begin with a count.
 const COUNTED_ENCODINGS: [i64; 2] = [6, 7];
 
+/// What [`walk`] reports to its visitor.
 enum Seen {
     StartOfStructure,
     Integer(i64),
@@ -56,20 +63,22 @@ fn footer_of(file: &[u8]) -> Option<&[u8]> {
     before.get(start..)
 }
 
-/// A copy of a file whose footer declares lists with another width of integers than the format has;
-/// `None` for any other file. All widths are encoded alike, and only the Parquet crate insists on
-/// the right one.
+/// Repairs a footer that declares a list with another width of integers than the format prescribes.
+/// Returns a repaired copy of the file, or `None` if there is nothing to repair. All widths are
+/// encoded alike, and only the Parquet crate insists on the right one.
 pub(super) fn with_usual_lists(file: &[u8]) -> Option<Bytes> {
-    let mut repaired = None::<Vec<u8>>;
-    let mut repair = |path: Path, seen: Seen| {
-        let (left, kind) = match (path, seen) {
+    let mut repaired: Option<Vec<u8>> = None;
+    let mut repair = |field: Field, seen: Seen| {
+        let (left, kind) = match (field, seen) {
             (COLUMN_ENCODINGS, Seen::Integers(left)) => (left, I32),
             (REPETITION_HISTOGRAM | DEFINITION_HISTOGRAM, Seen::Integers(left)) => (left, I64),
             _ => return,
         };
+        // The footer is followed by its length and the magic bytes, which take four bytes each.
         let at = file.len() - 8 - left;
         if file[at] & 0x0f != kind {
-            repaired.get_or_insert_with(|| file.to_vec())[at] = file[at] & 0xf0 | kind;
+            let copy = repaired.get_or_insert_with(|| file.to_vec());
+            copy[at] = file[at] & 0xf0 | kind;
         }
     };
     walk(&mut footer_of(file)?, STRUCT, ROOT, 0, &mut repair)?;
@@ -77,22 +86,22 @@ pub(super) fn with_usual_lists(file: &[u8]) -> Option<Bytes> {
 }
 
 /// Checks a file's footer. A file without one passes, since the Parquet crate reports that.
-pub(super) fn check_footer(file: &[u8]) -> Result<(), String> {
+pub(super) fn check_footer(file: &[u8]) -> Result<(), FileError> {
     let Some(mut footer) = footer_of(file) else {
         return Ok(());
     };
     // The number of children of each schema element.
     let mut children = Vec::new();
-    let mut see = |path: Path, value: Seen| match (path, value, children.last_mut()) {
+    let mut visit = |field: Field, value: Seen| match (field, value, children.last_mut()) {
         (SCHEMA, Seen::StartOfStructure, _) => children.push(0),
         (NUM_CHILDREN, Seen::Integer(count), Some(last)) => *last = count,
         _ => {}
     };
-    walk(&mut footer, STRUCT, ROOT, 0, &mut see).ok_or("its footer is broken")?;
+    walk(&mut footer, STRUCT, ROOT, 0, &mut visit).ok_or(FileError::BrokenFooter)?;
     let mut elements = children.iter();
     while elements.len() > 0 {
         if !is_tree(&mut elements, 0) {
-            return Err("the schema in its footer is broken".to_owned());
+            return Err(FileError::BrokenSchema);
         }
     }
     Ok(())
@@ -120,7 +129,7 @@ pub(super) fn check_pages(
     file: &Bytes,
     metadata: &ParquetMetaData,
     is_wanted: impl Fn(usize) -> bool,
-) -> Result<u64, String> {
+) -> Result<u64, FileError> {
     let mut largest_row_bytes = 0;
     for group in metadata.row_groups() {
         let mut row_bytes: u64 = 0;
@@ -131,7 +140,7 @@ pub(super) fn check_pages(
             let (start, length) = column.byte_range();
             let end = start.saturating_add(length).min(file.len() as u64);
             let pages = &file[start.min(end) as usize..end as usize];
-            let headers = check_headers(pages).ok_or("the header of a page is broken")?;
+            let headers = check_headers(pages).ok_or(FileError::BrokenPageHeader)?;
             if headers.has_counts {
                 check_counts(file, column)?;
             }
@@ -162,7 +171,7 @@ fn check_headers(mut pages: &[u8]) -> Option<Headers> {
         let mut stored_bytes = 0;
         let mut data_values = 0;
         let mut dictionary_values = 0;
-        let mut see = |path: Path, value: Seen| match (path, value) {
+        let mut visit = |field: Field, value: Seen| match (field, value) {
             (UNCOMPRESSED_PAGE_SIZE, Seen::Integer(value)) => uncompressed_bytes = value,
             (COMPRESSED_PAGE_SIZE, Seen::Integer(value)) => stored_bytes = value,
             (NUM_VALUES | NUM_VALUES_V2, Seen::Integer(value)) => data_values = value,
@@ -172,7 +181,7 @@ fn check_headers(mut pages: &[u8]) -> Option<Headers> {
             }
             _ => {}
         };
-        walk(&mut pages, STRUCT, ROOT, 0, &mut see)?;
+        walk(&mut pages, STRUCT, ROOT, 0, &mut visit)?;
         if dictionary_values > uncompressed_bytes {
             return None;
         }
@@ -190,22 +199,20 @@ fn check_headers(mut pages: &[u8]) -> Option<Headers> {
 /// `DELTA_LENGTH_BYTE_ARRAY` has one such count, and `DELTA_BYTE_ARRAY` two. The crate allocates
 /// memory for as many lengths as the count says: one wrong byte asks for 128 GiB, and the process
 /// aborts.
-fn check_counts(file: &Bytes, column: &ColumnChunkMetaData) -> Result<(), String> {
+fn check_counts(file: &Bytes, column: &ColumnChunkMetaData) -> Result<(), FileError> {
     let levels = [
         column.column_descr().max_rep_level(),
         column.column_descr().max_def_level(),
     ];
     let rows = usize::try_from(column.num_values()).unwrap_or(0);
-    let to_text = |error: ParquetError| error.to_string();
-    for page in
-        SerializedPageReader::new(Arc::new(file.clone()), column, rows, None).map_err(to_text)?
-    {
-        skip_counts(&page.map_err(to_text)?, levels)
-            .ok_or("a page has fewer values than it declares")?;
+    for page in SerializedPageReader::new(Arc::new(file.clone()), column, rows, None)? {
+        skip_counts(&page?, levels).ok_or(FileError::ShortPage)?;
     }
     Ok(())
 }
 
+/// Skips the runs of lengths at the start of a page's values; `None` if a run is broken or too
+/// long. `levels` has the column's highest repetition level and definition level.
 fn skip_counts(page: &Page, levels: [i16; 2]) -> Option<()> {
     let mut values = &page.buffer()[..];
     let runs = match page.encoding() {
@@ -226,7 +233,12 @@ fn skip_counts(page: &Page, levels: [i16; 2]) -> Option<()> {
             values = values.get(length as usize..)?;
         }
     }
-    (0..runs).try_for_each(|_| skip_run(&mut values, page.num_values().min(MAX_PAGE_VALUES).into()))
+
+    let max_count = page.num_values().min(MAX_PAGE_VALUES);
+    for _ in 0..runs {
+        skip_run(&mut values, max_count.into())?;
+    }
+    Some(())
 }
 
 /// Skips a run of at most `max` numbers in `DELTA_BINARY_PACKED`.
@@ -273,75 +285,96 @@ const LIST: u8 = 9;
 const SET: u8 = 10;
 const STRUCT: u8 = 12;
 
-/// Skips a value in Thrift's compact protocol, and calls `see` for its structures and integers.
+/// Skips a value in Thrift's compact protocol, and calls `visit` for its structures and integers.
 ///
 /// Each element of a list must take at least one byte. `decode_metadata` allocates memory for as
 /// many row groups as are announced: 192 GiB for 2^31 of them, and the process aborts.
 /// `skip_till_depth` iterates over lists of unknown fields: a few thousand lists of 2^31 booleans,
 /// which take no bytes, keep it busy for hours.
-fn walk(rest: &mut &[u8], kind: u8, path: Path, depth: usize, see: &mut Visitor<'_>) -> Option<()> {
+fn walk(
+    rest: &mut &[u8],
+    kind: u8,
+    field: Field,
+    depth: usize,
+    visit: &mut Visitor<'_>,
+) -> Option<()> {
     match kind {
         // A boolean's value is in its type.
         TRUE | FALSE => {}
         BYTE => *rest = rest.get(1..)?,
         I16 | I32 | I64 => {
-            let value = varint(rest)?;
-            see(
-                path,
-                Seen::Integer((value >> 1) as i64 ^ -((value & 1) as i64)),
-            );
+            let zigzag = varint(rest)?;
+            let value = (zigzag >> 1) as i64 ^ -((zigzag & 1) as i64);
+            visit(field, Seen::Integer(value));
         }
         DOUBLE => *rest = rest.get(8..)?,
         BINARY => {
             let length = varint(rest)?;
             *rest = rest.get(usize::try_from(length).ok()?..)?;
         }
-        LIST | SET if depth < MAX_DEPTH => {
-            let header = *rest.split_off_first()?;
-            if matches!(header & 0x0f, I16 | I32 | I64) {
-                see(path, Seen::Integers(rest.len() + 1));
-            }
-            let length = if header < 0xf0 {
-                u64::from(header >> 4)
-            } else {
-                varint(rest)?
-            };
-            if length > rest.len() as u64 || (length > 0 && header & 0x0f <= FALSE) {
-                return None;
-            }
-            for _ in 0..length {
-                walk(rest, header & 0x0f, path, depth + 1, see)?;
-            }
-        }
-        STRUCT if depth < MAX_DEPTH => {
-            see(path, Seen::StartOfStructure);
-            let mut number = 0_u64;
-            loop {
-                let header = *rest.split_off_first()?;
-                if header & 0x0f == STOP {
-                    break;
-                }
-                number = if header < 0x10 {
-                    varint(rest)? >> 1
-                } else {
-                    number.wrapping_add(u64::from(header >> 4))
-                };
-                walk(rest, header & 0x0f, [path[1], number], depth + 1, see)?;
-            }
-        }
+        LIST | SET if depth < MAX_DEPTH => walk_list(rest, field, depth, visit)?,
+        STRUCT if depth < MAX_DEPTH => walk_struct(rest, field, depth, visit)?,
         _ => return None,
     }
     Some(())
+}
+
+/// Skips a list. The upper half of its first byte is the length, or 15 if the length follows.
+fn walk_list(rest: &mut &[u8], field: Field, depth: usize, visit: &mut Visitor<'_>) -> Option<()> {
+    let header = *rest.split_off_first()?;
+    let element_kind = header & 0x0f;
+    if matches!(element_kind, I16 | I32 | I64) {
+        visit(field, Seen::Integers(rest.len() + 1));
+    }
+    let length = match header >> 4 {
+        15 => varint(rest)?,
+        length => u64::from(length),
+    };
+
+    let elements_take_no_bytes = matches!(element_kind, STOP | TRUE | FALSE);
+    if length > rest.len() as u64 || (length > 0 && elements_take_no_bytes) {
+        return None;
+    }
+    for _ in 0..length {
+        walk(rest, element_kind, field, depth + 1, visit)?;
+    }
+    Some(())
+}
+
+/// Skips a structure. The upper half of each field's first byte is the distance from the previous
+/// field's id, or 0 if the id follows.
+fn walk_struct(
+    rest: &mut &[u8],
+    field: Field,
+    depth: usize,
+    visit: &mut Visitor<'_>,
+) -> Option<()> {
+    visit(field, Seen::StartOfStructure);
+    let mut child = Field {
+        parent: field.id,
+        id: 0,
+    };
+    loop {
+        let header = *rest.split_off_first()?;
+        let kind = header & 0x0f;
+        if kind == STOP {
+            return Some(());
+        }
+        child.id = match header >> 4 {
+            0 => varint(rest)? >> 1,
+            distance => child.id.wrapping_add(u64::from(distance)),
+        };
+        walk(rest, kind, child, depth + 1, visit)?;
+    }
 }
 
 /// Reads a variable-length integer: seven bits per byte, the lowest first.
 fn varint(bytes: &mut &[u8]) -> Option<u64> {
     let length = bytes.iter().take(10).position(|byte| *byte < 0x80)? + 1;
     let number = bytes.split_off(..length)?;
-    Some(
-        number
-            .iter()
-            .rev()
-            .fold(0, |value, byte| value << 7 | u64::from(byte & 0x7f)),
-    )
+    let mut value = 0;
+    for byte in number.iter().rev() {
+        value = value << 7 | u64::from(byte & 0x7f);
+    }
+    Some(value)
 }

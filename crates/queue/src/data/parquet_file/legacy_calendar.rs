@@ -11,10 +11,12 @@ use arrow_array::cast::AsArray;
 use arrow_array::types::{Date32Type, Int64Type};
 use arrow_array::{Array, ArrayRef, RecordBatch, make_array};
 use arrow_cast::cast;
-use arrow_schema::{ArrowError, DataType, TimeUnit};
+use arrow_schema::{DataType, TimeUnit};
 use parquet::arrow::ProjectionMask;
 use parquet::basic::Type;
 use parquet::file::metadata::FileMetaData;
+
+use super::SchemaMismatch;
 
 /// 1582-10-15 and 1900-01-01, in days since 1970.
 const FIRST_GREGORIAN_DAY: i64 = -141_427;
@@ -30,74 +32,67 @@ pub(super) struct LegacyCalendar {
 }
 
 impl LegacyCalendar {
-    /// `None` unless the file has that calendar, by the rules of Spark's own reader.
+    /// `None` unless the file has the legacy calendar, by the rules of Spark's own reader.
     pub(super) fn of(file: &FileMetaData, columns: &ProjectionMask) -> Option<Self> {
-        let value = |name| {
-            let mut pairs = file.key_value_metadata()?.iter();
-            let pair =
-                pairs.find(|pair| pair.key.strip_prefix("org.apache.spark.") == Some(name))?;
-            Some(pair.value.as_deref().unwrap_or_default())
-        };
-        let version = value("version")?;
-        let has_dates = version < "3.0.0" || value("legacyDateTime").is_some();
-        let has_int96 = version < "3.1.0" || value("legacyINT96").is_some();
-        let leaves = file.schema_descr().columns().iter().enumerate();
-        let read = leaves.filter(|(index, _)| columns.leaf_included(*index));
-        (has_dates || has_int96).then(|| Self {
+        let version = spark_property(file, "version")?;
+        let has_dates = version < "3.0.0" || spark_property(file, "legacyDateTime").is_some();
+        let has_int96 = version < "3.1.0" || spark_property(file, "legacyINT96").is_some();
+        if !has_dates && !has_int96 {
+            return None;
+        }
+
+        let mut int96_leaves = Vec::new();
+        for (index, leaf) in file.schema_descr().columns().iter().enumerate() {
+            if columns.leaf_included(index) {
+                int96_leaves.push(has_int96 && leaf.physical_type() == Type::INT96);
+            }
+        }
+        let is_utc = matches!(
+            spark_property(file, "timeZone"),
+            Some("UTC" | "Etc/UTC" | "GMT" | "Etc/GMT" | "Z" | "+00:00")
+        );
+        Some(Self {
             has_dates,
-            int96_leaves: read
-                .map(|(_, leaf)| has_int96 && leaf.physical_type() == Type::INT96)
-                .collect(),
-            is_utc: matches!(
-                value("timeZone"),
-                Some("UTC" | "Etc/UTC" | "GMT" | "Etc/GMT" | "Z" | "+00:00")
-            ),
+            int96_leaves,
+            is_utc,
         })
     }
 
     /// Decoded rows with the dates and times that their writer meant.
-    pub(super) fn convert(&self, rows: &RecordBatch) -> Result<RecordBatch, String> {
+    pub(super) fn convert(&self, rows: &RecordBatch) -> Result<RecordBatch, SchemaMismatch> {
         if rows.num_columns() == 0 {
             return Ok(rows.clone());
         }
         let mut int96_leaves = self.int96_leaves.iter().copied();
-        let columns = rows
-            .columns()
-            .iter()
-            .map(|column| self.convert_array(column, &mut int96_leaves));
-        RecordBatch::try_new(rows.schema(), columns.collect::<Result<_, _>>()?).map_err(text)
+        let mut columns = Vec::new();
+        for column in rows.columns() {
+            columns.push(self.convert_array(column, &mut int96_leaves)?);
+        }
+        Ok(RecordBatch::try_new(rows.schema(), columns)?)
     }
 
+    /// Converts one column, and takes an item from `int96_leaves` for each of its leaves.
     fn convert_array(
         &self,
         array: &ArrayRef,
         int96_leaves: &mut impl Iterator<Item = bool>,
-    ) -> Result<ArrayRef, String> {
+    ) -> Result<ArrayRef, SchemaMismatch> {
         if array.data_type().is_nested() {
             let data = array.to_data();
             let mut children = Vec::new();
             for child in data.child_data() {
-                children.push(
-                    self.convert_array(&make_array(child.clone()), int96_leaves)?
-                        .to_data(),
-                );
+                let converted = self.convert_array(&make_array(child.clone()), int96_leaves)?;
+                children.push(converted.to_data());
             }
-            return data
-                .into_builder()
-                .child_data(children)
-                .build()
-                .map(make_array)
-                .map_err(text);
+            let converted = data.into_builder().child_data(children).build()?;
+            return Ok(make_array(converted));
         }
         let is_int96 = int96_leaves.next() == Some(true);
         match array.data_type() {
             DataType::Date32 if self.has_dates => {
                 let convert = |day: i32| day.saturating_add(shift_days(day.into()) as i32);
-                Ok(Arc::new(
-                    array
-                        .as_primitive::<Date32Type>()
-                        .unary::<_, Date32Type>(convert),
-                ))
+                let days = array.as_primitive::<Date32Type>();
+                Ok(Arc::new(days.unary::<_, Date32Type>(convert)))
             }
             // A `timestamp_ntz` is never in the legacy calendar.
             DataType::Timestamp(unit, zone) if is_int96 || (self.has_dates && zone.is_some()) => {
@@ -107,30 +102,27 @@ impl LegacyCalendar {
         }
     }
 
-    fn convert_times(&self, array: &ArrayRef, unit: TimeUnit) -> Result<ArrayRef, String> {
+    fn convert_times(&self, array: &ArrayRef, unit: TimeUnit) -> Result<ArrayRef, SchemaMismatch> {
         let units_per_day = match unit {
             TimeUnit::Millisecond => 86_400_000,
             TimeUnit::Microsecond => 86_400_000_000,
             // Spark writes no other unit.
             _ => return Ok(array.clone()),
         };
-        let times = cast(array, &DataType::Int64).map_err(text)?;
+        let times = cast(array, &DataType::Int64)?;
         let times = times.as_primitive::<Int64Type>();
-        if !self.is_utc
-            && times
-                .iter()
-                .flatten()
-                .any(|time| time < FIRST_DAY_OF_1900 * units_per_day)
-        {
+        let start_of_1900 = FIRST_DAY_OF_1900 * units_per_day;
+        if !self.is_utc && times.iter().flatten().any(|time| time < start_of_1900) {
             let problem = "it has a time before 1900 in Spark's legacy calendar, which s3mq \
                 converts only if the writer's time zone is UTC; Spark can rewrite it with the \
                 rebase mode CORRECTED";
-            return Err(problem.to_owned());
+            return Err(SchemaMismatch(problem.to_owned()));
         }
-        let convert = |time: i64| {
-            time.saturating_add(shift_days(time.div_euclid(units_per_day)) * units_per_day)
-        };
-        cast(&times.unary::<_, Int64Type>(convert), array.data_type()).map_err(text)
+        let converted = times.unary::<_, Int64Type>(|time| {
+            let day = time.div_euclid(units_per_day);
+            time.saturating_add(shift_days(day) * units_per_day)
+        });
+        Ok(cast(&converted, array.data_type())?)
     }
 }
 
@@ -146,6 +138,9 @@ fn shift_days(day: i64) -> i64 {
     2 - year.div_euclid(100) + year.div_euclid(400)
 }
 
-fn text(error: ArrowError) -> String {
-    error.to_string()
+/// The value of `org.apache.spark.{name}` in a footer. A key without a value has an empty text.
+fn spark_property<'a>(file: &'a FileMetaData, name: &str) -> Option<&'a str> {
+    let mut pairs = file.key_value_metadata()?.iter();
+    let pair = pairs.find(|pair| pair.key.strip_prefix("org.apache.spark.") == Some(name))?;
+    Some(pair.value.as_deref().unwrap_or_default())
 }

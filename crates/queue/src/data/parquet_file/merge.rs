@@ -1,7 +1,7 @@
 //! Merges data files for a compaction.
 
 use arrow_array::{RecordBatch, new_null_array};
-use arrow_schema::{FieldRef, Schema, SchemaRef};
+use arrow_schema::{Schema, SchemaRef};
 use parquet::arrow::ArrowWriter;
 use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
 use parquet::basic::{Compression, Encoding, ZstdLevel};
@@ -10,7 +10,7 @@ use parquet::file::properties::WriterProperties;
 use parquet::schema::types::ColumnPath;
 
 use super::write_rows::RowWriter;
-use super::{CREATED_BY, Data, Encoded, Opened, catch_panic, checksum, expect_rows};
+use super::{CREATED_BY, Data, Encoded, FileError, Opened, catch_panic, checksum, expect_rows};
 use crate::data::columns::{PRODUCER, SEQ};
 use crate::data::stats_columns::StatsColumns;
 
@@ -20,39 +20,51 @@ const PART_BYTES: usize = 8 << 20;
 /// Makes one file with the rows of `files` in the same order, and with every column that any of
 /// them has. It is compressed and has statistics, since it is for readers of the table: consumers
 /// get the original files.
-pub(crate) fn merge(files: Vec<Opened>, stats_columns: &StatsColumns) -> Result<Encoded, String> {
+pub(crate) fn merge(
+    files: Vec<Opened>,
+    stats_columns: &StatsColumns,
+) -> Result<Encoded, FileError> {
     let expected = files.iter().map(|file| file.rows).sum();
     let schema = files
         .first()
         .and_then(|file| Some(file.row_reader.as_ref()?.layout.schema.clone()));
-    let write = || match schema {
-        Some(schema) => write_rows(files, &schema, stats_columns),
-        None => write_bytes(files),
-    };
-    let (merged, rows) = catch_panic(|| write().map_err(|error| error.to_string()))?;
-    expect_rows(rows, expected)?;
-    Ok(merged)
+    let merged = catch_panic(|| match schema {
+        Some(schema) => Ok(write_rows(files, &schema, stats_columns)?),
+        None => Ok(write_bytes(files)?),
+    })?;
+    expect_rows(merged.rows, expected)?;
+    Ok(merged.file)
+}
+
+/// A merged file, and the number of rows that were written to it.
+struct Merged {
+    file: Encoded,
+    rows: u64,
 }
 
 impl Opened {
     /// Reads the whole file. Without a checksum, nothing else shows that a page is broken.
-    pub(crate) fn with_readable_pages(self) -> Result<Self, String> {
+    pub(crate) fn with_readable_pages(self) -> Result<Self, FileError> {
         let reader = ParquetRecordBatchReaderBuilder::new_with_metadata(
             self.file.clone(),
             self.footer.clone(),
         );
-        let read =
-            || -> ParquetResult<()> { reader.build()?.try_for_each(|batch| Ok(batch.map(drop)?)) };
-        catch_panic(|| read().map_err(|error| error.to_string())).map(|()| self)
+        catch_panic(|| {
+            for batch in reader.build()? {
+                batch.map_err(ParquetError::from)?;
+            }
+            Ok(())
+        })?;
+        Ok(self)
     }
 }
 
-/// Like [`write_bytes`] for the files of a table of rows, which get its present schema.
+/// Merges files of rows. The rows are converted to `schema`, the table's present schema.
 fn write_rows(
     files: Vec<Opened>,
     schema: &s3mq_rows::Schema,
     stats_columns: &StatsColumns,
-) -> ParquetResult<(Encoded, u64)> {
+) -> ParquetResult<Merged> {
     let properties =
         WriterProperties::builder().set_compression(Compression::ZSTD(ZstdLevel::default()));
     let mut writer = RowWriter::new(schema, stats_columns, properties)?;
@@ -61,9 +73,11 @@ fn write_rows(
         let mut decoder = file.decoder(0, PART_BYTES);
         let mut is_last = false;
         while !is_last {
-            let part = decoder.next_part().map_err(ParquetError::General)?;
+            let part = decoder
+                .next_part()
+                .map_err(|error| ParquetError::General(error.to_string()))?;
             if let Some(mismatch) = part.mismatch {
-                return Err(ParquetError::General(mismatch));
+                return Err(ParquetError::General(mismatch.to_string()));
             }
             for chunk in &part.chunks {
                 if let Data::Rows(rows) = &chunk.data {
@@ -74,20 +88,15 @@ fn write_rows(
             is_last = part.is_last;
         }
     }
-    Ok((writer.finish()?, count))
+    Ok(Merged {
+        file: writer.finish()?,
+        rows: count,
+    })
 }
 
-/// Returns the merged file and its number of rows.
-fn write_bytes(files: Vec<Opened>) -> ParquetResult<(Encoded, u64)> {
-    let nullable = |file: &Opened| {
-        let fields = file.footer.schema().fields().iter();
-        Schema::new(
-            fields
-                .map(|field| field.as_ref().clone().with_nullable(true))
-                .collect::<Vec<_>>(),
-        )
-    };
-    let schema = SchemaRef::new(Schema::try_merge(files.iter().map(nullable))?);
+/// Merges files of bytes.
+fn write_bytes(files: Vec<Opened>) -> ParquetResult<Merged> {
+    let schema = SchemaRef::new(Schema::try_merge(files.iter().map(nullable_schema))?);
     let properties = WriterProperties::builder()
         .set_created_by(CREATED_BY.to_owned())
         .set_compression(Compression::ZSTD(ZstdLevel::default()))
@@ -100,16 +109,34 @@ fn write_bytes(files: Vec<Opened>) -> ParquetResult<(Encoded, u64)> {
     for Opened { file, footer, .. } in files {
         for batch in ParquetRecordBatchReaderBuilder::new_with_metadata(file, footer).build()? {
             let batch = batch?;
-            let column = |field: &FieldRef| {
-                let column = batch.column_by_name(field.name()).cloned();
-                column.unwrap_or_else(|| new_null_array(field.data_type(), batch.num_rows()))
-            };
-            writer.write(&RecordBatch::try_new(
-                schema.clone(),
-                schema.fields().iter().map(column).collect(),
-            )?)?;
+            writer.write(&with_all_columns(&batch, &schema)?)?;
             rows += batch.num_rows() as u64;
         }
     }
-    Ok((checksum::finish(writer)?.into(), rows))
+    Ok(Merged {
+        file: checksum::finish(writer)?.into(),
+        rows,
+    })
+}
+
+/// A file's schema with every column nullable, since another file may lack the column.
+fn nullable_schema(file: &Opened) -> Schema {
+    let mut fields = Vec::new();
+    for field in file.footer.schema().fields() {
+        fields.push(field.as_ref().clone().with_nullable(true));
+    }
+    Schema::new(fields)
+}
+
+/// The rows of `batch` in `schema`, with nulls in the columns that the batch lacks.
+fn with_all_columns(batch: &RecordBatch, schema: &SchemaRef) -> ParquetResult<RecordBatch> {
+    let mut columns = Vec::new();
+    for field in schema.fields() {
+        let column = match batch.column_by_name(field.name()) {
+            Some(column) => column.clone(),
+            None => new_null_array(field.data_type(), batch.num_rows()),
+        };
+        columns.push(column);
+    }
+    Ok(RecordBatch::try_new(schema.clone(), columns)?)
 }

@@ -6,8 +6,10 @@
 //! size. Fetching a damaged file again, or reporting it as lost, is left to the caller.
 
 pub(crate) mod checksum;
+mod chunk;
 mod decode;
 mod encode;
+mod error;
 mod guard;
 mod legacy_calendar;
 mod merge;
@@ -16,6 +18,7 @@ mod read_rows;
 mod statistics;
 mod write_rows;
 
+use std::any::Any;
 use std::panic::{self, AssertUnwindSafe};
 
 use arrow_array::{ArrayRef, RecordBatch};
@@ -26,9 +29,12 @@ use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions};
 use parquet::basic::{Encoding, Type};
 use parquet::file::metadata::ColumnChunkMetaData;
 
-pub(crate) use self::decode::{Chunk, Data, Decoded, Decoder, IsDeleted};
+pub(crate) use self::chunk::{Chunk, Data};
+pub(crate) use self::decode::{Decoded, Decoder, IsDeleted};
 pub(crate) use self::encode::encode;
 pub use self::encode::{DataCompression, DataEncoding, DataFormat};
+pub(crate) use self::error::FileError;
+use self::error::{SchemaMismatch, expect_rows};
 use self::legacy_calendar::LegacyCalendar;
 pub(crate) use self::merge::merge;
 use self::read_rows::{RowReader, with_int96_in_microseconds};
@@ -65,7 +71,7 @@ impl From<Bytes> for Encoded {
 pub(crate) struct Opened {
     file: Bytes,
     footer: ArrowReaderMetadata,
-    found: Found,
+    found: FoundColumns,
     /// Set if the messages are rows.
     row_reader: Option<RowReader>,
     /// The columns that are read.
@@ -76,35 +82,43 @@ pub(crate) struct Opened {
 /// The cost of `open`, as the number of bytes that take as long to decode. A checksum is many times
 /// quicker than decoding.
 pub(crate) fn opening_bytes(file: &[u8]) -> usize {
-    let footer = file
-        .split_last_chunk::<8>()
-        .map(|(_, [a, b, c, d, ..])| u32::from_le_bytes([*a, *b, *c, *d]));
-    footer.unwrap_or(0) as usize + file.len() / 16
+    // A file ends with the length of its footer and four magic bytes.
+    let footer_bytes = match *file {
+        [.., a, b, c, d, _, _, _, _] => u32::from_le_bytes([a, b, c, d]),
+        _ => 0,
+    };
+    footer_bytes as usize + file.len() / 16
 }
 
 /// Reads the footer of a data file and verifies its checksum. Says what is wrong if the file is
 /// damaged or doesn't have `rows` rows, the number in the log. Never panics.
-pub(crate) fn open(file: Bytes, rows: Option<u64>, layout: &Layout) -> Result<Opened, String> {
+pub(crate) fn open(file: Bytes, rows: Option<u64>, layout: &Layout) -> Result<Opened, FileError> {
     catch_panic(|| Opened::read(file, rows, layout))
 }
 
 /// Turns a panic into an error. The Parquet crate doesn't check everything in a broken file, and
 /// such a file should cost no more than its own messages.
-fn catch_panic<T>(work: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
-    panic::catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|panic| {
-        let said = panic.downcast_ref::<String>().map(String::as_str);
-        let said = said
-            .or_else(|| panic.downcast_ref::<&str>().copied())
-            .unwrap_or_default();
-        Err(format!(
-            "the Parquet reader gave up on it: {}",
-            said.lines().next().unwrap_or("no reason given")
-        ))
-    })
+fn catch_panic<T>(work: impl FnOnce() -> Result<T, FileError>) -> Result<T, FileError> {
+    match panic::catch_unwind(AssertUnwindSafe(work)) {
+        Ok(result) => result,
+        Err(payload) => {
+            let first_line = panic_message(payload.as_ref()).lines().next();
+            let reason = first_line.unwrap_or("no reason given");
+            Err(FileError::Panic(reason.to_owned()))
+        }
+    }
+}
+
+/// The message of a panic; empty if its payload isn't text.
+fn panic_message(payload: &(dyn Any + Send)) -> &str {
+    if let Some(message) = payload.downcast_ref::<String>() {
+        return message;
+    }
+    payload.downcast_ref::<&str>().copied().unwrap_or_default()
 }
 
 impl Opened {
-    fn read(file: Bytes, rows: Option<u64>, layout: &Layout) -> Result<Self, String> {
+    fn read(file: Bytes, rows: Option<u64>, layout: &Layout) -> Result<Self, FileError> {
         guard::check_footer(&file)?;
         // Without the embedded Arrow schema, byte arrays are read as binary or strings, never as
         // Arrow's dictionaries or views.
@@ -112,28 +126,15 @@ impl Opened {
         let footer = match ArrowReaderMetadata::load(&file, options) {
             Ok(footer) => footer,
             Err(error) => {
-                let repaired = guard::with_usual_lists(&file).ok_or_else(|| error.to_string())?;
+                let repaired = guard::with_usual_lists(&file).ok_or(error)?;
                 return Self::read(repaired, rows, layout);
             }
         };
         checksum::verify(&file, footer.metadata().file_metadata())?;
 
-        // The number of rows is checked here before any row is decoded, and again for the decoded
-        // rows.
-        let of_the_file = footer.metadata().file_metadata().num_rows().max(0) as u64;
-        let rows = rows.unwrap_or(of_the_file);
-        expect_rows(of_the_file, rows).map_err(|problem| problem + ", the number in the log")?;
-        // The Parquet reader yields nothing if the footer's total is 0, whatever the row groups
-        // hold.
-        let groups = footer
-            .metadata()
-            .row_groups()
-            .iter()
-            .map(|group| group.num_rows().max(0) as u64);
-        expect_rows(groups.fold(0, u64::saturating_add), rows)
-            .map_err(|problem| problem + ", the number in its footer")?;
+        let rows = checked_row_count(&footer, rows)?;
 
-        let found = Found::of(layout, &footer);
+        let found = FoundColumns::of(layout, &footer);
         let (footer, columns) = match layout.rows() {
             Some(rows) => {
                 let columns = rows.schema.columns_in(footer.schema());
@@ -202,24 +203,24 @@ impl Opened {
     /// How many bytes one column of one row group decodes to; `None` if the footer doesn't tell.
     fn decoded_chunk_bytes(&self, chunk: &ColumnChunkMetaData) -> Option<i64> {
         let column = chunk.column_descr();
-        let each = |bytes: i32| chunk.num_values().saturating_mul(bytes.into());
+        let per_value = |bytes: i32| chunk.num_values().saturating_mul(bytes.into());
         let values = match (chunk.unencoded_byte_array_data_bytes(), chunk.column_type()) {
             // A decimal takes 16 bytes, however it is stored.
-            _ if column.type_precision() > 0 => each(16),
-            (_, Type::FIXED_LEN_BYTE_ARRAY) => each(column.type_length().saturating_add(4)),
+            _ if column.type_precision() > 0 => per_value(16),
+            (_, Type::FIXED_LEN_BYTE_ARRAY) => per_value(column.type_length().saturating_add(4)),
             // Each value also has an offset of four bytes.
-            (Some(bytes), _) => bytes.saturating_add(each(4)),
+            (Some(bytes), _) => bytes.saturating_add(per_value(4)),
             (None, Type::BYTE_ARRAY) if chunk.encodings().all(is_plain) => {
                 chunk.uncompressed_size()
             }
             (None, Type::BYTE_ARRAY) => {
                 let data_bytes: i64 = self.value_of(DATA_BYTES)?.parse().ok()?;
-                data_bytes.saturating_add(each(4))
+                data_bytes.saturating_add(per_value(4))
             }
-            (None, _) => each(8),
+            (None, _) => per_value(8),
         };
         // Each list or map around the column adds its offsets.
-        let offsets = each(4 * i32::from(column.max_rep_level()));
+        let offsets = per_value(4 * i32::from(column.max_rep_level()));
         Some(values.saturating_add(offsets))
     }
 
@@ -230,13 +231,10 @@ impl Opened {
             return 0;
         };
         let leaves = 0..self.footer.parquet_schema().num_columns();
-        reader
-            .filled_bytes(
-                leaves
-                    .filter(|leaf| self.columns.leaf_included(*leaf))
-                    .count(),
-            )
-            .saturating_mul(self.rows)
+        let leaves_read = leaves
+            .filter(|leaf| self.columns.leaf_included(*leaf))
+            .count();
+        reader.filled_bytes(leaves_read).saturating_mul(self.rows)
     }
 
     /// The size of the file's pages before compression, in bytes.
@@ -259,7 +257,7 @@ impl Opened {
 
 /// The columns of a [`Layout`] that a file has, as indexes of its top-level columns.
 #[derive(Clone, Copy, Default)]
-struct Found {
+struct FoundColumns {
     data: Option<usize>,
     seq: Option<usize>,
     key: Option<usize>,
@@ -268,28 +266,41 @@ struct Found {
     dead_letter: [Option<usize>; DEAD_LETTER.len()],
 }
 
-impl Found {
+impl FoundColumns {
     fn of(layout: &Layout, footer: &ArrowReaderMetadata) -> Self {
         let Layout::Bytes(layout) = layout else {
             return Self::default();
         };
         let columns = footer.parquet_schema().root_schema().get_fields();
-        let find = |column: &Option<Physical>| column.as_ref()?.find(columns);
-        // A column of another type comes from another writer and has another meaning.
-        let typed = |column, wanted: DataType| {
-            let field = |index: usize| footer.schema().field_with_name(columns[index].name());
-            find(column)
-                .filter(|index| field(*index).is_ok_and(|field| *field.data_type() == wanted))
-        };
+        let mut dead_letter = [None; DEAD_LETTER.len()];
+        if layout.has_dead_letters {
+            dead_letter = DEAD_LETTER.map(|(name, _)| Physical::named(name).find(columns));
+        }
         Self {
             data: layout.data.find(columns),
-            seq: typed(&layout.seq, DataType::Int64),
-            key: typed(&layout.key, DataType::Utf8),
-            due_us: typed(&layout.due_us, DataType::Int64),
-            diff: find(&layout.diff),
-            dead_letter: DEAD_LETTER
-                .map(|(name, _)| find(&layout.has_dead_letters.then(|| Physical::named(name)))),
+            seq: Self::find_typed(footer, layout.seq.as_ref(), DataType::Int64),
+            key: Self::find_typed(footer, layout.key.as_ref(), DataType::Utf8),
+            due_us: Self::find_typed(footer, layout.due_us.as_ref(), DataType::Int64),
+            diff: layout.diff.as_ref().and_then(|diff| diff.find(columns)),
+            dead_letter,
         }
+    }
+
+    /// The index of a column, if the file has it with the `wanted` type. A column of another type
+    /// comes from another writer and has another meaning.
+    fn find_typed(
+        footer: &ArrowReaderMetadata,
+        column: Option<&Physical>,
+        wanted: DataType,
+    ) -> Option<usize> {
+        let columns = footer.parquet_schema().root_schema().get_fields();
+        let index = column?.find(columns)?;
+        let name = columns[index].name();
+        let field = footer.schema().field_with_name(name).ok()?;
+        if *field.data_type() != wanted {
+            return None;
+        }
+        Some(index)
     }
 
     fn all(self) -> impl Iterator<Item = usize> {
@@ -303,8 +314,8 @@ impl Found {
     /// file's order.
     fn column(self, rows: &RecordBatch, index: Option<usize>) -> Option<&ArrayRef> {
         let index = index?;
-        rows.columns()
-            .get(self.all().filter(|other| *other < index).count())
+        let columns_before = self.all().filter(|other| *other < index).count();
+        rows.columns().get(columns_before)
     }
 }
 
@@ -318,12 +329,24 @@ fn is_plain(encoding: Encoding) -> bool {
     )
 }
 
-fn expect_rows(found: u64, said: u64) -> Result<(), String> {
-    if found == said {
-        Ok(())
-    } else {
-        Err(format!("it has {found} rows instead of {said}"))
+/// The number of rows in a file. Fails unless the log, the footer's total and the row groups agree
+/// on it. The decoder checks the number again for the rows that it decodes.
+fn checked_row_count(
+    footer: &ArrowReaderMetadata,
+    rows_in_log: Option<u64>,
+) -> Result<u64, FileError> {
+    let rows = footer.metadata().file_metadata().num_rows().max(0) as u64;
+    if let Some(rows_in_log) = rows_in_log {
+        expect_rows(rows, rows_in_log).map_err(FileError::RowsDifferFromLog)?;
     }
+
+    // The Parquet reader yields nothing if the footer's total is 0, whatever the row groups hold.
+    let mut rows_in_groups: u64 = 0;
+    for group in footer.metadata().row_groups() {
+        rows_in_groups = rows_in_groups.saturating_add(group.num_rows().max(0) as u64);
+    }
+    expect_rows(rows_in_groups, rows).map_err(FileError::RowsDifferFromFooter)?;
+    Ok(rows)
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use parquet::arrow::ArrowWriter;
 use parquet::arrow::arrow_writer::compute_leaves;
 use parquet::basic::Encoding;
 use parquet::column::writer::ColumnCloseResult;
-use parquet::errors::{ParquetError, Result};
+use parquet::errors::Result;
 use parquet::file::metadata::ColumnChunkMetaData;
 use parquet::file::reader::{ChunkReader, Length};
 
@@ -37,12 +37,10 @@ pub(super) fn write(writer: ArrowWriter<Vec<u8>>, rows: &RecordBatch) -> Result<
     };
     let mut group = file.next_row_group()?;
     group.append_column(&page, written)?;
-    for (index, mut column) in factory
-        .create_column_writers(0)?
-        .into_iter()
-        .enumerate()
-        .skip(1)
-    {
+
+    // The Parquet crate encodes the other columns.
+    let column_writers = factory.create_column_writers(0)?;
+    for (index, mut column) in column_writers.into_iter().enumerate().skip(1) {
         for leaf in &compute_leaves(rows.schema().field(index), rows.column(index))? {
             column.write(leaf)?;
         }
@@ -57,9 +55,9 @@ pub(super) fn write(writer: ArrowWriter<Vec<u8>>, rows: &RecordBatch) -> Result<
 struct Page {
     header: Vec<u8>,
     messages: BinaryArray,
-    /// The next message to read, and how many of its bytes were read, including those of its
-    /// length.
+    /// The index of the next message to read.
     next: usize,
+    /// How many bytes of that message were read, including the four bytes of its length.
     offset: usize,
 }
 
@@ -155,9 +153,7 @@ impl ChunkReader for Page {
 
     fn get_bytes(&self, start: u64, length: usize) -> Result<Bytes> {
         let mut bytes = vec![0; length];
-        self.get_read(start)?
-            .read_exact(&mut bytes)
-            .map(|()| bytes.into())
-            .map_err(ParquetError::from)
+        self.get_read(start)?.read_exact(&mut bytes)?;
+        Ok(bytes.into())
     }
 }

@@ -9,7 +9,7 @@ use arrow_select::concat::concat_batches;
 use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions};
 use parquet::basic::Type;
 
-use super::{Chunk, Data, LegacyCalendar};
+use super::{Chunk, Data, LegacyCalendar, SchemaMismatch};
 use crate::data::columns::{DUE_US, PartitionValues, RowLayout};
 use crate::data::rows::{Rows, leaves};
 
@@ -24,28 +24,20 @@ pub(super) struct RowReader {
 }
 
 impl RowReader {
-    /// The bytes of each row that don't come from the file, of which `leaves_read` columns are
-    /// read.
+    /// How many bytes are added to each row of the file: its partition values, and a null for each
+    /// of the table's leaf columns beyond the `leaves_read` that come from the file.
     pub(super) fn filled_bytes(&self, leaves_read: usize) -> u64 {
-        let all: usize = self
-            .layout
-            .schema
-            .arrow()
-            .fields()
-            .iter()
-            .map(|field| leaves(field.data_type()))
-            .sum();
-        let values: usize = self
-            .partition_values
-            .iter()
-            .flat_map(|(_, value)| value)
-            .map(String::len)
-            .sum();
-        all.saturating_sub(leaves_read) as u64 * BYTES_PER_NULL + values as u64
+        let fields = self.layout.schema.arrow().fields();
+        let table_leaves: usize = fields.iter().map(|field| leaves(field.data_type())).sum();
+        let null_bytes = table_leaves.saturating_sub(leaves_read) as u64 * BYTES_PER_NULL;
+
+        let values = self.partition_values.iter().flat_map(|(_, value)| value);
+        let partition_bytes: usize = values.map(String::len).sum();
+        null_bytes + partition_bytes as u64
     }
 
-    /// Fails if the file's values aren't of the table's types.
-    pub(super) fn conform(&self, rows: &RecordBatch) -> Result<RecordBatch, String> {
+    /// Converts rows to the table's schema. Fails if their values aren't of the table's types.
+    pub(super) fn conform(&self, rows: &RecordBatch) -> Result<RecordBatch, SchemaMismatch> {
         let rows = match &self.calendar {
             Some(calendar) => &calendar.convert(rows)?,
             None => rows,
@@ -53,15 +45,14 @@ impl RowReader {
         self.layout
             .schema
             .conform_file(rows, &self.partition_values)
-            .map_err(|error| error.to_string())
+            .map_err(|error| SchemaMismatch(error.to_string()))
     }
 
     /// Joins conformed rows into one chunk, so that any of them can be delivered without a copy.
-    pub(super) fn chunk(&self, mut pieces: Vec<RecordBatch>) -> Result<Chunk, String> {
+    pub(super) fn join(&self, mut pieces: Vec<RecordBatch>) -> Result<Chunk, SchemaMismatch> {
         let rows = match pieces.len() {
             1 => pieces.remove(0),
-            _ => concat_batches(self.layout.schema.arrow(), &pieces)
-                .map_err(|error| error.to_string())?,
+            _ => concat_batches(self.layout.schema.arrow(), &pieces)?,
         };
         let key = self
             .layout
@@ -81,7 +72,7 @@ impl RowReader {
 /// around outside the years 1677 to 2262.
 pub(super) fn with_int96_in_microseconds(
     footer: ArrowReaderMetadata,
-) -> Result<ArrowReaderMetadata, String> {
+) -> parquet::errors::Result<ArrowReaderMetadata> {
     let columns = footer.parquet_schema().columns();
     let mut are_int96 = columns
         .iter()
@@ -98,7 +89,6 @@ pub(super) fn with_int96_in_microseconds(
         .collect();
     let options = ArrowReaderOptions::new().with_schema(Arc::new(Schema::new(fields)));
     ArrowReaderMetadata::try_new(footer.metadata().clone(), options)
-        .map_err(|error| error.to_string())
 }
 
 /// The field with its INT96 leaves as timestamps in microseconds.

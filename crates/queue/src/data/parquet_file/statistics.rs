@@ -22,9 +22,7 @@ pub(crate) fn statistics_in(end: &[u8]) -> Option<String> {
     let footer = &before[before.len().checked_sub(length)?..];
 
     guard::check_footer(end).ok()?;
-    let decode =
-        || ParquetMetaDataReader::decode_metadata(footer).map_err(|error| error.to_string());
-    let footer = catch_panic(decode).ok()?;
+    let footer = catch_panic(|| Ok(ParquetMetaDataReader::decode_metadata(footer)?)).ok()?;
 
     let entry = footer
         .file_metadata()
@@ -32,7 +30,10 @@ pub(crate) fn statistics_in(end: &[u8]) -> Option<String> {
         .iter()
         .find(|entry| entry.key == KEY)?;
     let (sum, stats) = entry.value.as_deref()?.split_at_checked(8)?;
-    (sum == checksum(stats)).then(|| stats.to_owned())
+    if sum != checksum(stats) {
+        return None;
+    }
+    Some(stats.to_owned())
 }
 
 fn checksum(stats: &str) -> String {

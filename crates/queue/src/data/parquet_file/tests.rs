@@ -18,11 +18,11 @@ fn encode(
     producer: i32,
     first_seq: u64,
     format: DataFormat,
-) -> Result<Bytes, String> {
+) -> parquet::errors::Result<Bytes> {
     super::encode(batch, producer, first_seq, format, &Default::default()).map(|file| file.body)
 }
 
-fn open(file: Bytes, rows: Option<u64>) -> Result<Opened, String> {
+fn open(file: Bytes, rows: Option<u64>) -> Result<Opened, FileError> {
     super::open(
         file,
         rows,
@@ -33,7 +33,7 @@ fn open(file: Bytes, rows: Option<u64>) -> Result<Opened, String> {
     )
 }
 
-fn decode(file: Bytes, rows: Option<u64>) -> Result<Decoded, String> {
+fn decode(file: Bytes, rows: Option<u64>) -> Result<Decoded, FileError> {
     let decoded = open(file, rows)?.decoder(0, usize::MAX).next_part()?;
     assert!(decoded.is_last);
     Ok(decoded)
@@ -163,7 +163,7 @@ fn without_checksum(file: &[u8]) -> Bytes {
 
 #[test]
 fn with_any_bit_flipped_the_messages_are_right_or_the_file_is_refused() {
-    let read = |file: Vec<u8>| -> Result<Vec<_>, String> {
+    let read = |file: Vec<u8>| -> Result<Vec<_>, FileError> {
         let chunks = decode(file.into(), Some(2))?.chunks.into_iter();
         Ok(chunks
             .map(|chunk| (chunk.bytes().cloned(), chunk.key, chunk.seq, chunk.due_us))
@@ -293,7 +293,9 @@ fn a_panic_of_the_parquet_reader_is_one_file_that_is_refused() {
             let mut broken = file.to_vec();
             broken[at] = byte;
             let refused = decode(broken.into(), Some(300)).err();
-            panics += usize::from(refused.is_some_and(|reason| reason.contains("gave up on it")));
+            panics += usize::from(
+                refused.is_some_and(|reason| reason.to_string().contains("gave up on it")),
+            );
         }
     }
     // Where the reader has learned to say what is wrong, the guard is not needed any more.
@@ -301,7 +303,7 @@ fn a_panic_of_the_parquet_reader_is_one_file_that_is_refused() {
 }
 
 /// The messages of each part.
-fn parts(file: Bytes, first_row: u64, part_bytes: usize) -> Result<Vec<Vec<Vec<u8>>>, String> {
+fn parts(file: Bytes, first_row: u64, part_bytes: usize) -> Result<Vec<Vec<Vec<u8>>>, FileError> {
     let mut decoder = open(file, None)?.decoder(first_row, part_bytes);
     let mut parts = Vec::new();
     loop {
@@ -461,7 +463,7 @@ fn a_schema_without_end_is_refused() {
     ]
     .concat();
     assert_eq!(
-        decode(file.into(), None).unwrap_err(),
+        decode(file.into(), None).unwrap_err().to_string(),
         "the schema in its footer is broken"
     );
 }
@@ -498,7 +500,7 @@ fn a_merged_file_has_every_column_of_any_file_and_a_checksum() {
     let mut damaged = merged.to_vec();
     damaged[10] ^= 1;
     assert_eq!(
-        decode(damaged.into(), None).unwrap_err(),
+        decode(damaged.into(), None).unwrap_err().to_string(),
         "its checksum doesn't match"
     );
 }
@@ -516,10 +518,7 @@ fn a_footer_may_declare_a_list_with_another_width_of_integers() {
         .rposition(|bytes| bytes == [0x26, 0x00, 0x0c])
         .unwrap();
     file[at] = 0x24;
-    assert_eq!(
-        open(file.into(), Some(6)).map(|opened| opened.rows()),
-        Ok(6)
-    );
+    assert_eq!(open(file.into(), Some(6)).unwrap().rows(), 6);
 }
 
 #[test]
@@ -529,8 +528,9 @@ fn a_file_of_one_large_page_decodes_to_the_same() {
             Vec::from_iter((0..number * 1_999_993 % longest).map(|at| (number + at) as u8))
         }));
         let mut batch = Batch::default();
-        sent.iter()
-            .for_each(|message| batch.push_keyed((!message.is_empty()).then_some("key"), message));
+        for message in &sent {
+            batch.push_keyed((!message.is_empty()).then_some("key"), message);
+        }
         assert!(batch.bytes() > 1 << 20);
         let file = encode(batch, 1, 0, DataFormat::default()).unwrap();
         assert!(messages(&decode(file, Some(count as u64)).unwrap()) == sent);

@@ -25,7 +25,7 @@ const DICTIONARY_COLUMNS: usize = 512;
 pub(super) struct RowWriter {
     writer: ArrowWriter<Vec<u8>>,
     stats: Stats,
-    /// The file's schema, if it lacks fields of the rows.
+    /// The file's schema, if it differs from that of the rows because void fields aren't stored.
     stored: Option<Schema>,
 }
 
@@ -37,14 +37,14 @@ impl RowWriter {
     ) -> Result<Self> {
         let stored = schema.without_void();
         let schema = stored.as_ref().unwrap_or(schema);
-        // Only with statistics does the footer have the size of strings without their dictionary.
+        // The footer has the decoded size of strings only if their columns have statistics.
         let mut properties = properties
             .set_created_by(CREATED_BY.to_owned())
             .set_statistics_enabled(EnabledStatistics::Chunk)
             .set_dictionary_page_size_limit(DICTIONARY_BYTES)
             .set_offset_index_disabled(true);
 
-        let mut deltas = 0..DELTA_COLUMNS;
+        let mut delta_columns = 0;
         let leaves = ArrowSchemaConverter::new().convert(schema.arrow())?;
         for (index, leaf) in leaves.columns().iter().enumerate() {
             let path = leaf.path().clone();
@@ -60,9 +60,12 @@ impl RowWriter {
                 }
                 // Delta encoding suits ids and times, which rise and seldom repeat. It also needs
                 // few bits for a small range of values.
-                Type::INT32 | Type::INT64 if deltas.next().is_some() => properties
-                    .set_column_dictionary_enabled(path.clone(), false)
-                    .set_column_encoding(path, Encoding::DELTA_BINARY_PACKED),
+                Type::INT32 | Type::INT64 if delta_columns < DELTA_COLUMNS => {
+                    delta_columns += 1;
+                    properties
+                        .set_column_dictionary_enabled(path.clone(), false)
+                        .set_column_encoding(path, Encoding::DELTA_BINARY_PACKED)
+                }
                 _ => properties,
             };
         }

@@ -4,21 +4,20 @@
 //! producer epoch and one `add` for each data file. An end of stream is a `commitInfo` alone.
 //! Expired data files leave the table by `remove`.
 
+mod parse;
 mod write;
 
 use std::collections::HashMap;
 use std::ops::Range;
 
-use percent_encoding::percent_decode_str;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 use uuid::Uuid;
 
+pub(crate) use self::parse::{AddLine, decode_path, origin_of_tags, split_uri};
 pub(crate) use self::write::*;
 use crate::data::columns::PartitionValues;
 use crate::data::stamps::ProducerStamps;
-use crate::error::shortened;
 
 /// The program and version that our commits and tables name as their creator.
 pub(crate) const ENGINE_INFO: &str = concat!("s3mq/", env!("CARGO_PKG_VERSION"));
@@ -64,7 +63,10 @@ impl ProducerEpoch {
     #[doc(hidden)]
     pub fn began_us(&self) -> Option<i64> {
         let began_ms = (self.epoch.as_u128() & TIME_BITS) as i64;
-        (self.epoch.get_version() == Some(uuid::Version::Custom)).then_some(began_ms * 1_000)
+        if self.epoch.get_version() != Some(uuid::Version::Custom) {
+            return None;
+        }
+        Some(began_ms * 1_000)
     }
 }
 
@@ -205,8 +207,8 @@ impl Protocol {
         }
     }
 
-    /// Whether the table supports a writer feature that versions from `since` on imply. The
-    /// feature's properties count only then (Delta protocol, "Table Features").
+    /// Whether the table supports a writer feature. The writer versions from `since` to 6 imply the
+    /// feature. Its properties count only if it is supported (Delta protocol, "Table Features").
     pub(crate) fn supports(&self, feature: &str, since: i32) -> bool {
         has_feature(
             self.min_writer_version,
@@ -235,13 +237,13 @@ fn has_feature(
     listed: &Option<Vec<String>>,
     feature: &str,
 ) -> bool {
-    let is_listed = || {
-        listed
-            .iter()
-            .flatten()
-            .any(|name| name.eq_ignore_ascii_case(feature))
-    };
-    implied_by.contains(&version) || (version >= implied_by.end && is_listed())
+    if version < implied_by.end {
+        return implied_by.contains(&version);
+    }
+    listed
+        .iter()
+        .flatten()
+        .any(|name| name.eq_ignore_ascii_case(feature))
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
@@ -282,6 +284,7 @@ impl Txn {
     /// one.
     pub(crate) const UNSET: i64 = i64::MIN;
 
+    /// The application's version; `None` if it counts as never set.
     pub(crate) fn value(&self) -> Option<i64> {
         (self.version != Self::UNSET).then_some(self.version)
     }
@@ -298,251 +301,11 @@ impl Txn {
     }
 }
 
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Line {
-    add: Option<AddLine>,
-    txn: Option<Txn>,
-    remove: Option<RemoveLine>,
-    commit_info: Option<CommitInfoLine>,
-    protocol: Option<Protocol>,
-    #[serde(rename = "metaData")]
-    metadata: Option<Metadata>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct AddLine {
-    path: String,
-    size: u64,
-    #[serde(default = "yes")]
-    data_change: bool,
-    stats: Option<String>,
-    /// Normally a map of strings. Any JSON is accepted, so that a malformed value doesn't stop a
-    /// reader of bytes, which ignores it.
-    #[serde(default)]
-    partition_values: Value,
-    tags: Option<HashMap<String, Option<String>>>,
-    deletion_vector: Option<Box<DeletionVector>>,
-}
-
-/// All that a queue needs of the statistics.
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct StatsLine {
-    num_records: u64,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct RemoveLine {
-    #[serde(default)]
-    path: String,
-    #[serde(default = "yes")]
-    data_change: bool,
-}
-
-pub(crate) fn yes() -> bool {
-    true
-}
-
-#[derive(Deserialize)]
-struct CommitInfoLine {
-    #[serde(default)]
-    operation: Value,
-    /// Unix milliseconds in our commits. Other writers may put anything here.
-    timestamp: Option<Value>,
-    /// Takes the place of `timestamp` in tables with that feature.
-    #[serde(rename = "inCommitTimestamp")]
-    in_commit_timestamp: Option<Value>,
-    #[serde(rename = "s3mq.commitId")]
-    commit_id: Option<Uuid>,
-    #[serde(rename = "s3mq.tableId")]
-    table_id: Option<String>,
-    #[serde(rename = "s3mq.commitSentUs")]
-    commit_sent_us: Option<i64>,
-    #[serde(rename = "s3mq.end")]
-    end: Option<EndOfStream>,
-    #[serde(default, rename = "s3mq.expired")]
-    expired: bool,
-    /// One text for each `add`, in the order of the adds.
-    #[serde(default, rename = "s3mq.stamps")]
-    stamps: Vec<String>,
-}
-
 impl Entry {
     /// Whether `skip_change_commits` passes over this version.
     pub(crate) fn is_change(&self) -> bool {
         self.removes_rows || self.is_restore
     }
-
-    /// Parses an entry. The error names the line that isn't a JSON object or lacks a field that the
-    /// protocol demands, or says that the entry is empty, as after an interrupted write.
-    pub(crate) fn parse(bytes: &[u8]) -> Result<Self, String> {
-        let text =
-            std::str::from_utf8(bytes).map_err(|error| format!("it is not UTF-8 ({error})"))?;
-        if text.trim_ascii().is_empty() {
-            return Err("it is empty".to_owned());
-        }
-
-        let mut entry = Self::default();
-        let mut notes = FileNotes::default();
-        for (index, line) in text.split('\n').enumerate() {
-            if line.trim_ascii().is_empty() {
-                continue;
-            }
-            entry
-                .parse_line(line, &mut notes)
-                .map_err(|problem| shortened(&format!("line {}: {problem}", index + 1)))?;
-        }
-        entry.apply_notes(notes);
-        Ok(entry)
-    }
-
-    /// Adds the action on one line to the entry.
-    fn parse_line(&mut self, line: &str, notes: &mut FileNotes) -> Result<(), String> {
-        if !line.trim_ascii_start().starts_with('{') {
-            return Err("it is not a JSON object".to_owned());
-        }
-        let line: Line = serde_json::from_str(line).map_err(|error| error.to_string())?;
-
-        if let Some(add) = line.add {
-            self.has_deletion_vectors |= add.deletion_vector.is_some();
-            if add.data_change {
-                self.adds.push(add.resolve()?);
-            }
-        }
-        if let Some(txn) = line.txn {
-            self.transactions.push(txn);
-        }
-        if let Some(remove) = line.remove {
-            self.removes
-                .push(decode_path(&remove.path).unwrap_or_default());
-            self.removes_rows |= remove.data_change;
-        }
-        if let Some(info) = line.commit_info {
-            *notes = self.add_commit_info(info);
-        }
-        if line.protocol.is_some() {
-            self.protocol = line.protocol;
-        }
-        if line.metadata.is_some() {
-            self.metadata = line.metadata;
-        }
-        Ok(())
-    }
-
-    /// Fills in the fields that no earlier `commitInfo` of the entry has set.
-    fn add_commit_info(&mut self, info: CommitInfoLine) -> FileNotes {
-        self.commit_id = self.commit_id.or(info.commit_id);
-        self.is_restore |= info.operation == "RESTORE";
-        self.is_foreign = self.commit_id.is_none();
-        self.table_id = self.table_id.take().or(info.table_id);
-        self.commit_sent_us = self.commit_sent_us.or(info.commit_sent_us);
-        let committed_ms = info
-            .in_commit_timestamp
-            .or(info.timestamp)
-            .and_then(|ms| ms.as_i64());
-        self.committed_ms = self.committed_ms.or(committed_ms);
-        let committed_us = committed_ms.and_then(|ms| ms.checked_mul(1_000));
-        self.end = self.end.or(info.end.map(|end| EndOfStream {
-            committed_us,
-            ..end
-        }));
-        FileNotes {
-            stamps: info.stamps,
-            removes_are_expired: info.expired,
-        }
-    }
-
-    fn apply_notes(&mut self, notes: FileNotes) {
-        if notes.removes_are_expired {
-            self.removes_rows = false;
-        }
-        self.missing_adds = notes.stamps.len().saturating_sub(self.adds.len());
-        if notes.stamps.len() == self.adds.len() {
-            for (add, text) in self.adds.iter_mut().zip(notes.stamps) {
-                add.stamps = ProducerStamps::parse(&text);
-            }
-        }
-    }
-}
-
-/// What a `commitInfo` says about the entry's files. It is applied after the last line, since the
-/// actions may come in any order.
-#[derive(Default)]
-struct FileNotes {
-    stamps: Vec<String>,
-    removes_are_expired: bool,
-}
-
-/// The scheme of a URI and the part after its colon (RFC 3986, section 3); `None` for a relative
-/// path. A colon in the name of a partition directory comes after a `=`, which a scheme can't
-/// contain.
-pub(crate) fn split_uri(path: &str) -> Option<(&str, &str)> {
-    path.split_once(':').filter(|(scheme, _)| {
-        scheme.starts_with(|first: char| first.is_ascii_alphabetic())
-            && scheme
-                .bytes()
-                .all(|byte| byte.is_ascii_alphanumeric() || b"+-.".contains(&byte))
-    })
-}
-
-pub(crate) fn decode_path(path: &str) -> Result<String, String> {
-    let decoded = percent_decode_str(path)
-        .decode_utf8()
-        .map_err(|_| format!("the path `{path}` is not UTF-8"))?;
-    // An encoded colon is part of a file name. After decoding, a leading `./` keeps the path from
-    // being read as a URI (RFC 3986, section 4.2).
-    Ok(match (split_uri(path), split_uri(&decoded)) {
-        (None, Some(_)) => format!("./{decoded}"),
-        _ => decoded.into_owned(),
-    })
-}
-
-impl AddLine {
-    pub(crate) fn resolve(self) -> Result<Add, String> {
-        let path = decode_path(&self.path)?;
-        let stats = self
-            .stats
-            .and_then(|stats| serde_json::from_str::<StatsLine>(&stats).ok());
-        let rows = stats.map(|stats| stats.num_records);
-        let origin = self.tags.as_ref().and_then(origin_of_tags);
-        let text = |value: &Value| match value {
-            Value::Null => None,
-            Value::String(text) => Some(text.clone()),
-            other => Some(other.to_string()),
-        };
-        let values = self.partition_values.as_object().into_iter().flatten();
-        let partition_values = values
-            .map(|(column, value)| (column.clone(), text(value)))
-            .collect();
-
-        Ok(Add {
-            path,
-            size: self.size,
-            rows,
-            origin,
-            stamps: None,
-            partition_values,
-            deletion_vector: self.deletion_vector,
-        })
-    }
-}
-
-pub(crate) fn origin_of_tags(tags: &HashMap<String, Option<String>>) -> Option<Origin> {
-    let tag = |name: &str| tags.get(name)?.as_deref();
-    let producer = tag("s3mq.producer")?.parse().ok()?;
-    let by = ProducerEpoch {
-        producer,
-        epoch: tag("s3mq.epoch")?.parse().ok()?,
-    };
-    let first_seq = tag("s3mq.firstSeq")?.parse().ok()?;
-    Some(Origin {
-        by,
-        first_seq,
-        rows: tag("s3mq.rows")?.parse().ok()?,
-    })
 }
 
 #[cfg(test)]

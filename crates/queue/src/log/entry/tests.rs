@@ -87,13 +87,15 @@ fn unknown_actions_and_fields_are_passed_over() {
 
 #[test]
 fn a_broken_line_is_named() {
-    let error = Entry::parse(b"{\"commitInfo\":{}}\n{\"add\":").unwrap_err();
+    let error = Entry::parse(b"{\"commitInfo\":{}}\n{\"add\":")
+        .unwrap_err()
+        .to_string();
     assert!(error.starts_with("line 2"), "{error}");
     // Serde would accept an array as a struct with unnamed fields.
     for no_object in ["[]", "{}\n[null,null]", "7", "null"] {
         assert!(Entry::parse(no_object.as_bytes()).is_err(), "{no_object}");
     }
-    assert_eq!(Entry::parse(b"\n").unwrap_err(), "it is empty");
+    assert_eq!(Entry::parse(b"\n").unwrap_err().to_string(), "it is empty");
 }
 
 #[test]
@@ -104,7 +106,7 @@ fn what_is_wrong_is_said_on_one_line_of_bounded_length() {
         format!(r#"{{"add":{{"path":"%ff{long}","size":7}}}}"#),
         format!(r#"{{"protocol":{{"minReaderVersion":"{long}"}}}}"#),
     ] {
-        let error = Entry::parse(broken.as_bytes()).unwrap_err();
+        let error = Entry::parse(broken.as_bytes()).unwrap_err().to_string();
         assert!(
             error.len() < 400 && !error.contains('\n') && error.starts_with("line 1"),
             "{error}"

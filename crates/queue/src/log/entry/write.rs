@@ -25,9 +25,16 @@ pub(crate) struct StoredFile {
     pub stamps: ProducerStamps,
     /// The statistics of a file of rows, if they are known.
     pub stats: Option<String>,
-    /// The file's contents, and when their PUT was sent on the boot-time clock; `None` for another
-    /// producer's file.
-    pub upload: Option<(Bytes, u64)>,
+    /// `None` for another producer's file.
+    pub upload: Option<Upload>,
+}
+
+/// What a producer keeps of its own data file, so that it can store the file again.
+#[derive(Clone, Debug)]
+pub(crate) struct Upload {
+    pub body: Bytes,
+    /// When the PUT was sent, on the boot-time clock.
+    pub sent_ns: u64,
 }
 
 /// The bytes of a commit that adds `files`. The files of each producer epoch must be adjacent and
@@ -38,7 +45,7 @@ pub(crate) fn commit_of_files(commit_id: Uuid, now_us: i64, files: &[StoredFile]
     let mut info = commit_info("WRITE", commit_id, now_ms);
     info["operationParameters"] = json!({ "mode": "Append" });
     info["s3mq.commitSentUs"] = json!(now_us);
-    // The stamps aren't in the tags of each `add`, since checkpoints keep those.
+    // The stamps aren't in the tags of each `add`, because every checkpoint would keep them.
     info["s3mq.stamps"] = files.iter().map(|file| file.stamps.to_text()).collect();
     let mut lines = Vec::with_capacity(1024 * (files.len() + 1));
     push_line(&mut lines, &json!({ "commitInfo": info }));
@@ -75,26 +82,23 @@ pub(crate) fn commit_of_files(commit_id: Uuid, now_us: i64, files: &[StoredFile]
     lines
 }
 
-/// The bytes of a commit that adds a file of no producer.
-pub(crate) fn commit_of_file(
-    commit_id: Uuid,
-    now_ms: i64,
-    (path, size, rows): (&str, u64, u64),
-) -> Vec<u8> {
+/// A stored data file that belongs to no producer, such as a file of dead letters.
+pub(crate) struct PlainFile<'a> {
+    pub path: &'a str,
+    pub size: u64,
+    pub rows: u64,
+}
+
+/// The bytes of a commit that adds one file without an origin.
+pub(crate) fn commit_of_file(commit_id: Uuid, now_ms: i64, file: PlainFile<'_>) -> Vec<u8> {
     let mut info = commit_info("WRITE", commit_id, now_ms);
     info["operationParameters"] = json!({ "mode": "Append" });
+    let stats = count_only_stats(file.rows);
+    let add = add_action(file.path, file.size, stats, now_ms, DataChange::Yes);
+
     let mut lines = Vec::with_capacity(1024);
     push_line(&mut lines, &json!({ "commitInfo": info }));
-    push_line(
-        &mut lines,
-        &add_action(
-            path,
-            size,
-            stats_or_count(None, rows),
-            now_ms,
-            DataChange::Yes,
-        ),
-    );
+    push_line(&mut lines, &add);
     lines
 }
 
@@ -180,8 +184,8 @@ pub(crate) fn commit_of_compaction(
     removed: &[&LiveFile],
     added: &[CompactedFile],
 ) -> Vec<u8> {
-    // Delta's kernels take each `add` of an OPTIMIZE for one more file, and write that count into
-    // checksums.
+    // A commit that adds an existing file again must not be called OPTIMIZE. Delta's kernels count
+    // each `add` of an OPTIMIZE as one more file, and write that count into their checksum files.
     let operation = if added.iter().all(|file| file.is_new) {
         "OPTIMIZE"
     } else {
@@ -261,7 +265,15 @@ fn add_action(
 }
 
 fn stats_or_count(stats: Option<&str>, rows: u64) -> String {
-    stats.map_or_else(|| format!("{{\"numRecords\":{rows}}}"), str::to_owned)
+    match stats {
+        Some(stats) => stats.to_owned(),
+        None => count_only_stats(rows),
+    }
+}
+
+/// Statistics that have only the number of rows.
+fn count_only_stats(rows: u64) -> String {
+    format!("{{\"numRecords\":{rows}}}")
 }
 
 fn push_line(lines: &mut Vec<u8>, action: &Value) {

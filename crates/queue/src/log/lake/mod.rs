@@ -16,7 +16,7 @@ use url::Url;
 
 use super::entries::ReadEntry;
 use super::entry::{Metadata, split_uri};
-use super::file_names::entry_name;
+use super::file_names::{checkpoint_name, entry_name};
 use super::kept_log::KeptLog;
 use crate::data::stats_columns::StatsColumns;
 use crate::error::{CoreError, Obstacle, shortened};
@@ -41,12 +41,30 @@ pub(crate) struct Lake {
 #[derive(Debug)]
 pub(crate) struct Identity {
     pub id: String,
-    /// Whether s3mq is known to have created the table.
-    pub is_ours: bool,
+    pub creator: Creator,
     /// Other ids that were found in this same log. Some Delta writers draw a new one when they
     /// change the schema.
     pub aliases: Mutex<HashSet<String>>,
     latest: Mutex<Option<Arc<KnownMetadata>>>,
+}
+
+/// Who has created a table.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Creator {
+    S3mq,
+    /// Another client has created the table, or its `metaData` wasn't examined.
+    Unknown,
+}
+
+/// Why a file that the log names can't be requested. The text says where the file is.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum UnreachableFile {
+    #[error("outside the bucket `{bucket}`")]
+    OutsideBucket { bucket: String },
+    #[error("on another kind of store ({scheme})")]
+    OtherStore { scheme: String },
+    #[error("at a key that can't be asked for (an empty segment, or a control character)")]
+    InvalidKey,
 }
 
 /// A table's `metaData` at the latest version for which it was seen.
@@ -142,7 +160,7 @@ impl Lake {
     pub(crate) fn found_table(
         &self,
         id: &str,
-        is_ours: bool,
+        creator: Creator,
         version: u64,
     ) -> Result<(), CoreError> {
         let Some(identity) = &self.identity else {
@@ -150,7 +168,7 @@ impl Lake {
         };
         let identity = identity.get_or_init(|| Identity {
             id: id.to_owned(),
-            is_ours,
+            creator,
             aliases: Mutex::default(),
             latest: Mutex::default(),
         });
@@ -251,13 +269,14 @@ impl Lake {
 
     /// The place of a directory below this one, or this place itself if `directory` is empty.
     pub(crate) fn below(&self, directory: &str) -> Result<Self, CoreError> {
-        let below = self.prefix.below(directory);
-        let failed = |detail| CoreError::Table {
-            action: "open",
-            place: self.key(directory),
-            detail,
-        };
-        Self::new(&self.store, below.map_err(failed)?)
+        match self.prefix.below(directory) {
+            Ok(prefix) => Self::new(&self.store, prefix),
+            Err(detail) => Err(CoreError::Table {
+                action: "open",
+                place: self.key(directory),
+                detail,
+            }),
+        }
     }
 
     pub(crate) fn dead_letter_prefix(&self) -> Result<Prefix, String> {
@@ -275,10 +294,12 @@ impl Lake {
         })
     }
 
+    /// The key in the bucket for a path that is relative to the table.
     pub(crate) fn key(&self, relative: &str) -> String {
         format!("{}{relative}", self.prefix.directory())
     }
 
+    /// The path of a key relative to the table; empty if the key lies outside the table.
     pub(crate) fn relative(&self, key: &Path) -> String {
         key.as_ref()
             .strip_prefix(&self.prefix.directory())
@@ -300,32 +321,55 @@ impl Lake {
         self.prefix.child("_delta_log").join(&entry_name(version))
     }
 
-    /// The key of a data file, given its path in the log: relative to the table, or a URI in the
-    /// same bucket. The error says why a file elsewhere can't be read.
-    pub(crate) fn data_key(&self, path: &str) -> Result<Path, String> {
-        let bucket = &self.store.config().bucket;
+    /// The key of a version's checkpoint, if that is a single file.
+    pub(crate) fn checkpoint_key(&self, version: u64) -> Path {
+        self.prefix
+            .child("_delta_log")
+            .join(&checkpoint_name(version))
+    }
+
+    /// The key of a data file, given its path in the log. The path is relative to the table, or a
+    /// URI in the same bucket.
+    pub(crate) fn data_key(&self, path: &str) -> Result<Path, UnreachableFile> {
         let key = match split_uri(path) {
-            Some(("s3" | "s3a", rest)) => match rest
-                .strip_prefix("//")
-                .and_then(|rest| rest.split_once('/'))
-            {
-                Some((host, key)) if host == bucket => key.to_owned(),
-                _ => return Err(format!("outside the bucket `{bucket}`")),
-            },
-            Some((scheme, _)) => {
-                return Err(format!("on another kind of store ({})", shortened(scheme)));
-            }
             None => self.key(path),
+            Some(("s3" | "s3a", rest)) => self.key_in_bucket(rest)?,
+            Some((scheme, _)) => {
+                let scheme = shortened(scheme);
+                return Err(UnreachableFile::OtherStore { scheme });
+            }
         };
         let key = resolve_dot_segments(&key);
 
         // The parser drops a slash at either end, and the result would be another key.
-        let named = Path::parse(&key)
-            .ok()
-            .filter(|path| !path.is_root() && path.as_ref() == key);
-        let unnamable =
-            "at a key that can't be asked for (an empty segment, or a control character)";
-        named.ok_or_else(|| unnamable.to_owned())
+        match Path::parse(&key) {
+            Ok(parsed) if !parsed.is_root() && parsed.as_ref() == key => Ok(parsed),
+            _ => Err(UnreachableFile::InvalidKey),
+        }
+    }
+
+    /// The key in `//BUCKET/KEY`, which is the part of a URI after its scheme.
+    fn key_in_bucket(&self, after_scheme: &str) -> Result<String, UnreachableFile> {
+        let bucket = &self.store.config().bucket;
+        if let Some(location) = after_scheme.strip_prefix("//")
+            && let Some((host, key)) = location.split_once('/')
+            && host == bucket
+        {
+            return Ok(key.to_owned());
+        }
+        Err(UnreachableFile::OutsideBucket {
+            bucket: bucket.clone(),
+        })
+    }
+
+    /// The error for a failed LIST of the table's directory.
+    pub(crate) fn failed_list(&self, error: &object_store::Error) -> CoreError {
+        self.failed(format!("LIST of {}", self.describe()), error)
+    }
+
+    /// The error for a failed LIST of the table's log.
+    pub(crate) fn failed_log_list(&self, error: &object_store::Error) -> CoreError {
+        self.failed(format!("LIST of the log of {}", self.describe()), error)
     }
 
     /// The error for the failed request `what`: a known refusal, an outage or any other failure.
@@ -348,14 +392,14 @@ impl Lake {
 
     /// The error for a store that hasn't answered any request for this long.
     pub(crate) fn stalled(&self, what: String, outage: Duration) -> CoreError {
-        let (answer, said) = self.store.availability().failure();
+        let (answer, last_error) = self.store.availability().failure();
         let place = self.store.config().describe();
         let seconds = outage.as_secs_f64();
         CoreError::Stalled {
             place,
             answer,
             seconds,
-            detail: what + &said,
+            detail: what + &last_error,
         }
     }
 
@@ -368,6 +412,7 @@ impl Lake {
         }
     }
 
+    /// The error for an obstacle that the user can remove, with the advice on how to do so.
     pub(crate) fn obstructed(&self, obstacle: Obstacle) -> CoreError {
         let action = if obstacle == Obstacle::AppendOnly {
             "remove messages from"
@@ -390,7 +435,9 @@ fn resolve_dot_segments(key: &str) -> String {
     for segment in key.split('/') {
         match segment {
             "." => {}
-            ".." => drop(segments.pop()),
+            ".." => {
+                segments.pop();
+            }
             segment => segments.push(segment),
         }
     }

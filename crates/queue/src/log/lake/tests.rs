@@ -2,6 +2,17 @@ use super::*;
 use crate::log::entry::Entry;
 use crate::storage::Config;
 
+impl Lake {
+    /// Connects to a test's server, and returns the place `prefix` in its bucket `s3mq`.
+    pub(crate) async fn on_server(server: &s3mq_server::Server, prefix: &str) -> Self {
+        let keys = server.credentials();
+        let endpoint = server.endpoint();
+        let config = Config::of_server(&endpoint, "s3mq", &keys.access_key, &keys.secret_key);
+        let store = Store::connect(config.unwrap()).await.unwrap();
+        Self::new(&store, prefix.parse().unwrap()).unwrap()
+    }
+}
+
 #[tokio::test]
 async fn paths_in_the_log_are_relative_or_uris_of_the_bucket() {
     let config = Config::of_server("http://127.0.0.1:1", "bucket", "key", "secret").unwrap();
@@ -50,8 +61,14 @@ async fn paths_in_the_log_are_relative_or_uris_of_the_bucket() {
         ("", "empty segment"),
         ("x%00", "control character"),
     ] {
-        let refused = key(path).unwrap_err();
+        let refused = key(path).unwrap_err().to_string();
         assert!(refused.contains(expected), "{path}: {refused}");
     }
-    assert!(key(&format!("{}:x", "x".repeat(10_000))).unwrap_err().len() < 400);
+    assert!(
+        key(&format!("{}:x", "x".repeat(10_000)))
+            .unwrap_err()
+            .to_string()
+            .len()
+            < 400
+    );
 }

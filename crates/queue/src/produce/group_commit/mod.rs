@@ -38,7 +38,8 @@ use crate::log::data_files::restrict_stats;
 use crate::log::entry::{Entry, Origin, ProducerEpoch, StoredFile, commit_of_files};
 use crate::log::hints::Hints;
 use crate::log::lake::Lake;
-use crate::table::commit::{Committed, Committer, Proposal};
+use crate::table::commit::{Committed, Committer};
+use crate::table::proposal::Proposal;
 use s3mq_clock::Anchor;
 
 /// The leader looks only for files that were announced at most this many versions ago. Producers
@@ -289,7 +290,7 @@ impl GroupCommit {
         let sent_ns = self
             .own
             .iter()
-            .filter_map(|file| Some(file.upload.as_ref()?.1))
+            .filter_map(|file| Some(file.upload.as_ref()?.sent_ns))
             .min()
             .unwrap_or(u64::MAX);
         let since_upload_us = (s3mq_clock::boottime_ns().saturating_sub(sent_ns) / 1_000) as i64;

@@ -98,7 +98,8 @@ impl Queue {
         &self,
         nested: bool,
     ) -> Result<(Vec<(Self, u64)>, Option<Foreign>), Error> {
-        let (tables, foreign) = ownership::find_owned(&self.lake, nested).await?;
+        let ownership::Owned { tables, foreign } =
+            ownership::find_owned(&self.lake, nested).await?;
         let queues = tables
             .into_iter()
             .map(|(lake, objects)| (Self::from_checked(lake), objects))

@@ -20,7 +20,7 @@ use crate::retention::{RetentionOptions, Rounds};
 use crate::storage::Needs;
 use crate::table::access::is_append_only;
 use crate::table::open::Opened;
-use crate::table::ownership::check_writable;
+use crate::table::ownership::{IfForeign, check_writable};
 
 /// The default producer id, which tells real messages from a bench's test messages. `s3mq consumer`
 /// looks for no due times in real messages, and a bench never deletes them.
@@ -353,7 +353,8 @@ impl ProducerBuilder {
 
 /// Refuses a table on which every round of retention would fail.
 async fn check_expirable(lake: &Lake, opened: &Opened) -> Result<(), Error> {
-    let problem = match check_writable(lake, &opened.protocol, &opened.metadata, false).await {
+    let writable = check_writable(lake, &opened.protocol, &opened.metadata, IfForeign::Refuse);
+    let problem = match writable.await {
         Err(CoreError::ForeignTable(_)) => "it was not created by s3mq; leave retention out",
         Err(error) => return Err(error.into()),
         Ok(()) if is_append_only(&opened.protocol, &opened.metadata) => {

@@ -14,8 +14,9 @@ use crate::table::access::Access;
 use crate::table::add_columns::{try_commit_schema, with_columns};
 use crate::table::create::{NewTable, create_if_absent};
 use crate::table::open::{Opened, open};
-use crate::table::ownership::check_writable;
-use crate::table::reading::has_rows;
+use crate::table::ownership::{IfForeign, check_writable};
+use crate::table::schema::has_rows;
+use crate::table::unsupported::Unsupported;
 use crate::table::writing::{check_key, schema_for_writing};
 
 impl ProducerBuilder {
@@ -40,7 +41,7 @@ impl ProducerBuilder {
                 .check_table(metadata)
                 .map_err(|reason| Access::Write.refused(lake, reason))?;
             Access::to_write(schema.as_ref()).check(lake, Some(protocol), Some(metadata))?;
-            check_writable(lake, protocol, metadata, self.options.append_to_existing).await?;
+            check_writable(lake, protocol, metadata, self.if_foreign()).await?;
             if self.retention.is_some() {
                 check_expirable(lake, &opened).await?;
             }
@@ -62,7 +63,7 @@ impl ProducerBuilder {
             (Some(schema), key) => NewTable::rows(schema, key).map_err(|error| error.to_string()),
         };
         match new {
-            Ok(new) => create_if_absent(lake, new, self.options.append_to_existing).await?,
+            Ok(new) => create_if_absent(lake, new, self.if_foreign()).await?,
             Err(problem) if lake.oldest_version().await?.is_none() => {
                 return Err(Error::invalid(format!(
                     "cannot create the table at {}: {problem}",
@@ -85,15 +86,15 @@ impl ProducerBuilder {
         let (Some(table), Some(given)) = (table, &self.schema) else {
             return Ok(None);
         };
-        let refused = |reason| Error::from(Access::Write.refused(lake, reason));
+        let refused = |reason: Unsupported| Error::from(Access::Write.refused(lake, reason));
 
         if self.add_columns {
             let given = given
                 .deferring_to(table)
-                .map_err(|error| refused(error.to_string()))?;
+                .map_err(|error| refused(error.into()))?;
             table
                 .check_settings(&given)
-                .map_err(|error| refused(error.to_string()))?;
+                .map_err(|error| refused(error.into()))?;
             let grown = with_columns(opened, &given).map_err(refused)?;
             if grown.is_some() {
                 for warning in given.warnings_for(table) {
@@ -105,7 +106,7 @@ impl ProducerBuilder {
 
         table
             .check_settings(given)
-            .map_err(|error| refused(error.to_string()))?;
+            .map_err(|error| refused(error.into()))?;
         let Err(problem) = table.check_columns(given) else {
             return Ok(None);
         };
@@ -113,22 +114,28 @@ impl ProducerBuilder {
         with_columns(opened, given).map_err(refused)?;
         let remedy = Remedy::AddColumns;
         let reason = format!("{problem}; {}", lake.store().words(remedy));
-        Err(refused(reason).with_remedy(remedy))
+        Err(refused(Unsupported::new(reason)).with_remedy(remedy))
+    }
+
+    fn if_foreign(&self) -> IfForeign {
+        IfForeign::append_if(self.options.append_to_existing)
     }
 
     /// Checks that the options fit the table's kind of messages. Returns the schema of its rows.
-    fn check_table(&self, metadata: &Metadata) -> Result<Option<Schema>, String> {
+    fn check_table(&self, metadata: &Metadata) -> Result<Option<Schema>, Unsupported> {
         if !has_rows(metadata) {
             if self.schema.is_some() || self.key.is_some() {
                 let reason = "its messages are the bytes in `data`; leave the schema and the key \
                               column out, or send rows to a new path";
-                return Err(reason.to_owned());
+                return Err(Unsupported::new(reason));
             }
             return Ok(None);
         }
         let schema = schema_for_writing(metadata)?;
         if self.keys == Some(true) {
-            return Err("its messages are rows, which have their key in a column".to_owned());
+            return Err(Unsupported::new(
+                "its messages are rows, which have their key in a column",
+            ));
         }
         check_key(metadata, self.key.as_deref())?;
         Ok(Some(schema))

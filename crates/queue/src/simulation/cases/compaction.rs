@@ -9,7 +9,7 @@ use super::*;
 use crate::log::entry::commit_of_metadata;
 use crate::log::file_names::checkpoint_name;
 use crate::retention::{RetentionOptions, maintain};
-use crate::table::checkpoint::last_checkpoint;
+use crate::table::last_checkpoint::last_checkpoint;
 use crate::table::live_files::{Order, live_files};
 use crate::table::open::open;
 

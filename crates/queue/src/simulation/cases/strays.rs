@@ -1,6 +1,7 @@
 //! Requests of a deleted table's writers that reach the next table.
 
 use super::*;
+use crate::log::lake::Creator;
 use crate::table::live_files::{Order, live_files};
 
 #[test]
@@ -36,7 +37,9 @@ fn a_commit_that_strays_far_beyond_the_end_of_the_next_table_is_taken_back() {
     simulate(0, async |world| {
         let (connection, frozen) = table(&world.bucket).await;
         let frozen = frozen.bound();
-        frozen.found_table("of a deleted table", true, 0).unwrap();
+        frozen
+            .found_table("of a deleted table", Creator::S3mq, 0)
+            .unwrap();
         let mut old = Committer::after(frozen, 5_000, s3mq_clock::BootInstant::now());
         connection.freeze(Frozen::BeforeACommit);
         let id = random::id();

@@ -27,17 +27,19 @@ use crate::data::columns::{DATA, DEAD_LETTER, KEY, PRODUCER, SEQ};
 use crate::data::parquet_file::{CREATED_BY, checksum};
 use crate::data::rows::JsonRows;
 use crate::error::CoreError;
-use crate::log::entry::Txn;
+use crate::log::entry::{PlainFile, Txn};
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
 use crate::produce::checkpointer::Checkpointer;
 use crate::produce::options::ProducerOptions;
 use crate::subscription::messages::Messages;
+use crate::table::append_once::append_once;
 use crate::table::checkpoint::RecentEntries;
 use crate::table::commit::Committer;
 use crate::table::create::{NewTable, create_if_absent};
-use crate::table::open::open_for_writing;
-use crate::table::transaction::{append_once, find_transactions};
+use crate::table::open_to_append::open_for_bytes;
+use crate::table::ownership::IfForeign;
+use crate::table::transaction::find_transactions;
 
 /// How many bytes of messages are encoded at a time. The limit is low, because the JSON of rows may
 /// be many times larger than the rows, and an Arrow array holds at most 2 GiB.
@@ -216,9 +218,9 @@ impl Table {
 
     async fn open(&mut self, names: Names, known_from: Position) -> Result<Opened, CoreError> {
         let columns = [&[(KEY, "string")][..], &DEAD_LETTER].concat();
-        create_if_absent(&self.lake, NewTable::Bytes(&columns), false).await?;
+        create_if_absent(&self.lake, NewTable::Bytes(&columns), IfForeign::Refuse).await?;
         let keeping = self.lake.keeping_log();
-        let table = open_for_writing(&keeping, &[], false).await?;
+        let table = open_for_bytes(&keeping, &[], IfForeign::Refuse).await?;
         self.checkpoints.opened((&table).into());
 
         let wanted = names.clone();
@@ -264,16 +266,19 @@ impl Table {
             .iter()
             .map(|position| table.names.txn(*position))
             .collect();
-        let file = (path.as_str(), size, positions.len() as u64);
-        let (version, of_others) =
-            append_once(&self.lake, &mut table.committer, transactions, file).await?;
-        for app_id in &of_others {
+        let file = PlainFile {
+            path: &path,
+            size,
+            rows: positions.len() as u64,
+        };
+        let appended = append_once(&self.lake, &mut table.committer, transactions, file).await?;
+        for app_id in &appended.app_ids_of_others {
             if let Some(position) = table.names.position(app_id) {
                 table.letters.insert(position);
             }
         }
         table.letters.extend(positions);
-        self.checkpoints.committed(version);
+        self.checkpoints.committed(appended.version);
         Ok(())
     }
 

@@ -114,7 +114,9 @@ impl Unsent {
             .iter()
             .map(|number| by_key[*number as usize])
             .collect();
-        let own = batch.select(numbers).map_err(CoreError::Batch)?;
+        let own = batch
+            .select(numbers)
+            .map_err(|error| CoreError::Batch(error.to_string()))?;
         let mut rest = Messages::of_slots(own, &own_slots, slots.generation());
         if !are_new {
             slots.read_again(&offsets, &rest);

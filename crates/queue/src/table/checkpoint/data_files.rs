@@ -1,24 +1,21 @@
-//! Counts the data files that a checkpoint must have, independently of the kernel that writes it:
-//! those of the checkpoint before it, and what later entries add and remove. If a checkpoint lacks
-//! a data file, no reader sees that file any more. So the two counts are compared before the
-//! checkpoint appears.
+//! Counts the data files that a checkpoint must have, independently of the kernel that writes it.
+//! The count begins with the files of the previous checkpoint, and follows what later entries add
+//! and remove.
+//!
+//! If a checkpoint lacks a data file, no reader sees that file any more. So this count is compared
+//! with the kernel's before the checkpoint is stored.
 
 use std::collections::{BTreeMap, HashSet};
 use std::hash::{BuildHasher, RandomState};
+use std::ops::RangeInclusive;
 
-use arrow_array::cast::AsArray;
-use arrow_array::{Array, RecordBatch};
-use bytes::Bytes;
 use delta_kernel::log_segment::LogSegment;
 use object_store::path::Path;
 use parking_lot::Mutex;
-use parquet::arrow::ProjectionMask;
-use parquet::arrow::arrow_reader::{
-    ArrowReaderOptions, ParquetRecordBatchReader, ParquetRecordBatchReaderBuilder,
-};
 use serde::Deserialize;
 
 use crate::error::CoreError;
+use crate::log::action_columns::{paths, read_checkpoint};
 use crate::log::file_names::{version_of_entry, versions_of_compaction};
 use crate::log::lake::Lake;
 use crate::storage::{Cause, ReadObserver};
@@ -30,11 +27,24 @@ enum Change {
     Remove(u64),
 }
 
+/// The changes in one file of the log.
+#[derive(Debug)]
+struct LogFile {
+    /// A log compaction combines several entries, so its last version differs from its first.
+    last_version: u64,
+    changes: Vec<Change>,
+}
+
+/// The kernel hasn't read the entry of this version, so its changes are unknown.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("version {0} was not read")]
+pub(super) struct UnreadVersion(u64);
+
+/// Records the changes in the log entries that the kernel reads.
 #[derive(Debug, Default)]
 pub(super) struct EntriesRead {
-    /// The last version and the changes of each file of the log, by its first version. The two
-    /// versions differ if the file is a log compaction, which combines several entries.
-    changes: Mutex<BTreeMap<u64, (u64, Vec<Change>)>>,
+    /// The files of the log, by their first versions.
+    log_files: Mutex<BTreeMap<u64, LogFile>>,
     hashes: RandomState,
 }
 
@@ -52,26 +62,25 @@ struct FileAction {
 impl EntriesRead {
     /// The number of data files of the table at `version`: those of the checkpoint `before`,
     /// changed by all entries after it. Fails if one of these entries wasn't read.
-    pub(super) fn data_files(&self, before: &Base, version: u64) -> Result<usize, String> {
-        let changes = self.changes.lock();
+    pub(super) fn data_files(&self, before: &Base, version: u64) -> Result<usize, UnreadVersion> {
+        let log_files = self.log_files.lock();
         let mut files = before.files.clone();
         let mut next = before.version.map_or(0, |version| version + 1);
         while next <= version {
-            let (last, entry) = changes
-                .get(&next)
-                .ok_or_else(|| format!("version {next} was not read"))?;
-            for change in entry {
+            let log_file = log_files.get(&next).ok_or(UnreadVersion(next))?;
+            for change in &log_file.changes {
                 match change {
                     Change::Add(file) => files.insert(*file),
                     Change::Remove(file) => files.remove(file),
                 };
             }
-            next = last + 1;
+            next = log_file.last_version + 1;
         }
         Ok(files.len())
     }
 
-    fn note(&self, (first, last): (u64, u64), entry: &[u8]) {
+    /// Records the changes in a file of the log that covers these versions.
+    fn note(&self, versions: RangeInclusive<u64>, entry: &[u8]) {
         let lines = entry
             .split(|&byte| byte == b'\n')
             .filter(|line| !line.trim_ascii().is_empty());
@@ -84,9 +93,19 @@ impl EntriesRead {
                 changes.push(Change::Add(self.hash(&file.path)));
             }
         }
-        let mut noted = self.changes.lock();
-        if noted.get(&first).is_none_or(|(noted, _)| *noted < last) {
-            noted.insert(first, (last, changes));
+
+        // Of two files that begin with the same version, the one that reaches further counts.
+        let (first_version, last_version) = versions.into_inner();
+        let mut log_files = self.log_files.lock();
+        let known = log_files.get(&first_version);
+        if known.is_none_or(|known| known.last_version < last_version) {
+            log_files.insert(
+                first_version,
+                LogFile {
+                    last_version,
+                    changes,
+                },
+            );
         }
     }
 
@@ -95,6 +114,7 @@ impl EntriesRead {
     }
 }
 
+/// The data files of the previous checkpoint, on which the kernel builds the new one.
 #[derive(Debug, Default)]
 pub(super) struct Base {
     /// The checkpoint's version; `None` if there is no checkpoint and the log is read from its
@@ -104,8 +124,7 @@ pub(super) struct Base {
 }
 
 impl Base {
-    /// Reads the paths of the data files of the checkpoint that the kernel starts from, from its
-    /// parts and the sidecars that they name.
+    /// Reads the parts of the checkpoint in `segment`, and the sidecars that they name.
     pub(super) async fn read(
         entries: &EntriesRead,
         lake: &Lake,
@@ -120,24 +139,19 @@ impl Base {
         }
 
         let mut files = HashSet::new();
-        let failed = |part: &Path, detail: String| CoreError::Request {
-            what: format!("reading {part}"),
-            detail,
-            cause: Cause::Other,
-        };
         while let Some(part) = unread_parts.pop() {
             let Some(bytes) = lake.read_file(&part).await? else {
-                return Err(failed(&part, "it isn't there".to_owned()));
+                return Err(unreadable(&part, "it isn't there"));
             };
-            for batch in
-                actions_with_paths(bytes).map_err(|error| failed(&part, error.to_string()))?
-            {
-                let batch = batch.map_err(|error| failed(&part, error.to_string()))?;
-                if let Some(added) = paths(&batch, "add") {
-                    files.extend(added.map(|path| entries.hash(path)));
+            let batches = read_checkpoint(bytes, &["add.path", "sidecar.path"])
+                .map_err(|error| unreadable(&part, error))?;
+            for batch in batches {
+                let batch = batch.map_err(|error| unreadable(&part, error))?;
+                for (_, path) in paths(&batch, "add") {
+                    files.insert(entries.hash(path));
                 }
-                if let Some(sidecars) = paths(&batch, "sidecar") {
-                    unread_parts.extend(sidecars.map(|name| log.child("_sidecars").join(name)));
+                for (_, name) in paths(&batch, "sidecar") {
+                    unread_parts.push(log.child("_sidecars").join(name));
                 }
             }
         }
@@ -148,42 +162,33 @@ impl Base {
     }
 }
 
-/// Reads only the columns of a checkpoint part that name files.
-fn actions_with_paths(part: Bytes) -> parquet::errors::Result<ParquetRecordBatchReader> {
-    // The Arrow types that the writer noted are ignored, so that each path is read as a plain
-    // string.
-    let options = ArrowReaderOptions::new().with_skip_arrow_metadata(true);
-    let builder = ParquetRecordBatchReaderBuilder::try_new_with_options(part, options)?;
-    let columns = ProjectionMask::columns(builder.parquet_schema(), ["add.path", "sidecar.path"]);
-    builder.with_projection(columns).build()
+/// The error for a part of a checkpoint that can't be read.
+fn unreadable(part: &Path, problem: impl ToString) -> CoreError {
+    CoreError::Request {
+        what: format!("reading {part}"),
+        detail: problem.to_string(),
+        cause: Cause::Other,
+    }
 }
 
-/// The values of the column `{action}.path` that aren't null; `None` if there is no such column.
-fn paths<'a>(batch: &'a RecordBatch, action: &str) -> Option<impl Iterator<Item = &'a str>> {
-    let column = batch.column_by_name(action)?.as_struct_opt()?;
-    let paths = column
-        .column_by_name("path")?
-        .as_string_opt::<i32>()?
-        .iter()
-        .enumerate();
-    Some(
-        paths
-            .filter(|(row, _)| column.is_valid(*row))
-            .filter_map(|(_, path)| path),
-    )
+/// The versions that a log entry or a log compaction covers; `None` for any other file.
+fn versions_in(name: &str) -> Option<RangeInclusive<u64>> {
+    if let Some(version) = version_of_entry(name) {
+        return Some(version..=version);
+    }
+    let (first, last) = versions_of_compaction(name)?;
+    Some(first..=last)
 }
 
 impl ReadObserver for EntriesRead {
-    /// The kernel reads each entry twice: for the protocol and the schema, and for the files.
+    /// Returns `true` for a log entry, so that its body is kept. The kernel reads each entry twice:
+    /// once for the protocol and the schema, and once for the files.
     fn read(&self, location: &Path, body: &[u8]) -> bool {
-        let versions = location.filename().and_then(|name| {
-            let of_entry = version_of_entry(name).map(|version| (version, version));
-            of_entry.or_else(|| versions_of_compaction(name))
-        });
-        if let Some(versions) = versions {
-            self.note(versions, body);
-        }
-        versions.is_some()
+        let Some(versions) = location.filename().and_then(versions_in) else {
+            return false;
+        };
+        self.note(versions, body);
+        true
     }
 }
 
@@ -196,14 +201,14 @@ mod tests {
         let entries = EntriesRead::default();
         let add = |path: &str| format!("{{\"add\":{{\"path\":\"{path}\",\"size\":1}}}}\n");
         let remove = |path: &str| format!("{{\"remove\":{{\"path\":\"{path}\"}}}}\n");
-        entries.note((0, 0), b"{\"metaData\":{\"id\":\"x\"}}\n{\"protocol\":{}}");
-        entries.note((1, 1), (add("a") + &add("b")).as_bytes());
+        entries.note(0..=0, b"{\"metaData\":{\"id\":\"x\"}}\n{\"protocol\":{}}");
+        entries.note(1..=1, (add("a") + &add("b")).as_bytes());
         // Removes a file that was never there, and adds a removed file again.
         entries.note(
-            (2, 2),
+            2..=2,
             (remove("a") + &remove("never") + &add("c")).as_bytes(),
         );
-        entries.note((3, 3), add("a").as_bytes());
+        entries.note(3..=3, add("a").as_bytes());
         let count = |base: &Base, version| entries.data_files(base, version);
         let counts = [0, 1, 2, 3].map(|version| count(&Base::default(), version).unwrap());
         assert_eq!(counts, [0, 2, 2, 3]);
@@ -216,9 +221,14 @@ mod tests {
             [1, 2, 3].map(|version| count(&base, version).unwrap()),
             [2, 3, 4]
         );
-        assert!(count(&base, 4).unwrap_err().contains("version 4"));
+        assert!(
+            count(&base, 4)
+                .unwrap_err()
+                .to_string()
+                .contains("version 4")
+        );
         // Entries 2 to 6, put together.
-        entries.note((2, 6), add("d").as_bytes());
+        entries.note(2..=6, add("d").as_bytes());
         assert_eq!(count(&base, 6), Ok(3));
     }
 }

@@ -2,17 +2,18 @@
 //! VACUUM when it may delete the file. Later checkpoints of any writer build on this one, so they
 //! lack these actions too.
 
-use arrow_array::cast::AsArray;
-use arrow_array::types::Int64Type;
 use arrow_array::{Array, BooleanArray, RecordBatch};
 use arrow_select::filter::filter_record_batch;
 use delta_kernel::engine::arrow_data::EngineDataArrowExt;
 use delta_kernel::{DeltaResult, EngineData};
 
+use crate::log::action_columns::ActionColumn;
+
 /// Whether the store no longer has a file, given its path in the log and when it left the table, in
 /// Unix milliseconds.
 pub(crate) type IsDeleted = Box<dyn Fn(&str, i64) -> bool + Send + Sync>;
 
+/// Drops the `remove` actions of deleted files from a batch of actions.
 pub(super) fn leave_out(
     actions: Box<dyn EngineData>,
     is_deleted: &IsDeleted,
@@ -24,20 +25,20 @@ pub(super) fn leave_out(
     Ok(actions)
 }
 
-/// `None` if no action is a `remove`.
+/// Says for each action whether it stays in the checkpoint; `None` if no action is a `remove`.
 fn kept_rows(actions: &RecordBatch, is_deleted: &IsDeleted) -> Option<BooleanArray> {
-    let removes = actions
-        .column_by_name("remove")
-        .filter(|removes| removes.null_count() < removes.len())?
-        .as_struct_opt()?;
-    let paths = removes.column_by_name("path")?.as_string_opt::<i32>()?;
-    let times = removes
-        .column_by_name("deletionTimestamp")?
-        .as_primitive_opt::<Int64Type>()?;
-    let is_kept = |row| {
-        removes.is_null(row)
-            || times.is_null(row)
-            || !is_deleted(paths.value(row), times.value(row))
-    };
-    Some((0..removes.len()).map(is_kept).collect::<Vec<_>>().into())
+    let removes = ActionColumn::find(actions, "remove")?;
+    if removes.rows().count() == 0 {
+        return None;
+    }
+    let paths = removes.strings("path")?;
+    let times = removes.longs("deletionTimestamp")?;
+
+    let mut is_kept = vec![true; actions.num_rows()];
+    for row in removes.rows() {
+        if times.is_valid(row) && is_deleted(paths.value(row), times.value(row)) {
+            is_kept[row] = false;
+        }
+    }
+    Some(is_kept.into())
 }

@@ -1,6 +1,6 @@
-//! Durations in table properties. The kernel reads only `interval 30 days`. It ignores Spark's
-//! other spellings, or all but their first unit, and would drop the `remove` actions that keep
-//! VACUUM from deleting files early.
+//! Durations in table properties. The kernel understands only the form `interval 30 days`. Spark
+//! allows other spellings, which the kernel ignores or reads only up to their first unit. The
+//! kernel would then drop the `remove` actions that keep VACUUM from deleting files early.
 
 use std::error::Error;
 
@@ -11,6 +11,7 @@ const PROPERTIES: [&str; 2] = [
     "delta.deletedFileRetentionDuration",
     "delta.setTransactionRetentionDuration",
 ];
+/// Each unit with its length in seconds.
 const UNITS: [(&str, f64); 8] = [
     ("nanosecond", 1e-9),
     ("microsecond", 1e-6),
@@ -21,10 +22,11 @@ const UNITS: [(&str, f64); 8] = [
     ("day", 86_400.0),
     ("week", 604_800.0),
 ];
+/// The duration that stands for "unlimited".
 const CENTURY_SECONDS: f64 = 3.2e9;
 
-/// The same table, with its durations as the kernel reads them. A checkpoint copies the properties
-/// from the log, unchanged.
+/// The same snapshot, with its durations spelled so that the kernel understands them. The new
+/// spelling isn't stored, because a checkpoint copies the properties from the log.
 pub(super) fn respelled(
     snapshot: SnapshotRef,
 ) -> Result<SnapshotRef, Box<dyn Error + Send + Sync>> {
@@ -41,9 +43,10 @@ pub(super) fn respelled(
             );
             CENTURY_SECONDS
         });
-        metadata["configuration"][name] =
-            format!("interval {} seconds", seconds.min(CENTURY_SECONDS).ceil()).into();
+        let seconds = seconds.min(CENTURY_SECONDS).ceil();
+        metadata["configuration"][name] = format!("interval {seconds} seconds").into();
     }
+
     let protocol = table.protocol().clone();
     let root = snapshot.table_root().clone();
     let table = TableConfiguration::try_new(
@@ -55,6 +58,7 @@ pub(super) fn respelled(
     Ok(Snapshot::try_new(snapshot.log_segment().clone(), table)?.into())
 }
 
+/// Parses a duration in any of Spark's spellings.
 fn seconds(text: &str) -> Option<f64> {
     let text = text.to_lowercase();
     let words: Vec<_> = text

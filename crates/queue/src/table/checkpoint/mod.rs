@@ -23,7 +23,6 @@ use bytes::Bytes;
 use crate::error::CoreError;
 use crate::storage::Requests;
 
-pub(crate) use super::open::last_checkpoint;
 pub(crate) use recent_entries::RecentEntries;
 pub(crate) use write::{make_checkpoint, make_checkpoint_without};
 
@@ -53,17 +52,18 @@ impl Default for CheckpointOptions {
     }
 }
 
-/// How many GETs a checkpoint sends at once to fetch this many entries. A small one then doesn't
-/// slow down commits.
+/// How many GETs a checkpoint sends at once to fetch this many entries. A small checkpoint sends
+/// few, so that it doesn't slow down commits.
 pub(crate) fn requests_for(entries: u64) -> usize {
     (entries / 64).clamp(1, 128) as usize
 }
 
-/// The first version after `version` that gets a checkpoint; `None` if `interval` is 0. It is at
-/// least `interval` versions after the checkpoint before it, and at least a twentieth of that
-/// checkpoint's version. Each checkpoint lists every live file, so at a fixed distance the work for
-/// all checkpoints would grow with the square of the number of versions. All producers of a table
-/// come to the same versions.
+/// The first version after `version` that gets a checkpoint; `None` if `interval` is 0. All
+/// producers of a table calculate the same versions.
+///
+/// The distance between two checkpoints is at least `interval`, and at least a twentieth of the
+/// earlier checkpoint's version. Each checkpoint lists every live file, so at a fixed distance the
+/// total work would grow with the square of the number of versions.
 pub(crate) fn next_due(version: u64, interval: u64) -> Option<u64> {
     if interval == 0 {
         return None;

@@ -24,8 +24,8 @@ pub(crate) struct RecentEntries {
 struct EntryBuffer {
     entries: BTreeMap<u64, Bytes>,
     bytes: usize,
-    /// Whether a checkpoint is due at the last noted version. The entries after it are for the next
-    /// one.
+    /// Whether a checkpoint is due at the last noted version. If so, the next entry begins a new
+    /// buffer.
     is_checkpoint_due: bool,
 }
 
@@ -48,8 +48,8 @@ impl RecentEntries {
         }
         if noted.bytes + entry.len() <= MAX_BYTES {
             noted.bytes += entry.len();
-            // A copy, since the entry may be a slice of a larger buffer and would keep all of it in
-            // memory.
+            // The entry is copied, since it may be a slice of a larger buffer and would keep all of
+            // that buffer in memory.
             noted.entries.insert(version, Bytes::copy_from_slice(entry));
         }
         noted.is_checkpoint_due =
@@ -74,7 +74,9 @@ mod tests {
     fn entries_are_those_since_the_last_checkpoint_and_bounded() {
         let recent = RecentEntries::new(10);
         let note = |versions: std::ops::RangeInclusive<u64>, bytes| {
-            versions.for_each(|version| recent.note(version, &vec![0; bytes]));
+            for version in versions {
+                recent.note(version, &vec![0; bytes]);
+            }
         };
         // Another producer made the checkpoint of 10.
         note(7..=13, 1);

@@ -1,19 +1,18 @@
 //! Late entries. A writer that was frozen for longer than the log is kept may PUT a version that
-//! retention has deleted, and the store accepts it. Such an entry is no part of the table: its
-//! writer takes it back, and until then, no other writer may take it for the end of the log.
+//! retention has deleted, and the store accepts it. Such an entry is no part of the table. Its
+//! writer deletes it again, and until then no other writer may mistake it for the end of the log.
 
 use std::time::Duration;
-
-use futures::{StreamExt, stream};
 
 use crate::error::CoreError;
 use crate::log::MIN_RETENTION;
 use crate::log::lake::Lake;
-use crate::table::checkpoint::last_checkpoint;
-use crate::table::objects::delete;
+use crate::table::last_checkpoint::last_checkpoint;
+use crate::table::objects::delete_one;
 
-/// After a shorter pause, what follows the end of the log can't have been cleaned away. Half of the
-/// shortest retention leaves room for the clocks of the store's nodes.
+/// If a writer pauses for less than this, retention can't have deleted any entry that was committed
+/// meanwhile. It is only half of the shortest retention, since the clocks of the store's nodes may
+/// differ.
 pub(super) const LONG_PAUSE: Duration = Duration::from_secs(MIN_RETENTION.as_secs() / 2);
 
 /// Whether a version lies before the checkpoint that a cleaned log begins with, whether it has an
@@ -39,8 +38,7 @@ pub(crate) async fn take_back_if_late(lake: &Lake, version: u64) -> Result<(), C
     if let Some(oldest) = oldest_checkpoint_if_after(lake, version).await?
         && was_written_long_after(lake, version, oldest).await?
     {
-        let keys = stream::iter([Ok(lake.entry_key(version))]);
-        delete(lake, keys.boxed()).await?;
+        delete_one(lake, lake.entry_key(version)).await?;
     }
     Ok(())
 }

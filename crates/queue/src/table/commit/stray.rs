@@ -1,9 +1,11 @@
-//! Stray entries. No condition spans two objects, so the PUT of a frozen writer can reach the log
-//! of a new table that has replaced the writer's table. The stray entry can't replace an entry
-//! there, but it may lie beyond the end of that log, add files that were deleted, and set
-//! transaction identifiers. Its writer repairs the log. If others may have read the entry, the
-//! repair uses further commits: if the entry were deleted, its version could be committed again
-//! behind their backs.
+//! Stray entries. A PUT can't be made conditional on another object, so the PUT of a frozen writer
+//! can reach the log of a new table that has replaced the writer's table. The stray entry can't
+//! replace an entry there, but it may lie beyond the end of that log, add files that were deleted,
+//! and set transaction identifiers.
+//!
+//! The entry's writer repairs the log. If others may have read the entry, the repair uses further
+//! commits. Deleting the entry would let its version be committed again, and those readers would
+//! never notice.
 //!
 //! - If the entry is more than [`MAX_FILLED`] versions beyond the log's end, the writer deletes it.
 //! - Otherwise the writer fills any gap before the entry. It stores its own data files again if
@@ -19,15 +21,16 @@ use s3mq_clock::BootInstant;
 use s3mq_seam::random;
 use serde_json::Value;
 
-use super::{Committer, Fixed};
+use super::Committer;
 use crate::error::CoreError;
 use crate::log::entry::{Entry, LiveFile, StoredFile, Txn, commit_of_expired, commit_of_nothing};
-use crate::log::lake::Lake;
+use crate::log::lake::{Creator, Lake};
 use crate::table::access::Access;
 use crate::table::identity::has_table;
-use crate::table::objects::delete;
+use crate::table::objects::{delete, delete_one};
 use crate::table::open::protocol_and_metadata_at;
 use crate::table::ownership::is_made_by_s3mq;
+use crate::table::proposal::Fixed;
 use crate::table::transaction::{TxnProposal, last_transactions};
 
 /// The longest gap that is filled. A stray entry that is further ahead is deleted before any reader
@@ -75,9 +78,7 @@ async fn try_repair(
     let tip = last_before_gap(&before);
     let is_ours = is_made_by_s3mq(&new_lake).await?;
     if (tip.is_none() || !is_ours) && new_lake.read_entry(version - 1).await?.is_none() {
-        let keys = stream::iter([Ok(new_lake.entry_key(version))]);
-        delete(&new_lake, keys.boxed()).await?;
-        return Ok(());
+        return delete_one(&new_lake, new_lake.entry_key(version)).await;
     }
     if !is_ours {
         return Err(CoreError::ForeignTable(new_lake.describe()));
@@ -85,21 +86,19 @@ async fn try_repair(
 
     let tip = tip.unwrap_or(version - 1);
     if files.is_empty() || allows(&new_lake, tip, access).await? {
-        for file in files {
-            if let Some((body, _)) = &file.upload {
-                new_lake.write_file(&file.path, body.clone()).await?;
-            }
-        }
+        store_again(&new_lake, files).await?;
     } else {
         // Files with other columns would give rows of nulls, or stop every reader.
         delete_added_files(&new_lake, entry).await?;
     }
 
-    let first = new_lake
-        .read_entry(before.first().copied().unwrap_or(tip))
-        .await?;
-    if let Some(id) = first.and_then(|first| Entry::parse(&first).ok()?.table_id) {
-        new_lake.found_table(&id, false, tip)?;
+    // Bind the lake to the new table, so that the commits of the repair name that table.
+    let first_listed = before.first().copied().unwrap_or(tip);
+    if let Some(bytes) = new_lake.read_entry(first_listed).await?
+        && let Ok(first_entry) = Entry::parse(&bytes)
+        && let Some(id) = first_entry.table_id
+    {
+        new_lake.found_table(&id, Creator::Unknown, tip)?;
     }
 
     // Empty commits fill the gap before the stray entry.
@@ -111,6 +110,16 @@ async fn try_repair(
         committer.commit(entry.into(), commit_id).await?;
     }
     undo(&new_lake, version, entry).await
+}
+
+/// Stores this writer's own files again, since they may have been deleted with the old table.
+async fn store_again(lake: &Lake, files: &[StoredFile]) -> Result<(), CoreError> {
+    for file in files {
+        if let Some(upload) = &file.upload {
+            lake.write_file(&file.path, upload.body.clone()).await?;
+        }
+    }
+    Ok(())
 }
 
 /// The last of the consecutive versions that `versions` begins with.
@@ -153,14 +162,14 @@ async fn missing_files(lake: &Lake, actions: &[Value]) -> Result<Vec<LiveFile>, 
 
 /// Whether the table allows `access` at a version, as far as is known.
 async fn allows(lake: &Lake, version: u64, access: &Access) -> Result<bool, CoreError> {
-    let table = protocol_and_metadata_at(lake, version).await?;
-    Ok(table.is_none_or(|(protocol, metadata)| {
-        access.check_entry(Some(&protocol), Some(&metadata)).is_ok()
-    }))
+    let Some((protocol, metadata)) = protocol_and_metadata_at(lake, version).await? else {
+        return Ok(true);
+    };
+    Ok(access.check_entry(Some(&protocol), Some(&metadata)).is_ok())
 }
 
-/// Removes the files of the stray entry that are gone, and sets its transaction identifiers back: a
-/// program would take them for its progress in this table.
+/// Removes the stray entry's missing files from the table, and sets its transaction identifiers
+/// back. A program would mistake those identifiers for its progress in the new table.
 async fn undo(lake: &Lake, version: u64, entry: &Bytes) -> Result<(), CoreError> {
     let asked = BootInstant::now();
     let actions: Vec<Value> = serde_json::Deserializer::from_slice(entry)
@@ -169,16 +178,7 @@ async fn undo(lake: &Lake, version: u64, entry: &Bytes) -> Result<(), CoreError>
         .collect();
     let gone = missing_files(lake, &actions).await?;
 
-    let app_ids: Vec<_> = actions
-        .iter()
-        .filter_map(|action| Some(action["txn"]["appId"].as_str()?.to_owned()))
-        .collect();
-    let before = last_transactions(lake, version - 1, app_ids.iter().cloned().collect()).await?;
-    let mut transactions = Vec::new();
-    for app_id in app_ids {
-        let version = before.get(&app_id).copied().unwrap_or(Txn::UNSET);
-        transactions.push(Txn { version, app_id });
-    }
+    let transactions = transactions_before(lake, version, &actions).await?;
 
     let gone: Vec<_> = gone.iter().collect();
     let commit_id = random::id();
@@ -194,4 +194,26 @@ async fn undo(lake: &Lake, version: u64, entry: &Bytes) -> Result<(), CoreError>
         .commit_proposal(&mut proposal)
         .await?;
     Ok(())
+}
+
+/// The values that the transaction identifiers in `actions` had before `version`.
+async fn transactions_before(
+    lake: &Lake,
+    version: u64,
+    actions: &[Value],
+) -> Result<Vec<Txn>, CoreError> {
+    let mut app_ids = Vec::new();
+    for action in actions {
+        if let Some(app_id) = action["txn"]["appId"].as_str() {
+            app_ids.push(app_id.to_owned());
+        }
+    }
+    let earlier = last_transactions(lake, version - 1, app_ids.iter().cloned().collect()).await?;
+
+    let mut transactions = Vec::new();
+    for app_id in app_ids {
+        let version = earlier.get(&app_id).copied().unwrap_or(Txn::UNSET);
+        transactions.push(Txn { version, app_id });
+    }
+    Ok(transactions)
 }

@@ -1,8 +1,10 @@
+use super::tip::EarlierPut;
 use super::*;
-use crate::log::entry::{EndOfStream, ProducerEpoch, commit_of_end};
+use crate::log::entry::{EndOfStream, Entry, ProducerEpoch, commit_of_end};
+use crate::log::requests::Written;
 use crate::produce::options::ProducerOptions;
 use crate::produce::producer::Producer;
-use crate::storage::{Config, Store};
+use crate::storage::Store;
 use crate::table::checkpoint::make_checkpoint;
 use s3mq_server::Server;
 
@@ -12,19 +14,7 @@ async fn table() -> (Server, Lake) {
 
 async fn table_on(config: s3mq_server::Config) -> (Server, Lake) {
     let server = Server::start(config).await.unwrap();
-    let keys = server.credentials();
-    let config = Config::of_server(
-        &server.endpoint(),
-        "s3mq",
-        &keys.access_key,
-        &keys.secret_key,
-    )
-    .unwrap();
-    let lake = Lake::new(
-        &Store::connect(config).await.unwrap(),
-        "queue".parse().unwrap(),
-    )
-    .unwrap();
+    let lake = Lake::on_server(&server, "queue").await;
     // Versions 0 (the table) and 1 (an end of stream).
     Producer::open(&lake, ProducerOptions::default())
         .await
@@ -41,19 +31,13 @@ fn entry() -> (Uuid, Bytes) {
         producer: 0,
         epoch: Uuid::new_v4(),
     };
-    (
-        commit_id,
-        Bytes::from(commit_of_end(
-            commit_id,
-            EndOfStream {
-                by,
-                count: 0,
-                committed_us: None,
-                version: 0,
-            },
-            0,
-        )),
-    )
+    let end = EndOfStream {
+        by,
+        count: 0,
+        committed_us: None,
+        version: 0,
+    };
+    (commit_id, commit_of_end(commit_id, end, 0).into())
 }
 
 async fn versions(lake: &Lake) -> Vec<u64> {
@@ -293,11 +277,21 @@ async fn a_commit_that_may_have_been_cleaned_away_is_not_sent_again() {
     };
     cleaned_meanwhile(&lake).await;
     // A PUT of version 2 got no answer, so our entry may be among those that were cleaned away.
-    let unknown = committer.look_up_tip(true).await.unwrap().unwrap_err();
-    assert!(unknown.contains("may be committed"), "{unknown}");
+    let unknown = committer
+        .look_up_tip(EarlierPut::MayBeApplied)
+        .await
+        .unwrap()
+        .unwrap_err();
+    assert!(
+        unknown.to_string().contains("may be committed"),
+        "{unknown}"
+    );
     assert_eq!(versions(&lake).await, [4]);
     // Without an unanswered PUT, nothing is in doubt.
-    assert_eq!(committer.look_up_tip(false).await.unwrap(), Ok(()));
+    assert_eq!(
+        committer.look_up_tip(EarlierPut::NotApplied).await.unwrap(),
+        Ok(())
+    );
     assert_eq!(committer.next, 5);
 }
 
@@ -452,7 +446,8 @@ async fn what_a_late_answer_shows_is_as_old_as_the_question() {
     committer.catch_up().await.unwrap();
     assert!(committer.tip_seen.elapsed() >= late);
     // Checking the version before ours is slow too.
-    (committer.next, committer.stale_after) = (3, Duration::ZERO);
+    committer.next = 3;
+    committer.stale_after = Duration::ZERO;
     assert!(committer.tip_exists().await.unwrap());
     assert!(committer.tip_seen.elapsed() >= late);
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::MAX_PAUSE_AFTER_A_CONFLICT;
-use super::waiting::Listening;
+use super::waiting::PauseListener;
 use crate::log::entry::{Entry, ProducerEpoch};
 use crate::log::lake::Lake;
 
@@ -37,7 +37,7 @@ pub(super) struct Turns {
     usual_commit_time: Duration,
     /// Whether we have paused since our last commit.
     has_paused: bool,
-    listening: Listening,
+    listener: PauseListener,
 }
 
 impl Turns {
@@ -51,18 +51,18 @@ impl Turns {
             last_commit_ended: now,
             usual_commit_time: Duration::ZERO,
             has_paused: false,
-            listening: Listening::default(),
+            listener: PauseListener::default(),
         }
     }
 
     /// Notes another writer's entry.
     pub(super) fn passed(&mut self, entry: &Entry) {
-        self.listening.count_version();
+        self.listener.count_version();
         if let Some(end) = entry.end {
             self.rivals.remove(&end.by);
         } else if let Some(origin) = entry.adds.first().and_then(|add| add.origin) {
             self.rivals.insert(origin.by);
-            // A rival that got through without a pause needs none soon.
+            // If the rival has won a version although we didn't pause, our turn may stay longer.
             self.turn_length = if self.has_paused {
                 MIN_TURN
             } else {
@@ -75,7 +75,7 @@ impl Turns {
 
     /// Notes that our commit has just succeeded, and how long it `took`.
     pub(super) fn committed(&mut self, took: Duration) {
-        self.listening.count_version();
+        self.listener.count_version();
         let gap = self.last_commit_ended.elapsed().saturating_sub(took);
         if gap < 2 * took {
             self.streak = (self.streak + 1).min(MIN_STREAK);
@@ -83,7 +83,7 @@ impl Turns {
             self.streak = self.streak.saturating_sub(1);
         }
 
-        // One slow commit says little about a round trip.
+        // The estimate rises by at most a quarter, since one slow commit may be an exception.
         self.usual_commit_time = if self.usual_commit_time.is_zero() {
             took
         } else {
@@ -93,11 +93,11 @@ impl Turns {
         self.has_paused = false;
     }
 
-    /// Pauses if a writer that never gets through has asked for it.
+    /// Pauses if a writer that keeps losing has asked for it.
     pub(super) async fn give_way_if_asked(&mut self, lake: &Lake) {
         let leaves_gaps = self.streak == 0;
-        self.listening.pause_if_asked(lake).await;
-        self.listening.look_if_due(lake, leaves_gaps);
+        self.listener.pause_if_asked(lake).await;
+        self.listener.look_if_due(lake, leaves_gaps);
     }
 
     /// Whether we have committed without a break for a whole turn, while a rival may be waiting.

@@ -3,8 +3,8 @@
 //!
 //! The request is an object that says how long a pause its writer needs, since only that writer
 //! knows how far it is from the store. Each further request asks for twice as long, so that the
-//! pauses of several producers overlap in the end. The writer deletes the request as soon as it is
-//! through, which ends the pauses.
+//! pauses of several producers overlap in the end. The writer deletes the request as soon as it
+//! has committed, which ends the pauses.
 //!
 //! The request is a hint, so errors are ignored. Its key has the form of a preflight's object,
 //! which all releases know as temporary. If its writer is killed, it causes one pause at most.
@@ -22,11 +22,12 @@ use uuid::Uuid;
 use crate::log::lake::Lake;
 use crate::storage::PREFLIGHT;
 
-/// How often a waiting writer asks, and a busy producer looks.
+/// How often a waiting writer asks, and how often a busy producer checks for a request.
 const INTERVAL: Duration = Duration::from_secs(4);
+/// A writer warns after waiting for this long. A request of this age counts as abandoned.
 const WARN_AFTER: Duration = Duration::from_secs(20);
 /// A writer may lose this many races by chance, or while the store has an outage.
-const BAD_LUCK: u32 = 3;
+const TOLERATED_LOSSES: u32 = 3;
 /// The first request allows this many round trips to read the log to its end and to commit.
 const ROUND_TRIPS_TO_COMMIT: u32 = 12;
 const MIN_PAUSE: Duration = Duration::from_millis(500);
@@ -37,7 +38,7 @@ const MAX_PAUSE: Duration = Duration::from_secs(8);
 const MAX_FUTILE_PAUSES: u32 = 2;
 const RARE_INTERVAL: Duration = Duration::from_secs(300);
 /// How often a pausing producer looks whether the request is withdrawn.
-const POLL: Duration = Duration::from_millis(100);
+const WITHDRAWAL_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// With fewer versions a second, even a distant writer soon finds a gap between two of them.
 const CROWDED_VERSIONS_PER_SECOND: f64 = 2.5;
 
@@ -55,11 +56,12 @@ fn key(lake: &Lake) -> Path {
         .join(&Uuid::nil().to_string())
 }
 
-/// The side of the writer that waits, from when it begins until it is through.
+/// Asks for pauses on behalf of a waiting writer, during one commit or one read of the log.
 #[derive(Debug)]
 pub(super) struct Asking {
     began: BootInstant,
     lost_races: u32,
+    /// When the last request was stored.
     asked: Option<BootInstant>,
     /// The pause that was last asked for.
     pause: Duration,
@@ -81,7 +83,8 @@ impl Asking {
     /// `round_trip`. Asks for a pause if that has gone on for long.
     pub(super) async fn lost(&mut self, lake: &Lake, round_trip: Duration) {
         self.lost_races += 1;
-        if self.lost_races <= BAD_LUCK || self.asked.unwrap_or(self.began).elapsed() < INTERVAL {
+        let waiting_since = self.asked.unwrap_or(self.began);
+        if self.lost_races <= TOLERATED_LOSSES || waiting_since.elapsed() < INTERVAL {
             return;
         }
         if self.asked.is_some() && self.began.elapsed() > WARN_AFTER && !self.has_warned {
@@ -114,14 +117,15 @@ impl Asking {
     }
 }
 
-/// The side of the busy producer.
+/// Checks for requests on behalf of a busy producer, and grants them.
 #[derive(Debug, Default)]
-pub(super) struct Listening {
+pub(super) struct PauseListener {
     /// When the present interval began.
     began: Option<BootInstant>,
     /// How many versions anyone has committed in the present interval.
     versions: u32,
-    look: JoinSet<Option<StoredRequest>>,
+    /// The GET of the request that runs in the background, if there is one.
+    lookup: JoinSet<Option<StoredRequest>>,
     /// The ETag of the last request that was granted.
     granted: Option<String>,
     /// How many of the longest pauses have run out since a request was last seen to be gone.
@@ -135,7 +139,7 @@ struct StoredRequest {
     pause: Duration,
 }
 
-impl Listening {
+impl PauseListener {
     pub(super) fn count_version(&mut self) {
         self.versions = self.versions.saturating_add(1);
     }
@@ -149,20 +153,20 @@ impl Listening {
         } else {
             RARE_INTERVAL
         };
-        if elapsed < interval || !self.look.is_empty() {
+        if elapsed < interval || !self.lookup.is_empty() {
             return;
         }
         let versions_per_second = f64::from(self.versions) / elapsed.as_secs_f64();
         self.began = Some(BootInstant::now());
         self.versions = 0;
         if !leaves_gaps || versions_per_second >= CROWDED_VERSIONS_PER_SECOND {
-            self.look.spawn(find_request(lake.clone()));
+            self.lookup.spawn(find_request(lake.clone()));
         }
     }
 
-    /// Pauses if the last look has found a new request.
+    /// Pauses if the last lookup has found a new request.
     pub(super) async fn pause_if_asked(&mut self, lake: &Lake) {
-        let Some(Ok(found)) = self.look.try_join_next() else {
+        let Some(Ok(found)) = self.lookup.try_join_next() else {
             return;
         };
         let Some(request) = found else {
@@ -206,6 +210,6 @@ async fn find_request(lake: Lake) -> Option<StoredRequest> {
 /// Waits until the request is gone.
 async fn withdrawn(lake: &Lake) {
     while find_request(lake.clone()).await.is_some() {
-        sleep(POLL).await;
+        sleep(WITHDRAWAL_POLL_INTERVAL).await;
     }
 }

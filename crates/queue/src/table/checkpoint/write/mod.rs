@@ -20,19 +20,27 @@ use tokio::sync::{mpsc, oneshot};
 use super::data_files::{Base, EntriesRead};
 use super::deleted_files::{IsDeleted, leave_out};
 use super::durations::respelled;
-use super::{CheckpointAnswer, CheckpointOptions, last_checkpoint};
+use super::{CheckpointAnswer, CheckpointOptions};
 use crate::error::CoreError;
 use crate::log::file_names::checkpoint_name;
 use crate::log::kernel::engine;
 use crate::log::lake::Lake;
 use crate::storage::{ObservedReads, Requests};
+use crate::table::last_checkpoint::{LAST_CHECKPOINT, last_checkpoint};
 use crate::table::objects::delete;
-use crate::table::open::{LAST_CHECKPOINT, protocol_and_metadata, snapshot};
-use crate::table::ownership::check_writable;
+use crate::table::open::{protocol_and_metadata, snapshot};
+use crate::table::ownership::{IfForeign, check_writable};
 
-/// The nice value of a checkpoint's threads, lower in priority than those that commit: on a busy
-/// machine a checkpoint waits, not a commit.
+/// The nice value of a checkpoint's threads. Their priority is lower than that of the threads that
+/// commit, so that on a busy machine the checkpoint waits and the commits don't.
 const NICE: i32 = 10;
+
+/// The checkpoint that is to be made.
+struct Job {
+    version: u64,
+    options: CheckpointOptions,
+    is_deleted: IsDeleted,
+}
 
 /// Makes the checkpoint of an existing version, on a thread, a runtime and connections of its own,
 /// which end with it.
@@ -41,16 +49,17 @@ pub(crate) fn make_checkpoint(
     version: u64,
     options: CheckpointOptions,
 ) -> BoxFuture<'_, CheckpointAnswer> {
+    let nothing_is_deleted: IsDeleted = Box::new(|_, _| false);
     Box::pin(make_checkpoint_without(
         lake,
         version,
         options,
-        Box::new(|_, _| false),
+        nothing_is_deleted,
     ))
 }
 
-/// Makes a checkpoint that leaves out the removed files that are deleted. An existing checkpoint
-/// stays as it is.
+/// Makes a checkpoint that leaves out the `remove` actions of files that are already deleted. An
+/// existing checkpoint stays as it is.
 pub(crate) async fn make_checkpoint_without(
     lake: &Lake,
     version: u64,
@@ -59,13 +68,12 @@ pub(crate) async fn make_checkpoint_without(
 ) -> CheckpointAnswer {
     let (done, answer) = oneshot::channel();
     let is_beside_commits = options.requests_at_once <= 1;
-    let work = Box::pin(connect_and_write(
-        lake.clone(),
+    let job = Job {
         version,
         options,
         is_deleted,
-        done,
-    ));
+    };
+    let work = Box::pin(write_and_answer(lake.clone(), job, done));
     if s3mq_seam::is_simulated() {
         tokio::spawn(work);
     } else if let Err(error) = on_own_runtime(work, is_beside_commits).await {
@@ -93,17 +101,19 @@ async fn on_own_runtime(work: BoxFuture<'static, ()>, is_beside_commits: bool) -
             }
             // The kernel blocks the thread that calls it while the workers send its requests.
             let workers = if is_beside_commits { 1 } else { 2 };
-            match tokio::runtime::Builder::new_multi_thread()
+            let runtime = tokio::runtime::Builder::new_multi_thread()
                 .worker_threads(workers)
                 .enable_all()
-                .build()
-            {
+                .build();
+            match runtime {
                 Ok(runtime) => {
                     drop(fail);
                     runtime.block_on(work);
                     runtime.shutdown_background();
                 }
-                Err(error) => drop(fail.send(error)),
+                Err(error) => {
+                    let _ = fail.send(error);
+                }
             }
         })?;
     match failure.await {
@@ -113,40 +123,44 @@ async fn on_own_runtime(work: BoxFuture<'static, ()>, is_beside_commits: bool) -
     }
 }
 
-async fn connect_and_write(
-    lake: Lake,
-    version: u64,
-    options: CheckpointOptions,
-    is_deleted: IsDeleted,
-    done: oneshot::Sender<CheckpointAnswer>,
-) {
-    let entries = Arc::new(EntriesRead::default());
-    let reads = ObservedReads::new(options.requests_at_once.max(1), entries.clone());
-    // Closed when the last call into the kernel has returned.
-    let (call, mut calls) = mpsc::channel::<()>(1);
-    let made = async move {
-        let store = lake.store().connect_observed(reads.clone()).await;
-        let store = store.map_err(|error| failed(error.to_string()))?;
-        let made = match Lake::new(&store, lake.prefix().clone()) {
-            Ok(own) => store
-                .unless_full(write(
-                    own, reads, entries, version, options, is_deleted, call,
-                ))
-                .await
-                .unwrap_or_else(|| {
-                    lake.store().note_full();
-                    Err(CoreError::Checkpoint(
-                        "the store has no room for it".to_owned(),
-                    ))
-                }),
-            Err(error) => Err(error),
-        };
-        Ok((store.requests(), made))
-    };
-    let _ = done.send(made.await.unwrap_or_else(|failure| failure));
+/// Makes the checkpoint, sends the result to `done`, and waits until the kernel has returned.
+async fn write_and_answer(lake: Lake, job: Job, done: oneshot::Sender<CheckpointAnswer>) {
+    // Nothing is sent on this channel. It closes when the call into the kernel has returned.
+    let (kernel_guard, mut kernel_returned) = mpsc::channel::<()>(1);
+    let answer = connect_and_write(lake, job, kernel_guard).await;
+    let _ = done.send(answer);
+
     // A kernel call that was given up still waits for its request, and would panic if the runtime
     // were gone.
-    calls.recv().await;
+    kernel_returned.recv().await;
+}
+
+/// Makes the checkpoint on new connections, whose reads are observed to count the data files.
+async fn connect_and_write(
+    lake: Lake,
+    job: Job,
+    kernel_guard: mpsc::Sender<()>,
+) -> CheckpointAnswer {
+    let entries = Arc::new(EntriesRead::default());
+    let reads = ObservedReads::new(job.options.requests_at_once.max(1), entries.clone());
+    let store = match lake.store().connect_observed(reads.clone()).await {
+        Ok(store) => store,
+        Err(error) => return failed(error.to_string()),
+    };
+    let observed_lake = match Lake::new(&store, lake.prefix().clone()) {
+        Ok(observed_lake) => observed_lake,
+        Err(error) => return (store.requests(), Err(error)),
+    };
+
+    let written = store
+        .unless_full(write(observed_lake, reads, entries, job, kernel_guard))
+        .await;
+    let Some(result) = written else {
+        lake.store().note_full();
+        let error = CoreError::Checkpoint("the store has no room for it".to_owned());
+        return (store.requests(), Err(error));
+    };
+    (store.requests(), result)
 }
 
 /// Lets the kernel write the checkpoint. Gives up if the store answers nothing for the stall
@@ -155,50 +169,73 @@ async fn write(
     lake: Lake,
     reads: ObservedReads,
     entries: Arc<EntriesRead>,
-    version: u64,
-    options: CheckpointOptions,
-    is_deleted: IsDeleted,
-    call: mpsc::Sender<()>,
+    job: Job,
+    kernel_guard: mpsc::Sender<()>,
 ) -> Result<(), CoreError> {
-    // The table may have been replaced since these entries were noted. Then the first of them
-    // differs from the store's, and none is used.
-    if let Some((&first, entry)) = options.entries.first_key_value()
-        && lake.read_entry(first).await?.as_ref() == Some(entry)
-    {
-        reads.prefill(
-            options
-                .entries
-                .iter()
-                .map(|(version, entry)| (lake.entry_key(*version), entry.clone())),
-        );
-    }
-    let entry = lake.head(&lake.entry_key(version)).await?;
-    let what = || format!("the checkpoint of version {version} of {}", lake.describe());
-    let place = lake.clone();
-    let written = spawn_blocking(move || {
-        let written = write_with_kernel(&place, &entries, version, options, is_deleted);
-        drop(call);
+    let version = job.version;
+    prefill_known_entries(&lake, &reads, &job.options).await?;
+    let entry_before = lake.head(&lake.entry_key(version)).await?;
+
+    let task_lake = lake.clone();
+    let task = spawn_blocking(move || {
+        let written = write_with_kernel(&task_lake, &entries, job);
+        drop(kernel_guard);
         written
     });
-    let written = lake.store().unless_stalled(what, written).await;
-    let written = written.map_err(|outage| lake.stalled(what(), outage))?;
-    let Err(error) = written? else {
-        return take_back_if_stray(&lake, version, entry).await;
-    };
-    match error.downcast::<CoreError>() {
-        Ok(error) => Err(*error),
-        Err(error) => match lake.failed(what(), &*error) {
-            CoreError::Request { detail, .. } => Err(CoreError::Checkpoint(
-                why_absent(&lake, version).await.unwrap_or(detail),
-            )),
-            error => Err(error),
-        },
+    let what = || format!("the checkpoint of version {version} of {}", lake.describe());
+    let joined = lake
+        .store()
+        .unless_stalled(what, task)
+        .await
+        .map_err(|outage| lake.stalled(what(), outage))?;
+
+    match joined? {
+        Ok(()) => take_back_if_stray(&lake, version, entry_before).await,
+        Err(error) => Err(explain_failure(&lake, version, what(), error).await),
     }
 }
 
-/// Deletes the checkpoint if its version is no longer `entry`. While this process was suspended,
-/// another table may have taken the place of the original, and readers of the new table would take
-/// the checkpoint for its state.
+/// Hands the entries that the producer already knows to `reads`, so that they aren't fetched.
+async fn prefill_known_entries(
+    lake: &Lake,
+    reads: &ObservedReads,
+    options: &CheckpointOptions,
+) -> Result<(), CoreError> {
+    let Some((&first_version, first_entry)) = options.entries.first_key_value() else {
+        return Ok(());
+    };
+    // The table may have been replaced since the entries were noted. Then the first of them differs
+    // from the store's, and none is used.
+    if lake.read_entry(first_version).await?.as_ref() != Some(first_entry) {
+        return Ok(());
+    }
+
+    let objects = options
+        .entries
+        .iter()
+        .map(|(version, entry)| (lake.entry_key(*version), entry.clone()));
+    reads.prefill(objects);
+    Ok(())
+}
+
+/// Converts an error of [`write_with_kernel`] to an error of the queue.
+async fn explain_failure(lake: &Lake, version: u64, what: String, error: AnyError) -> CoreError {
+    let kernel_error = match error.downcast::<CoreError>() {
+        Ok(error) => return *error,
+        Err(kernel_error) => kernel_error,
+    };
+    match lake.failed(what, &*kernel_error) {
+        CoreError::Request { detail, .. } => {
+            let reason = why_absent(lake, version).await.unwrap_or(detail);
+            CoreError::Checkpoint(reason)
+        }
+        error => error,
+    }
+}
+
+/// Deletes the checkpoint if the log entry of its version is no longer the object `entry`. While
+/// this process was suspended, another table may have replaced the original. Readers of the new
+/// table would mistake the checkpoint for that table's state.
 async fn take_back_if_stray(
     lake: &Lake,
     version: u64,
@@ -224,21 +261,15 @@ type AnyError = Box<dyn Error + Send + Sync>;
 /// Writes the checkpoint with delta-rs's kernel. Blocks the thread. Unlike delta-rs's
 /// `create_checkpoint`, it checks whether the table may be written to, counts the data files, and
 /// doesn't load the table to find out its version.
-fn write_with_kernel(
-    lake: &Lake,
-    entries: &Arc<EntriesRead>,
-    version: u64,
-    options: CheckpointOptions,
-    is_deleted: IsDeleted,
-) -> Result<(), AnyError> {
-    let snapshot = snapshot(lake, Some(version))?;
+fn write_with_kernel(lake: &Lake, entries: &Arc<EntriesRead>, job: Job) -> Result<(), AnyError> {
+    let snapshot = snapshot(lake, Some(job.version))?;
     let (protocol, metadata) = protocol_and_metadata(&snapshot)?;
-    let writable = check_writable(lake, &protocol, &metadata, options.append_to_existing);
-    block_on(writable)?;
-    if snapshot.log_segment().checkpoint_version == Some(version) {
+    let if_foreign = IfForeign::append_if(job.options.append_to_existing);
+    block_on(check_writable(lake, &protocol, &metadata, if_foreign))?;
+    if snapshot.log_segment().checkpoint_version == Some(job.version) {
         return Ok(());
     }
-    write_counted(lake, &engine(lake), snapshot, entries, is_deleted)
+    write_counted(lake, &engine(lake), snapshot, entries, job.is_deleted)
 }
 
 /// Writes the checkpoint of a snapshot, unless it would have more or fewer data files than the
@@ -267,25 +298,13 @@ fn write_counted(
         parquet.write(&batch)?;
     }
 
-    let refused =
-        |detail: String| lake.cannot("checkpoint", format!("{detail}; nothing was written"));
-    let expected = entries
-        .data_files(&base, version)
-        .map_err(|detail| refused(format!("its data files can't be counted: {detail}")))?;
     let files = counted.add_actions_count();
-    if files != expected as i64 {
-        return Err(refused(format!(
-            "it would have {files} of the table's {expected} data files"
-        ))
-        .into());
-    }
+    check_file_count(lake, entries, &base, version, files)?;
 
     let body = file.ok_or("the table has no actions")?.into_inner()?;
     let size_bytes = body.len() as u64;
-    block_on(lake.write_file(
-        &format!("_delta_log/{}", checkpoint_name(version)),
-        body.into(),
-    ))?;
+    let name = format!("_delta_log/{}", checkpoint_name(version));
+    block_on(lake.write_file(&name, body.into()))?;
     let counted = Arc::into_inner(counted)
         .ok_or_else(|| delta_kernel::Error::generic("the checkpoint's data is still being read"))?;
 
@@ -302,17 +321,30 @@ fn write_counted(
     });
     block_on(async {
         if last_checkpoint(lake).await? <= Some(version) {
-            lake.write_file(
-                &format!("_delta_log/{LAST_CHECKPOINT}"),
-                hint.to_string().into(),
-            )
-            .await?;
+            let name = format!("_delta_log/{LAST_CHECKPOINT}");
+            lake.write_file(&name, hint.to_string().into()).await?;
         }
         Ok(())
     })
 }
 
-/// A compressed file for actions like these. The kernel's own writer can't compress.
+/// Fails unless the table has exactly `files` data files at `version`, by our own count.
+fn check_file_count(
+    lake: &Lake,
+    entries: &EntriesRead,
+    base: &Base,
+    version: u64,
+    files: i64,
+) -> Result<(), CoreError> {
+    let problem = match entries.data_files(base, version) {
+        Ok(expected) if files == expected as i64 => return Ok(()),
+        Ok(expected) => format!("it would have {files} of the table's {expected} data files"),
+        Err(error) => format!("its data files can't be counted: {error}"),
+    };
+    Err(lake.cannot("checkpoint", format!("{problem}; nothing was written")))
+}
+
+/// A writer of a compressed file with the schema of `actions`. The kernel's writer can't compress.
 fn new_file(actions: &RecordBatch) -> parquet::errors::Result<ArrowWriter<Vec<u8>>> {
     let properties = WriterProperties::builder()
         .set_compression(Compression::ZSTD(Default::default()))

@@ -11,7 +11,7 @@ use crate::produce::notice::CheckpointOutcome;
 use crate::produce::options::ProducerOptions;
 use crate::produce::preload::{Writers, preload};
 use crate::produce::producer::Producer;
-use crate::storage::{Config, Purpose, Store};
+use crate::storage::Purpose;
 use crate::{Batch, Notice, PreloadOptions};
 use s3mq_clock::Anchor;
 use s3mq_server::Server;
@@ -21,50 +21,24 @@ async fn lake() -> (Server, Lake) {
     let server = Server::start(s3mq_server::Config::in_memory("s3mq"))
         .await
         .unwrap();
-    let keys = server.credentials();
-    let config = Config::of_server(
-        &server.endpoint(),
-        "s3mq",
-        &keys.access_key,
-        &keys.secret_key,
-    )
-    .unwrap();
-    let lake = Lake::new(
-        &Store::connect(config).await.unwrap(),
-        "table".parse().unwrap(),
-    )
-    .unwrap();
+    let lake = Lake::on_server(&server, "table").await;
     (server, lake)
 }
 
-/// A table of a writer that has `v2Checkpoint`: a checkpoint of version 10 with its ten data files
-/// in a sidecar, of which the hint's schema knows nothing, four files after it, and no entry before
-/// it.
+/// A table with the feature `v2Checkpoint` and 14 data files. Its log begins with a checkpoint of
+/// version 10, which has ten of the files in a sidecar. The schema in `_last_checkpoint` doesn't
+/// mention sidecars.
 async fn table_with_a_sidecar() -> (Server, Lake) {
     let (server, lake) = lake().await;
-    let column = |name: &str, kind: &str| json!({ "name": name, "type": kind, "nullable": true, "metadata": {} });
-    let columns = [
-        column("data", "binary"),
-        column("producer", "integer"),
-        column("seq", "long"),
-    ];
-    let first = [
-        json!({ "commitInfo": { "timestamp": 0, "operation": "CREATE TABLE" } }),
-        json!({ "protocol": { "minReaderVersion": 3, "minWriterVersion": 7,
-                "readerFeatures": ["v2Checkpoint"], "writerFeatures": ["v2Checkpoint", "appendOnly"] } }),
-        json!({ "metaData": { "id": "3f0e9a52-8c1e-4a57-9d3c-0b7a3f0e9a52", "partitionColumns": [], "configuration": {},
-                "format": { "provider": "parquet", "options": {} },
-                "schemaString": json!({ "type": "struct", "fields": columns }).to_string() } }),
-    ];
-    put(
-        &lake,
-        &entry(0),
-        first.map(|line| line.to_string()).join("\n"),
-    )
-    .await;
+    put(&lake, &entry(0), first_entry_with_v2_checkpoints()).await;
     for version in 1..=14 {
-        let add = json!({ "add": { "path": format!("f{version}.parquet"), "partitionValues": {}, "size": 1,
-                "modificationTime": 0, "dataChange": true } });
+        let add = json!({ "add": {
+            "path": format!("f{version}.parquet"),
+            "partitionValues": {},
+            "size": 1,
+            "modificationTime": 0,
+            "dataChange": true,
+        }});
         put(&lake, &entry(version), add.to_string()).await;
     }
     let place = lake.clone();
@@ -80,21 +54,41 @@ async fn table_with_a_sidecar() -> (Server, Lake) {
             .unwrap();
     });
     checkpoint.await.unwrap();
-    let actions = |names: [&str; 3]| {
-        let fields: Vec<_> = names
-            .iter()
-            .map(|name| {
-                json!({ "name": name, "nullable": true, "metadata": {},
-                    "type": { "type": "struct", "fields": [] } })
-            })
-            .collect();
-        json!({ "type": "struct", "fields": fields })
-    };
-    let hint =
-        json!({ "version": 10, "size": 4, "checkpointSchema": actions(["txn", "add", "remove"]) });
+
+    let empty_struct = json!({ "type": "struct", "fields": [] });
+    let fields = ["txn", "add", "remove"].map(|name| column(name, empty_struct.clone()));
+    let schema = json!({ "type": "struct", "fields": fields });
+    let hint = json!({ "version": 10, "size": 4, "checkpointSchema": schema });
     put(&lake, "_delta_log/_last_checkpoint", hint.to_string()).await;
     clean(&lake, 10).await;
     (server, lake)
+}
+
+fn column(name: &str, data_type: serde_json::Value) -> serde_json::Value {
+    json!({ "name": name, "type": data_type, "nullable": true, "metadata": {} })
+}
+
+fn first_entry_with_v2_checkpoints() -> String {
+    let columns = [
+        column("data", json!("binary")),
+        column("producer", json!("integer")),
+        column("seq", json!("long")),
+    ];
+    let info = json!({ "commitInfo": { "timestamp": 0, "operation": "CREATE TABLE" } });
+    let protocol = json!({ "protocol": {
+        "minReaderVersion": 3,
+        "minWriterVersion": 7,
+        "readerFeatures": ["v2Checkpoint"],
+        "writerFeatures": ["v2Checkpoint", "appendOnly"],
+    }});
+    let metadata = json!({ "metaData": {
+        "id": "3f0e9a52-8c1e-4a57-9d3c-0b7a3f0e9a52",
+        "partitionColumns": [],
+        "configuration": {},
+        "format": { "provider": "parquet", "options": {} },
+        "schemaString": json!({ "type": "struct", "fields": columns }).to_string(),
+    }});
+    format!("{info}\n{protocol}\n{metadata}")
 }
 
 /// A table of ours with a data file in each of the versions 1 to 8. Its last checkpoint, of version
@@ -102,7 +96,7 @@ async fn table_with_a_sidecar() -> (Server, Lake) {
 /// version 4. Otherwise it has all entries and no other checkpoint.
 async fn table_with_half_a_checkpoint(is_cleaned: bool) -> (Server, Lake) {
     let (server, lake) = lake().await;
-    age(&lake, 8).await;
+    add_versions(&lake, 8).await;
     if is_cleaned {
         make_checkpoint(&lake, 4, CheckpointOptions::default())
             .await
@@ -125,7 +119,7 @@ async fn table_with_half_a_checkpoint(is_cleaned: bool) -> (Server, Lake) {
 }
 
 /// Adds versions of one data file each, and no checkpoint.
-async fn age(lake: &Lake, versions: u64) {
+async fn add_versions(lake: &Lake, versions: u64) {
     let options = PreloadOptions {
         versions,
         checkpoint_interval: 0,
@@ -220,7 +214,7 @@ async fn a_checkpoint_that_would_lack_files_does_not_appear() {
 #[s3mq_testkit::test]
 async fn a_checkpoint_fetches_each_entry_once() {
     let (_server, lake) = lake().await;
-    age(&lake, 30).await;
+    add_versions(&lake, 30).await;
     let fetched = async |version| {
         let (requests, made) = make_checkpoint(&lake, version, CheckpointOptions::default()).await;
         made.unwrap();
@@ -232,7 +226,7 @@ async fn a_checkpoint_fetches_each_entry_once() {
 #[s3mq_testkit::test]
 async fn entries_that_are_known_are_not_fetched_unless_the_log_is_another() {
     let (_server, lake) = lake().await;
-    age(&lake, 30).await;
+    add_versions(&lake, 30).await;
     let mut entries = BTreeMap::new();
     for version in 11..=20 {
         entries.insert(version, lake.read_entry(version).await.unwrap().unwrap());

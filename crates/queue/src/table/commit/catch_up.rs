@@ -1,0 +1,215 @@
+//! How a committer reads the entries of other writers, up to the first version that is free.
+
+use bytes::Bytes;
+use futures::{StreamExt, TryStreamExt, stream};
+use s3mq_clock::BootInstant;
+
+use super::tip::EarlierPut;
+use super::waiting::Asking;
+use super::{Committer, Found, MAX_READS_AT_ONCE};
+use crate::error::CoreError;
+use crate::log::backlog::Backlog;
+use crate::log::entries::Entries;
+use crate::log::entry::Entry;
+use crate::table::identity::check_entry;
+use crate::table::open::open;
+use crate::table::proposal::{Fixed, Proposal};
+
+/// A producer that reads this many versions in a row has a backlog, and isn't just competing with
+/// other producers.
+const BACKLOG_VERSIONS: u64 = 64;
+
+impl Committer {
+    /// Reads what others have committed, so that the next PUT is for a version that is free as far
+    /// as is known.
+    ///
+    /// # Errors
+    /// The errors of [`Committer::commit`], which would fail in the same way.
+    pub(crate) async fn catch_up(&mut self) -> Result<(), CoreError> {
+        // Only the expected entries are requested at first, so that the GET of the free version
+        // comes last. The later that GET is, the less time others have to take the version.
+        let at_once = self.expected_entries().max(1);
+        self.read_without_commit(&mut Fixed::default(), at_once)
+            .await?;
+        Ok(())
+    }
+
+    /// Like [`Committer::catch_up`] after a pause of any length, in which the log may have been
+    /// cleaned.
+    pub(crate) async fn find_tip(&mut self) -> Result<u64, CoreError> {
+        if !self.tip_exists().await? {
+            // No PUT is pending, so no commit can be in doubt.
+            let _ = self.look_up_tip(EarlierPut::NotApplied).await?;
+        }
+        self.catch_up().await?;
+        Ok(self.tip())
+    }
+
+    /// Reads the log from `next` on, up to the first version that is ours or doesn't exist, which
+    /// becomes `next`.
+    pub(crate) async fn read_to_tip<P: Proposal>(
+        &mut self,
+        proposal: &mut P,
+    ) -> Result<Found, P::Error> {
+        self.read_without_commit(proposal, self.expected_entries() + 1)
+            .await
+    }
+
+    /// Reads the log outside of a commit, and withdraws any request for a pause afterwards.
+    async fn read_without_commit<P: Proposal>(
+        &mut self,
+        proposal: &mut P,
+        first_at_once: u64,
+    ) -> Result<Found, P::Error> {
+        let mut asking = Asking::begin();
+        let found = self
+            .read_from_next(proposal, first_at_once, &mut asking)
+            .await;
+        asking.end(&self.lake).await;
+        found
+    }
+
+    /// How many unread entries others have probably committed since our last commit.
+    pub(super) fn expected_entries(&self) -> u64 {
+        (self.mean_rival_versions - f64::from(self.rival_versions))
+            .max(0.0)
+            .round() as u64
+    }
+
+    /// Reads the log from `next` on, up to the first version that is ours or doesn't exist.
+    ///
+    /// The first round requests `first_at_once` entries. Each GET beyond the end of the log is paid
+    /// for, so the following rounds request one entry, then two, then four, and so on.
+    pub(super) async fn read_from_next<P: Proposal>(
+        &mut self,
+        proposal: &mut P,
+        first_at_once: u64,
+        asking: &mut Asking,
+    ) -> Result<Found, P::Error> {
+        let mut at_once = first_at_once.min(MAX_READS_AT_ONCE);
+        let mut next_at_once = 1;
+        let mut backlog_begins_at = self.next + BACKLOG_VERSIONS;
+        loop {
+            if self.next >= backlog_begins_at {
+                let mut backlog = Backlog::from(&self.lake, self.next);
+                while let Some((bytes, asked)) = backlog.next().await? {
+                    if let Some(found) = self.pass(&bytes, asked, proposal).await? {
+                        return Ok(found);
+                    }
+                }
+                backlog_begins_at = self.next + BACKLOG_VERSIONS;
+            }
+            let asked = BootInstant::now();
+            let lake = self.lake.clone();
+            let entries = stream::iter(self.next..self.next + at_once)
+                .map(|version| lake.poll_entry(version));
+            let mut entries = entries.buffered(at_once as usize);
+            // The remaining GETs are cancelled on return, and their errors ignored.
+            while let Some(polled) = entries.try_next().await? {
+                // The entry may be missing even after a PUT was answered with "exists", because a
+                // store may answer 409 without having an object.
+                let Some(bytes) = polled.bytes else {
+                    return Ok(Found::Nothing);
+                };
+                if let Some(found) = self.pass(&bytes, asked, proposal).await? {
+                    return Ok(found);
+                }
+            }
+            if at_once == MAX_READS_AT_ONCE {
+                // The log may grow faster than a distant writer can read it.
+                Box::pin(asking.lost(&self.lake, asked.elapsed())).await;
+            }
+            at_once = next_at_once;
+            next_at_once = (next_at_once * 2).min(MAX_READS_AT_ONCE);
+        }
+    }
+
+    /// Moves past the entry of `next`, which a GET sent at `asked` has found. Returns `Some`
+    /// without moving if the reading ends here, because the entry is ours or may be late.
+    async fn pass<P: Proposal>(
+        &mut self,
+        bytes: &Bytes,
+        asked: BootInstant,
+        proposal: &mut P,
+    ) -> Result<Option<Found>, P::Error> {
+        let version = self.next;
+        let entry = Entry::parse_version(version, bytes)?;
+        if entry.commit_id == Some(proposal.commit_id()) {
+            return Ok(Some(Found::Ours));
+        }
+        check_entry(&self.lake, &entry).await?;
+        if self.may_be_late(version).await? {
+            return Ok(Some(Found::Nothing));
+        }
+        self.check_access(version, &entry).await?;
+
+        if let Some(metadata) = &entry.metadata {
+            self.lake.found_metadata(version, metadata);
+        }
+        if let Some(recent) = &self.recent_entries {
+            recent.note(version, bytes);
+        }
+        self.next = version + 1;
+        self.saw_entry(asked);
+        self.rival_versions += 1;
+        self.turns.passed(&entry);
+        proposal.passed(version, &entry)?;
+        Ok(None)
+    }
+
+    /// Fails if another writer's entry changes the table so that our commits aren't allowed.
+    async fn check_access(&self, version: u64, entry: &Entry) -> Result<(), CoreError> {
+        self.access
+            .check(&self.lake, entry.protocol.as_ref(), None)?;
+        if let Some(protocol) = &entry.protocol
+            && let Some(metadata) = &entry.metadata
+        {
+            // Our files may have columns that were added after this version, so they are checked
+            // against the latest schema that is known.
+            let known = self.lake.known_metadata();
+            let metadata = match &known {
+                Some(known) if known.version > version => &known.metadata,
+                _ => metadata,
+            };
+            self.access
+                .check(&self.lake, Some(protocol), Some(metadata))?;
+        } else if entry.protocol.is_some() || entry.metadata.is_some() {
+            // The entry has only one of the two, but the check needs both: whether a property
+            // counts depends on the protocol.
+            let opened = open(&self.lake).await?;
+            self.access
+                .check(&self.lake, Some(&opened.protocol), Some(&opened.metadata))?;
+        }
+        Ok(())
+    }
+
+    /// Tells the proposal about the versions `first..next`, of which a cleanup has deleted some.
+    ///
+    /// Another producer may have committed our files in one of the remaining versions. It does so
+    /// within a few versions or never, so at most the last few are read.
+    pub(super) async fn pass_remaining<P: Proposal>(
+        &self,
+        first: u64,
+        proposal: &mut P,
+    ) -> Result<(), P::Error> {
+        let first = first.max(self.next.saturating_sub(MAX_READS_AT_ONCE));
+        let mut entries = Entries::new(&self.lake, first..self.next);
+        let mut remaining = Vec::new();
+        while let Some(read) = entries.next().await? {
+            match read.parse()? {
+                None => remaining.clear(),
+                Some(entry) => remaining.push((read.version, entry)),
+            }
+        }
+
+        let first_remaining = match remaining.first() {
+            Some((version, _)) => *version,
+            None => self.next,
+        };
+        proposal.skipped(first_remaining)?;
+        for (version, entry) in &remaining {
+            proposal.passed(*version, entry)?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,310 @@
+//! The attempts of one commit: PUT the next version, find out who has won it, and try again.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use s3mq_clock::BootInstant;
+
+use super::late::{is_cleaned, take_back_if_late};
+use super::tip::EarlierPut;
+use super::waiting::Asking;
+use super::{
+    Committed, Committer, FIRST_PAUSE, Found, MAX_PAUSE_AFTER_A_CONFLICT, MAX_READS_AT_ONCE, stray,
+};
+use crate::error::CoreError;
+use crate::log::data_files::{restrict_stats, store_again_if_old};
+use crate::log::entry::naming_table;
+use crate::log::requests::Written;
+use crate::storage::{Backoff, MAX_BACKOFF};
+use crate::table::proposal::Proposal;
+
+/// The weight of the latest count in the moving average `mean_rival_versions`.
+const LATEST_COUNT_WEIGHT: f64 = 0.25;
+
+/// A commit fails after this many refusals in a row, even if other writers have won each version.
+///
+/// Such a refusal may have been a conflict, but the other writer may also have taken the version
+/// afterwards. Only the refusal of a version that stays free would settle the question, and no
+/// version stays free while others keep committing.
+const MAX_REFUSALS: u32 = 5;
+
+/// What has happened in the attempts of one commit so far.
+struct Attempts {
+    start: BootInstant,
+    /// The number of PUTs beyond the first.
+    retries: u32,
+    earlier_put: EarlierPut,
+    refusals_in_a_row: u32,
+}
+
+/// A PUT of an entry that the store has answered.
+struct AnsweredPut {
+    entry: Bytes,
+    written: Written,
+    round_trip: Duration,
+}
+
+/// What became of an attempt.
+enum Outcome {
+    /// The log has our entry.
+    Won,
+    /// Another writer has the version.
+    Lost,
+    /// The store says that the version exists, but its entry can't be read yet. It may be ours.
+    Unreadable,
+}
+
+impl Committer {
+    /// Tries version after version until the proposal is committed.
+    pub(super) async fn compete<P: Proposal>(
+        &mut self,
+        proposal: &mut P,
+        asking: &mut Asking,
+    ) -> Result<Committed, P::Error> {
+        let start = BootInstant::now();
+        let mut attempts = Attempts {
+            start,
+            retries: 0,
+            earlier_put: EarlierPut::NotApplied,
+            refusals_in_a_row: 0,
+        };
+        let store = self.lake.store().clone();
+        let mut version_timer = store.available_time();
+        let mut backoff = Backoff(FIRST_PAUSE);
+
+        let entry = loop {
+            if !self.tip_exists().await? {
+                self.skip_cleaned_versions(proposal, &attempts).await?;
+            }
+            let version = self.next;
+            let put = self.put_next_version(proposal, &mut attempts).await?;
+            self.fail_if_strayed(&put.entry, proposal).await?;
+
+            let outcome = self
+                .find_outcome(put.written, proposal, &mut attempts, asking)
+                .await?;
+            match outcome {
+                Outcome::Won => break put.entry,
+                Outcome::Unreadable => {
+                    attempts.retries += 1;
+                    attempts.earlier_put = EarlierPut::MayBeApplied;
+                    if version_timer.elapsed() > self.timeout {
+                        let detail = "the store says that the version exists, but it can't be read";
+                        return Err(failed(version, start, attempts.retries, detail).into());
+                    }
+                    tracing::debug!(version, "the version can't be read yet");
+                    backoff.pause(MAX_BACKOFF).await;
+                }
+                Outcome::Lost => {
+                    attempts.retries += 1;
+                    attempts.earlier_put = EarlierPut::NotApplied;
+                    // Another writer's commit shows that the store works, so the timeout restarts.
+                    version_timer = store.available_time();
+                    tracing::debug!(
+                        version,
+                        lost_puts = self.lost_puts,
+                        "another writer won the version"
+                    );
+                    Box::pin(asking.lost(&self.lake, put.round_trip)).await;
+                    if let Found::Ours = self.back_off(&mut backoff, proposal, asking).await? {
+                        break put.entry;
+                    }
+                }
+            }
+        };
+
+        if let Some(recent) = &self.recent_entries {
+            recent.note(self.next, &entry);
+        }
+        let committed = self.confirm_commit(start, attempts.retries).await?;
+        self.last_own_entry = entry;
+        self.turns.committed(start.elapsed());
+        Ok(committed)
+    }
+
+    /// Moves to the end of a log that may have been cleaned, and tells the proposal what it missed.
+    async fn skip_cleaned_versions<P: Proposal>(
+        &mut self,
+        proposal: &mut P,
+        attempts: &Attempts,
+    ) -> Result<(), P::Error> {
+        let expected = self.next;
+        if let Err(in_doubt) = self.look_up_tip(attempts.earlier_put).await? {
+            return Err(failed(self.next, attempts.start, attempts.retries, in_doubt).into());
+        }
+        debug_assert!(
+            attempts.earlier_put == EarlierPut::NotApplied || self.next == expected,
+            "a version that may be ours is never skipped"
+        );
+        if self.next > expected {
+            self.pass_remaining(expected, proposal).await?;
+        }
+        Ok(())
+    }
+
+    /// PUTs the proposal's entry as the version `next`.
+    async fn put_next_version<P: Proposal>(
+        &self,
+        proposal: &mut P,
+        attempts: &mut Attempts,
+    ) -> Result<AnsweredPut, CoreError> {
+        // The entry must not change while an earlier PUT of it may have been applied.
+        if attempts.earlier_put == EarlierPut::NotApplied {
+            // A freeze after this is harmless: retention deletes a file only once later versions
+            // exist.
+            store_again_if_old(&self.lake, proposal.files_to_keep()).await?;
+            restrict_stats(&self.lake, proposal.files_to_keep());
+        }
+        let entry = naming_table(proposal.entry(), self.lake.table_id());
+
+        let began = BootInstant::now();
+        let (written, puts_sent) = self
+            .lake
+            .write_entry(self.next, entry.clone(), proposal.commit_id())
+            .await?;
+        let round_trip = began.elapsed();
+        attempts.retries += puts_sent - 1;
+        Ok(AnsweredPut {
+            entry,
+            written,
+            round_trip,
+        })
+    }
+
+    /// Finds out who has won the version that was just PUT. After any answer but success, the log
+    /// is read to its end. That includes a refusal, because a proxy may refuse a PUT that the store
+    /// has applied.
+    async fn find_outcome<P: Proposal>(
+        &mut self,
+        written: Written,
+        proposal: &mut P,
+        attempts: &mut Attempts,
+        asking: &mut Asking,
+    ) -> Result<Outcome, P::Error> {
+        let refusal = match written {
+            Written::Yes => return Ok(Outcome::Won),
+            Written::Exists => {
+                attempts.refusals_in_a_row = 0;
+                None
+            }
+            Written::Refused(problem) => {
+                attempts.refusals_in_a_row += 1;
+                Some(problem)
+            }
+        };
+
+        let version = self.next;
+        let at_once = self.expected_entries() + 1;
+        let found = self.read_from_next(proposal, at_once, asking).await;
+        debug_assert!(self.next >= version, "the log only grows");
+        let is_lost = self.next > version;
+        if is_lost {
+            self.lost_puts += 1;
+        }
+
+        if let Some(problem) = refusal {
+            let puts = attempts.retries + 1;
+            match found {
+                Ok(Found::Nothing) if !is_lost || attempts.refusals_in_a_row == MAX_REFUSALS => {
+                    return Err(failed(version, attempts.start, puts, problem).into());
+                }
+                Err(_) if !is_lost => {
+                    let detail = format!(
+                        "{problem}; the log can't be read, so the commit may have succeeded"
+                    );
+                    return Err(failed(version, attempts.start, puts, detail).into());
+                }
+                _ => {}
+            }
+        }
+
+        match found? {
+            Found::Ours => Ok(Outcome::Won),
+            Found::Nothing if is_lost => Ok(Outcome::Lost),
+            Found::Nothing => Ok(Outcome::Unreadable),
+        }
+    }
+
+    /// Pauses after a lost PUT, and reads what others have committed during the pause.
+    async fn back_off<P: Proposal>(
+        &mut self,
+        backoff: &mut Backoff,
+        proposal: &mut P,
+        asking: &mut Asking,
+    ) -> Result<Found, P::Error> {
+        // The first lost PUT needs no pause, since the log was just read to its end. Only producers
+        // that lose more often are competing with each other.
+        if self.lost_puts <= 1 {
+            return Ok(Found::Nothing);
+        }
+        backoff.pause(MAX_PAUSE_AFTER_A_CONFLICT).await;
+        let at_once = self.expected_entries() + 1;
+        self.read_from_next(proposal, at_once, asking).await
+    }
+
+    /// Fails if the table was replaced around the time of the PUT. The entry may then have landed
+    /// in the new table's log, which is repaired first.
+    async fn fail_if_strayed<P: Proposal>(
+        &mut self,
+        entry: &Bytes,
+        proposal: &mut P,
+    ) -> Result<(), CoreError> {
+        // While this process was suspended, another table may have replaced ours.
+        if self.tip_seen.elapsed() > self.stale_after
+            && let Err(gone @ CoreError::MadeAnew { .. }) =
+                self.identity_check.check(&self.lake).await
+        {
+            let files = proposal.files_to_keep();
+            stray::repair(&self.lake, &self.access, self.next, entry, files).await;
+            return Err(gone);
+        }
+        Ok(())
+    }
+
+    /// Finishes a commit whose entry was written, after checking that readers can find it.
+    pub(super) async fn confirm_commit(
+        &mut self,
+        start: BootInstant,
+        retries: u32,
+    ) -> Result<Committed, CoreError> {
+        let version = self.next;
+        // The process may have been suspended between the last check and the PUT.
+        let may_be_cleaned = !self.tip_exists().await? && self.log_continues().await?;
+        if may_be_cleaned || (self.was_paused && is_cleaned(&self.lake, version).await?) {
+            take_back_if_late(&self.lake, version).await?;
+            let detail =
+                "the log was cleaned up to this version meanwhile; readers may never see it";
+            return Err(failed(version, start, retries + 1, detail));
+        }
+
+        self.next += 1;
+        self.was_paused = false;
+        self.tip_seen = self.tip_seen.max(start);
+        self.update_mean_rival_versions();
+        let conflicts = std::mem::take(&mut self.lost_puts);
+        Ok(Committed {
+            version,
+            retries,
+            conflicts,
+            took_us: start.elapsed().as_micros() as i64,
+        })
+    }
+
+    /// Adds the number of others' versions since our previous commit to its moving average.
+    fn update_mean_rival_versions(&mut self) {
+        // The count is capped, since the many versions that come during a long pause say nothing
+        // about how many usually come between two of ours.
+        let count = std::mem::take(&mut self.rival_versions);
+        let capped = f64::from(count).min(MAX_READS_AT_ONCE as f64);
+        self.mean_rival_versions += LATEST_COUNT_WEIGHT * (capped - self.mean_rival_versions);
+    }
+}
+
+fn failed(version: u64, start: BootInstant, attempts: u32, detail: impl ToString) -> CoreError {
+    CoreError::Commit {
+        version,
+        attempts,
+        seconds: start.elapsed().as_secs_f64(),
+        detail: detail.to_string(),
+    }
+}

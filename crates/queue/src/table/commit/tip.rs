@@ -1,0 +1,118 @@
+//! Checks that the tip, the latest version that a committer knows, is still in the log.
+//!
+//! The store accepts a PUT of a version that retention has deleted, and no reader would find that
+//! entry. So a committer that hasn't seen the tip for a while looks for it again.
+
+use s3mq_clock::BootInstant;
+
+use super::Committer;
+use super::late::{LONG_PAUSE, is_cleaned};
+use crate::error::CoreError;
+use crate::table::identity::names_the_table;
+use crate::table::open::open;
+
+/// Whether the store may have applied an earlier PUT of the version `next` without our knowing.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum EarlierPut {
+    NotApplied,
+    MayBeApplied,
+}
+
+/// The log no longer shows whether an earlier PUT was applied.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("no answer came, and the log was cleaned beyond it meanwhile; it may be committed")]
+pub(super) struct CommitInDoubt;
+
+impl Committer {
+    /// Whether the version before `next` was seen recently or exists now. If not, the log was
+    /// cleaned. Fails if the table was deleted or replaced.
+    pub(super) async fn tip_exists(&mut self) -> Result<bool, CoreError> {
+        // Ask again if the answer was delayed, or this process was suspended before reading it.
+        for _ in 0..2 {
+            if self.tip_seen.elapsed() <= self.stale_after {
+                break;
+            }
+            let asked = BootInstant::now();
+            let tip = self.lake.read_entry(self.tip()).await?;
+            let is_same_table = tip
+                .as_ref()
+                .is_some_and(|tip| names_the_table(&self.lake, tip));
+            if !is_same_table {
+                self.identity_check.check(&self.lake).await?;
+            }
+            let is_ours = tip.as_ref() == Some(&self.last_own_entry);
+            if !is_ours && (tip.is_none() || self.may_be_late(self.tip()).await?) {
+                return Ok(false);
+            }
+            self.saw_entry(asked);
+        }
+        Ok(true)
+    }
+
+    /// Notes that a request sent at `asked` found the version before `next`.
+    pub(super) fn saw_entry(&mut self, asked: BootInstant) {
+        self.was_paused |= self.tip_seen.elapsed() > LONG_PAUSE;
+        self.tip_seen = asked;
+    }
+
+    /// Whether an entry that was just found may be a [late](super::late) one.
+    pub(super) async fn may_be_late(&self, version: u64) -> Result<bool, CoreError> {
+        Ok(self.tip_seen.elapsed() > LONG_PAUSE && is_cleaned(&self.lake, version).await?)
+    }
+
+    /// Whether the log continues after our version. Then the cleanup that removed the version
+    /// before ours may have included ours.
+    pub(super) async fn log_continues(&self) -> Result<bool, CoreError> {
+        let before = Some(self.tip());
+        let checkpoints = self.lake.list_checkpoints(before).await?;
+        let versions = self.lake.list_versions(before, usize::MAX).await?;
+        Ok(versions.last() > Some(&self.next) || checkpoints.last() >= Some(&self.next))
+    }
+
+    /// LISTs the log to find its end. If the version `next` was cleaned away, moves `next` past the
+    /// end, after checking that the table may still be written to.
+    pub(super) async fn look_up_tip(
+        &mut self,
+        earlier_put: EarlierPut,
+    ) -> Result<Result<(), CommitInDoubt>, CoreError> {
+        let asked = BootInstant::now();
+        // List from the version before ours on. Its entry or its checkpoint exists, unless the log
+        // was cleaned beyond it.
+        let after = self.next.checked_sub(2);
+        let versions = self.lake.list_versions(after, usize::MAX).await?;
+        let checkpoints = self.lake.list_checkpoints(after).await?;
+        let Some(&latest) = versions.last().max(checkpoints.last()) else {
+            return Err(self.lake.made_anew(self.tip()));
+        };
+
+        if latest >= self.next && !self.can_continue_at_next(&versions, earlier_put).await? {
+            if earlier_put == EarlierPut::MayBeApplied {
+                return Ok(Err(CommitInDoubt));
+            }
+            let opened = open(&self.lake).await?;
+            self.access
+                .check(&self.lake, Some(&opened.protocol), Some(&opened.metadata))?;
+            self.next = opened.version.max(latest) + 1;
+        }
+        self.tip_seen = asked;
+        Ok(Ok(()))
+    }
+
+    /// Whether the log can still be read from `next` on, given its `listed` versions.
+    async fn can_continue_at_next(
+        &self,
+        listed: &[u64],
+        earlier_put: EarlierPut,
+    ) -> Result<bool, CoreError> {
+        if listed.starts_with(&[self.tip(), self.next]) && !self.may_be_late(self.tip()).await? {
+            // One GET missed the tip, but nothing was cleaned, so no entry may be skipped.
+            return Ok(true);
+        }
+        if earlier_put == EarlierPut::MayBeApplied && listed.contains(&self.next) {
+            // The entry may be ours. The next PUT will be answered with "exists", and then the
+            // entry is read.
+            return Ok(!self.may_be_late(self.next).await?);
+        }
+        Ok(false)
+    }
+}
