@@ -22,11 +22,20 @@ use crate::data::stamps::write_runs;
 use crate::data::stats_columns::StatsColumns;
 
 /// How the column `data` is encoded.
+///
+/// ```no_run
+/// # async fn f(queue: s3mq_queue::Queue) -> Result<(), s3mq_queue::Error> {
+/// use s3mq_queue::DataEncoding;
+///
+/// let producer = queue.producer().encoding(DataEncoding::Prefix).open().await?;
+/// # Ok(()) }
+/// ```
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema,
 )]
 #[cfg_attr(feature = "clap", derive(clap::ValueEnum))]
 #[serde(rename_all = "snake_case")]
+#[schemars(description = "How the column `data` is encoded.")]
 pub enum DataEncoding {
     /// Store each message in full
     #[default]
@@ -36,11 +45,20 @@ pub enum DataEncoding {
 }
 
 /// How data files are compressed.
+///
+/// ```no_run
+/// # async fn f(queue: s3mq_queue::Queue) -> Result<(), s3mq_queue::Error> {
+/// use s3mq_queue::DataCompression;
+///
+/// let producer = queue.producer().compression(DataCompression::Zstd).open().await?;
+/// # Ok(()) }
+/// ```
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema,
 )]
 #[cfg_attr(feature = "clap", derive(clap::ValueEnum))]
 #[serde(rename_all = "snake_case")]
+#[schemars(description = "How data files are compressed.")]
 pub enum DataCompression {
     /// No compression
     #[default]
