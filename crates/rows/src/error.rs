@@ -14,7 +14,7 @@ impl SchemaError {
 }
 
 /// Why a row doesn't fit a schema.
-// Boxed, since each value of each row returns a `Result` with it.
+// The content is boxed to keep `Result` small, since one is returned for each value of each row.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RowError(Box<Refusal>);
 
@@ -59,7 +59,7 @@ impl RowError {
         &self.0.field
     }
 
-    /// Counts the row from the start of a stream that had `rows` rows before its batch.
+    /// Adds `rows` to the index of the row, for a batch that follows this many rows in a stream.
     pub fn after_rows(mut self, rows: usize) -> Self {
         self.0.row = self.0.row.map(|row| row + rows);
         self

@@ -2,10 +2,10 @@
 //! Arrow batches ([`RowBuilder`]), rows as JSON lines ([`write_json`]), and the [`Stats`] of a data
 //! file. A [`Sample`] proposes a schema.
 //!
-//! A value fits its column exactly or its row is refused, by the same rules wherever it comes from.
-//! Only the last digit of a `float` or `double` may be rounded. Arrow's JSON reader and casts are
-//! not used, since they turn `1.9` into `1`, shift times and match the fields of structs by
-//! position.
+//! A row is refused unless each of its values fits its column exactly. The rules are the same for
+//! every source of rows. Only the last digit of a `float` or `double` may be rounded. Arrow's JSON
+//! reader and casts are not used, since they turn `1.9` into `1`, shift times and match the fields
+//! of structs by position.
 //!
 //! Metadata lets a column accept more values: `s3mq.epoch` reads numbers as times since 1970 in
 //! `seconds`, `milliseconds`, `microseconds` or `nanoseconds`, `s3mq.truncate` cuts times off at

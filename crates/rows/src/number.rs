@@ -33,8 +33,8 @@ pub(crate) fn parse_scaled(text: &str, scale: u8) -> Option<i128> {
     if whole.is_empty() && fraction.is_empty() {
         return None;
     }
-    // Zeros are multiplied in only before another digit, so that any number of them may follow the
-    // last.
+    // Zeros are only counted until another digit follows them, so that trailing zeros can't
+    // overflow `digits`.
     let mut digits = 0u128;
     let mut zeros = 0u32;
     for digit in whole.bytes().chain(fraction.bytes()) {
@@ -65,8 +65,9 @@ pub(crate) fn parse_scaled(text: &str, scale: u8) -> Option<i128> {
     })
 }
 
-/// The nanoseconds in a number of units of 10^`power` nanoseconds. A fraction of a nanosecond makes
-/// the result odd, within the same microsecond.
+/// Converts a number in units of 10^`power` nanoseconds to nanoseconds. If a fraction of a
+/// nanosecond remains, the result is made odd. It then lies in the right microsecond, but never
+/// passes for a whole number of microseconds.
 pub(crate) fn nanos(value: &Value<'_>, power: u8) -> Option<i128> {
     if let Some(nanos) = scaled(value, power) {
         return Some(nanos);
@@ -94,7 +95,8 @@ pub(crate) struct Digits {
     is_negative: bool,
     /// The digits, without zeros at either end.
     pub significant: String,
-    /// How many places after the start of these digits the point is.
+    /// The position of the decimal point, counted from the start of `significant`: 2 for 12.5, and
+    /// -1 for 0.05.
     pub point: i64,
 }
 
@@ -172,7 +174,7 @@ pub(crate) fn float(value: &Value<'_>) -> Option<f32> {
     }
 }
 
-/// The nearest float, unless the number is so large or small that this is an infinity or zero.
+/// The nearest float; `None` if the number would overflow to infinity or underflow to zero.
 fn parse_float<F: FromStr + Into<f64> + Copy>(text: &str) -> Option<F> {
     let float = text.parse::<F>().ok()?;
     let mut mantissa = text.bytes().take_while(|byte| !matches!(byte, b'e' | b'E'));

@@ -42,8 +42,8 @@ fn parse(kind: Kind, text: &str) -> Value<'_> {
     parsed.unwrap_or(Value::Text(text.into()))
 }
 
-/// delta-rs spells each byte as the six characters `\u00XX`. Any other text stands for its UTF-8,
-/// as Spark writes it.
+/// Parses a binary value of delta-rs, which spells each byte as the six characters `\u00XX`.
+/// Returns `None` for any other text. Such a text comes from Spark, and its UTF-8 is the value.
 fn escaped_bytes(text: &str) -> Option<Vec<u8>> {
     text.as_bytes().chunks(6).map(escaped_byte).collect()
 }

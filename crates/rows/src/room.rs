@@ -1,5 +1,5 @@
-//! A limit on the memory of rows. The size of the input says little about that: `{}` may stand for
-//! thousands of nulls. So a row's memory is counted before the row is accepted.
+//! A limit on the memory of rows. The size of the input says little about that memory, since `{}`
+//! may stand for thousands of nulls. So a row's memory is counted before the row is accepted.
 
 use crate::error::RowError;
 

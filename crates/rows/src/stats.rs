@@ -1,8 +1,8 @@
 //! The statistics of a data file, by which readers skip it (Delta protocol, "Per-file Statistics").
 //!
-//! A wrong bound hides rows, and a missing one only costs time. So a column has both bounds or
-//! none, and none unless every reader orders and parses them as we do. Booleans and bytes have only
-//! a null count; lists and maps have nothing.
+//! A wrong bound hides rows, and a missing one only costs time. So a column gets bounds only if
+//! every reader orders and parses both of them as we do. Booleans and bytes have only a null count;
+//! lists and maps have no statistics.
 
 use std::slice;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use crate::schema::{Field, Kind, Schema};
 use crate::time::{CivilDate, NANOS_PER_DAY};
 use crate::value::Value;
 
-/// How many characters of a string a bound has.
+/// The most characters in the bound of a string column.
 const MAX_CHARS: usize = 32;
 
 /// The number of rows, and the bounds and null counts of some columns. Each field of a struct is a
@@ -26,7 +26,8 @@ const MAX_CHARS: usize = 32;
 pub struct Stats {
     schema: Schema,
     rows: u64,
-    /// In the schema's order, depth first; `None` for a column without statistics.
+    /// The statistics of each column in the schema's order, depth first; `None` for a column
+    /// without statistics.
     columns: Vec<Option<ColumnStats>>,
 }
 
@@ -183,10 +184,10 @@ fn add(
     }
 }
 
-/// What a section of the statistics has for a column.
+/// A function that gives a column's value in one section of the statistics, such as `minValues`.
 type Entry = fn(&ColumnStats) -> Option<Value<'_>>;
 
-/// The entries of a struct's fields, unless there are none.
+/// An object with the `entry` of each field of a struct; `None` if no field has an entry.
 fn by_name<'a>(
     fields: &'a [Arc<Field>],
     columns: &mut slice::Iter<'a, Option<ColumnStats>>,
@@ -243,8 +244,8 @@ impl Bounds {
                 Some((Bound::Integer(min.into()), Bound::Integer(max.into())))
             })
         }
-        // A float is written with the digits of the same double, so that it may be parsed as
-        // either.
+        // A float's bound is widened to a double, so that readers get the same value whether they
+        // parse it as a float or as a double.
         fn floats<T: ArrowPrimitiveType<Native: Into<f64>>>(
             array: &dyn Array,
             present: Option<&NullBuffer>,
@@ -339,7 +340,7 @@ impl Bound {
     /// The value to write for this bound; `None` if some reader couldn't parse it.
     fn spelled(&self, kind: Kind, side: Side) -> Option<Value<'_>> {
         let is_upper = side == Side::Upper;
-        // Other years have no spelling that all readers parse.
+        // Years outside 1 to 9999 have no spelling that all readers parse.
         let is_usual = |days: i128| (1..=9999).contains(&CivilDate::from_days(days as i64).year);
         match (self, kind) {
             (Self::Text { text, .. }, _) => Some(Value::Text(text.into())),
@@ -352,8 +353,8 @@ impl Bound {
             (Self::Integer(days), Kind::Date) => {
                 is_usual(*days).then_some(Value::Date { days: *days as i32 })
             }
-            // Delta has milliseconds here. Rounded outwards, the bounds hold whether or not a
-            // reader allows for that.
+            // Delta's statistics have only milliseconds. The lower bound is rounded down and the
+            // upper bound up, so that they hold even for a reader that takes them as exact.
             (Self::Integer(micros), Kind::Timestamp | Kind::TimestampNtz) => {
                 let round_up = if is_upper { 999 } else { 0 };
                 let millis = (micros + round_up).div_euclid(1000);

@@ -189,11 +189,12 @@ impl<'a> Value<'a> {
         }
     }
 
-    /// Whether a column of JSON refuses this value. Bytes could be meant as JSON text or as base64.
+    /// Whether a column of JSON refuses this value. Bytes are refused because they are ambiguous:
+    /// they could be JSON text, or data to be written as base64.
     pub(crate) fn lacks_json(&self) -> bool {
         match self {
             Self::Number(text) => crate::json::number(text).is_none(),
-            // An array that came by Arrow's C interface was never checked.
+            // Nothing has checked the strings of an array from Arrow's C interface.
             Self::Text(text) => str::from_utf8(text.as_bytes()).is_err(),
             _ => matches!(self, Self::Bytes(_) | Self::Unsupported(_)),
         }
@@ -230,7 +231,7 @@ pub(crate) struct Lists<'a> {
 }
 
 impl<'a> Lists<'a> {
-    /// A map counts as a list of its entries.
+    /// Returns `None` if the array holds no lists. A map counts as a list of its entries.
     pub(crate) fn new(array: &'a dyn Array) -> Option<Self> {
         fn lists<'a>(
             items: &'a dyn Array,

@@ -31,14 +31,14 @@ use crate::{number, time};
 #[derive(Debug)]
 pub(crate) struct Column {
     pub field: Arc<Field>,
-    /// The column's settings; `None` for values from a table's files and log, which must be in the
-    /// column's own form.
+    /// The column's settings. They are `None` if the values come from a table's files or log,
+    /// because no other [`spellings`] are accepted there.
     settings: Option<Settings>,
     /// Which values are null. The length of this buffer is also the number of values.
     nulls: NullBufferBuilder,
     /// The values of a primitive type in Arrow's layout, except that each boolean takes a byte.
     values: MutableBuffer,
-    /// The bytes of each value; 0 unless all have the same size.
+    /// The size of a value in bytes; 0 if the values vary in size.
     width: usize,
     /// Where each string, list or map ends, after a leading 0; empty for other types.
     offsets: Vec<i32>,
@@ -110,7 +110,7 @@ impl Column {
         self.values.len() + offsets + self.children.iter().map(Self::bytes).sum::<usize>()
     }
 
-    /// Keeps the first `len` values, which must be whole.
+    /// Keeps the first `len` values. None of them may be left over from a push that failed.
     pub(crate) fn truncate(&mut self, len: usize) {
         self.nulls.truncate(len);
         self.offsets.truncate(len + 1);
@@ -186,7 +186,8 @@ impl Column {
         }
     }
 
-    /// Adds a value of a fixed width, and returns whether it fit. `None` is a value that doesn't.
+    /// Adds a value of a fixed width, and returns whether it was added. The caller passes `None`
+    /// for a value that doesn't fit the type.
     #[inline]
     fn push_fixed<T: ArrowNativeType>(&mut self, value: Option<T>) -> bool {
         if let Some(value) = value {
@@ -276,7 +277,8 @@ impl Column {
             .ok_or_else(|| unknown_field().in_field(name))
     }
 
-    /// Gives a field of the open struct its value.
+    /// Gives a field of the open struct its value. A struct, list or map is open while its content
+    /// is being pushed, until [`Self::close`] is called.
     #[inline]
     pub(crate) fn push_field(
         &mut self,

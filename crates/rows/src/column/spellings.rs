@@ -1,6 +1,7 @@
-//! Values that fit a column although they aren't in its own form: numbers in quotes, other
-//! spellings of times, and what the column's [`Settings`] allow. These are tried only once the
-//! column's own form has failed, so they cost that form nothing. They never apply to data files.
+//! Values that fit a column although they aren't in the standard form of its type: numbers in
+//! quotes, other spellings of times, and what the column's [`Settings`] allow. These spellings are
+//! tried only after the standard form has failed, so they don't slow down the usual case. They
+//! never apply to data files.
 
 use super::{Column, describe};
 use crate::error::RowError;
@@ -11,12 +12,14 @@ use crate::time::spellings::TimeError;
 use crate::value::{Value, uuid_text};
 use crate::{json, number, time};
 
-/// The years 1 to 9999. A number beyond them has a finer unit than its column says.
+/// The years 1 to 9999, in nanoseconds since 1970. A number outside this range is refused, because
+/// its unit is probably finer than the column declares.
 const EPOCH_NANOS: std::ops::Range<i128> =
     -719_162 * time::NANOS_PER_DAY..2_932_897 * time::NANOS_PER_DAY;
 
 impl Column {
-    /// Adds a value that isn't in the column's own form, or explains why it doesn't fit.
+    /// Adds a value that isn't in the standard form of the column's type, or explains why it
+    /// doesn't fit.
     #[cold]
     pub(super) fn push_respelled(
         &mut self,
@@ -107,8 +110,8 @@ impl Column {
         self.push_bytes(&text, room)
     }
 
-    /// Adds a frame's value to a column of JSON. In a frame, a string is JSON already, as it is in
-    /// the batches of consumers.
+    /// Adds a frame's value to a column of JSON. A string in a frame must already be JSON text,
+    /// because consumers receive the column in that form too.
     pub(crate) fn push_json_of_frame(
         &mut self,
         value: &Value<'_>,

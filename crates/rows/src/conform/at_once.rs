@@ -1,7 +1,7 @@
-//! Converts whole arrays of the types that pandas, polars and data files have most.
+//! Converts whole arrays, for the types that are most common in pandas, polars and data files.
 //!
-//! These are shortcuts, and refuse nothing: `None` leaves an array to the conversion by value,
-//! which has the rules.
+//! These functions are shortcuts, and never refuse a value. If one returns `None`, the caller
+//! converts the array value by value, which decides what fits.
 
 use std::sync::Arc;
 
@@ -18,15 +18,16 @@ use super::Source;
 use crate::builder::array_bytes;
 use crate::schema::{Field, Kind};
 
-/// Converts an array if there is a shortcut for its type. Views and dictionaries may repeat a long
-/// value any number of times. At most `max_bytes` of them are copied.
+/// Converts an array if there is a shortcut for its type. Returns `None` if more than `max_bytes`
+/// would be copied, because views and dictionaries may repeat a long value any number of times.
 pub(super) fn convert(
     source: Source,
     field: &Field,
     array: &ArrayRef,
     max_bytes: usize,
 ) -> Option<ArrayRef> {
-    // An empty slice that came by Arrow's C interface has an offset beyond its bytes.
+    // Empty arrays are left out, because an empty slice from Arrow's C interface has an offset
+    // beyond the end of its bytes.
     if array.is_empty() || field.kind.is_nested() {
         return None;
     }
@@ -37,8 +38,8 @@ pub(super) fn convert(
 
     let data_type = field.arrow.data_type();
     match (field.kind, array.data_type()) {
-        // Neither pyarrow nor Arrow's C interface checks that strings are UTF-8. Making a new array
-        // does.
+        // Neither pyarrow nor Arrow's C interface checks that strings are UTF-8. So strings other
+        // than ASCII are put into a new array, whose constructor checks them.
         (Kind::String, DataType::Utf8) if spanned(array.as_string::<i32>()).is_ascii() => {
             Some(array.clone())
         }

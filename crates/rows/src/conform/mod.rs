@@ -1,8 +1,8 @@
 //! Converts users' frames and the batches of data files to the columns and types of a schema.
 //!
-//! Structs and lists are taken apart. Another array is shared or converted [at once](at_once) if it
-//! can be, and else value by value, by the rules of [`Column`]. Arrow may keep any value under a
-//! null struct or list; such values are never judged.
+//! Structs and lists are converted child by child. Any other array is shared or converted [at
+//! once](at_once) if possible, and otherwise value by value, by the rules of [`Column`]. Arrow may
+//! keep arbitrary values beneath a null struct or list, so those values never cause an error.
 
 mod at_once;
 
@@ -240,8 +240,8 @@ impl Source {
         }
     }
 
-    /// Conforms lists or maps. The names of their elements, keys and values don't matter: writers
-    /// differ in them.
+    /// Conforms lists or maps. The names of their elements, keys and values are ignored, because
+    /// each writer chooses its own.
     fn lists(
         self,
         field: &Field,
@@ -305,7 +305,7 @@ impl Source {
                 continue;
             }
             let value = match Value::from_array(array, row) {
-                // An array that came by Arrow's C interface was never checked.
+                // Nothing has checked the strings of an array from Arrow's C interface.
                 Value::Text(text) if str::from_utf8(text.as_bytes()).is_err() => {
                     Value::Unsupported("a string that is not UTF-8".into())
                 }
@@ -359,7 +359,8 @@ fn locate_in_lists(error: RowError, offsets: &[i32]) -> RowError {
     error.in_item(item - offsets[row].as_usize()).in_row(row)
 }
 
-/// The items of the lists that are present, one list after the other, and where each starts.
+/// Joins the items of all lists that aren't null into one array. Returns the offset of each list,
+/// and that array.
 fn items(
     field: &Field,
     lists: &Lists<'_>,
@@ -397,9 +398,9 @@ fn items(
     Ok((OffsetBuffer::new(offsets.into()), items))
 }
 
-/// What a value in a table's files or log stands for. There the schema alone says whether a time
-/// has a zone and whether bytes are text, and times count to the microsecond, although INT96 has
-/// room for nanoseconds.
+/// Interprets a value from a table's files or log. For such a value, the schema alone says whether
+/// a time has a zone and whether bytes are text. Times are rounded down to the microsecond,
+/// although Parquet's INT96 has room for nanoseconds.
 pub(crate) fn as_stored(kind: Kind, value: Value<'_>) -> Value<'_> {
     match (kind, value) {
         (

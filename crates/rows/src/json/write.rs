@@ -83,8 +83,8 @@ impl Value<'_> {
         }
     }
 
-    /// The value as a key: a string as it is, anything else as its JSON without quotes. `json` is
-    /// the buffer for that.
+    /// The value as a key: a string as it is, anything else as its JSON without quotes. The JSON is
+    /// written into the buffer `json`.
     fn as_key<'k>(&'k self, json: &'k mut Vec<u8>) -> &'k str {
         if let Self::Text(text) = self {
             return text;

@@ -10,8 +10,8 @@ use std::fmt::{self, Display};
 
 use serde_json::Value as Json;
 
-use self::scalars::Choice;
-use self::shape::{Fields, Form, Shape};
+use self::scalars::{Choice, NoCommonType};
+use self::shape::{Fields, Form, RepeatedName, Shape};
 use crate::column::repeated_field;
 use crate::error::{RowError, SchemaError, excerpt};
 use crate::json;
@@ -90,7 +90,8 @@ impl Sample {
                 return Err(RowError::new(format!("{} fits no type", excerpt(what))).in_field(name));
             }
         }
-        let row = Shape::of_fields(&columns, 0).map_err(|name| repeated_field().in_field(name))?;
+        let row = Shape::of_fields(&columns, 0)
+            .map_err(|RepeatedName(name)| repeated_field().in_field(name))?;
         if self.rows.width_with(&columns) > Self::MAX_FIELDS {
             let most = Self::MAX_FIELDS;
             return Err(RowError::new(format!(
@@ -126,7 +127,8 @@ impl Sample {
 #[derive(Default)]
 struct Writer {
     guesses: Vec<Guess>,
-    /// The setting that the type just written needs in the metadata of its field.
+    /// The setting that the most recently written type needs. `struct_type` moves it into the
+    /// metadata of the enclosing field.
     setting: Option<&'static str>,
 }
 
@@ -161,14 +163,14 @@ impl Writer {
             }
             Form::Scalars(scalars) => match scalars.choose(path) {
                 Ok(choice) => return Ok(self.scalar_type(choice, path)),
-                Err(cause) => cause,
+                Err(NoCommonType { cause }) => cause,
             },
             Form::Null if shape.count == 0 => "has no value in the sample",
             Form::Null => "is always null",
             Form::Any(cause) => cause,
         };
 
-        // No type of Delta fits, which leaves a string of JSON.
+        // No type of Delta fits, so the field becomes a string of JSON.
         if shape.lacks_json {
             return Err(SchemaError::column(
                 path,

@@ -1,4 +1,4 @@
-//! The types that hold all of a field's single values exactly, and the choice among them.
+//! Tracks which primitive types hold all values of a field exactly, and chooses one of those types.
 
 use super::shape::MIXED;
 use crate::number::Digits;
@@ -32,7 +32,7 @@ pub(super) struct Scalars {
     scale: i64,
     /// The index in [`UNITS`] of the unit in which all values would be likely times.
     unit: Option<usize>,
-    /// Whether a time, or a number as such a time, is no whole number of microseconds.
+    /// Whether a value has digits finer than a microsecond. A number is judged as a time in `unit`.
     has_finer_digits: bool,
     /// Whether a text that would fit as a time may be meant as something else.
     has_unusual_time: bool,
@@ -43,6 +43,12 @@ pub(super) struct Choice {
     pub kind: Kind,
     pub setting: Option<&'static str>,
     pub remark: Option<String>,
+}
+
+/// No primitive type holds all values of a field.
+pub(super) struct NoCommonType {
+    /// The reason for the user, which completes the sentence "the field ...".
+    pub cause: &'static str,
 }
 
 impl Choice {
@@ -140,7 +146,7 @@ impl Scalars {
             LIKELY_SECONDS.contains(&seconds)
         });
 
-        // A decimal such as 12.50 shows its scale by its zeros.
+        // Trailing zeros count towards the scale, so 12.50 has a scale of 2.
         let written = match value {
             Value::Number(text) if !text.contains(['e', 'E']) => text
                 .split_once('.')
@@ -168,8 +174,8 @@ impl Scalars {
         self.has_finer_digits |= other.has_finer_digits;
     }
 
-    /// The closest type, or why there is none.
-    pub(super) fn choose(&self, path: &str) -> Result<Choice, &'static str> {
+    /// Chooses the most specific type that holds all values.
+    pub(super) fn choose(&self, path: &str) -> Result<Choice, NoCommonType> {
         let mut choice = self.closest_type()?;
         if let Some(unit) = self.unit
             && !is_identifier(path)
@@ -194,7 +200,7 @@ impl Scalars {
         self.types & types != 0
     }
 
-    fn closest_type(&self) -> Result<Choice, &'static str> {
+    fn closest_type(&self) -> Result<Choice, NoCommonType> {
         if self.fits(TIMESTAMP | TIMESTAMP_NTZ) {
             return Ok(self.type_for_times());
         }
@@ -223,9 +229,11 @@ impl Scalars {
             return Ok(Choice::doubtful(kind, remark));
         }
         if self.fits(NUMBER) {
-            return Err("has numbers that no single type holds exactly");
+            return Err(NoCommonType {
+                cause: "has numbers that no single type holds exactly",
+            });
         }
-        Err(MIXED)
+        Err(NoCommonType { cause: MIXED })
     }
 
     /// The type for values that all read as times. Texts stay strings if converting them might lose
@@ -260,8 +268,8 @@ impl Scalars {
     }
 }
 
-/// A date alone counts only as `2026-03-14`, since `2026.3.14` may be a version and `12345-03-14` a
-/// part's number.
+/// Parses a text that looks like a date or time. A date without a time must have the form
+/// `2026-03-14`, since `2026.3.14` may be a version and `12345-03-14` a part number.
 fn as_time(text: &str) -> Option<Value<'static>> {
     let is_time = |value: &Value<'_>| !matches!(value, Value::Date { .. });
     let usual =

@@ -8,15 +8,15 @@ use crate::schema::{MAX_DEPTH, refused_char};
 use crate::value::Value;
 
 pub(super) const MIXED: &str = "has values of mixed types";
-/// Objects with at least this many keys become a map if the average key occurs in at most a tenth
-/// of them.
+/// Objects that together have at least this many different keys become a map, if the average key
+/// occurs in at most a tenth of the objects.
 const MANY_KEYS: usize = 50;
 
 pub(super) type Fields = BTreeMap<String, FieldShape>;
 
 #[derive(Debug)]
 pub(super) struct FieldShape {
-    /// How many other fields of the struct had appeared before this one first did.
+    /// The field's position in the order of first appearance, counted from 0.
     rank: usize,
     shape: Shape,
 }
@@ -33,7 +33,8 @@ pub(super) struct Shape {
     pub lacks_json: bool,
 }
 
-/// The structure of the values. The texts say why no closer form was taken.
+/// The structure of the values. The text in `Map` and `Any` tells the user why no more specific
+/// type is proposed.
 #[derive(Debug, Default)]
 pub(super) enum Form {
     #[default]
@@ -44,6 +45,9 @@ pub(super) enum Form {
     Map(Box<Shape>, &'static str),
     Any(&'static str),
 }
+
+/// An object has this name twice.
+pub(super) struct RepeatedName<'a>(pub &'a str);
 
 /// The fields of an object whose keys are strings.
 pub(super) fn named<'a>(value: &'a Value<'a>) -> Option<Vec<(&'a str, &'a Value<'a>)>> {
@@ -100,7 +104,7 @@ impl Shape {
             }
             _ => match named(value).map(|fields| Self::of_fields(&fields, depth + 1)) {
                 Some(Ok(shape)) => return shape,
-                Some(Err(_)) => Form::Any("has a key twice"),
+                Some(Err(RepeatedName(_))) => Form::Any("has a key twice"),
                 None => Form::Any("has keys that aren't strings"),
             },
         };
@@ -112,11 +116,11 @@ impl Shape {
         }
     }
 
-    /// The shape of a struct. If a name occurs twice, that name is the error.
+    /// The shape of a struct with these fields.
     pub(super) fn of_fields<'a>(
         values: &[(&'a str, &Value<'_>)],
         depth: usize,
-    ) -> Result<Self, &'a str> {
+    ) -> Result<Self, RepeatedName<'a>> {
         let mut fields = Fields::new();
         let mut size = 0;
         let mut lacks_json = false;
@@ -126,7 +130,7 @@ impl Shape {
             lacks_json |= shape.lacks_json;
             let earlier = fields.insert(name.to_owned(), FieldShape { rank, shape });
             if earlier.is_some() {
-                return Err(name);
+                return Err(RepeatedName(name));
             }
         }
         Ok(Self {
@@ -206,8 +210,9 @@ impl Shape {
         }
     }
 
-    /// Turns the struct that causes the many fields into a map. That is the first struct on the way
-    /// down whose largest field holds at most half of its fields.
+    /// Reduces the number of fields by turning one struct into a map. If one child holds more than
+    /// half of this shape's fields, that struct is sought within the child. Otherwise it is this
+    /// shape itself.
     fn shrink(&mut self) {
         let largest = self.form.largest_child();
         if largest.is_some_and(|child| 2 * child.size > self.size) {

@@ -1,4 +1,4 @@
-//! Arrow's types for Delta's, and Delta's for Arrow's.
+//! Converts Delta's types to Arrow's, and back.
 
 use std::sync::Arc;
 
@@ -38,7 +38,7 @@ pub(super) fn data_type(kind: Kind, children: &[Arc<Field>]) -> DataType {
     }
 }
 
-/// The bytes of each value of a type; 0 unless all have the same size.
+/// The size of a value of this type in bytes; 0 if the values vary in size.
 pub(crate) fn width(data_type: &DataType) -> usize {
     match data_type {
         DataType::Boolean => 1,
@@ -47,7 +47,7 @@ pub(crate) fn width(data_type: &DataType) -> usize {
 }
 
 /// Whether a column has the row numbers that pandas exports with a frame that was filtered or
-/// sorted. An unnamed index of another type is data.
+/// sorted. An unnamed index that isn't an integer holds the user's data, and doesn't count.
 pub(crate) fn is_pandas_index(field: &arrow_schema::Field) -> bool {
     field.name() == "__index_level_0__" && field.data_type().is_integer()
 }

@@ -15,7 +15,7 @@ pub struct Declared {
     pub name: String,
     /// The name of the type, such as `long` or `struct`; empty if it is missing.
     pub type_name: String,
-    /// Whether the field may be null; `None` if the schema says so with anything but a boolean.
+    /// Whether the field may be null; `None` if the schema's value for this is not a boolean.
     pub is_nullable: Option<bool>,
     pub metadata: Json,
     /// The fields of a struct, the element of an array, or the key and the value of a map.

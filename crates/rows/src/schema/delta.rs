@@ -14,7 +14,8 @@ use crate::json::without_bom;
 pub(super) enum Purpose {
     /// Writing with a user's schema.
     Write,
-    /// Writing with a table's schema, to which others may have added `void`.
+    /// Writing with a table's schema, to which other clients may have added fields of the type
+    /// `void`.
     Append,
     Read(ColumnMapping),
 }
@@ -235,7 +236,8 @@ impl Place {
                     {
                         return self.refuse(format!("has {duty} ({key}), which s3mq can't write"));
                     }
-                    // Keys of Delta and Parquet describe the table that the schema was copied from.
+                    // The keys of Delta and Parquet are dropped, because they describe the table
+                    // that the schema was copied from.
                     if !key.starts_with("delta.") && !key.starts_with("parquet.") {
                         field.metadata.insert(key.clone(), value.clone());
                     }

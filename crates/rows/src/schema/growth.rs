@@ -1,5 +1,5 @@
-//! Adding columns to a table's schema. Its JSON is edited in place, so that the metadata of other
-//! clients stays.
+//! Adds columns to a table's schema. The schema's JSON is edited in place, so that the metadata of
+//! other clients is kept.
 
 use serde_json::Value as Json;
 
@@ -29,8 +29,9 @@ impl Schema {
         Ok((grown != table).then(|| json.to_string()))
     }
 
-    /// This schema with the table's definition of each column that a small sample describes less
-    /// exactly, as when a column of doubles has only whole numbers or nulls there.
+    /// A copy of this schema in which some columns have the table's definition. These are the
+    /// columns that may differ from the table only because they were proposed from a small sample.
+    /// For example, a sample of a column of doubles may have only whole numbers or nulls.
     #[doc(hidden)]
     pub fn deferring_to(&self, table: &Self) -> Result<Self, SchemaError> {
         let mut json = delta::type_json(&self.root);
@@ -60,8 +61,8 @@ impl Schema {
     }
 }
 
-/// Gives the fields of `json`, the type of `given`, the table's definition where they only describe
-/// it less exactly.
+/// Replaces each field of `json` with the table's field if [`is_sample_of`] holds for the two.
+/// `json` is the type of `given`, in Delta's form.
 fn defer(json: &mut Json, table: &Field, given: &Field) {
     if table.kind != given.kind {
         return;
@@ -80,7 +81,8 @@ fn defer(json: &mut Json, table: &Field, given: &Field) {
     }
 }
 
-/// Whether `given` may have been proposed from values of the table's field, although it differs.
+/// Whether a sample of the values in the table's field could have led to the proposal `given`,
+/// although the two fields differ.
 fn is_sample_of(table: &Field, given: &Field) -> bool {
     // `s3mq schema` never proposes `epoch` or `truncates`. If either is set, the user has edited
     // this field.

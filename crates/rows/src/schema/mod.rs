@@ -27,8 +27,8 @@ use self::delta::Purpose;
 use self::settings::Settings;
 use crate::error::{SchemaError, excerpt};
 
-/// How many structs, lists and maps may lie within each other in a column. A map takes two levels
-/// in Arrow, whose C++ library imports at most 64.
+/// How deeply structs, lists and maps may be nested in a column. Arrow's C++ library imports at
+/// most 64 levels, and a map takes two of those levels.
 pub const MAX_DEPTH: usize = 24;
 
 /// How data files identify a table's columns (Delta protocol, "Column Mapping").
@@ -144,18 +144,18 @@ pub(crate) struct Field {
     pub kind: Kind,
     /// The fields of a struct, the element of a list, or the key and the value of a map.
     pub children: Vec<Arc<Field>>,
-    /// What each value takes in memory, also a null. The bytes of a string and the items of a list
-    /// or map come on top.
+    /// The bytes that each value takes in memory, even if it is null. The content of a string and
+    /// the items of a list or map are not included.
     pub fixed_bytes: usize,
-    /// The field's name as JSON usually spells it, in quotes and with the colon, so that the parser
-    /// need only compare.
+    /// The field's name as JSON usually spells it, in quotes and with the colon. The parser
+    /// compares its input with this text, which is faster than parsing a name.
     pub json_name: String,
     /// The field's name in data files and partition values.
     pub physical_name: String,
     /// Parquet's field id, which takes precedence over the name.
     pub id: Option<i64>,
     pub settings: Settings,
-    /// Comments and the like, which a new table keeps.
+    /// The metadata that is copied into a new table, such as the field's comment.
     metadata: Map<String, Json>,
 }
 
@@ -216,8 +216,9 @@ impl Field {
         self.kind == Kind::Void || self.children.iter().any(|child| child.has_void())
     }
 
-    /// The field without its children of the type `void`. They stay where nothing else would be
-    /// left, since Parquet can't store an array, a map or a struct with nothing in it.
+    /// The field without its children of the type `void`. Such children are kept if the field would
+    /// otherwise be empty, since Parquet can't store an array, a map or a struct with nothing in
+    /// it.
     fn without_void(&self) -> Arc<Self> {
         let keeps_all =
             self.kind != Kind::Struct || self.children.iter().all(|child| child.kind == Kind::Void);
@@ -246,8 +247,8 @@ impl Field {
         all
     }
 
-    /// For each kind of `Within`, notes the path of the first struct field that is `NOT NULL`
-    /// there.
+    /// Records in `found` the path of the first `NOT NULL` field within a nullable struct, and the
+    /// path of the first such field within a list or map.
     fn find_nested_not_null(
         &self,
         path: &str,
@@ -327,10 +328,10 @@ impl Schema {
         Self::new(&delta::parse(json.as_ref())?, Purpose::Write, &[])
     }
 
-    /// A schema to write rows with. A type that Delta lacks becomes one that holds its values:
-    /// `uint32` and `uint64` become `long`, a dictionary the type of its values, any unit of time
-    /// microseconds. The row numbers that pandas adds as `__index_level_0__` are left out. A field
-    /// keeps the metadata whose keys begin with `s3mq.`.
+    /// A schema to write rows with. A type that Delta lacks is replaced by a type that holds its
+    /// values: `uint32` and `uint64` become `long`, a dictionary becomes the type of its values,
+    /// and any unit of time becomes microseconds. The row numbers that pandas adds as
+    /// `__index_level_0__` are left out. A field keeps the metadata whose keys begin with `s3mq.`.
     pub fn from_arrow(schema: &arrow_schema::Schema) -> Result<Self, SchemaError> {
         Self::new(&arrow::to_delta(schema)?, Purpose::Write, &[])
     }
@@ -432,8 +433,9 @@ impl Schema {
             .collect()
     }
 
-    /// The name itself if a column has it, or else the new name of the column that had it when
-    /// column mapping was turned on.
+    /// The current name of a column that may have been renamed. If no column is called `column`,
+    /// the physical names are searched, because they are the names from before column mapping was
+    /// turned on.
     #[doc(hidden)]
     pub fn current_name(&self, column: &str) -> Option<&str> {
         if let Some(field) = self.root.child(column) {

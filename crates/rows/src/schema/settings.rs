@@ -41,7 +41,7 @@ pub(crate) const UNITS: [Unit; 4] = [
 /// they inherit the settings of their field.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Settings {
-    /// Set if numbers are times since 1970: their unit's power in [`UNITS`].
+    /// If numbers are read as times since 1970, this is the [`Unit::power`] of their unit.
     pub epoch: Option<u8>,
     /// Whether any value is stored as its JSON.
     pub is_json: bool,
@@ -49,10 +49,28 @@ pub(crate) struct Settings {
     pub truncates: bool,
 }
 
+/// Why a field's settings are refused. The message completes the sentence "the column ...".
+#[derive(Debug, thiserror::Error)]
+pub(super) enum SettingError {
+    #[error("has `{}` for {key}; write {expected}", excerpt(.value))]
+    InvalidValue {
+        key: String,
+        value: String,
+        expected: &'static str,
+    },
+    #[error("has the unknown setting {}; use {EPOCH}, {JSON} or {TRUNCATE}", excerpt(.0))]
+    UnknownKey(String),
+    #[error("has {key}, so its type must be {needed}, not {kind}")]
+    WrongType {
+        key: &'static str,
+        needed: &'static str,
+        kind: Kind,
+    },
+}
+
 impl Settings {
-    /// Reads the settings from a field's metadata. An error completes the sentence "the column
-    /// ...".
-    pub(super) fn read(metadata: &Json) -> Result<Self, String> {
+    /// Reads the settings from a field's metadata.
+    pub(super) fn read(metadata: &Json) -> Result<Self, SettingError> {
         let mut settings = Self::default();
         for (key, value) in metadata.as_object().into_iter().flatten() {
             // Arrow's metadata has only strings.
@@ -60,7 +78,11 @@ impl Settings {
                 Some(text) => text.to_ascii_lowercase(),
                 None => value.to_string(),
             };
-            let wrong = |right| format!("has `{}` for {key}; write {right}", excerpt(&text));
+            let wrong = |expected| SettingError::InvalidValue {
+                key: key.clone(),
+                value: text.clone(),
+                expected,
+            };
             match key.as_str() {
                 EPOCH => {
                     let Some(unit) = UNITS.iter().find(|unit| unit.name == text) else {
@@ -73,10 +95,7 @@ impl Settings {
                     settings.truncates = text.parse().map_err(|_| wrong("true or false"))?
                 }
                 _ if key.starts_with(PREFIX) => {
-                    let key = excerpt(key);
-                    return Err(format!(
-                        "has the unknown setting {key}; use {EPOCH}, {JSON} or {TRUNCATE}"
-                    ));
+                    return Err(SettingError::UnknownKey(key.clone()));
                 }
                 _ => {}
             }
@@ -84,8 +103,9 @@ impl Settings {
         Ok(settings)
     }
 
-    /// The settings that a type keeps for itself. Fails if a setting makes no sense for the type.
-    pub(super) fn of(self, kind: Kind) -> Result<Self, String> {
+    /// The settings of a field of this type. A list or a map has none, because it passes them on to
+    /// its values. Fails if a setting makes no sense for the type.
+    pub(super) fn of(self, kind: Kind) -> Result<Self, SettingError> {
         let is_time = matches!(kind, Kind::Timestamp | Kind::TimestampNtz);
         let (key, needed) = match kind {
             Kind::List | Kind::Map => return Ok(Self::default()),
@@ -96,15 +116,13 @@ impl Settings {
             }
             _ => return Ok(self),
         };
-        Err(format!(
-            "has {key}, so its type must be {needed}, not {kind}"
-        ))
+        Err(SettingError::WrongType { key, needed, kind })
     }
 }
 
 impl Schema {
-    /// Checks that this schema, a table's, has the `s3mq.` settings that `given` declares for the
-    /// same columns. Producers follow the table's settings, so they would ignore others.
+    /// Checks that this table has the `s3mq.` settings that `given` declares for the same columns.
+    /// Producers follow the table's settings, so a setting that only `given` has would be ignored.
     pub fn check_settings(&self, given: &Self) -> Result<(), SchemaError> {
         check(&self.root, &given.root, "")
     }

@@ -1,5 +1,5 @@
-//! Dates and times in ISO 8601 and the proleptic Gregorian calendar, over the whole range of
-//! Delta's types. chrono ends at the year 262,142, before either of them.
+//! Dates and times in ISO 8601 and the proleptic Gregorian calendar. chrono is not used, because it
+//! ends at the year 262,142, and Delta's dates and timestamps reach further.
 //!
 //! A time is carried as nanoseconds since 1970, so that a column can tell whether storing it as
 //! microseconds would lose digits. This file parses and writes ISO 8601, and [`spellings`] parses
@@ -15,7 +15,8 @@ pub(crate) const NANOS_PER_DAY: i128 = SECONDS_PER_DAY as i128 * NANOS_PER_SECON
 
 /// Days in 400 years, after which the calendar repeats.
 const DAYS_PER_ERA: i64 = 146_097;
-/// Days from 0000-03-01 to 1970-01-01. In years that start in March, the leap day is the last.
+/// Days from 0000-03-01 to 1970-01-01. The calculations let years start in March, so that a leap
+/// day is the last day of its year.
 const EPOCH_DAYS: i64 = 719_468;
 
 /// A date of the calendar. Months and days count from 1.

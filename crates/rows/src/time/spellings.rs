@@ -19,7 +19,7 @@ pub(crate) enum TimeError {
 
 /// The date at the start of a text.
 struct LeadingDate {
-    /// The year may be missing, because C's `asctime` and its heirs write it after the time.
+    /// The year may be missing, because C's `asctime` and similar formats write it after the time.
     year: Option<i64>,
     month: i64,
     day: i64,
@@ -46,7 +46,7 @@ pub(crate) fn parse(text: &str) -> Result<Value<'static>, TimeError> {
 }
 
 impl<'a> Scanner<'a> {
-    /// Takes nothing unless `read` succeeds.
+    /// Calls `read`, and restores the position in the text if it fails.
     fn attempt<T>(&mut self, read: impl FnOnce(&mut Self) -> Option<T>) -> Option<T> {
         let mut rest = Self {
             unread: self.unread,
@@ -139,8 +139,8 @@ impl<'a> Scanner<'a> {
         Some(LeadingDate { year, month, day })
     }
 
-    /// The nanoseconds since midnight of `9:30`, `09:30:00.5 PM` or `T093000`, with what separates
-    /// them from the date.
+    /// Reads the separator after a date, and a time such as `9:30`, `09:30:00.5 PM` or `T093000`.
+    /// Returns the nanoseconds since midnight.
     fn clock(&mut self) -> Option<i64> {
         let separator = self.take(b"Tt ,:")?;
         self.skip(b" ").name("at");
@@ -181,7 +181,8 @@ impl<'a> Scanner<'a> {
         self.two_digits(59)
     }
 
-    /// The seconds east of UTC of `UTC`, `GMT+1`, `+01:00` or `+0100 CET`.
+    /// Reads a zone such as `UTC`, `GMT+1`, `+01:00` or `+0100 CET`, and returns its seconds east
+    /// of UTC.
     fn zone(&mut self) -> Option<i64> {
         if self.skip(b" ").name("z").is_some() {
             return Some(0);
@@ -225,7 +226,7 @@ impl<'a> Scanner<'a> {
         Some(sign * ((hours * 60 + minutes) * 60 + seconds))
     }
 
-    /// Skips Java's `[Europe/Paris]`. The offset before it decides.
+    /// Skips Java's `[Europe/Paris]`. The name isn't needed, because an offset precedes it.
     fn zone_in_brackets(&mut self) -> Option<()> {
         let name = std::mem::take(&mut self.unread)
             .strip_prefix(b"[")?

@@ -97,9 +97,9 @@ fn times_and_dates_fit_in_spellings_with_one_meaning() {
             assert_eq!(read(&only(kind), json!(text)), Ok(json!(right).to_string()));
         }
     }
-    instants
-        .iter()
-        .for_each(|text| refused(read(&only("timestamp_ntz"), json!(text)), "without a zone"));
+    for text in &instants {
+        refused(read(&only("timestamp_ntz"), json!(text)), "without a zone");
+    }
 }
 
 #[test]
@@ -131,12 +131,12 @@ fn other_times_are_refused_with_the_cause() {
         "2026-03-14 09:30 +130",
     ];
     for kind in ["date", "timestamp", "timestamp_ntz"].map(only) {
-        ambiguous
-            .iter()
-            .for_each(|text| refused(read(&kind, json!(text)), "ambiguous"));
-        wrong
-            .iter()
-            .for_each(|text| refused(read(&kind, json!(text)), "which takes"));
+        for text in &ambiguous {
+            refused(read(&kind, json!(text)), "ambiguous");
+        }
+        for text in &wrong {
+            refused(read(&kind, json!(text)), "which takes");
+        }
         refused(read(&kind, 1_767_225_600), "s3mq.epoch");
     }
 }
@@ -167,9 +167,9 @@ fn numbers_are_times_in_the_declared_unit() {
     );
     assert_eq!(read(&seconds("date"), 86_400).unwrap(), r#""1970-01-02""#);
     refused(read(&seconds("date"), 86_401), "midnight");
-    ["1773480600123", "1e99", "NaN"]
-        .iter()
-        .for_each(|number| refused(read(&seconds("timestamp"), number), "outside the years"));
+    for number in ["1773480600123", "1e99", "NaN"] {
+        refused(read(&seconds("timestamp"), number), "outside the years");
+    }
 }
 
 #[test]
@@ -200,9 +200,9 @@ fn finer_digits_are_cut_off_only_if_the_column_says_so() {
         outcomes(true).map(Result::unwrap),
         [r#""1969-12-31T23:59:59.999999Z""#; 7]
     );
-    outcomes(false)
-        .into_iter()
-        .for_each(|outcome| refused(outcome, r#""s3mq.truncate": true"#));
+    for outcome in outcomes(false) {
+        refused(outcome, r#""s3mq.truncate": true"#);
+    }
 }
 
 #[test]

@@ -1,8 +1,8 @@
 //! A parser that follows the schema and puts each value straight into its column.
 //!
 //! The parser goes no deeper than the schema does, and stops at the first value that doesn't fit.
-//! serde_json can't give it the digits of a number without a feature that would change every other
-//! user of that crate.
+//! serde_json is not used, because it keeps the digits of a number only with a Cargo feature that
+//! would also affect every other user of that crate.
 
 pub(super) mod untyped;
 
@@ -27,7 +27,7 @@ pub(crate) fn without_bom(text: &[u8]) -> &[u8] {
     text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text)
 }
 
-/// Pushes the row in a line.
+/// Parses a line, and adds its row to `rows`.
 pub(crate) fn read(line: &[u8], rows: &mut Column, room: &mut Room) -> Result<(), RowError> {
     read_line(line, room, |parser| parser.value(rows))
 }
@@ -65,7 +65,8 @@ fn from_string(kind: Kind, text: Cow<'_, str>) -> Value<'_> {
     }
 }
 
-/// Like `from_string`, for the key of a map, which is a string even if it is a number or a boolean.
+/// Like `from_string`, for the key of a map. JSON writes every key as a string, even a number or a
+/// boolean.
 fn from_key(kind: Kind, text: Cow<'_, str>) -> Value<'_> {
     match kind {
         Kind::Boolean => text.parse().map_or(Value::Text(text), Value::Boolean),
@@ -156,7 +157,8 @@ impl<'a> Parser<'a, '_> {
         })
     }
 
-    /// Reads from an opening bracket to `end`, with `item` for each of the items in between.
+    /// Reads from an opening bracket to the closing bracket `end`, and calls `item` to read each
+    /// item in between.
     #[inline]
     fn items(
         &mut self,

@@ -30,7 +30,8 @@ pub(crate) fn read_untyped(line: &[u8], levels: usize) -> Result<Value<'_>, RowE
     read_line(line, &mut Room::unlimited(), |parser| parser.tree(levels))
 }
 
-/// Turns a number into an integer or a double, if these are its digits when it is printed.
+/// Turns a number into an integer or a double, if printing that integer or double would give the
+/// same digits.
 fn narrowed(value: Value<'_>) -> Value<'_> {
     let Value::Number(text) = &value else {
         return value;
@@ -54,8 +55,9 @@ fn is_printed_as(double: f64, number: &Value<'_>) -> bool {
         return true;
     }
 
-    // A double halfway between two shortest spellings gets the even one from some writers, and the
-    // larger from others. C's `%.17g` and NumPy's `%.18e` print more digits than the double needs.
+    // If a double lies halfway between two shortest spellings, some writers choose the even
+    // spelling and others the larger. C's `%.17g` and NumPy's `%.18e` print more digits than the
+    // double needs.
     let spellings = [
         format!("{double:e}"),
         format!("{double:.16e}"),
@@ -104,7 +106,8 @@ impl<'a> Parser<'a, '_> {
         column.push_bytes(&self.compact()?, self.room)
     }
 
-    /// The next value without white space. It may have any depth, so this doesn't recurse.
+    /// Reads the next value, and returns its JSON without white space. This function doesn't
+    /// recurse, because the value may be nested to any depth.
     fn compact(&mut self) -> Result<Vec<u8>, RowError> {
         let mut json = Vec::new();
         // This stack has the closing bracket of each object and array that is open.
