@@ -84,15 +84,18 @@ fn defer(json: &mut Json, table: &Field, given: &Field) {
 /// Whether a sample of the values in the table's field could have led to the proposal `given`,
 /// although the two fields differ.
 fn is_sample_of(table: &Field, given: &Field) -> bool {
-    // `s3mq schema` never proposes `epoch` or `truncates`. If either is set, the user has edited
-    // this field.
-    let is_edited = given.settings.epoch.is_some() || given.settings.truncates;
-    if is_edited || !given.is_nullable() {
+    // A proposal never has `epoch` or `NOT NULL`, so the user has edited such a field.
+    if given.settings.epoch.is_some() || !given.is_nullable() {
         return false;
     }
     // A sample of nulls is proposed as JSON, and a column of JSON may hold values of any type.
     if given.settings.is_json || table.settings.is_json {
         return true;
+    }
+    // `truncates` is proposed only for typed timestamps with nanoseconds, and never for text. None
+    // of the table's types below holds such timestamps.
+    if given.settings.truncates {
+        return false;
     }
 
     // The last child is the element of a list, or the value of a map.

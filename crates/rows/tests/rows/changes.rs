@@ -1,5 +1,7 @@
 //! The schema of a table against that of a producer.
 
+use s3mq_rows::{Sample, Value};
+
 use super::*;
 
 /// A struct whose last field is `NOT NULL`.
@@ -163,4 +165,23 @@ fn a_new_field_within_a_map_is_warned_of() {
             .warnings_for(&schema(&items(old)))
             .is_empty()
     );
+}
+
+#[test]
+fn a_sample_of_nanoseconds_defers_only_to_a_column_that_holds_them() {
+    let row = Value::Struct(vec![("x".into(), Value::Timestamp { nanos: 1 })]);
+    let mut sample = Sample::new();
+    sample.push(&row).unwrap();
+    let proposed = sample.propose().unwrap().schema;
+
+    let mut of_json = record([("x", "string")]);
+    of_json["fields"][0]["metadata"] = json!({"s3mq.json": true});
+    let table = schema(&of_json);
+    RowBuilder::new(&table).push(&row).unwrap();
+    assert_eq!(proposed.deferring_to(&table).unwrap(), table);
+
+    for table in [only("string"), only("timestamp")] {
+        assert!(RowBuilder::new(&table).push(&row).is_err());
+        assert_eq!(proposed.deferring_to(&table).unwrap(), proposed);
+    }
 }
