@@ -269,11 +269,18 @@ impl Column {
     }
 
     /// The index of a struct's field. Rows mostly have their fields in the schema's order, so
-    /// `guess` is tried first.
+    /// `guess` and the next few fields are tried first, which is faster than hashing the name.
     pub(crate) fn find_field(&self, name: &str, guess: usize) -> Result<usize, RowError> {
-        let mut indexes = (guess..self.children.len()).chain(0..guess.min(self.children.len()));
-        indexes
-            .find(|index| self.children[*index].field.name() == name)
+        const NEARBY_FIELDS: usize = 16;
+        let count = self.children.len();
+        let from_guess = (guess..count).chain(0..guess.min(count));
+        for index in from_guess.take(NEARBY_FIELDS) {
+            if self.children[index].field.name() == name {
+                return Ok(index);
+            }
+        }
+        self.field
+            .child_index(name)
             .ok_or_else(|| unknown_field().in_field(name))
     }
 

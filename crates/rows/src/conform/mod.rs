@@ -5,23 +5,22 @@
 //! keep arbitrary values beneath a null struct or list, so those values never cause an error.
 
 mod at_once;
+mod matching;
 
 use std::sync::Arc;
 
 use arrow_array::cast::AsArray;
 use arrow_array::{Array, ArrayRef, RecordBatch, StructArray, UInt64Array, new_null_array};
 use arrow_buffer::{ArrowNativeType, NullBuffer, OffsetBuffer};
-use arrow_schema::{DataType, Fields};
+use arrow_schema::DataType;
 use arrow_select::take::take;
 
 use crate::builder::array_bytes;
-use crate::column::{
-    Column, missing_field, nested, not_nullable, offset, repeated_field, unknown_field,
-};
+use crate::column::{Column, missing_field, nested, not_nullable, offset};
 use crate::error::RowError;
 use crate::partition;
 use crate::room::Room;
-use crate::schema::{Field, Kind, Schema, is_pandas_index, position};
+use crate::schema::{Field, Kind, NameIndex, Schema, is_pandas_index};
 use crate::value::{Lists, Value, span};
 
 /// Where a batch comes from: a user's frame, or a data file of the table.
@@ -99,11 +98,11 @@ impl Schema {
     /// The indexes of the top-level columns of a data file that [`Schema::conform_file`] needs, in
     /// ascending order.
     pub fn columns_in(&self, file: &arrow_schema::Schema) -> Vec<usize> {
-        let columns = self.root.children.iter().enumerate();
-        let stored = columns.filter(|(index, _)| !self.partition_columns.contains(index));
-        let mut found: Vec<_> = stored
-            .filter_map(|(_, column)| Source::File.find(column, file.fields()))
-            .collect();
+        let mut matches = matching::in_file(&self.root, file.fields());
+        for &index in self.partition_columns.iter() {
+            matches[index] = None;
+        }
+        let mut found: Vec<_> = matches.into_iter().flatten().collect();
         found.sort_unstable();
         found.dedup();
         found
@@ -119,6 +118,7 @@ impl Schema {
         partition_values: &[(String, Option<String>)],
     ) -> Result<RecordBatch, RowError> {
         let file = StructArray::from(batch.clone());
+        let matches = matching::in_file(&self.root, file.fields());
         let mut columns = Vec::with_capacity(self.root.children.len());
         for (index, field) in self.root.children.iter().enumerate() {
             let column = if self.partition_columns.contains(&index) {
@@ -126,7 +126,7 @@ impl Schema {
                 partition::column(field, text, file.len())
                     .map_err(|error| error.in_field(field.name()))?
             } else {
-                Source::File.child(field, &file, None, &mut Room::unlimited())?
+                Source::File.child(field, &file, matches[index], None, &mut Room::unlimited())?
             };
             columns.push(column);
         }
@@ -139,22 +139,6 @@ impl Schema {
 }
 
 impl Source {
-    /// The index of a schema's field among the fields of a frame or file.
-    fn find(self, field: &Field, among: &Fields) -> Option<usize> {
-        match self {
-            Self::Frame => among.iter().position(|other| other.name() == field.name()),
-            Self::File
-                if field.id.is_some() && among.iter().any(|other| parquet_id(other).is_some()) =>
-            {
-                among.iter().position(|other| parquet_id(other) == field.id)
-            }
-            Self::File => position(
-                &field.physical_name,
-                among.iter().map(|other| other.name().as_str()),
-            ),
-        }
-    }
-
     /// Conforms the fields of a struct. `present` has a null where the struct, or a struct around
     /// it, is null.
     fn children(
@@ -164,27 +148,31 @@ impl Source {
         present: Option<&NullBuffer>,
         room: &mut Room,
     ) -> Result<Vec<ArrayRef>, RowError> {
-        if self == Self::Frame {
-            check_field_names(field, array)?;
-        }
+        let matches = match self {
+            Self::Frame => matching::in_frame(field, array.fields())?,
+            Self::File => matching::in_file(field, array.fields()),
+        };
         field
             .children
             .iter()
-            .map(|child| self.child(child, array, present, room))
+            .zip(matches)
+            .map(|(child, index)| self.child(child, array, index, present, room))
             .collect()
     }
 
-    /// Finds a field in `parent` and conforms it. A missing field becomes null if it may.
+    /// Conforms the column of `parent` at `index` to a field. Without an index, the column is
+    /// missing, and becomes null if the field allows that.
     fn child(
         self,
         field: &Arc<Field>,
         parent: &StructArray,
+        index: Option<usize>,
         present: Option<&NullBuffer>,
         room: &mut Room,
     ) -> Result<ArrayRef, RowError> {
         let is_needed =
             !field.is_nullable() && present.map_or(0, NullBuffer::null_count) < parent.len();
-        let child = match self.find(field, parent.fields()) {
+        let child = match index {
             Some(index) => self.conform(field, parent.column(index), present, room),
             None if is_needed => Err(missing_field()),
             None => Ok(new_null_array(field.arrow.data_type(), parent.len())),
@@ -326,28 +314,9 @@ impl Source {
 /// The text that an `add` action has for a partition column.
 fn partition_value<'a>(field: &Field, values: &'a [(String, Option<String>)]) -> Option<&'a str> {
     let names = values.iter().map(|(name, _)| name.as_str());
-    let index = position(&field.physical_name, names)?;
+    let index = NameIndex::new(names).position(&field.physical_name)?;
     let (_, text) = &values[index];
     text.as_deref()
-}
-
-fn parquet_id(field: &arrow_schema::Field) -> Option<i64> {
-    field.metadata().get("PARQUET:field_id")?.parse().ok()
-}
-
-/// Checks that a frame's struct has only fields of the schema, and none of them twice.
-fn check_field_names(field: &Field, array: &StructArray) -> Result<(), RowError> {
-    let mut unused: Vec<_> = field.children.iter().map(|child| child.name()).collect();
-    for name in array.column_names() {
-        if let Some(index) = unused.iter().position(|unused| *unused == name) {
-            unused.remove(index);
-        } else if field.children.iter().any(|child| child.name() == name) {
-            return Err(repeated_field().in_field(name));
-        } else {
-            return Err(unknown_field().in_field(name));
-        }
-    }
-    Ok(())
 }
 
 /// Turns an error's index among the items of all lists into a row and an index within its list.

@@ -100,9 +100,7 @@ impl Sample {
             )));
         }
         self.rows.merge(row);
-        while self.rows.size > Self::MAX_FIELDS {
-            self.rows.shrink_largest_child();
-        }
+        self.rows.shrink_columns_to(Self::MAX_FIELDS);
         Ok(())
     }
 

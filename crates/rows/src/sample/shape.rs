@@ -1,6 +1,6 @@
 //! What the values in one place of a sample's rows have in common.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BinaryHeap, HashSet};
 use std::mem;
 
 use super::scalars::Scalars;
@@ -214,21 +214,40 @@ impl Shape {
     /// half of this shape's fields, that struct is sought within the child. Otherwise it is this
     /// shape itself.
     fn shrink(&mut self) {
-        let largest = self.form.largest_child();
-        if largest.is_some_and(|child| 2 * child.size > self.size) {
-            self.shrink_largest_child();
+        if let Some(child) = self.form.largest_child()
+            && 2 * child.size > self.size
+        {
+            self.size -= child.size;
+            child.shrink();
+            self.size += child.size;
         } else {
             self.make_map("has more keys than a proposal may have fields");
         }
     }
 
-    /// Reduces the number of fields within the largest child. This shape keeps its own form, as a
-    /// row must.
-    pub(super) fn shrink_largest_child(&mut self) {
-        if let Some(child) = self.form.largest_child() {
-            self.size -= child.size;
-            child.shrink();
-            self.size += child.size;
+    /// Shrinks the largest column of a row again and again, until the row has at most `max_size`
+    /// fields. The row itself stays a struct, so it must not have more than `max_size` columns.
+    pub(super) fn shrink_columns_to(&mut self, max_size: usize) {
+        if self.size <= max_size {
+            return;
+        }
+        let Form::Struct(fields) = &mut self.form else {
+            return;
+        };
+        let mut columns: Vec<_> = fields.values_mut().map(|field| &mut field.shape).collect();
+        let mut by_size = BinaryHeap::new();
+        for (index, column) in columns.iter().enumerate() {
+            by_size.push((column.size, index));
+        }
+
+        while self.size > max_size
+            && let Some((_, index)) = by_size.pop()
+        {
+            let column = &mut columns[index];
+            self.size -= column.size;
+            column.shrink();
+            self.size += column.size;
+            by_size.push((column.size, index));
         }
     }
 

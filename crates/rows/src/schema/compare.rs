@@ -53,13 +53,6 @@ impl Schema {
 }
 
 impl Field {
-    pub(super) fn child(&self, name: &str) -> Option<&Self> {
-        self.children
-            .iter()
-            .find(|child| child.name() == name)
-            .map(AsRef::as_ref)
-    }
-
     /// The path of a child. An array's element has the same path as the array.
     pub(super) fn path_of(&self, path: &str, child: &Self) -> String {
         if self.kind == Kind::List {

@@ -2,7 +2,7 @@
 
 use serde_json::Value as Json;
 
-use super::{ColumnMapping, Kind, delta, position};
+use super::{ColumnMapping, Kind, NameIndex, delta};
 use crate::error::SchemaError;
 
 /// A field as a schema declares it, or the struct of all columns. Nothing in it is checked yet, so
@@ -93,7 +93,7 @@ impl Declared {
     /// Finds a field for a reader, ignoring letter case.
     pub fn field(&self, name: &str) -> Option<&Self> {
         let names = self.fields.iter().map(|field| field.name.as_str());
-        self.fields.get(position(name, names)?)
+        self.fields.get(NameIndex::new(names).position(name)?)
     }
 
     /// The primitive type of a field for a writer. The name must be exact: readers other than Spark

@@ -4,7 +4,7 @@
 use serde_json::Value as Json;
 
 use super::compare::Given;
-use super::{Field, Kind, Schema, delta, position};
+use super::{Field, Kind, Schema, delta};
 use crate::error::SchemaError;
 
 impl Schema {
@@ -142,10 +142,10 @@ fn add(
     if table.kind != given.kind {
         return Ok(());
     }
+    let known_names = table.child_names();
     for child in &given.children {
         let path = given.path_of(path, child);
-        let known_names = table.children.iter().map(|known| known.name());
-        let Some(index) = position(child.name(), known_names) else {
+        let Some(index) = known_names.position(child.name()) else {
             check_added(&path, child, allows_ntz)?;
             if let Some(fields) = json["fields"].as_array_mut() {
                 fields.push(delta::field_json(child));

@@ -12,9 +12,10 @@ mod compare;
 mod declared;
 mod delta;
 mod growth;
+mod names;
 pub(crate) mod settings;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::fmt::{self, Display};
 use std::sync::Arc;
 
@@ -24,6 +25,7 @@ use serde_json::{Map, Value as Json};
 pub(crate) use self::arrow::{is_pandas_index, width};
 pub use self::declared::Declared;
 use self::delta::Purpose;
+pub(crate) use self::names::NameIndex;
 use self::settings::Settings;
 use crate::error::{SchemaError, excerpt};
 
@@ -144,6 +146,8 @@ pub(crate) struct Field {
     pub kind: Kind,
     /// The fields of a struct, the element of a list, or the key and the value of a map.
     pub children: Vec<Arc<Field>>,
+    /// The index of each child, by its exact name.
+    child_indexes: HashMap<String, usize>,
     /// The bytes that each value takes in memory, even if it is null. The content of a string and
     /// the items of a list or map are not included.
     pub fixed_bytes: usize,
@@ -171,10 +175,15 @@ impl Field {
             Kind::String | Kind::Binary | Kind::List | Kind::Map => size_of::<i32>(),
             _ => width(arrow.data_type()),
         };
+        let mut child_indexes = HashMap::with_capacity(children.len());
+        for (index, child) in children.iter().enumerate() {
+            child_indexes.insert(child.name().to_owned(), index);
+        }
         Self {
             arrow,
             kind,
             children,
+            child_indexes,
             fixed_bytes,
             json_name: format!("{}:", Json::from(name)),
             physical_name: name.to_owned(),
@@ -196,6 +205,21 @@ impl Field {
 
     pub(crate) fn is_nullable(&self) -> bool {
         self.arrow.is_nullable()
+    }
+
+    /// The index of the child with exactly this name.
+    pub(crate) fn child_index(&self, name: &str) -> Option<usize> {
+        self.child_indexes.get(name).copied()
+    }
+
+    /// The child with exactly this name.
+    fn child(&self, name: &str) -> Option<&Self> {
+        Some(&self.children[self.child_index(name)?])
+    }
+
+    /// An index that finds the children by their names in any letter case.
+    fn child_names(&self) -> NameIndex<'_> {
+        NameIndex::new(self.children.iter().map(|child| child.name()))
     }
 
     /// Checks the name of a field that a table is about to get.
@@ -383,10 +407,7 @@ impl Schema {
         partition_columns: &[String],
     ) -> Result<Self, SchemaError> {
         let root = delta::root(json, purpose)?;
-        let partition_columns = partition_columns
-            .iter()
-            .map(|name| partition_index(&root, name))
-            .collect::<Result<_, _>>()?;
+        let partition_columns = partition_indexes(&root, partition_columns)?.into();
         let arrow = Arc::new(arrow_schema::Schema::new(arrow::fields(&root.children)));
         Ok(Self {
             root: Arc::new(root),
@@ -449,7 +470,7 @@ impl Schema {
     /// Checks that a column can be the key of the messages, and returns its index.
     pub fn check_key(&self, column: &str) -> Result<usize, SchemaError> {
         let columns = &self.root.children;
-        match columns.iter().position(|field| field.name() == column) {
+        match self.root.child_index(column) {
             None => Err(SchemaError::column(
                 column,
                 "can't be the key: there is no such column",
@@ -463,25 +484,18 @@ impl Schema {
     }
 }
 
-/// The index of a column that the table is partitioned by.
-fn partition_index(root: &Field, name: &str) -> Result<usize, SchemaError> {
-    let names = root.children.iter().map(|column| column.name());
-    match position(name, names) {
-        Some(index) if !root.children[index].kind.is_nested() => Ok(index),
-        _ => Err(SchemaError::column(
-            name,
-            "partitions the table, but is missing or nested",
-        )),
+/// The indexes of the columns that the table is partitioned by.
+fn partition_indexes(root: &Field, names: &[String]) -> Result<Vec<usize>, SchemaError> {
+    let columns = root.child_names();
+    let mut indexes = Vec::new();
+    for name in names {
+        match columns.position(name) {
+            Some(index) if !root.children[index].kind.is_nested() => indexes.push(index),
+            _ => {
+                let problem = "partitions the table, but is missing or nested";
+                return Err(SchemaError::column(name, problem));
+            }
+        }
     }
-}
-
-/// Finds a name in any letter case, as Spark does. An exact match goes first.
-pub(crate) fn position<'a>(
-    name: &str,
-    mut names: impl Iterator<Item = &'a str> + Clone,
-) -> Option<usize> {
-    if let Some(exact) = names.clone().position(|other| other == name) {
-        return Some(exact);
-    }
-    names.position(|other| other.to_lowercase() == name.to_lowercase())
+    Ok(indexes)
 }

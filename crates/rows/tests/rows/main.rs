@@ -13,6 +13,7 @@ mod samples;
 mod schemas;
 mod spellings;
 mod stats;
+mod wide;
 
 use std::sync::Arc;
 
