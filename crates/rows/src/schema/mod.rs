@@ -33,6 +33,10 @@ use crate::error::{SchemaError, excerpt};
 /// most 64 levels, and a map takes two of those levels.
 pub const MAX_DEPTH: usize = 24;
 
+/// The most columns of a new table, including the fields nested in them. Each column takes memory
+/// in every producer and space in every data file, even if it has no values.
+const MAX_NEW_COLUMNS: usize = 50_000;
+
 /// How data files identify a table's columns (Delta protocol, "Column Mapping").
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ColumnMapping {
@@ -435,9 +439,18 @@ impl Schema {
     }
 
     /// Checks that a table may be created with this schema: Spark must be able to read the table,
-    /// and no reader may mistake it for a table of bytes.
+    /// and no reader may mistake it for a table of bytes. The table may have at most 50,000
+    /// columns, including the fields nested in them.
     pub fn check_new_table(&self) -> Result<(), SchemaError> {
-        for (path, field) in self.root.descendants("") {
+        let fields = self.root.descendants("");
+        if fields.len() > MAX_NEW_COLUMNS {
+            return Err(SchemaError(format!(
+                "the schema has {} columns and nested fields, and a new table may have \
+                 {MAX_NEW_COLUMNS}; keep the rare ones in a map",
+                fields.len()
+            )));
+        }
+        for (path, field) in fields {
             field.check_new(&path)?;
         }
         Ok(())

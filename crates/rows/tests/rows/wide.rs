@@ -31,3 +31,15 @@ fn columns_are_found_in_any_order() {
     let file = build(&schema(&longs("C", reversed())), &[row("C", reversed())]);
     assert_eq!(lines(&table.conform_file(&file, &[]).unwrap()), expected);
 }
+
+#[test]
+fn only_a_new_table_is_limited_in_width() {
+    let widest = longs("c", 0..50_000);
+    assert_eq!(schema(&widest).check_new_table(), Ok(()));
+
+    let too_wide = record([("x", widest)]).to_string();
+    let existing = Schema::for_appending(&too_wide).unwrap();
+    assert_eq!(existing.check_files(&existing), Ok(()));
+    let error = existing.check_new_table().unwrap_err().to_string();
+    assert!(error.contains("has 50001 columns"), "{error}");
+}
