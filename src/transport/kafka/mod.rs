@@ -13,6 +13,7 @@ mod limits;
 mod login;
 mod names;
 mod native;
+mod numbers;
 mod partitions;
 mod probe;
 mod progress;

@@ -6,6 +6,7 @@ use std::time::Duration;
 use rdkafka::ClientConfig;
 
 use super::login::check_mechanism;
+use super::numbers;
 use super::properties::{self, Entry};
 use crate::exit::Failure;
 use crate::model::kafka::{
@@ -83,6 +84,7 @@ impl Settings {
         // Check the login mechanism first. If it is unsupported, correcting other properties
         // wouldn't help the user.
         check_mechanism(&settings.0).map_err(|error| Failure::usage(error.to_string()))?;
+        settings.normalize_numbers(&given)?;
         for entry in &given {
             entry.check()?;
         }
@@ -94,6 +96,18 @@ impl Settings {
         settings.set(STICKY_MS, settings.sticky_time().as_millis());
         check_bootstrap(settings.bootstrap())?;
         Ok(settings)
+    }
+
+    /// Sets the `given` numbers in plain digits, and refuses those that librdkafka would misread.
+    /// An entry that a later one overrides is skipped, because no client gets it.
+    fn normalize_numbers(&mut self, given: &[Entry]) -> Result<(), Failure> {
+        let latest: BTreeMap<_, _> = given.iter().map(|entry| (&entry.key, entry)).collect();
+        for (key, entry) in latest {
+            let value = numbers::normalize(key, &entry.value)
+                .map_err(|error| entry.invalid(format!("{key}: {error}")))?;
+            self.set(key, value);
+        }
+        Ok(())
     }
 
     fn set(&mut self, key: &str, value: impl ToString) {
@@ -348,6 +362,8 @@ mod tests {
             ("linger.ms=100", 200),
             ("queue.buffering.max.ms=2.5", 5),
             ("linger.ms=0", 0),
+            ("linger.ms=5ms", 10),
+            ("linger.ms=1s linger.ms=1000", 2000),
         ] {
             assert_eq!(settings(flags).sticky_time(), Duration::from_millis(ms));
             assert_eq!(settings(flags).recorded()[STICKY_MS], ms.to_string());
