@@ -7,7 +7,7 @@ use clap::{Arg, ArgMatches, Command};
 use super::Cli;
 use super::config_file::{CONFIG, KAFKA_CONFIG, PRINT_CONFIG};
 use super::options::{is_on_command_line, is_switch, name_in, option_named};
-use crate::model::kafka::is_secret;
+use crate::model::kafka::Property;
 
 /// The options of the running command. They are kept because `--config` may be a pipe, which can't
 /// be read again.
@@ -59,18 +59,11 @@ pub(super) fn option_values<'a>(
             .map(|value| value.to_string_lossy().into_owned())
             .collect();
         if name == KAFKA_CONFIG {
-            values.retain(|property| is_safe_to_print(property));
+            values.retain(|property| Property::from(property.as_str()).is_safe_to_print());
         }
         options.push(OptionValues { option, values });
     }
     options
-}
-
-/// Whether a property of Kafka has the form `KEY=VALUE`, and is no secret.
-fn is_safe_to_print(property: &str) -> bool {
-    property
-        .split_once('=')
-        .is_some_and(|(key, _)| !is_secret(key))
 }
 
 /// The options on the command line of the running command and in its `--config` file.

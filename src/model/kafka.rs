@@ -50,16 +50,62 @@ pub(crate) struct KafkaArgs {
 #[derive(Clone)]
 pub(crate) struct Property(String);
 
+/// Why a text is no property. No message repeats the text, which may be a secret.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum PropertyError {
+    #[error("expected KEY=VALUE")]
+    NoPair,
+    #[error("there is {0} within the property; remove it, and give one KEY=VALUE at a time")]
+    InvisibleCharacter(&'static str),
+    #[error("the value includes another property; give one KEY=VALUE at a time")]
+    SecretInValue,
+}
+
+const BYTE_ORDER_MARK: char = '\u{feff}';
+
 impl Property {
     /// The key and the value, both trimmed; `None` if the text isn't of the form `KEY=VALUE`.
     pub(crate) fn split(&self) -> Option<(&str, &str)> {
         let (key, value) = self.0.split_once('=')?;
-        let key = key.trim();
+        let key = trim_invisible(key);
         let is_allowed = |c: char| c.is_ascii_alphanumeric() || "._".contains(c);
         if key.is_empty() || !key.chars().all(is_allowed) {
             return None;
         }
-        Some((key, value.trim()))
+        Some((key, trim_invisible(value)))
+    }
+
+    /// Like [`Self::split`], but also refuses a value that runs on into another line or into a
+    /// secret property. Errors and results would show that value.
+    pub(crate) fn parse(&self) -> Result<(&str, &str), PropertyError> {
+        let Some((key, value)) = self.split() else {
+            refuse_invisible(&self.0)?;
+            return Err(PropertyError::NoPair);
+        };
+        // A secret may have any content, and a certificate has several lines.
+        if is_secret(key) || key.ends_with(".pem") {
+            return Ok((key, value));
+        }
+        // A list may have each item on a line of its own.
+        for item in value.split(',') {
+            refuse_invisible(item)?;
+        }
+        if assigns_secret(value) {
+            return Err(PropertyError::SecretInValue);
+        }
+        Ok((key, value))
+    }
+
+    /// Whether neither the key nor the value may hold a secret.
+    pub(crate) fn is_safe_to_print(&self) -> bool {
+        let Ok((key, value)) = self.parse() else {
+            return false;
+        };
+        let has_login = value
+            .split_once('@')
+            .is_some_and(|(login, _)| login.contains(':'));
+        let has_private_key = value.contains("PRIVATE KEY");
+        looks_like_property_name(key) && !is_secret(key) && !has_login && !has_private_key
     }
 }
 
@@ -71,12 +117,58 @@ impl From<&str> for Property {
 
 impl fmt::Debug for Property {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.split() {
-            Some((key, _)) if is_secret(key) => write!(f, "{key}=***"),
-            Some((key, value)) => write!(f, "{key}={value}"),
-            None => f.write_str("***"),
+        if self.is_safe_to_print() {
+            f.write_str(&self.0)
+        } else {
+            f.write_str("***")
         }
     }
+}
+
+/// Removes white space and byte order marks from both ends of a text.
+pub(crate) fn trim_invisible(text: &str) -> &str {
+    text.trim_matches(|c: char| c.is_whitespace() || c == BYTE_ORDER_MARK)
+}
+
+/// Refuses a line break or a byte order mark in the middle of a text.
+fn refuse_invisible(text: &str) -> Result<(), PropertyError> {
+    for character in trim_invisible(text).chars() {
+        let name = match character {
+            '\r' => "a carriage return",
+            '\n' => "a line break",
+            BYTE_ORDER_MARK => "a byte order mark",
+            _ => continue,
+        };
+        return Err(PropertyError::InvisibleCharacter(name));
+    }
+    Ok(())
+}
+
+/// Whether a value includes a secret property, as `PLAIN,sasl.password=…` does.
+fn assigns_secret(value: &str) -> bool {
+    let Some((before_last_value, _)) = value.rsplit_once('=') else {
+        return false;
+    };
+    before_last_value.split('=').any(|text| {
+        let mut words = text.trim_end().rsplit([' ', '\t', '\n', ',', ';']);
+        let key = words.next().unwrap_or_default();
+        key.ends_with("password") || (looks_like_property_name(key) && is_secret(key))
+    })
+}
+
+/// Whether a key is spelled like Kafka's properties: as words in lower case, joined by dots. Any
+/// other key must not be shown, because it may be the part of a password before an `=`.
+pub(crate) fn looks_like_property_name(key: &str) -> bool {
+    const WITHOUT_DOTS: [&str; 6] = [
+        "acks",
+        "debug",
+        "enabled_events",
+        "log_level",
+        "partitioner",
+        "retries",
+    ];
+    let is_allowed = |c: char| c.is_ascii_lowercase() || "._".contains(c);
+    WITHOUT_DOTS.contains(&key) || (key.contains('.') && key.chars().all(is_allowed))
 }
 
 /// Whether the value of a property must not be shown.
@@ -85,7 +177,7 @@ pub(crate) fn is_secret(key: &str) -> bool {
     if key.starts_with("sasl.") && !key.starts_with("sasl.mechanism") {
         return true;
     }
-    ["pass", "secret", "key", "user"]
+    ["pass", "secret", "key", "token", "user"]
         .iter()
         .any(|word| key.contains(word))
 }
@@ -238,5 +330,48 @@ impl KafkaLimits {
             verdict.reasons.push(reason);
         }
         verdict
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_property_is_printed_unless_it_may_hold_a_secret() {
+        for text in [
+            "acks=1",
+            "linger.ms=5\r",
+            "client.id=ann@host,user=ann",
+            "debug=msg,\nfetch",
+        ] {
+            assert!(Property::from(text).is_safe_to_print(), "{text}");
+        }
+        for text in [
+            "hunter2",
+            "hunter2==",
+            "sasl.password=hunter2",
+            "bearer.auth.token=hunter2",
+            "client.id=a\nhunter2",
+            "client.id=a,sasl.password=hunter2",
+            "security.protocol=sasl_ssl password = hunter2",
+            "bootstrap.servers=ann:hunter2@kafka:9092",
+        ] {
+            assert!(!Property::from(text).is_safe_to_print(), "{text}");
+        }
+    }
+
+    #[test]
+    fn invisible_characters_are_dropped_or_named() {
+        let property = Property::from("\u{feff}acks=\u{feff}1\r");
+        assert_eq!(property.parse().unwrap(), ("acks", "1"));
+        assert!(Property::from("ssl.ca.pem=a\r\nb").parse().is_ok());
+        for (text, name) in [
+            ("client.id=a\r\nacks=1", "carriage return"),
+            ("ac\u{feff}ks=1", "byte order mark"),
+        ] {
+            let error = Property::from(text).parse().unwrap_err();
+            assert!(error.to_string().contains(name), "{error}");
+        }
     }
 }

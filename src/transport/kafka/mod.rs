@@ -35,7 +35,7 @@ use super::{ReceiverOf, Report, Topic, Transport};
 use crate::exit::{Failure, interrupted};
 use crate::model::config::Cleanup;
 use crate::model::events::Event;
-use crate::model::kafka::{KafkaArgs, KafkaInfo, Property};
+use crate::model::kafka::{KafkaArgs, KafkaInfo, Property, looks_like_property_name};
 use crate::model::result::{PayloadFile, RunInfo};
 use crate::model::settings::{ProducerSettings, ReceiverSettings};
 use crate::output::console::eprint_warning;
@@ -149,7 +149,7 @@ fn first_bench_option(args: &KafkaArgs) -> Option<&str> {
         .iter()
         .filter_map(Property::split)
         .map(|(key, _)| key)
-        .find(|key| !settings::is_connection_property(key))
+        .find(|key| looks_like_property_name(key) && !settings::is_connection_property(key))
 }
 
 pub(crate) struct KafkaTopic {

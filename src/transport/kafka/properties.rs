@@ -13,7 +13,7 @@ use super::login::parse_jaas;
 use super::settings::BOOTSTRAP;
 use crate::exit::Failure;
 use crate::input;
-use crate::model::kafka::{Property, is_secret};
+use crate::model::kafka::{Property, is_secret, looks_like_property_name, trim_invisible};
 
 /// A property, under librdkafka's name.
 pub(super) struct Entry {
@@ -21,6 +21,9 @@ pub(super) struct Entry {
     pub(super) value: String,
     /// Where the property was given.
     origin: String,
+    /// Whether the previous line of the file has a secret, which an editor may have wrapped onto
+    /// this line.
+    follows_secret: bool,
 }
 
 impl Entry {
@@ -29,6 +32,7 @@ impl Entry {
             key: key.to_owned(),
             value: value.to_owned(),
             origin: origin.to_owned(),
+            follows_secret: false,
         }
     }
 
@@ -56,22 +60,39 @@ impl Entry {
         };
         let reveals_secret = |why: &str| is_secret(key) && why.contains(value);
         match error {
-            KafkaError::ClientConfig(RDKafkaConfRes::RD_KAFKA_CONF_UNKNOWN, why, ..) => Err(self
-                .invalid(format!(
-                    "{key}: {why}; give librdkafka's name, as for kcat, or leave it out"
-                ))),
+            KafkaError::ClientConfig(RDKafkaConfRes::RD_KAFKA_CONF_UNKNOWN, why, ..) => {
+                Err(self.unknown(&why))
+            }
             KafkaError::ClientConfig(_, why, ..) if !reveals_secret(&why) => {
-                Err(self.invalid(format!("{key}: {why}")))
+                Err(self.invalid(format!("{key}: {}", why.trim_end())))
             }
             _ => Err(self.invalid(format!("librdkafka doesn't take this {key}"))),
         }
+    }
+
+    /// The error for a key that librdkafka doesn't know. `why` is librdkafka's message.
+    fn unknown(&self, why: &str) -> Failure {
+        const ADVICE: &str = "give librdkafka's name, as for kcat, or leave it out";
+        let key = &self.key;
+        if self.follows_secret || !looks_like_property_name(key) {
+            return self.invalid(format!(
+                "no such property (not shown, since it may be part of a password); {ADVICE}"
+            ));
+        }
+        self.invalid(format!("{key}: {why}; {ADVICE}"))
     }
 }
 
 pub(super) fn from_flags(properties: &[Property]) -> Result<Vec<Entry>, Failure> {
     let mut entries = Vec::new();
-    for property in properties {
-        entries.extend(translate(property, "--kafka-config")?);
+    for (number, property) in (1..).zip(properties) {
+        // An error may not show the key, so the user needs the number to find the property.
+        let origin = if properties.len() > 1 {
+            format!("--kafka-config number {number}")
+        } else {
+            "--kafka-config".to_owned()
+        };
+        entries.extend(translate(property, &origin)?);
     }
     Ok(entries)
 }
@@ -81,9 +102,10 @@ pub(super) fn from_file(path: &Path) -> Result<Vec<Entry>, Failure> {
     let text =
         input::read_text(path).map_err(|error| Failure::usage(format!("{file}: {error}")))?;
     let text = text.replace("\r\n", "\n");
-    let mut lines = (1..).zip(text.split(['\n', '\r']).map(str::trim));
+    let mut lines = (1..).zip(text.split(['\n', '\r']).map(trim_invisible));
 
     let mut entries = Vec::new();
+    let mut follows_secret = false;
     while let Some((number, line)) = lines.next() {
         if line.is_empty() || line.starts_with(['#', '!']) {
             continue;
@@ -101,9 +123,13 @@ pub(super) fn from_file(path: &Path) -> Result<Vec<Entry>, Failure> {
         let property = Property::from(unescape(line).as_str());
         for entry in translate(&property, &format!("{file}: line {number}"))? {
             if !is_serialization_property(&entry.key) {
-                entries.push(entry);
+                entries.push(Entry {
+                    follows_secret,
+                    ..entry
+                });
             }
         }
+        follows_secret = property.split().is_some_and(|(key, _)| is_secret(key));
     }
     Ok(entries)
 }
@@ -128,9 +154,9 @@ fn is_serialization_property(key: &str) -> bool {
 
 /// Converts a property, which may be the Java client's, to the properties that librdkafka takes.
 fn translate(property: &Property, origin: &str) -> Result<Vec<Entry>, Failure> {
-    let Some((key, value)) = property.split() else {
-        return Err(Failure::usage(format!("{origin}: expected KEY=VALUE")));
-    };
+    let (key, value) = property
+        .parse()
+        .map_err(|error| Failure::usage(format!("{origin}: {error}")))?;
     match key {
         "sasl.jaas.config" => {
             let credentials =
@@ -252,6 +278,22 @@ mod tests {
             (
                 "sasl.mechanism=OAUTHBEARER\nsasl.oauthbearer.method=oidc".to_owned(),
                 "OIDC",
+            ),
+            (
+                "sasl.mechanism=PLAIN\nhunter2==".to_owned(),
+                "line 5: no such property",
+            ),
+            (
+                "sasl.mechanism=PLAIN\nsasl.password=\nmy.word=hunter2".to_owned(),
+                "line 6: no such property",
+            ),
+            (
+                "sasl.mechanism=PLAIN sasl.password=hunter2".to_owned(),
+                "line 4: the value includes another property",
+            ),
+            (
+                "sasl.mechanism=PLAIN\n\u{feff}# joined\nlinger.ms=5 hunter2".to_owned(),
+                "line 6: linger.ms: librdkafka would misread",
             ),
             ("sasl.kerberos.service.name=kafka".to_owned(), "Kerberos"),
             (

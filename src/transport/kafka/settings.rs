@@ -11,6 +11,7 @@ use super::properties::{self, Entry};
 use crate::exit::Failure;
 use crate::model::kafka::{
     JAVA_BATCH_SIZE, KafkaArgs, LATER_DEFAULTS, LIBRDKAFKA_BATCH_SIZE, STICKY_MS, is_secret,
+    trim_invisible,
 };
 
 type Properties = BTreeMap<String, String>;
@@ -90,7 +91,7 @@ impl Settings {
         }
 
         if let Some(brokers) = &args.kafka_bootstrap {
-            settings.set(BOOTSTRAP, brokers);
+            settings.set(BOOTSTRAP, trim_invisible(brokers));
         }
         settings.set_unless_given("enable.idempotence", settings.waits_for_replicas());
         settings.set(STICKY_MS, settings.sticky_time().as_millis());
