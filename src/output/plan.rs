@@ -1,5 +1,6 @@
 //! The details of a plan as text: the bench, and the bill of the same rates in production.
 
+use std::collections::HashSet;
 use std::fmt;
 use std::time::Duration;
 
@@ -29,7 +30,8 @@ impl fmt::Display for Plan {
             "$/month {}{kms}:",
             Stored::retention_phrase(self.retention_seconds)
         );
-        let table = text_table(self.rates.iter().map(|rate| self.bill_row(rate)), &[]);
+        let charges = self.charges();
+        let table = text_table(self.rates.iter().map(|rate| bill_row(rate, &charges)), &[]);
         write_wrapped(f, &title)?;
         write!(f, "{table}")?;
         write_wrapped(f, &billed_at(self.average_rate))?;
@@ -51,31 +53,18 @@ impl fmt::Display for Plan {
 }
 
 impl Plan {
-    /// The bill of a rate, with a column for each charge that any rate of the plan has.
-    fn bill_row(&self, rate: &RatePlan) -> Row {
-        let [min_bill, max_bill] = &rate.bill;
-        let max_charges = max_bill.parts.named();
-
-        let mut row = vec![("rate/s", rate.rate.grouped())];
-        for (index, (name, min_usd)) in min_bill.parts.named().into_iter().enumerate() {
-            if self.has_charge(index) {
-                let (_, max_usd) = max_charges[index];
-                row.push((name, usd_cell(min_usd, max_usd)));
+    /// The names of the charges that any rate may have to pay.
+    fn charges(&self) -> HashSet<&'static str> {
+        let mut charges = HashSet::new();
+        for rate in &self.rates {
+            let [_, max_bill] = &rate.bill;
+            for (name, usd) in max_bill.parts.named() {
+                if usd > 0.0 {
+                    charges.insert(name);
+                }
             }
         }
-        row.push(("minimum cost", format!("{:.0}", min_bill.floor.total())));
-        let total = usd_cell(min_bill.usd_per_month, max_bill.usd_per_month);
-        row.push(("all", total));
-        row
-    }
-
-    /// Whether any rate may have to pay the charge with this index in `Charges::named`.
-    fn has_charge(&self, index: usize) -> bool {
-        self.rates.iter().any(|rate| {
-            let [_, max_bill] = &rate.bill;
-            let (_, usd) = max_bill.parts.named()[index];
-            usd > 0.0
-        })
+        charges
     }
 
     /// Says what it takes to read all stored messages again.
@@ -127,6 +116,24 @@ impl Plan {
         let one_sweep: f64 = self.rates.iter().map(figure).sum();
         one_sweep * f64::from(self.repeat)
     }
+}
+
+/// The bill of a rate, with a column for each of the `charges`.
+fn bill_row(rate: &RatePlan, charges: &HashSet<&str>) -> Row {
+    let [min_bill, max_bill] = &rate.bill;
+    let max_charges = max_bill.parts.named();
+
+    let mut row = vec![("rate/s", rate.rate.grouped())];
+    for (index, (name, min_usd)) in min_bill.parts.named().into_iter().enumerate() {
+        if charges.contains(name) {
+            let (_, max_usd) = max_charges[index];
+            row.push((name, usd_cell(min_usd, max_usd)));
+        }
+    }
+    row.push(("minimum cost", format!("{:.0}", min_bill.floor.total())));
+    let total = usd_cell(min_bill.usd_per_month, max_bill.usd_per_month);
+    row.push(("all", total));
+    row
 }
 
 fn write_wrapped(f: &mut fmt::Formatter<'_>, sentence: &str) -> fmt::Result {

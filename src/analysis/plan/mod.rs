@@ -2,8 +2,11 @@
 //! size of the data files, it encodes one as a producer would. The number of requests is that of a
 //! store that keeps up.
 
+mod file_sizes;
+
 use serde::Serialize;
 
+use self::file_sizes::FileSizes;
 use super::cost::deployment::{ENTRY_BYTES, MISSES_PER_INTERVAL, PRODUCER_MISSES};
 use super::cost::kafka::{KafkaAssumptions, KafkaCost};
 use super::cost::saving::{Baseline, TrafficSource};
@@ -16,8 +19,8 @@ use crate::model::cost::bill::Bill;
 use crate::model::cost::{Load, Prices};
 use crate::model::result::RunInfo;
 use crate::model::units::{Rate, Seconds};
-use crate::model::workload::{Payload, Records};
-use s3mq_queue::{Batch, DataCompression};
+use crate::model::workload::Records;
+use s3mq_queue::DataCompression;
 
 /// The plan of a bench.
 #[derive(Debug)]
@@ -124,8 +127,6 @@ const OVERHEAD_SECONDS: f64 = 1.0;
 /// files, and by 0.7 s with full ones.
 const STORE_SECONDS: f64 = 0.5;
 const FULL_FILE_SECONDS: f64 = 1.0;
-/// The shortest interval at which a producer hands messages over, in microseconds.
-const HAND_OVER_US: i64 = 1_000;
 
 // The following figures were counted on the embedded store and SeaweedFS, with commits every 20 ms
 // to 2 s.
@@ -170,18 +171,21 @@ impl Plan {
 
         let planner = Planner {
             info,
-            records,
+            file_sizes: FileSizes::new(info, records),
             deployment: Deployment::new(info),
         };
-        let rates = rates
-            .iter()
-            .map(|&rate| planner.plan(rate).map_err(PlanError::Encoding))
-            .collect::<Result<_, _>>()?;
+        // The answer quotes the highest rate. That rate is planned first, so that its file is
+        // encoded and not scaled from the file of another rate.
+        let mut rate_plans = Vec::with_capacity(rates.len());
+        for &rate in rates.iter().rev() {
+            rate_plans.push(planner.plan(rate)?);
+        }
+        rate_plans.reverse();
 
         // Each preloaded version takes one PUT for its data file, and one for its log entry.
         let preload_puts = 2 * info.run.preload_versions * u64::from(info.run.processes.tables);
         Ok(Self {
-            rates,
+            rates: rate_plans,
             prices: info.prices.name.clone(),
             repeat,
             place: match place {
@@ -204,7 +208,7 @@ impl Plan {
 /// What all rates of a plan share.
 struct Planner<'a> {
     info: &'a RunInfo,
-    records: Option<&'a Records>,
+    file_sizes: FileSizes<'a>,
     deployment: Deployment,
 }
 
@@ -224,21 +228,20 @@ impl<T> Estimate<T> {
 }
 
 impl Planner<'_> {
-    fn plan(&self, rate: Rate) -> Result<RatePlan, String> {
+    fn plan(&self, rate: Rate) -> Result<RatePlan, PlanError> {
         let info = self.info;
         let deployment = &self.deployment;
+
+        // The billed traffic comes first, so that its file isn't scaled from the bench's file,
+        // whose size depends on the duration.
+        let billed_rate = deployment.billed_rate(rate);
+        let billed = self.steady_traffic(billed_rate)?;
+        let peak = self.steady_traffic(rate)?;
 
         let duration = info.run.seconds_to_stream;
         let bench = self.traffic(rate, duration)?;
         let requests = self.bench_requests(bench, duration.as_f64());
 
-        let peak = self.steady_traffic(rate)?;
-        let billed_rate = deployment.billed_rate(rate);
-        let billed = if billed_rate == rate {
-            peak
-        } else {
-            self.steady_traffic(billed_rate)?
-        };
         let Traffic { files, entries, .. } = billed.least;
         let kept_seconds = deployment.retention_seconds();
 
@@ -269,20 +272,19 @@ impl Planner<'_> {
 
     /// The traffic of a rate in the steady state. It is calculated over a day, so that a last,
     /// shortened commit interval doesn't matter.
-    fn steady_traffic(&self, rate: Rate) -> Result<Estimate<Traffic>, String> {
+    fn steady_traffic(&self, rate: Rate) -> Result<Estimate<Traffic>, PlanError> {
         self.traffic(rate, Seconds::whole(86_400))
     }
 
     /// The traffic of a rate that streams for `duration`, without the requests that are sent once.
-    fn traffic(&self, rate: Rate, duration: Seconds) -> Result<Estimate<Traffic>, String> {
+    fn traffic(&self, rate: Rate, duration: Seconds) -> Result<Estimate<Traffic>, PlanError> {
         let deployment = &self.deployment;
         let messages = rate.messages_in(duration).max(1) as f64;
         let seconds = duration.as_f64();
         let writes = deployment.writes(messages, seconds);
 
         let messages_per_file = (messages / writes.files).round().max(1.0);
-        let batch = self.sample_batch(rate, messages_per_file as u64)?;
-        let bytes_per_file = batch.file_bytes(self.info.message.data_format())? as f64;
+        let bytes_per_file = self.file_sizes.bytes(rate, messages_per_file)?;
         let files = Stored {
             bytes: bytes_per_file * messages / messages_per_file / seconds,
             objects: writes.files / seconds,
@@ -387,60 +389,5 @@ impl Planner<'_> {
             ingress = ingress.min(files.bytes);
         }
         KafkaAssumptions::new(info).cost(ingress)
-    }
-
-    /// Fills a batch with this many messages, as a producer would at `rate`.
-    fn sample_batch(&self, rate: Rate, messages: u64) -> Result<Batch, String> {
-        let info = self.info;
-        let producers = u64::from(info.run.processes.producers);
-        let seed = info.run.arrival.seed;
-        let mut payload = Payload::with_ratio(
-            info.message.message_size,
-            info.message.payload,
-            info.compression_ratio,
-            seed,
-        );
-        let keys = info.run.keys();
-        let start_us = s3mq_clock::wall_us();
-        let table = info.rows.as_ref().map(|rows| &rows.table);
-        let mut batch = match table {
-            Some(table) => table.batch(),
-            None => Batch::with_capacity(messages as usize, 0),
-        };
-
-        let mut last_hand_over = 0;
-        for number in 0..messages {
-            let due_us = start_us + rate.due_us(number * producers);
-
-            // With group commit, the data file itself contains the times at which its messages were
-            // handed over.
-            if info.run.group_commit.is_on() && due_us / HAND_OVER_US != last_hand_over {
-                last_hand_over = due_us / HAND_OVER_US;
-                batch.handed_over_at(due_us);
-                batch.sealed_at(due_us);
-            }
-
-            // A row is pushed together with its key and its due time.
-            if let Some(records) = self.records
-                && let Some(table) = table
-            {
-                let key = keys.map(|keys| keys.key_at(number));
-                table
-                    .push(&mut batch, records.message_at(number), due_us, key)
-                    .map_err(|error| error.to_string())?;
-                continue;
-            }
-
-            if let Some(records) = self.records {
-                batch.push(records.message_at(number));
-                batch.push_due_us(due_us);
-            } else {
-                batch.push_with(|values| payload.write(due_us, values));
-            }
-            if let Some(keys) = &keys {
-                keys.push(number, &mut batch);
-            }
-        }
-        Ok(batch)
     }
 }

@@ -1,0 +1,151 @@
+//! Finds the size of a data file by encoding one as a producer would.
+//!
+//! Encoding takes longer the more messages a file has. If every rate of a sweep encoded its own
+//! file, a plan's time would grow with the square of the number of rates. So files that are nearly
+//! alike share one sample.
+
+use std::cell::RefCell;
+use std::collections::HashMap;
+
+use super::PlanError;
+use crate::model::result::RunInfo;
+use crate::model::units::Rate;
+use crate::model::workload::{Payload, Records};
+use s3mq_queue::Batch;
+
+/// The shortest interval at which a producer hands messages over, in microseconds.
+const HAND_OVER_US: i64 = 1_000;
+/// Files that share a sample differ by less than this factor, in rate and in number of messages.
+const BUCKET_RATIO: f64 = 1.01;
+
+/// The sizes of the data files of one workload.
+pub(super) struct FileSizes<'a> {
+    info: &'a RunInfo,
+    records: Option<&'a Records>,
+    samples: RefCell<HashMap<Bucket, Sample>>,
+}
+
+/// The files that share a sample. Both fields are logarithms to the base [`BUCKET_RATIO`].
+#[derive(PartialEq, Eq, Hash)]
+struct Bucket {
+    /// The rate matters because it decides how well the due times compress.
+    rate: i32,
+    messages: i32,
+}
+
+impl Bucket {
+    fn new(rate: Rate, messages: f64) -> Self {
+        Self {
+            rate: rate.per_second().log(BUCKET_RATIO).floor() as i32,
+            messages: messages.log(BUCKET_RATIO).floor() as i32,
+        }
+    }
+}
+
+/// A file that was encoded.
+struct Sample {
+    messages: f64,
+    bytes: f64,
+}
+
+impl<'a> FileSizes<'a> {
+    /// `records` are the user's own messages, if any.
+    pub(super) fn new(info: &'a RunInfo, records: Option<&'a Records>) -> Self {
+        Self {
+            info,
+            records,
+            samples: RefCell::default(),
+        }
+    }
+
+    /// The bytes of a file with this many messages at `rate`. The first file of each bucket is
+    /// encoded, and the later ones are scaled from it.
+    pub(super) fn bytes(&self, rate: Rate, messages: f64) -> Result<f64, PlanError> {
+        let bucket = Bucket::new(rate, messages);
+        let mut samples = self.samples.borrow_mut();
+        if let Some(sample) = samples.get(&bucket) {
+            return Ok(sample.bytes * messages / sample.messages);
+        }
+
+        let batch = self.sample_batch(rate, messages as u64)?;
+        let format = self.info.message.data_format();
+        let bytes = batch.file_bytes(format).map_err(PlanError::Encoding)? as f64;
+        samples.insert(bucket, Sample { messages, bytes });
+        Ok(bytes)
+    }
+
+    /// Fills a batch with this many messages, as a producer would at `rate`.
+    fn sample_batch(&self, rate: Rate, messages: u64) -> Result<Batch, PlanError> {
+        let info = self.info;
+        let producers = u64::from(info.run.processes.producers);
+        let seed = info.run.arrival.seed;
+        let mut payload = Payload::with_ratio(
+            info.message.message_size,
+            info.message.payload,
+            info.compression_ratio,
+            seed,
+        );
+        let keys = info.run.keys();
+        let start_us = s3mq_clock::wall_us();
+        let table = info.rows.as_ref().map(|rows| &rows.table);
+        let mut batch = match table {
+            Some(table) => table.batch(),
+            None => Batch::with_capacity(messages as usize, 0),
+        };
+
+        let mut last_hand_over = 0;
+        for number in 0..messages {
+            let due_us = start_us + rate.due_us(number * producers);
+
+            // With group commit, the data file itself contains the times at which its messages were
+            // handed over.
+            if info.run.group_commit.is_on() && due_us / HAND_OVER_US != last_hand_over {
+                last_hand_over = due_us / HAND_OVER_US;
+                batch.handed_over_at(due_us);
+                batch.sealed_at(due_us);
+            }
+
+            // A row is pushed together with its key and its due time.
+            if let Some(records) = self.records
+                && let Some(table) = table
+            {
+                let key = keys.map(|keys| keys.key_at(number));
+                table
+                    .push(&mut batch, records.message_at(number), due_us, key)
+                    .map_err(|error| PlanError::Encoding(error.to_string()))?;
+                continue;
+            }
+
+            if let Some(records) = self.records {
+                batch.push(records.message_at(number));
+                batch.push_due_us(due_us);
+            } else {
+                batch.push_with(|values| payload.write(due_us, values));
+            }
+            if let Some(keys) = &keys {
+                keys.push(number, &mut batch);
+            }
+        }
+        Ok(batch)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::tests::info_of;
+
+    #[test]
+    fn close_rates_share_a_sample_and_stay_within_a_percent() {
+        let info = info_of("");
+        let shared = FileSizes::new(&info, None);
+        for messages in 1000..1100 {
+            let rate = messages.to_string().parse().unwrap();
+            let messages = f64::from(messages);
+            let scaled = shared.bytes(rate, messages).unwrap();
+            let exact = FileSizes::new(&info, None).bytes(rate, messages).unwrap();
+            assert!((scaled / exact - 1.0).abs() < 0.01, "{scaled} for {exact}");
+        }
+        assert!(shared.samples.borrow().len() <= 11);
+    }
+}
