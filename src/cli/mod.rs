@@ -347,6 +347,7 @@ fn start_logging() {
 
     tracing_subscriber::fmt()
         .with_env_filter(filter)
+        .fmt_fields(console::EscapedFields)
         .with_writer(|| console::WrappedStderr)
         .with_ansi(has_colours)
         .with_target(false)

@@ -177,7 +177,8 @@ async fn forward_log(name: String, stderr: impl AsyncRead + Unpin) {
         && length > 0
     {
         let text = String::from_utf8_lossy(&line);
-        let text = text.trim_end();
+        // With CLICOLOR_FORCE, the child's log has colours, which would be printed as escapes.
+        let text = anstream::adapter::strip_str(text.trim_end()).to_string();
         if !text.starts_with("error: ") {
             eprint_wrapped(&format!("[{name}] {text}"));
         }

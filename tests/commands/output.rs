@@ -179,3 +179,14 @@ fn help_that_can_not_be_written_is_a_failure() {
     }
     snapshot!(texts);
 }
+
+#[test]
+fn an_escape_sequence_in_an_argument_stays_text() {
+    for command in ["report", "plan --config", "plan --rate", "plan"] {
+        // Unless colours are forced, clap itself removes escape sequences from a pipe.
+        let command = s3mq(command).env("CLICOLOR_FORCE", "1");
+        let failed = command.arg("a\x1b[2Jb").run();
+        failed.check(!failed.stderr.contains("\x1b[2J"), "the screen is cleared");
+        failed.check(failed.stderr.contains("[2Jb"), "the argument is not shown");
+    }
+}

@@ -1,7 +1,10 @@
 //! Writes lines for people and for scripts, and shows the progress bar, which is hidden while a
 //! line is written. If the reader has closed the pipe, output is dropped. Any other failure to
 //! write standard output, such as a full disk, fails the command at its end ([`check_stdout`]).
+//!
+//! Control characters in all lines are [escaped](escape).
 
+mod escape;
 mod progress;
 
 use std::io::{self, ErrorKind, IsTerminal, Write, stderr, stdout};
@@ -11,6 +14,8 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use serde::Serialize;
 
+pub(crate) use self::escape::EscapedFields;
+use self::escape::{escaped, escaped_usage_error};
 pub(crate) use self::progress::{Progress, can_redraw_stderr};
 use self::progress::{clear_bar, with_bar_hidden};
 use crate::model::result::FaultCount;
@@ -65,6 +70,10 @@ pub(crate) fn is_terminal(stream: &impl IsTerminal) -> bool {
 }
 
 fn write_stderr(text: &str) -> io::Result<()> {
+    write_stderr_unescaped(&escaped(text))
+}
+
+fn write_stderr_unescaped(text: &str) -> io::Result<()> {
     if let Some(process) = s3mq_seam::process() {
         process.write_stderr(text);
         return Ok(());
@@ -80,6 +89,7 @@ pub(crate) fn print_json(value: &impl Serialize) {
 }
 
 fn write_stdout_line(line: &str) {
+    let line = escaped(line);
     if let Some(process) = s3mq_seam::process() {
         process.write_stdout(&format!("{line}\n"));
         return;
@@ -103,6 +113,10 @@ fn record_stdout_failure(written: io::Result<()>) {
 
 /// Shows the help, the version or what is wrong with the command line.
 pub(crate) fn print_clap_message(message: &clap::Error) {
+    if let Some(text) = escaped_usage_error(message) {
+        let _ = write_stderr(&text);
+        return;
+    }
     let shown = message.print().and_then(|()| stdout().flush());
     if !message.use_stderr() {
         record_stdout_failure(shown);
@@ -122,13 +136,14 @@ pub(crate) fn check_stdout() -> Result<(), StdoutError> {
     }
 }
 
-/// A writer of whole lines to standard error. On a terminal, they are broken between words.
+/// Writes the lines of the log to standard error. On a terminal, they are broken between words.
+/// This writer lets colours through, so the log must be formatted with [`EscapedFields`].
 pub(crate) struct WrappedStderr;
 
 impl Write for WrappedStderr {
     fn write(&mut self, lines: &[u8]) -> io::Result<usize> {
         let text = String::from_utf8_lossy(lines);
-        write_stderr(&wrap_if_terminal(&text, stderr()))?;
+        write_stderr_unescaped(&wrap_if_terminal(&text, stderr()))?;
         Ok(lines.len())
     }
 
@@ -139,7 +154,7 @@ impl Write for WrappedStderr {
 
 /// Writes a line to standard error. On a terminal, the line is wrapped between words.
 pub(crate) fn eprint_wrapped(line: &str) {
-    let _ = WrappedStderr.write_all(format!("{line}\n").as_bytes());
+    let _ = write_stderr(&wrap_if_terminal(&format!("{line}\n"), stderr()));
 }
 
 /// Writes a warning to standard error.

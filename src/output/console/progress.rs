@@ -7,6 +7,7 @@ use std::time::Duration;
 use indicatif::{ProgressBar, ProgressStyle, WeakProgressBar};
 use tokio::time::Instant;
 
+use super::escape::escaped;
 use super::{eprint_wrapped, is_terminal, print_json, wrap_if_terminal};
 use crate::model::events::Event;
 use crate::model::units::grouped;
@@ -77,7 +78,8 @@ impl Progress {
     pub(crate) fn update(&mut self, done: u64, text: &str) {
         if let Some(bar) = &self.bar {
             bar.set_position(done);
-            bar.set_message(format!("{}: {text}", self.label));
+            let message = format!("{}: {text}", self.label);
+            bar.set_message(escaped(&message).into_owned());
         }
         if self.next_line_at.is_some_and(|next| Instant::now() >= next) {
             self.next_line_at = Some(Instant::now() + LINE_INTERVAL);
@@ -125,7 +127,7 @@ fn new_bar(notes: &[String], label: &str, total: Option<u64>) -> ProgressBar {
     let mut template = String::new();
     for note in notes {
         // Braces are removed, because the template would read them as a placeholder.
-        let note = note.replace(['{', '}'], "");
+        let note = escaped(note).replace(['{', '}'], "");
         template.push_str(&wrap_if_terminal(&note, stderr()));
         template.push('\n');
     }
@@ -141,7 +143,7 @@ fn new_bar(notes: &[String], label: &str, total: Option<u64>) -> ProgressBar {
     if let Ok(style) = ProgressStyle::with_template(&template) {
         bar.set_style(style);
     }
-    bar.with_message(label.to_owned())
+    bar.with_message(escaped(label).into_owned())
 }
 
 fn current_bar() -> Option<ProgressBar> {
