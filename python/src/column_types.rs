@@ -1,5 +1,7 @@
 //! Refuses columns whose Arrow values are not the values that the user sees in the frame.
 
+use std::collections::HashMap;
+
 use arrow_array::ffi::FFI_ArrowSchema;
 use arrow_schema::{DataType, Fields};
 use pyo3::prelude::*;
@@ -18,6 +20,16 @@ impl From<UnusableFrame> for PyErr {
     fn from(error: UnusableFrame) -> Self {
         InvalidError::new_err(error.0)
     }
+}
+
+/// The types of a table's columns, or of a struct's fields, by their names.
+pub(crate) type TypesByName<'a> = HashMap<&'a str, &'a DataType>;
+
+pub(crate) fn types_by_name(fields: &Fields) -> TypesByName<'_> {
+    fields
+        .iter()
+        .map(|field| (field.name().as_str(), field.data_type()))
+        .collect()
 }
 
 /// The library that has exported a frame or a schema.
@@ -44,9 +56,9 @@ impl Exporter {
         self,
         name: &str,
         column: &FFI_ArrowSchema,
-        table: &Fields,
+        table: &TypesByName<'_>,
     ) -> Result<(), UnusableFrame> {
-        let target = table.find(name).map(|(_, field)| field.data_type());
+        let target = table.get(name).copied();
         match self.problem(column, target) {
             Some(problem) => Err(UnusableFrame(format!("the column `{name}` {problem}"))),
             None => Ok(()),
@@ -79,8 +91,13 @@ impl Exporter {
             "_pli128" => Some(not_in_delta("Int128")),
             "_plu128" => Some(not_in_delta("UInt128")),
             _ => {
+                let field_types = match target {
+                    Some(DataType::Struct(fields)) => types_by_name(fields),
+                    _ => TypesByName::new(),
+                };
                 for child in schema.children() {
-                    let child_target = target.and_then(|target| within(target, child));
+                    let child_target =
+                        target.and_then(|target| within(target, &field_types, child));
                     if let Some(problem) = self.problem(child, child_target) {
                         return Some(problem);
                     }
@@ -95,10 +112,15 @@ fn not_in_delta(kind: &str) -> String {
     format!("has the type {kind}, which Delta lacks; cast it to another")
 }
 
-/// The type within a table's `parent` that gets the values of `child`.
-fn within<'a>(parent: &'a DataType, child: &FFI_ArrowSchema) -> Option<&'a DataType> {
+/// The type within a table's `parent` that gets the values of `child`. If `parent` is a struct,
+/// `field_types` has its fields.
+fn within<'a>(
+    parent: &'a DataType,
+    field_types: &TypesByName<'a>,
+    child: &FFI_ArrowSchema,
+) -> Option<&'a DataType> {
     match parent {
-        DataType::Struct(fields) => Some(fields.find(child.name()?)?.1.data_type()),
+        DataType::Struct(_) => field_types.get(child.name()?).copied(),
         DataType::Map(entry, _) => match entry.data_type() {
             // The fields of a frame's struct become a map's values.
             DataType::Struct(pair) if child.format() != "+s" => Some(pair.last()?.data_type()),

@@ -17,7 +17,7 @@ use pyo3::prelude::*;
 use pyo3::types::PyCapsule;
 use s3mq_queue::rows::{MAX_DEPTH, Schema};
 
-use crate::column_types::{Exporter, UnusableFrame, check_index};
+use crate::column_types::{Exporter, TypesByName, UnusableFrame, check_index, types_by_name};
 use crate::errors::InvalidError;
 use crate::options::Argument;
 
@@ -65,15 +65,16 @@ fn check_rows(
             "the table has rows, so the batch must be a table, not one column".to_owned(),
         ));
     }
+    let table = types_by_name(table);
     for column in frame.children() {
-        exporter.check(column.name().unwrap_or_default(), column, table)?;
+        exporter.check(column.name().unwrap_or_default(), column, &table)?;
     }
     check_index(frame)
 }
 
 /// Checks the types of a frame for a table of bytes. No other column of the frame is sent.
 fn check_bytes(exporter: Exporter, frame: &FFI_ArrowSchema) -> Result<(), UnusableFrame> {
-    let table = Fields::from(vec![Field::new(KEY, DataType::Utf8, true)]);
+    let table = TypesByName::from([(KEY, &DataType::Utf8)]);
     if frame.format() != STRUCT {
         return exporter.check(DATA, frame, &table);
     }
