@@ -339,6 +339,16 @@ pub(crate) fn join(path: &str, name: &str) -> String {
 }
 
 /// The columns of a table. Cloning it is cheap.
+///
+/// ```no_run
+/// # fn f() -> Result<(), s3mq_rows::SchemaError> {
+/// use s3mq_rows::Schema;
+///
+/// let json = r#"{"type": "struct", "fields": [{"name": "cents", "type": "long"}]}"#;
+/// let schema = Schema::from_json(json)?;
+/// println!("{} columns", schema.arrow().fields().len());
+/// # Ok(()) }
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Schema {
     /// A struct of the columns.
