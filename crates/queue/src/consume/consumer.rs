@@ -112,9 +112,12 @@ impl Consumer {
             .as_ref()
             .is_none_or(|selection| selection.wants_all);
         let wants_versions = selection.is_some();
-        let window =
-            lake.store()
-                .window(Direction::Down, options.max_inflight_bytes, options.widens);
+        let mut window = lake
+            .store()
+            .window(Direction::Down, options.max_inflight_bytes);
+        if options.widens {
+            window.allow_widening();
+        }
         let (bounds, read_ahead) = Bounds::new(options.max_inflight_messages, window);
         let mut follower = Follower {
             tail: Tail::new(

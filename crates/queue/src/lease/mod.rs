@@ -208,7 +208,8 @@ impl<T: LeaseState> LeaseObject<T> {
         };
         let object = match self.store.hedged(Hedge::Get, 0, get).await {
             Err(Error::NotFound { .. }) => return Ok(None),
-            object => object.map_err(|error| self.failed(&error))?.0,
+            Err(error) => return Err(self.failed(&error)),
+            Ok(hedged) => hedged.answer,
         };
         let age = self.store.age_of(&object.meta).unwrap_or_default();
         let tag = UpdateVersion {

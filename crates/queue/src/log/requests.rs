@@ -55,20 +55,20 @@ impl Lake {
 
     /// GETs a version's entry; `None` when it isn't there.
     pub(crate) async fn read_entry(&self, version: u64) -> Result<Option<Bytes>, CoreError> {
-        let get = |_is_hedge| get_from_log_store(self.log().clone(), version);
+        let get = |_copy| get_from_log_store(self.log().clone(), version);
         let read = self.store().hedged(Hedge::Get, 0, get).await;
-        let (entry, _) = read.map_err(|error| self.failed_entry(version, &error))?;
-        Ok(entry)
+        let hedged = read.map_err(|error| self.failed_entry(version, &error))?;
+        Ok(hedged.answer)
     }
 
     /// GETs an entry that may not exist yet.
     pub(crate) async fn poll_entry(&self, version: u64) -> Result<PolledEntry, CoreError> {
-        let get = |_is_hedge| self.owned_get(self.entry_key(version), poll_options());
+        let get = |_copy| self.owned_get(self.entry_key(version), poll_options());
         let read = self.store().hedged(Hedge::Get, 0, get).await;
-        let (bytes, was_overtaken) = read.map_err(|error| self.failed_entry(version, &error))?;
+        let hedged = read.map_err(|error| self.failed_entry(version, &error))?;
         Ok(PolledEntry {
-            bytes,
-            was_overtaken,
+            bytes: hedged.answer,
+            was_overtaken: hedged.winner.is_hedge(),
         })
     }
 
@@ -78,10 +78,10 @@ impl Lake {
             return Ok(read);
         }
         let store = self.store();
-        let get = |_is_hedge| self.owned_get_of_entry(version);
+        let get = |_copy| self.owned_get_of_entry(version);
         let read = store.in_turn(store.hedged(Hedge::BacklogGet, 0, get)).await;
-        let (entry, _) = read.map_err(|error| self.failed_entry(version, &error))?;
-        Ok(entry)
+        let hedged = read.map_err(|error| self.failed_entry(version, &error))?;
+        Ok(hedged.answer)
     }
 
     /// Like [`Lake::owned_get`], for an entry with its times.
@@ -335,12 +335,12 @@ impl Lake {
     pub(crate) async fn read_end_of_file(&self, key: &Path, size: u64, bytes: u64) -> Body {
         let range = size.saturating_sub(bytes)..size;
         let options = GetOptions::new().with_range(Some(range));
-        let get = |_is_hedge| self.owned_get(key.clone(), options.clone());
-        let (end, _) = self
+        let get = |_copy| self.owned_get(key.clone(), options.clone());
+        let hedged = self
             .store()
             .hedged(Hedge::Get, size.min(bytes), get)
             .await?;
-        Ok(end)
+        Ok(hedged.answer)
     }
 
     /// GETs a large file in ranges. A small file, or one whose ranges fail, takes a hedged GET.
@@ -359,8 +359,8 @@ impl Lake {
             }
         }
 
-        let get = |_is_hedge| self.owned_get(key.clone(), GetOptions::default());
-        let (file, _) = self.store().hedged(hedge, size, get).await?;
+        let get = |_copy| self.owned_get(key.clone(), GetOptions::default());
+        let file = self.store().hedged(hedge, size, get).await?.answer;
         if tries_ranges && file.as_ref().is_some_and(|file| file.len() as u64 == size) {
             // The ranges failed although the size was right, so the store doesn't serve ranges.
             // Without this note, each large file would wait for the retries of its ranges.

@@ -37,11 +37,11 @@ pub(super) struct InFlight {
 impl InFlight {
     pub(super) fn new(store: &Store, batches: usize, widens: bool) -> Self {
         let usual_batches = batches.max(1);
-        let window = store.window(
-            Direction::Up,
-            usual_batches.saturating_mul(Cadence::MAX_BATCH_BYTES),
-            widens,
-        );
+        let usual_bytes = usual_batches.saturating_mul(Cadence::MAX_BATCH_BYTES);
+        let mut window = store.window(Direction::Up, usual_bytes);
+        if widens {
+            window.allow_widening();
+        }
         Self {
             batches: VecDeque::new(),
             usual_batches,

@@ -17,7 +17,7 @@ use crate::log::announcement::{After, Announcement};
 use crate::log::data_files::{name, predictable_name};
 use crate::log::entry::{Origin, ProducerEpoch, StoredFile, Upload, commit_of_files};
 use crate::log::lake::Lake;
-use crate::storage::Hedge;
+use crate::storage::{Hedge, RequestCopy};
 use crate::table::proposal::Proposal;
 use s3mq_clock::{Anchor, boottime_ns, thread_cpu_us};
 
@@ -71,7 +71,8 @@ pub(crate) async fn store_batch(
         first_seq,
         rows,
     };
-    let put = |is_hedge: bool| {
+    let put = |copy: RequestCopy| {
+        let is_hedge = copy.is_hedge();
         let path = match naming {
             Naming::Announced(after) => {
                 // The extra microsecond gives the hedge a name of its own.
@@ -95,7 +96,7 @@ pub(crate) async fn store_batch(
         body: body.clone(),
         sent_ns: boottime_ns(),
     });
-    let (path, _) = lake.store().hedged(Hedge::Put, size, put).await?;
+    let path = lake.store().hedged(Hedge::Put, size, put).await?.answer;
     let stamps = ProducerStamps {
         handed_over,
         sealed_us,

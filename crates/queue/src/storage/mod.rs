@@ -63,7 +63,7 @@ pub(crate) use error::{CHECK, Cause, StoreError};
 pub(crate) use flow::bandwidth::Direction;
 #[doc(hidden)]
 pub use flow::bandwidth::Transferred;
-pub(crate) use flow::hedge::Hedge;
+pub(crate) use flow::hedge::{Hedge, RequestCopy};
 pub(crate) use notifications::Created;
 pub(crate) use retry::observed_reads::{ObservedReads, ReadObserver};
 pub(crate) use retry::{Backoff, MAX_BACKOFF, counting_attempts, poll_options};

@@ -107,29 +107,29 @@ impl Round {
 }
 
 impl Store {
-    /// A window of `least` bytes, which keeps that size unless it `widens`.
-    pub(crate) fn window(&self, direction: Direction, least: usize, widens: bool) -> Window {
-        Window::new(self.state.clone(), direction, least, widens.then(budget))
+    /// A window that keeps the size `bytes`, unless [`Window::allow_widening`] is called.
+    pub(crate) fn window(&self, direction: Direction, bytes: usize) -> Window {
+        Window::new(self.state.clone(), direction, bytes)
     }
 }
 
 impl Window {
-    fn new(
-        connection: Arc<ConnectionState>,
-        direction: Direction,
-        min_bytes: usize,
-        budget: Option<Arc<Semaphore>>,
-    ) -> Self {
+    fn new(connection: Arc<ConnectionState>, direction: Direction, min_bytes: usize) -> Self {
         Self {
             connection,
             direction,
             min_bytes,
-            budget,
+            budget: None,
             widenings: Vec::new(),
             round: None,
             resting_rounds: 0,
             last_transfer: Duration::ZERO,
         }
+    }
+
+    /// Lets the window grow beyond its first size, within the budget of the process.
+    pub(crate) fn allow_widening(&mut self) {
+        self.budget = Some(budget());
     }
 
     pub(crate) fn bytes(&self) -> usize {
@@ -269,7 +269,10 @@ mod tests {
     const ANY: f64 = f64::INFINITY;
 
     fn window(budget: Option<Arc<Semaphore>>) -> Window {
-        Window::new(Arc::default(), Direction::Down, 4 * FILE, budget)
+        Window {
+            budget,
+            ..Window::new(Arc::default(), Direction::Down, 4 * FILE)
+        }
     }
 
     /// Passes files through connections of 80 MB/s. Together they carry at most `line` bytes a
@@ -339,7 +342,8 @@ mod tests {
 
     #[s3mq_testkit::test]
     async fn no_window_widens_beyond_192_mib() {
-        let mut window = Window::new(Arc::default(), Direction::Down, 64 * MIB, Some(budget()));
+        let mut window = Window::new(Arc::default(), Direction::Down, 64 * MIB);
+        window.allow_widening();
         assert_eq!(settle(&mut window, ANY, ANY).await, [192, 192]);
     }
 }

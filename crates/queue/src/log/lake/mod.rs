@@ -392,14 +392,14 @@ impl Lake {
 
     /// The error for a store that hasn't answered any request for this long.
     pub(crate) fn stalled(&self, what: String, outage: Duration) -> CoreError {
-        let (answer, last_error) = self.store.availability().failure();
+        let text = self.store.availability().describe_outage();
         let place = self.store.config().describe();
         let seconds = outage.as_secs_f64();
         CoreError::Stalled {
             place,
-            answer,
+            answer: text.symptom,
             seconds,
-            detail: what + &last_error,
+            detail: what + &text.detail,
         }
     }
 

@@ -74,6 +74,14 @@ pub(in crate::storage) enum Failure {
     },
 }
 
+/// The parts of a message about an outage.
+pub(crate) struct OutageText {
+    /// The words that follow "the store", such as "has not answered".
+    pub symptom: String,
+    /// The last error, in brackets and after a space; empty if there is none.
+    pub detail: String,
+}
+
 /// A span in which a request waited and the store did not answer, in nanoseconds of the monotonic
 /// clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -190,24 +198,26 @@ impl Availability {
         self.state.lock().failure = Some(how);
     }
 
-    /// What the store did instead of answering, and in brackets the error of the connection or the
-    /// store, if there is one.
-    pub(crate) fn failure(&self) -> (String, String) {
+    /// Describes the current outage by the last attempt that failed.
+    pub(crate) fn describe_outage(&self) -> OutageText {
+        let mut text = OutageText {
+            symptom: "has not answered".to_owned(),
+            detail: String::new(),
+        };
         match &self.state.lock().failure {
             Some(Failure::Refused {
                 status,
                 code_and_message,
             }) => {
-                let said = if code_and_message.is_empty() {
-                    String::new()
-                } else {
-                    format!(" ({code_and_message})")
-                };
-                (format!("has answered nothing but status {status}"), said)
+                text.symptom = format!("has answered nothing but status {status}");
+                if !code_and_message.is_empty() {
+                    text.detail = format!(" ({code_and_message})");
+                }
             }
-            Some(Failure::NoAnswer(said)) => ("has not answered".to_owned(), format!(" ({said})")),
-            None => ("has not answered".to_owned(), String::new()),
+            Some(Failure::NoAnswer(error)) => text.detail = format!(" ({error})"),
+            None => {}
         }
+        text
     }
 
     /// How long the current outage has lasted; zero if no request is waiting.

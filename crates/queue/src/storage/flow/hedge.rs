@@ -81,6 +81,26 @@ impl Hedge {
     }
 }
 
+/// Which copy of a hedged request is meant.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RequestCopy {
+    Original,
+    Hedge,
+}
+
+impl RequestCopy {
+    pub(crate) fn is_hedge(self) -> bool {
+        self == Self::Hedge
+    }
+}
+
+/// The first answer to a hedged request.
+pub(crate) struct Hedged<T> {
+    pub answer: T,
+    /// The copy that got this answer.
+    pub winner: RequestCopy,
+}
+
 /// What all requests to one store share.
 #[derive(Debug, Default)]
 pub(in crate::storage) struct Hedging {
@@ -171,15 +191,14 @@ fn log_hedge(kind: Hedge, bytes: u64, sent: Instant) {
 }
 
 impl Store {
-    /// Runs the request that `send(false)` makes, with a body of about `bytes`, and `send(true)`
-    /// beside it if it is slow. Returns the first answer, and whether it came from a hedge. The
-    /// error of a hedge is ignored.
+    /// Runs a request with a body of about `bytes`, and hedges it if it is slow. `send` makes each
+    /// copy of the request. Returns the first answer; the error of a hedge is ignored.
     pub(crate) async fn hedged<T: Send + 'static, E: Send + 'static, F>(
         &self,
         hedge: Hedge,
         bytes: u64,
-        send: impl Fn(bool) -> F,
-    ) -> Result<(T, bool), E>
+        send: impl Fn(RequestCopy) -> F,
+    ) -> Result<Hedged<T>, E>
     where
         F: Future<Output = Result<T, E>> + Send + 'static,
     {
@@ -187,9 +206,12 @@ impl Store {
         let sent = Instant::now();
         // Trait objects keep `FuturesUnordered` and the spawned task from being compiled again for
         // each caller.
-        let mut first = send(false).boxed();
+        let mut first = send(RequestCopy::Original).boxed();
         let Some(class) = SIZE_CLASSES.iter().position(|most| bytes <= *most) else {
-            return Ok((first.await?, false));
+            return Ok(Hedged {
+                answer: first.await?,
+                winner: RequestCopy::Original,
+            });
         };
         let recent = &hedging.recent[hedge as usize][class];
         let percentiles = recent.lock().percentiles;
@@ -200,7 +222,7 @@ impl Store {
 
         let mut hedges = FuturesUnordered::new();
         let mut turn = 0;
-        let (answer, is_of_a_hedge) = loop {
+        let (answer, winner) = loop {
             // The first hedge is due after the delay, and the second after three times the delay.
             let due = match delay {
                 Some(delay) if turn < hedge.max_hedges() => Some(sent + delay * 3_u32.pow(turn)),
@@ -208,26 +230,31 @@ impl Store {
             };
             tokio::select! {
                 biased;
-                answer = &mut first => break (answer, false),
+                answer = &mut first => break (answer, RequestCopy::Original),
                 Some(answer) = hedges.next() => if Result::is_ok(&answer) {
-                    break (answer, true);
+                    break (answer, RequestCopy::Hedge);
                 },
                 () = sleep_until(due.unwrap_or(sent)), if due.is_some() => {
                     turn += 1;
                     if !hedging.is_paused() && recent.lock().spend() {
                         log_hedge(hedge, bytes, sent);
-                        hedges.push(HEDGE.scope((), send(true).boxed()));
+                        hedges.push(HEDGE.scope((), send(RequestCopy::Hedge).boxed()));
                     }
                 }
             }
         };
         recent.lock().note(hedge, sent.elapsed());
-        if is_of_a_hedge || !hedges.is_empty() {
-            let losing_first = OptionFuture::from(is_of_a_hedge.then_some(first));
+
+        let first_has_lost = winner.is_hedge();
+        if first_has_lost || !hedges.is_empty() {
+            let losing_first = OptionFuture::from(first_has_lost.then_some(first));
             let losers = join(losing_first, hedges.count()).map(drop);
             hedging.finish_losers(hedge, losers.boxed());
         }
-        Ok((answer?, is_of_a_hedge))
+        Ok(Hedged {
+            answer: answer?,
+            winner,
+        })
     }
 
     /// Waits for the PUTs that lost to another one, so that no object appears after the caller has
@@ -251,13 +278,17 @@ mod tests {
 
     /// A request whose hedges take 10 ms. Returns whether one of them won.
     async fn request(store: &Store, hedge: Hedge, bytes: u64, takes_ms: u64) -> bool {
-        let send = |is_hedge| async move {
-            tokio::time::sleep(Duration::from_millis(if is_hedge { 10 } else { takes_ms })).await;
+        let send = |copy: RequestCopy| async move {
+            let ms = if copy.is_hedge() { 10 } else { takes_ms };
+            tokio::time::sleep(Duration::from_millis(ms)).await;
             Ok::<_, ()>(super::is_hedge())
         };
-        let (is_counted_as_one, is_of_a_hedge) = store.hedged(hedge, bytes, send).await.unwrap();
-        assert_eq!(is_counted_as_one, is_of_a_hedge);
-        is_of_a_hedge
+        let Hedged {
+            answer: is_counted_as_one,
+            winner,
+        } = store.hedged(hedge, bytes, send).await.unwrap();
+        assert_eq!(is_counted_as_one, winner.is_hedge());
+        winner.is_hedge()
     }
 
     async fn warmed_up(hedge: Hedge, bytes: u64) -> Store {

@@ -14,7 +14,7 @@ use super::backoff::{Backoff, MAX_BACKOFF};
 use super::failure;
 use crate::storage::answers::outcome::{Outcome, RequestFailed, with_outcome};
 use crate::storage::connection::availability::{
-    Availability, AvailableTime, MIN_PAUSE, WARN_AFTER,
+    Availability, AvailableTime, MIN_PAUSE, OutageText, WARN_AFTER,
 };
 
 /// The longest pause before the first retry.
@@ -189,10 +189,13 @@ impl<'a> Request<'a> {
 
     /// The error of a request that is given up because of an outage of this length.
     fn stalled(&self, outage: Duration) -> Error {
-        let (answer, said) = self.store.state.availability.failure();
-        let detail = format!("the store {answer} for {:.0} s{said}", outage.as_secs_f64());
+        let OutageText { symptom, detail } = self.store.state.availability.describe_outage();
+        let text = format!(
+            "the store {symptom} for {:.0} s{detail}",
+            outage.as_secs_f64()
+        );
         let source = Box::new(RequestFailed {
-            text: self.with_attempts(detail),
+            text: self.with_attempts(text),
             attempts: self.attempts,
             outcome: self.last_outcome.clone(),
             outage: Some(outage),
@@ -243,9 +246,9 @@ pub(in crate::storage) async fn wait_for_stall(
         };
         time_left = next_limit - outage;
         if outage >= WARN_AFTER && availability.take_warning() {
-            let (answer, said) = availability.failure();
+            let OutageText { symptom, detail } = availability.describe_outage();
             tracing::warn!(
-                "the store {answer} for {:.0} s: {}{said}; retrying for another {:.0} s \
+                "the store {symptom} for {:.0} s: {}{detail}; retrying for another {:.0} s \
                  (the stall timeout)",
                 outage.as_secs_f64(),
                 request(),
