@@ -84,14 +84,14 @@ impl RunContext {
             json_bytes: info.rows.as_ref().map(|_| info.mean_message_bytes()),
             compresses: compresses(info),
             compression_warning: compression_warning(info),
-            retention_seconds: info.run.retention().map(|kept| kept.as_f64()),
+            retention_seconds: info.run.retention.map(|kept| kept.as_f64()),
             deployment: Deployment::new(info),
-            interval_ms: match info.run.commit.autocommit_duration_ms {
+            interval_ms: match info.run.commit_interval {
                 CommitInterval::Ms(ms) => Some(ms),
                 CommitInterval::Auto => None,
             },
-            has_bursts: info.run.arrival() == Arrival::Burst,
-            warmup_seconds: info.run.warmup_seconds.unwrap_or(0.0),
+            has_bursts: info.run.arrival == Arrival::Burst,
+            warmup_seconds: info.run.warmup_seconds,
             may_run_auto: !info.until_decided && info.run.consumer_pause.is_none(),
             example_programs: info.kafka.is_none().then(|| ExamplePrograms::new(info)),
         }

@@ -8,7 +8,7 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use serde_json::Value;
 
-use crate::model::config::{MAX_UNTIL_DECIDED, defaults};
+use crate::model::config::{CommitInterval, MAX_UNTIL_DECIDED, defaults};
 use crate::model::kafka::STICKY_MS;
 use crate::model::result::{Deadlines, RunInfo};
 use crate::model::store::{comparable_header, refitted_model};
@@ -90,7 +90,7 @@ impl Settings {
         let info = &mut self.info;
         info.broker_usd_per_month = None;
         info.tags.clear();
-        info.run.percentiles = defaults();
+        info.run.percentiles = Default::default();
         if let Some(faults) = &mut info.faults {
             // Only the fault rules count, not the file or flag that they came from.
             faults.file = Default::default();
@@ -103,14 +103,14 @@ impl Settings {
     pub(super) fn retain_untuned(&mut self) {
         self.retain_comparable();
         let info = &mut self.info;
-        info.run.commit = defaults();
-        info.run.group_commit = defaults();
+        info.run.commit_interval = CommitInterval::DEFAULT;
+        info.run.has_group_commit = false;
         info.poll_interval_ms = 0.0;
-        info.run.warmup_seconds = None;
+        info.run.warmup_seconds = 0.0;
         info.run.measured_seconds = 0.0;
 
         // The duration may differ, because the run that confirms an interval is longer.
-        info.run.seconds_to_stream = MAX_UNTIL_DECIDED;
+        info.run.duration = MAX_UNTIL_DECIDED;
         info.until_decided = false;
     }
 
@@ -144,10 +144,9 @@ impl Settings {
 
     /// Rounds the warm-up up to whole commit intervals.
     fn round_warmup(&mut self) {
-        let interval = self.info.run.commit.interval().as_secs_f64();
-        if let Some(warmup) = &mut self.info.run.warmup_seconds {
-            *warmup = (*warmup / interval - 1e-9).ceil() * interval;
-        }
+        let run = &mut self.info.run;
+        let interval = run.commit_interval.as_duration().as_secs_f64();
+        run.warmup_seconds = (run.warmup_seconds / interval - 1e-9).ceil() * interval;
     }
 
     /// Adds the Kafka client defaults that this run's build lacked, but that the builds of other
@@ -275,12 +274,12 @@ pub(super) fn is_same_workload(a: &RunInfo, b: &RunInfo) -> bool {
     let records = |info: &RunInfo| info.payload_file.as_ref().map(|file| file.records);
     let same_messages = a.message.bytes() == b.message.bytes()
         && records(a) == records(b)
-        && a.run.key_count() == b.run.key_count()
+        && a.run.key_count == b.run.key_count
         && a.compression_ratio == b.compression_ratio;
-    let same_schedule = a.run.arrival() == b.run.arrival() && a.average_rate == b.average_rate;
-    let same_roles = a.run.processes.producers == b.run.processes.producers
-        && a.run.processes.consumers == b.run.processes.consumers
-        && a.run.processes.tables == b.run.processes.tables;
+    let same_schedule = a.run.arrival == b.run.arrival && a.average_rate == b.average_rate;
+    let same_roles = a.run.producers == b.run.producers
+        && a.run.consumers == b.run.consumers
+        && a.run.tables == b.run.tables;
     let subscriptions_of_a: BTreeSet<_> = a.run.subscription.names().collect();
     let subscriptions_of_b: BTreeSet<_> = b.run.subscription.names().collect();
 

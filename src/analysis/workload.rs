@@ -26,7 +26,7 @@ impl Workload {
         };
         match &info.kafka {
             Some(kafka) => workload.linger_ms = kafka.settings.get("linger.ms").cloned(),
-            None => workload.interval = Some(info.run.commit.autocommit_duration_ms),
+            None => workload.interval = Some(info.run.commit_interval),
         }
         workload
     }

@@ -12,8 +12,8 @@ use crate::analysis::{
     Assertion, Attempt, Found, RunContext, Search, objective_in_words, why_unmet,
 };
 use crate::exit::{Exit, Failure};
-use crate::model::config::RunArgs;
 use crate::model::result::{StepReport, TransportKind};
+use crate::model::run::{RunSettings, Timing};
 use crate::model::units::{Rate, Seconds};
 use crate::output::PartialFile;
 use crate::output::console::eprint_warning;
@@ -40,11 +40,11 @@ pub(crate) struct Capacity {
 impl Capacity {
     /// `max_rate` returns the highest rate that may run for the given time, if there is one.
     pub(crate) fn new(
-        run: &RunArgs,
+        run: &RunSettings,
         max_seconds: Seconds,
         max_rate: impl FnOnce(Seconds) -> Option<Rate>,
     ) -> Result<Self, Failure> {
-        let short = run.seconds_to_stream;
+        let short = run.duration;
         let long =
             Seconds::try_from(short.as_f64() * CONFIRMATION_FACTOR).map_err(Failure::usage)?;
         if max_seconds < short {
@@ -65,8 +65,8 @@ impl Capacity {
     }
 
     /// Refuses an objective that the commit interval leaves no room for, whatever the rate.
-    pub(crate) fn check(objective: &[Assertion], run: &RunArgs) -> Result<(), Failure> {
-        let interval = run.commit.interval();
+    pub(crate) fn check(objective: &[Assertion], run: &RunSettings) -> Result<(), Failure> {
+        let interval = run.commit_interval.as_duration();
         let Some(limit) = objective
             .iter()
             .find(|assertion| assertion.is_below_commit_wait(interval))
@@ -143,7 +143,7 @@ impl Capacity {
 
     /// Warns that the search stops at `rate`. Advises longer runs, and enough time for as many runs
     /// as before.
-    fn warn_of_too_few_messages(&self, objective: &[Assertion], rate: Rate, run: &RunArgs) {
+    fn warn_of_too_few_messages(&self, objective: &[Assertion], rate: Rate, run: &RunSettings) {
         let mut warning = format!(
             "the search stops, since a run at {} messages/s would have too few messages",
             rate.grouped()
@@ -182,7 +182,10 @@ impl Capacity {
                 break;
             }
 
-            let mut config = session.config_with(|run| run.seconds_to_stream = length)?;
+            let mut config = session.config_with(Timing {
+                duration: length,
+                ..session.given_timing
+            })?;
             config.rates = vec![rate];
             check_sweep(&config)?;
             session.sweep(&config, steps).await?;

@@ -4,7 +4,7 @@
 use crate::analysis::Assertion;
 use crate::exit::Failure;
 use crate::measure::{is_supported, values_to_support};
-use crate::model::config::RunArgs;
+use crate::model::run::RunSettings;
 use crate::model::units::{Rate, Seconds};
 
 /// Refuses rates with too few messages, and assertions that no run of the rates can meet. `option`
@@ -13,14 +13,14 @@ pub(crate) fn check(
     option: &str,
     assertions: &[Assertion],
     rates: &[Rate],
-    run: &RunArgs,
+    run: &RunSettings,
 ) -> Result<(), Failure> {
     check_each_producer_sends(assertions, rates, run)?;
 
-    let seconds = run.seconds_to_stream;
+    let seconds = run.duration;
     for assertion in assertions {
         assertion
-            .check(rates, run.percentiles())
+            .check(rates, &run.percentiles)
             .map_err(|error| Failure::usage(format!("{option} {error}")))?;
         if let Some(rate) = rate_with_too_few_messages(assertion, rates, run) {
             let advice = duration_advice(assertions, rates, run);
@@ -34,7 +34,7 @@ pub(crate) fn check(
 }
 
 /// Refuses rates with too few messages, whatever the objective is.
-pub(crate) fn check_rates(rates: &[Rate], run: &RunArgs) -> Result<(), Failure> {
+pub(crate) fn check_rates(rates: &[Rate], run: &RunSettings) -> Result<(), Failure> {
     let no_assertions = [];
     check_each_producer_sends(&no_assertions, rates, run)
 }
@@ -44,10 +44,10 @@ pub(crate) fn check_rates(rates: &[Rate], run: &RunArgs) -> Result<(), Failure> 
 fn check_each_producer_sends(
     assertions: &[Assertion],
     rates: &[Rate],
-    run: &RunArgs,
+    run: &RunSettings,
 ) -> Result<(), Failure> {
-    let producers = u64::from(run.processes.producers);
-    let seconds = run.seconds_to_stream;
+    let producers = u64::from(run.producers);
+    let seconds = run.duration;
     for rate in rates {
         if rate.messages_in(seconds) < producers {
             let of_each = if producers == 1 {
@@ -68,7 +68,7 @@ fn check_each_producer_sends(
 fn rate_with_too_few_messages(
     assertion: &Assertion,
     rates: &[Rate],
-    run: &RunArgs,
+    run: &RunSettings,
 ) -> Option<Rate> {
     let percentile = assertion.bounded_percentile()?;
     applicable_rates(assertion, rates).find(|&rate| {
@@ -78,7 +78,7 @@ fn rate_with_too_few_messages(
 }
 
 /// The end of a refusal, which says what duration would be accepted.
-fn duration_advice(assertions: &[Assertion], rates: &[Rate], run: &RunArgs) -> String {
+fn duration_advice(assertions: &[Assertion], rates: &[Rate], run: &RunSettings) -> String {
     match needed_duration(assertions, rates, run) {
         Some(duration) => format!("give {}", duration_flag(duration)),
         None => "no run is long enough".to_owned(),
@@ -89,7 +89,7 @@ fn duration_advice(assertions: &[Assertion], rates: &[Rate], run: &RunArgs) -> S
 pub(crate) fn needed_duration(
     assertions: &[Assertion],
     rates: &[Rate],
-    run: &RunArgs,
+    run: &RunSettings,
 ) -> Option<Seconds> {
     let mut seconds = 0.0_f64;
     for assertion in assertions {
@@ -103,7 +103,7 @@ pub(crate) fn needed_duration(
 
     // Each producer has to send at least one message.
     for rate in rates {
-        seconds = seconds.max(f64::from(run.processes.producers) / rate.per_second());
+        seconds = seconds.max(f64::from(run.producers) / rate.per_second());
     }
 
     let unit = if seconds > 120.0 { 60.0 } else { 10.0 };
@@ -111,13 +111,13 @@ pub(crate) fn needed_duration(
 }
 
 /// How long a rate has to run, including its warm-up, until ten messages lie beyond `percentile`.
-fn seconds_to_support(percentile: f64, rate: Rate, run: &RunArgs) -> f64 {
+fn seconds_to_support(percentile: f64, rate: Rate, run: &RunSettings) -> f64 {
     let measured = values_to_support(percentile) / deliveries_per_second(rate, run);
     // At either end, up to a commit interval isn't measured.
-    let after_warmup = measured + 2.0 * run.commit.interval().as_secs_f64();
+    let after_warmup = measured + 2.0 * run.commit_interval.as_duration().as_secs_f64();
     // The default warm-up is a tenth of the run, and at most 30 s.
     let default_warmup = (after_warmup / 9.0).min(30.0);
-    let warmup = run.warmup_seconds.unwrap_or(0.0).max(default_warmup);
+    let warmup = run.warmup_seconds.max(default_warmup);
     after_warmup + warmup
 }
 
@@ -139,7 +139,7 @@ fn applicable_rates(assertion: &Assertion, rates: &[Rate]) -> impl Iterator<Item
         .filter(|&rate| assertion.applies_to(rate))
 }
 
-fn deliveries_per_second(rate: Rate, run: &RunArgs) -> f64 {
+fn deliveries_per_second(rate: Rate, run: &RunSettings) -> f64 {
     rate.per_second() * f64::from(run.consumer_groups())
 }
 

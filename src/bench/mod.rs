@@ -172,7 +172,7 @@ impl Sweep<'_> {
     /// loses none of them.
     async fn run_rates(&mut self) -> Result<(), BenchError> {
         output::prepare_directory(&self.config.output.output_dir)?;
-        let seconds_per_rate = self.config.info.run.seconds_to_stream.as_f64();
+        let seconds_per_rate = self.config.info.run.duration.as_f64();
         self.console
             .sweep_started(self.config.rates.len(), seconds_per_rate);
         if !self.steps.is_empty() {

@@ -12,13 +12,13 @@ use super::problem::Problem;
 use crate::launch::{Worker, WorkerEvent};
 use crate::measure::{Commit, Lateness};
 use crate::model::bandwidth::{BandwidthLimit, ClientLimit, Direction, Transfers};
-use crate::model::config::RunArgs;
 use crate::model::cost::bill::{Loads, RoleLoads};
 use crate::model::events::{Consumed, Ended, Produced, ProducerSummary};
 use crate::model::groups::{Assignment, received_by_all};
 use crate::model::lease::{LeaseLoss, LostLease};
 use crate::model::result::Process;
 use crate::model::role::{Kind, Role, ready_timeout};
+use crate::model::run::RunSettings;
 use crate::model::units::Rate;
 use crate::roles::Timeout;
 
@@ -222,13 +222,13 @@ impl Roles {
     }
 
     /// The lateness of each table's commits for each group.
-    pub(super) fn lateness(&self, run: &RunArgs) -> Vec<Lateness> {
-        let pacing = run.arrival().pacing();
+    pub(super) fn lateness(&self, run: &RunSettings) -> Vec<Lateness> {
+        let pacing = run.arrival.pacing();
         let mut by_assignment = BTreeMap::new();
         for consumer in self.with_kind(Kind::Consumer) {
             let lateness = by_assignment
                 .entry(consumer.assignment)
-                .or_insert_with(|| Lateness::new(run.commit.interval(), pacing));
+                .or_insert_with(|| Lateness::new(run.commit_interval.as_duration(), pacing));
             for &commit in &consumer.commits {
                 lateness.add(commit);
             }

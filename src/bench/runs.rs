@@ -140,7 +140,7 @@ impl Runs {
 pub(super) fn announce<'a>(session: &Session, configs: impl IntoIterator<Item = &'a Config>) {
     let mut seconds = 0.0;
     for config in configs {
-        seconds += config.rates.len() as f64 * config.info.run.seconds_to_stream.as_f64();
+        seconds += config.rates.len() as f64 * config.info.run.duration.as_f64();
     }
     session.console.announce(seconds, "");
 }

@@ -13,8 +13,7 @@ use crate::analysis::Upgrade;
 use crate::exit::{Failure, interrupted};
 use crate::input::Rereadable;
 use crate::launch::Launcher;
-use crate::model::config::RunArgs;
-use crate::model::result::RunInfo;
+use crate::model::run::Timing;
 use crate::transport::Transport;
 
 /// How long an interrupted bench goes on storing its results.
@@ -25,8 +24,10 @@ pub(crate) struct Session {
     /// The transports. The first in the list is the transport that is currently measured.
     pub(crate) sides: Vec<Side>,
     pub(crate) launcher: Box<dyn Launcher>,
-    /// The options as they were given, without the defaults that depend on others.
-    pub(crate) given_run: RunArgs,
+    /// The timing as the user gave it, without the defaults that depend on other settings.
+    pub(crate) given_timing: Timing,
+    /// The value of `--poll-interval-ms`. Its default depends on the commit interval.
+    pub(crate) given_poll_interval_ms: Option<u64>,
     /// The directory that all results are in or below.
     pub(crate) output_dir: PathBuf,
     /// How results are read back, including the results of an earlier bench.
@@ -58,25 +59,16 @@ impl Session {
         &self.sides[0].config
     }
 
-    /// The user's configuration, with `change` applied to the options of a run.
-    pub(super) fn config_with(&self, change: impl FnOnce(&mut RunArgs)) -> Result<Config, Failure> {
-        let config = self.config().clone();
-        let mut run = self.given_run.clone();
-        change(&mut run);
-        let run = run
-            .validated(config.info.transport())
-            .map_err(Failure::usage)?;
-        let poll = config
-            .info
+    /// The user's configuration, with another timing.
+    pub(super) fn config_with(&self, timing: Timing) -> Result<Config, Failure> {
+        let mut config = self.config().clone();
+        let info = &mut config.info;
+        info.run = info.run.clone().resolve(timing, info.transport())?;
+        let poll = info
             .poll
-            .policy(&run.commit)
-            .map_err(Failure::usage)?;
-        let info = RunInfo {
-            run,
-            poll_interval_ms: poll.interval().as_secs_f64() * 1e3,
-            ..config.info
-        };
-        Ok(Config { info, ..config })
+            .polling(info.run.commit_interval, self.given_poll_interval_ms);
+        info.poll_interval_ms = poll.interval().as_secs_f64() * 1e3;
+        Ok(config)
     }
 
     /// Gives the next transport its turn.

@@ -2,7 +2,6 @@
 //! the maximum is taken. Percentiles come from the merged histograms.
 
 use crate::measure::{Integrity, Percentiles, Sample};
-use crate::model::config::RunArgs;
 use crate::model::events::{
     CheckpointCounts, Consumed, ConsumerSummary, Discovery, Produced, ProducerSummary,
     ProducerTimes, Requests, StoreClock, StoreStalls,
@@ -10,6 +9,7 @@ use crate::model::events::{
 use crate::model::groups::SubscriptionReport;
 use crate::model::lease::LostLease;
 use crate::model::result::Process;
+use crate::model::run::RunSettings;
 use crate::system::machine::ResourceUsage;
 
 /// The summary of all producers; `None` if there are none. Takes the histograms out of `processes`.
@@ -43,10 +43,10 @@ pub(super) struct ConsumerTotals {
 /// Takes the histograms out of `processes`.
 pub(super) fn consumer(
     processes: &mut [Process<Consumed>],
-    run: &RunArgs,
+    run: &RunSettings,
     lost_leases: &[LostLease],
 ) -> Option<ConsumerTotals> {
-    let percentiles = run.percentiles();
+    let percentiles = &run.percentiles;
     let mut subscription_names = run.subscription.names();
     let mut total_sample = Sample::default();
     let mut groups = Vec::new();

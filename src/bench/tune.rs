@@ -10,8 +10,9 @@ use crate::analysis::{
     Assertion, Decision, Deployment, Kind, RunContext, cheapest, decision, expense, interval_name,
 };
 use crate::exit::{Exit, Failure};
-use crate::model::config::{CommitInterval, GroupCommitArgs};
+use crate::model::config::CommitInterval;
 use crate::model::result::{RunInfo, StepReport};
+use crate::model::run::Timing;
 use crate::model::units::{Rate, Seconds};
 
 /// Finds the cheapest run that is sustained and meets the objective of the session's configuration,
@@ -101,7 +102,7 @@ fn announce(session: &Session, configs: &[Config], max_duration: Seconds) {
     let mut trial_seconds = 0.0;
     let mut longer_runs = 0;
     for config in configs {
-        let trial = config.info.run.seconds_to_stream;
+        let trial = config.info.run.duration;
         trial_seconds += trial.as_f64();
         if !objective.is_empty() && max_duration > trial {
             longer_runs += 1;
@@ -148,37 +149,31 @@ fn configs_for_interval(
     interval: CommitInterval,
 ) -> Result<Vec<Config>, Failure> {
     let name = interval_name(interval).replace(' ', "");
-    let group_commit = session.given_run.group_commit;
-    let as_given = trial_config(session, rate, interval, group_commit)?;
+    let mut timing = session.given_timing;
+    timing.commit_interval = interval;
+    let as_given = trial_config(session, rate, timing)?;
     let mut configs = vec![as_given.in_directory(&name)];
-    if group_commit.is_set() {
+    if timing.group_commit.is_some() {
         return Ok(configs);
     }
 
     let run = &as_given.info.run;
-    if run.group_commit.is_on() {
-        if run.processes.producers > run.processes.tables {
-            let ungrouped = trial_config(session, rate, interval, GroupCommitArgs::OFF)?;
+    timing.group_commit = Some(!run.has_group_commit);
+    if run.has_group_commit {
+        if run.producers > run.tables {
+            let ungrouped = trial_config(session, rate, timing)?;
             configs.push(ungrouped.in_directory(&format!("{name}-no-group")));
         }
     } else if Deployment::new(&as_given.info).suits_group_commit(rate) {
-        let grouped = trial_config(session, rate, interval, GroupCommitArgs::ON)?;
+        let grouped = trial_config(session, rate, timing)?;
         configs.push(grouped.in_directory(&format!("{name}-group")));
     }
     Ok(configs)
 }
 
-/// The user's configuration, with one rate and these commit settings.
-fn trial_config(
-    session: &Session,
-    rate: Rate,
-    interval: CommitInterval,
-    group_commit: GroupCommitArgs,
-) -> Result<Config, Failure> {
-    let mut config = session.config_with(|run| {
-        run.commit.autocommit_duration_ms = interval;
-        run.group_commit = group_commit;
-    })?;
+/// The user's configuration, with one rate and this timing.
+fn trial_config(session: &Session, rate: Rate, timing: Timing) -> Result<Config, Failure> {
+    let mut config = session.config_with(timing)?;
     config.rates = vec![rate];
     Ok(config)
 }
@@ -241,11 +236,13 @@ impl Candidate {
         max_duration: Seconds,
     ) -> Result<(), Failure> {
         let trial = &self.config.info.run;
-        let longer = session.config_with(|run| {
-            run.commit = trial.commit.clone();
-            run.group_commit = trial.group_commit;
-            run.limit_duration(max_duration);
-        })?;
+        let mut timing = Timing {
+            commit_interval: trial.commit_interval,
+            group_commit: Some(trial.has_group_commit),
+            ..session.given_timing
+        };
+        timing.limit_duration(max_duration);
+        let longer = session.config_with(timing)?;
         let invocation = self.config.info.invocation.take();
         self.config.info = RunInfo {
             until_decided: true,
@@ -265,9 +262,7 @@ async fn confirm(
 ) -> Result<(), Failure> {
     let context = RunContext::new(&session.config().info);
     let run = &session.config().info.run;
-    if context.objective.is_empty()
-        || max_duration <= run.seconds_to_stream
-        || run.consumer_pause.is_some()
+    if context.objective.is_empty() || max_duration <= run.duration || run.consumer_pause.is_some()
     {
         return Ok(());
     }

@@ -87,7 +87,7 @@ async fn produce<T: Topic>(role: &Role, connect: Connect<'_, T>) -> Result<Exit,
 }
 
 async fn consume<T: Topic>(role: &Role, connect: Connect<'_, T>) -> Result<Exit, Failure> {
-    let settings = role.consumer()?;
+    let settings = role.consumer();
     Process::in_bench()?
         .consume(&settings, &role.topic, connect)
         .await

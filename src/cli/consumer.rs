@@ -8,10 +8,9 @@ use clap::Args as ClapArgs;
 use super::role::{Location, RoleArgs};
 use super::storage::StorageArgs;
 use super::transport::TransportArgs;
+use crate::compat::flags::{PercentileArgs, PollArgs, TimelineArgs};
 use crate::exit::{Exit, Failure};
-use crate::model::config::{
-    CommitArgs, ConsumerFiles, FlowArgs, PercentileArgs, PollArgs, SubscriptionArgs, TimelineArgs,
-};
+use crate::model::config::{CommitArgs, ConsumerFiles, FlowArgs, SubscriptionArgs};
 use crate::model::settings::{
     ConsumerSettings, DEFAULT_WAIT_TIMEOUT, OutputSettings, Pause, ReceiverSettings,
 };
@@ -164,8 +163,8 @@ struct ConsumerArgs {
 impl ConsumerArgs {
     /// Refuses options that can't be combined.
     fn check(&self) -> Result<(), Failure> {
-        self.subscription.check(1).map_err(Failure::usage)?;
-        self.poll.policy(&self.commit).map_err(Failure::usage)?;
+        self.subscription.check(1)?;
+        self.poll.resolve(self.commit.autocommit_duration_ms)?;
         refuse_shared_files(&self.files)
     }
 
@@ -187,14 +186,14 @@ impl ConsumerArgs {
                 subscription: self.subscription.settings(Default::default()),
                 wait_timeout: self.wait_timeout_seconds.as_duration(),
                 commit_interval: self.commit.interval(),
-                poll: self.poll.policy(&self.commit).map_err(Failure::usage)?,
+                poll: self.poll.resolve(self.commit.autocommit_duration_ms)?,
                 uses_notifications: self.poll.uses_notifications(),
                 flow: self.flow,
             },
             output: OutputSettings {
                 files: self.files,
-                commit: self.commit,
-                poll: self.poll,
+                commit_interval: self.commit.autocommit_duration_ms,
+                poll: self.poll.policy(),
                 has_bursts: false,
             },
         })

@@ -9,10 +9,11 @@ use super::schema::SchemaArgs;
 use super::storage::StorageArgs;
 use super::stored_payload;
 use super::transport::TransportArgs;
+use crate::compat::flags::{ArrivalArgs, CheckpointArgs, KeyArgs, RetentionArgs, TimelineArgs};
 use crate::exit::{Exit, Failure};
 use crate::model::config::{
-    ArrivalArgs, CheckpointArgs, CommitArgs, CompressibilityArgs, GroupCommitArgs, KeyArgs,
-    MessageArgs, PayloadFileArgs, PollPolicy, RetentionArgs, TimelineArgs, WriteArgs,
+    CommitArgs, CompressibilityArgs, GroupCommitArgs, MessageArgs, PayloadFileArgs, PollPolicy,
+    WriteArgs,
 };
 use crate::model::settings::{
     DEFAULT_GRACE, ProducerSettings, TableSettings, refuse_empty_schedule,
@@ -200,9 +201,8 @@ impl ProducerArgs {
     fn check(&self) -> Result<(), Failure> {
         self.schedule()?;
         self.message.size().map_err(Failure::usage)?;
-        self.group_commit
-            .check(&self.commit)
-            .map_err(Failure::usage)
+        self.group_commit.check(&self.commit)?;
+        Ok(())
     }
 
     /// Makes the settings from flags that were checked, and reads the payload file.
@@ -234,7 +234,8 @@ impl ProducerArgs {
 
     fn schedule(&self) -> Result<Schedule, Failure> {
         let ArrivalArgs { arrival, seed } = self.arrival;
-        let share = self.keying.partition(self.schedule_share, seed);
+        let keys = self.keying.keys(seed);
+        let share = self.keying.partition_by.apply_to(self.schedule_share, keys);
         let schedule = match (self.rate, self.messages, self.seconds_to_stream) {
             (RateArg::Max, ..) if share != Share::WHOLE => {
                 return Err(Failure::usage(

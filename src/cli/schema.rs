@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use super::given_file;
+use crate::compat::flags::KeyArgs;
 use crate::exit::Failure;
-use crate::model::config::KeyArgs;
 use crate::model::workload::{KeyColumn, RowTable};
 
 #[derive(Clone, Debug, clap::Args)]

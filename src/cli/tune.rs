@@ -6,8 +6,10 @@ use super::bench::{EarlierResults, ObjectiveArgs, RunLength, SetupArgs};
 use super::given_options::{given_flags, is_typed};
 use crate::analysis::{Assertion, RunContext, interval_name};
 use crate::bench::{duration, tune};
+use crate::compat::flags::RunArgs;
 use crate::exit::{Exit, Failure};
-use crate::model::config::{CommitArgs, CommitInterval, RunArgs, defaults};
+use crate::model::config::{CommitInterval, defaults};
+use crate::model::run::RunSettings;
 use crate::model::units::{Rate, Seconds};
 use crate::output::console::print_verbatim;
 
@@ -66,15 +68,15 @@ pub(super) async fn run(mut args: Args, length: RunLength) -> Result<Exit, Failu
     let objective = args.objective.only_for(args.rate);
 
     // Only whole commit intervals are measured, so the longest interval needs the longest run.
-    let slowest = slowest_commits(&args.commit_intervals);
-    let slowest_run = RunArgs {
-        commit: slowest.clone(),
-        ..args.setup.run.clone()
+    let slowest = longest_interval(&args.commit_intervals);
+    let slowest_run = RunSettings {
+        commit_interval: slowest,
+        ..args.setup.run.unchecked()
     };
     if length == RunLength::Default
         && let Some(needed) =
             duration::needed_duration(&objective.all(), &[args.rate], &slowest_run)
-        && slowest_run.seconds_to_stream < needed
+        && slowest_run.duration < needed
         && needed <= limit
     {
         args.setup.run.seconds_to_stream = needed;
@@ -82,9 +84,9 @@ pub(super) async fn run(mut args: Args, length: RunLength) -> Result<Exit, Failu
 
     let mut setup = args.setup.resolve_for(length, limit)?;
     // The objective is checked against the longest interval too.
-    let given_commit = std::mem::replace(&mut setup.config.info.run.commit, slowest);
+    let given_interval = std::mem::replace(&mut setup.config.info.run.commit_interval, slowest);
     let objective = objective.record(&mut setup.config.info, &[args.rate])?;
-    setup.config.info.run.commit = given_commit;
+    setup.config.info.run.commit_interval = given_interval;
 
     // The limit is calculated again, because a payload file may have changed the message size.
     let limit = setup.args.longest_run(args.rate, args.max_seconds);
@@ -105,27 +107,29 @@ pub(super) async fn run(mut args: Args, length: RunLength) -> Result<Exit, Failu
     Ok(Exit::Ok)
 }
 
-/// The commit options with the longest of these intervals.
-fn slowest_commits(intervals: &[CommitInterval]) -> CommitArgs {
+fn longest_interval(intervals: &[CommitInterval]) -> CommitInterval {
     intervals
         .iter()
-        .map(|&interval| CommitArgs {
-            autocommit_duration_ms: interval,
-        })
-        .max_by_key(CommitArgs::interval)
-        .unwrap_or_else(defaults)
+        .copied()
+        .max_by_key(|interval| interval.as_duration())
+        .unwrap_or(CommitInterval::DEFAULT)
 }
 
 /// The `s3mq bench` command line that has the commit settings of the `best` run, and takes its
 /// other options from this `tune` command.
-fn bench_command(rate: Rate, best: &RunContext, objective: &[Assertion], run: &RunArgs) -> String {
+fn bench_command(
+    rate: Rate,
+    best: &RunContext,
+    objective: &[Assertion],
+    run: &RunSettings,
+) -> String {
     let mut words = vec![format!(
         "s3mq bench --rate {rate} --commit-interval {}",
         interval_name(best.commit_interval()).replace(' ', "")
     )];
     if best.has_group_commit() {
         words.push("--group-commit".to_owned());
-    } else if run.processes.producers > run.processes.tables {
+    } else if run.producers > run.tables {
         words.push("--group-commit=false".to_owned());
     }
     if let Some(needed) = duration::needed_duration(objective, &[rate], run)

@@ -4,6 +4,10 @@
 use s3mq_queue::command::ConsumerSettings;
 use s3mq_queue::{ConsumerOptions, Lake, SubscriptionName, SubscriptionOptions};
 
+pub use super::flags::{
+    ArrivalArgs, CheckpointArgs, KeyArgs, PercentileArgs, PollArgs, ProcessArgs, RetentionArgs,
+    RunArgs, TimelineArgs,
+};
 pub use crate::model::config::*;
 
 /// What a consumer of a subscription needs.

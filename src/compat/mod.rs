@@ -6,6 +6,7 @@ pub mod config;
 pub mod consumer;
 mod errors;
 pub mod events;
+pub(crate) mod flags;
 pub(crate) mod formats;
 pub(crate) mod names;
 pub mod producer;

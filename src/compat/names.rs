@@ -7,7 +7,7 @@ use std::str::FromStr;
 use clap::{Arg, Command};
 use toml::Table;
 
-use crate::model::config::ProcessArgs;
+use super::flags::ProcessArgs;
 use s3mq_server::read_toml;
 
 pub use s3mq_queue::{self as queue, storage};

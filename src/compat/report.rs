@@ -9,7 +9,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::model::config::{CommitInterval, MessageArgs, PollArgs, RunArgs};
+use super::flags::{PollArgs, RunArgs};
+use crate::model::config::{CommitInterval, MessageArgs};
 use crate::model::events::{
     Consumed, ConsumerSummary, MaintenanceRound, Mark, Produced, ProducerSummary,
 };

@@ -83,7 +83,7 @@ impl Actor {
         let events = self.connection();
         let report = move |event| drop(events.send(event));
         if self.role.kind == Kind::Consumer {
-            let settings = self.role.consumer()?;
+            let settings = self.role.consumer();
             let files = consumer::Files::create(&settings, report).unwrap();
             consumer::run(&settings, topic, &self.stop, Some(self.bench), files).await?;
         } else {

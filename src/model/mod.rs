@@ -12,10 +12,11 @@ pub(crate) mod kafka;
 pub(crate) mod lease;
 pub(crate) mod result;
 pub(crate) mod role;
+pub(crate) mod run;
 pub(crate) mod settings;
 pub(crate) mod store;
 #[cfg(test)]
 pub(crate) mod tests;
-mod text;
+pub(crate) mod text;
 pub mod units;
 pub(crate) mod workload;

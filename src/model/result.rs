@@ -14,9 +14,7 @@ use strum::IntoStaticStr;
 use super::config::RecordStats;
 use crate::measure::{Bounds, LatencySummary};
 use crate::model::bandwidth::{BandwidthLimit, ClientLimit};
-use crate::model::config::{
-    CommitInterval, DeadlineArgs, MessageArgs, PollArgs, PollPolicy, RunArgs,
-};
+use crate::model::config::{CommitInterval, DeadlineArgs, MessageArgs, PollPolicy};
 use crate::model::cost::bill::{Bill, Loads};
 use crate::model::cost::{Cost, KafkaPrices, Prices};
 use crate::model::events::{
@@ -26,10 +24,12 @@ use crate::model::fleet::FleetReport;
 use crate::model::groups::SubscriptionReport;
 use crate::model::kafka::{KafkaInfo, KafkaLimits};
 use crate::model::lease::LostLease;
+use crate::model::run::RunSettings;
 use crate::model::store::{StoreKind, StoreTraits};
 use crate::model::units::{Rate, Seconds};
 use crate::model::workload::{MAX_BATCH_BYTES, PayloadFormat, RowsInfo};
 use crate::system::machine::{Machine, MachineLoad};
+use s3mq_queue::Poll;
 
 /// The version of the results that this build writes. Added fields don't change it.
 pub(crate) const FORMAT_VERSION: u64 = 3;
@@ -175,7 +175,7 @@ pub(crate) struct RunInfo {
     pub(crate) deadlines: Deadlines,
     /// The options of each rate.
     #[serde(flatten)]
-    pub(crate) run: RunArgs,
+    pub(crate) run: RunSettings,
     /// Whether a rate ended once its objective was decided, so that `seconds_to_stream` and
     /// `measured_seconds` were only limits. The producers' `sending_seconds` is its length.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -198,8 +198,7 @@ pub(crate) struct RunInfo {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) zstd_share: Option<f64>,
     /// How the consumer polled.
-    #[serde(flatten)]
-    pub(crate) poll: PollArgs,
+    pub(crate) poll: PollPolicy,
     /// Pause between two polls of the fixed policy; the expected commit interval of the adaptive
     /// one.
     pub(crate) poll_interval_ms: f64,
@@ -300,25 +299,22 @@ impl RunInfo {
         }
     }
 
-    /// Reconstructs the polling options from the values that the result records.
-    pub(crate) fn poll_options(&self) -> PollArgs {
-        let mut options = self.poll.clone();
-        if self.notifications {
-            options.poll = PollPolicy::Auto;
-        }
+    pub(crate) fn polls_at_fixed_times(&self) -> bool {
+        self.poll == PollPolicy::Fixed
+    }
+
+    /// How the consumers poll.
+    pub(crate) fn polling(&self) -> Poll {
         // The flag takes whole milliseconds, so an interval with a fraction must be the default.
         let ms = self.poll_interval_ms.round();
-        let is_given = options.is_fixed() && (self.poll_interval_ms - ms).abs() < 1e-3;
-        options.poll_interval_ms = is_given.then_some(ms as u64);
-        options
+        let is_whole = (self.poll_interval_ms - ms).abs() < 1e-3;
+        let given_ms = is_whole.then_some(ms as u64);
+        self.poll.polling(self.run.commit_interval, given_ms)
     }
 
     /// The time between two polls of a consumer while no messages are sent.
     pub(crate) fn idle_pause(&self) -> Duration {
-        match self.poll_options().policy(&self.run.commit) {
-            Ok(poll) => poll.longest_pause(),
-            Err(_) => self.run.commit.interval(),
-        }
+        self.polling().longest_pause()
     }
 
     /// Why the figures don't describe the real store: a latency model, or injected faults.
@@ -345,11 +341,11 @@ impl RunInfo {
     /// is longer than the commit interval. Full files are committed before the interval is over, if
     /// the store is fast enough.
     pub(crate) fn full_file_ms(&self, rate: Rate) -> Option<f64> {
-        let CommitInterval::Ms(interval_ms) = self.run.commit.autocommit_duration_ms else {
+        let CommitInterval::Ms(interval_ms) = self.run.commit_interval else {
             return None;
         };
-        let bytes_per_second = rate.per_second() * self.mean_bytes_in_batch()
-            / f64::from(self.run.processes.producers);
+        let bytes_per_second =
+            rate.per_second() * self.mean_bytes_in_batch() / f64::from(self.run.producers);
         let ms = MAX_BATCH_BYTES as f64 / bytes_per_second * 1e3;
         (ms < interval_ms as f64).then_some(ms)
     }

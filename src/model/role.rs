@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::config::{ConsumerFiles, PayloadFileArgs, RunArgs, Subscribed, defaults};
+use super::config::{ConsumerFiles, PayloadFileArgs, Subscribed, defaults};
 use super::result::RunInfo;
+use super::run::RunSettings;
 use super::settings::{
     ConsumerSettings, DEFAULT_GRACE, OutputSettings, Pause, ProducerSettings, ReceiverSettings,
     TableSettings, refuse_empty_schedule,
@@ -42,10 +43,10 @@ impl Kind {
 
     /// The display name of process `number`, such as `producer 2 of 6` or, among several
     /// subscriptions, `consumer 3 of 4 (search)`.
-    pub(crate) fn name_in(self, run: &RunArgs, number: u16) -> String {
+    pub(crate) fn name_in(self, run: &RunSettings, number: u16) -> String {
         let count = match self {
             Self::Preload => 1,
-            Self::Producer => run.processes.producers,
+            Self::Producer => run.producers,
             Self::Consumer => run.all_consumers(),
         };
         let name = self.name(number, count.into());
@@ -150,7 +151,7 @@ impl Role {
 
     /// The number of this role's table or topic, from 1.
     pub(crate) fn table(&self) -> u16 {
-        self.info.run.processes.table_of(self.number)
+        self.info.run.table_of(self.number)
     }
 
     /// The payload file on this host, if the bench has one.
@@ -179,9 +180,9 @@ impl Role {
         let records = self.payload_file().read_for(rows.as_ref())?;
 
         // Only one process at a time can maintain a table.
-        let is_first_of_its_table = self.number <= run.processes.tables;
+        let is_first_of_its_table = self.number <= run.tables;
         let retention = if is_first_of_its_table {
-            run.retention()
+            run.retention
         } else {
             None
         };
@@ -190,19 +191,19 @@ impl Role {
             producer_id: self.number.into(),
             schedule,
             grace: DEFAULT_GRACE.as_duration(),
-            commit_interval: run.commit.interval(),
-            commits_together: run.group_commit.is_on(),
+            commit_interval: run.commit_interval.as_duration(),
+            commits_together: run.has_group_commit,
             max_batch_bytes: MAX_BATCH_BYTES,
             message,
             compression_ratio: info.compression_ratio,
             records: records.map(Arc::new),
             rows,
             keys: run.keys(),
-            timeline_interval: run.timeline.interval_seconds.as_duration(),
+            timeline_interval: run.timeline_interval.as_duration(),
             table: TableSettings {
                 append_to_existing: false,
                 uses_notifications: info.notifications,
-                checkpoint_interval: run.checkpoint.checkpoint_interval,
+                checkpoint_interval: run.checkpoint_interval,
                 retention,
                 keep_unacknowledged: false,
             },
@@ -212,56 +213,55 @@ impl Role {
     /// This producer's share of the schedule that all producers have in common.
     fn schedule(&self) -> Schedule {
         let run = &self.info.run;
-        let seed = run.arrival.seed;
-        let share = Share::new(self.number, run.processes.producers);
+        let seed = run.seed;
+        let share = Share::new(self.number, run.producers);
         Schedule::Paced {
             rate: self.rate,
-            messages: self.rate.messages_in(run.seconds_to_stream),
-            arrival: run.arrival(),
+            messages: self.rate.messages_in(run.duration),
+            arrival: run.arrival,
             seed,
-            share: run.keys.partition(share, seed),
+            share: run.partition_by.apply_to(share, run.keys()),
         }
     }
 
     /// The settings of this role as a consumer.
-    pub(crate) fn consumer(&self) -> Result<ConsumerSettings, Failure> {
+    pub(crate) fn consumer(&self) -> ConsumerSettings {
         let run = &self.info.run;
-        let tables = run.processes.tables;
+        let tables = run.tables;
         let messages_per_second = self.rate.per_second() / f64::from(tables);
-        let poll = self.info.poll_options();
         // The consumer has no timeouts of its own. The bench stops it, because only the bench knows
         // whether a consumer is idle or behind.
         let no_timeout = Seconds::MAX.as_duration();
 
-        Ok(ConsumerSettings {
+        ConsumerSettings {
             anchor: self.anchor.clone(),
             expected_messages: None,
-            producers: usize::from(run.processes.producers / tables),
+            producers: usize::from(run.producers / tables),
             log_frequency: ((messages_per_second / 2.0) as u64).max(1),
-            warmup: Duration::from_secs_f64(run.warmup_seconds.unwrap_or(0.0)),
+            warmup: Duration::from_secs_f64(run.warmup_seconds),
             measured: Some(duration_or_max(run.measured_seconds)),
             drain_timeout: no_timeout,
             pause: self.pause(),
-            timeline_interval: run.timeline.interval_seconds.as_duration(),
-            percentiles: run.percentiles().clone(),
+            timeline_interval: run.timeline_interval.as_duration(),
+            percentiles: run.percentiles.clone(),
             receiver: ReceiverSettings {
                 start: self
                     .first_version
                     .map_or(StartAt::Earliest, StartAt::Version),
                 subscription: self.subscription(),
                 wait_timeout: no_timeout,
-                commit_interval: run.commit.interval(),
-                poll: poll.policy(&run.commit).map_err(Failure::usage)?,
-                uses_notifications: poll.uses_notifications(),
+                commit_interval: run.commit_interval.as_duration(),
+                poll: self.info.polling(),
+                uses_notifications: self.info.notifications,
                 flow: defaults(),
             },
             output: OutputSettings {
                 files: self.paths.results.clone(),
-                commit: run.commit.clone(),
-                poll,
-                has_bursts: run.arrival() == Arrival::Burst,
+                commit_interval: run.commit_interval,
+                poll: self.info.poll,
+                has_bursts: run.arrival == Arrival::Burst,
             },
-        })
+        }
     }
 
     /// With `--consumer-pause`, the first consumer pauses in the middle of the measured time.
@@ -271,7 +271,7 @@ impl Role {
         }
         let run = &self.info.run;
         let length = run.consumer_pause?;
-        let warmup_seconds = run.warmup_seconds.unwrap_or(0.0);
+        let warmup_seconds = run.warmup_seconds;
         let after_seconds = warmup_seconds + (run.measured_seconds - length.as_f64()) / 2.0;
         Some(Pause {
             after: duration_or_max(after_seconds),

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::config::{
-    CommitArgs, ConsumerFiles, DEFAULT_COMMIT_MS, FlowArgs, MessageArgs, PollArgs, Subscribed,
-    defaults,
+    CommitInterval, ConsumerFiles, DEFAULT_COMMIT_MS, FlowArgs, MessageArgs, PollPolicy,
+    Subscribed, defaults,
 };
 use super::units::Seconds;
 use super::workload::{Keys, Records, RowTable, Schedule};
@@ -158,8 +158,8 @@ impl Default for ReceiverSettings {
 /// The files that a consumer writes, and the options of the run that its interval log records.
 pub(crate) struct OutputSettings {
     pub(crate) files: ConsumerFiles,
-    pub(crate) commit: CommitArgs,
-    pub(crate) poll: PollArgs,
+    pub(crate) commit_interval: CommitInterval,
+    pub(crate) poll: PollPolicy,
     /// Whether the producers are known to send in bursts.
     pub(crate) has_bursts: bool,
 }
@@ -168,8 +168,8 @@ impl OutputSettings {
     pub(crate) fn no_files() -> Self {
         Self {
             files: ConsumerFiles::default(),
-            commit: defaults(),
-            poll: defaults(),
+            commit_interval: CommitInterval::DEFAULT,
+            poll: PollPolicy::Adaptive,
             has_bursts: false,
         }
     }

@@ -3,11 +3,13 @@
 
 use clap::Parser;
 
-use super::config::{CompressibilityArgs, MessageArgs, PollArgs, RunArgs, defaults};
+use super::config::{CompressibilityArgs, MessageArgs, defaults};
 use super::cost::Prices;
 use super::result::{Deadlines, ResultFile, RunInfo};
+use super::run::RunSettings;
 use super::units::Seconds;
 use super::workload::{KeyColumn, RowTable, RowsInfo};
+use crate::compat::flags::{PollArgs, RunArgs};
 use crate::system::machine::Machine;
 
 /// The description of a run with these options.
@@ -34,6 +36,7 @@ pub(crate) fn info_of(flags: &str) -> RunInfo {
         poll,
         ..
     } = Flags::parse_from(["s3mq"].into_iter().chain(flags.split_whitespace()));
+    let run = run.resolve(Default::default()).unwrap();
     RunInfo {
         deltalake_version: String::new(),
         version: String::new(),
@@ -53,15 +56,20 @@ pub(crate) fn info_of(flags: &str) -> RunInfo {
             requests: defaults(),
             drain_timeout_seconds: Seconds::whole(60),
         },
-        poll_interval_ms: poll.policy(&run.commit).unwrap().interval().as_secs_f64() * 1e3,
+        poll_interval_ms: poll
+            .resolve(run.commit_interval)
+            .unwrap()
+            .interval()
+            .as_secs_f64()
+            * 1e3,
         notifications: poll.uses_notifications(),
-        run: run.validated(Default::default()).unwrap(),
+        run,
         message,
         compression_ratio: compressibility.compression_ratio,
         payload_file: None,
         rows: None,
         zstd_share: None,
-        poll,
+        poll: poll.policy(),
         hedging: true,
         unsigned_payload: true,
         prices: Prices::named("s3-standard").unwrap().unwrap(),
@@ -101,12 +109,31 @@ fn a_run_is_read_back_as_it_was_given() {
     ] {
         let given = info_of(&format!("--message-size 100 {flags}"));
         let read: RunInfo = serde_json::from_str(&serde_json::to_string(&given).unwrap()).unwrap();
-        let read = RunInfo {
-            poll: read.poll_options(),
-            ..read
-        };
         assert_eq!(format!("{read:#?}"), format!("{given:#?}"));
     }
+}
+
+#[test]
+fn consumers_poll_at_the_given_interval_or_a_tenth_of_the_commit_interval() {
+    for (flags, interval_us) in [
+        ("--poll-interval-ms 7", 7_000),
+        ("--autocommit-duration-ms 15", 1_500),
+    ] {
+        let polling = info_of(&format!("--poll fixed {flags}")).polling();
+        assert_eq!(polling.interval().as_micros(), interval_us);
+    }
+}
+
+#[test]
+fn settings_are_stored_under_the_names_of_the_released_flags() {
+    let flags: RunArgs = defaults();
+    let mut stored = serde_json::to_value(&flags).unwrap();
+    let settings: RunSettings = serde_json::from_value(stored.clone()).unwrap();
+
+    // The flags have null for these two, because they weren't given.
+    stored["group_commit"] = false.into();
+    stored["warmup_seconds"] = 0.0.into();
+    assert_eq!(serde_json::to_value(settings).unwrap(), stored);
 }
 
 #[test]

@@ -12,7 +12,7 @@ pub(super) const NO_NAT: &str =
 
 /// A table of each rate's requests per second, and of the data it would store in production.
 pub(super) fn footprint_table(info: &RunInfo, steps: &[StepReport]) -> String {
-    let retention_seconds = info.run.retention().map(Seconds::as_f64);
+    let retention_seconds = info.run.retention.map(Seconds::as_f64);
     let when = Stored::retention_phrase(retention_seconds);
     let table = text_table(steps.iter().map(|step| footprint_row(info, step)), &[]);
     let note = billed_at(info.average_rate);
@@ -57,7 +57,7 @@ pub(super) fn cost_table(info: &RunInfo, steps: &[StepReport]) -> String {
 }
 
 fn cost_heading(info: &RunInfo) -> String {
-    let producers = info.run.processes.producers;
+    let producers = info.run.producers;
     let consumers = info.run.all_consumers();
     let plural = |count| if count == 1 { "" } else { "s" };
     format!(
@@ -142,7 +142,7 @@ fn deployment_notes(info: &RunInfo, steps: &[StepReport]) -> String {
     };
 
     let mut text = String::new();
-    if let Some(retention) = info.run.retention() {
+    if let Some(retention) = info.run.retention {
         let days = (retention.as_f64() + DELETED_FILE_RETENTION.as_f64()) / 86_400.0;
         text.push_str(&format!(
             "storage covers {days:.1} days, since data files are deleted a day after --retention \
@@ -160,7 +160,7 @@ fn deployment_notes(info: &RunInfo, steps: &[StepReport]) -> String {
     {
         text.push_str(&line);
     }
-    if info.run.processes.producers == 1 && info.run.all_consumers() == 1 {
+    if info.run.producers == 1 && info.run.all_consumers() == 1 {
         text.push_str("to measure the cost of more clients, give --producers and --consumers\n");
     }
     if let Some(bill) = last_step.bill {

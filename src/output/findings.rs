@@ -250,7 +250,7 @@ fn describe_workload(info: &RunInfo) -> String {
     let run = &info.run;
     let mut text = format!(
         "{messages}, producers: {}, consumers: {}",
-        run.processes.producers, run.processes.consumers
+        run.producers, run.consumers
     );
     let subscriptions: Vec<_> = run.subscription.names().map(ToString::to_string).collect();
     if subscriptions.len() > 1 {

@@ -3,14 +3,14 @@
 
 use super::cells::{Percentile, or_dash, percentile_ms};
 use super::table::{Row, text_table};
-use crate::model::config::RunArgs;
 use crate::model::events::{ConsumerSummary, ProducerSummary};
 use crate::model::result::StepReport;
 use crate::model::role::Kind;
+use crate::model::run::RunSettings;
 use crate::model::units::grouped;
 
 /// A table for each rate that has several processes of a role, with one row for each process.
-pub(crate) fn process_table(run: &RunArgs, steps: &[StepReport]) -> String {
+pub(crate) fn process_table(run: &RunSettings, steps: &[StepReport]) -> String {
     let mut text = String::new();
     for step in steps {
         if step.producers.len() <= 1 && step.consumers.len() <= 1 {
@@ -26,7 +26,7 @@ pub(crate) fn process_table(run: &RunArgs, steps: &[StepReport]) -> String {
     text
 }
 
-fn rows(run: &RunArgs, step: &StepReport) -> Vec<Row> {
+fn rows(run: &RunSettings, step: &StepReport) -> Vec<Row> {
     let mut rows = Vec::new();
     for process in &step.producers {
         let name = Kind::Producer.name_in(run, process.number);

@@ -62,12 +62,12 @@ fn describe_messages(info: &RunInfo) -> String {
 }
 
 fn describe_commits(info: &RunInfo) -> String {
-    let together = if info.run.group_commit.is_on() {
+    let together = if info.run.has_group_commit {
         " of all producers together"
     } else {
         ""
     };
-    match info.run.commit.autocommit_duration_ms {
+    match info.run.commit_interval {
         CommitInterval::Ms(ms) => format!("a commit{together} every {ms} ms"),
         CommitInterval::Auto => format!("commits{together} as fast as the store takes them"),
     }

@@ -168,7 +168,7 @@ fn add_verdict_and_counts(row: &mut SummaryRow, step: &StepReport) {
 fn add_latency(row: &mut SummaryRow, info: &RunInfo, step: &StepReport) {
     let latency = step.consumer.latency.as_ref();
     row.count("measured", latency.map_or(0, |latency| latency.count));
-    for percentile in info.run.percentiles().iter() {
+    for percentile in info.run.percentiles.iter() {
         let measured = &step.consumer.percentiles;
         let value = measured.iter().find(|value| value.percentile == percentile);
         row.time_us(&format!("p{percentile}"), value.map(|value| value.us));
@@ -249,16 +249,16 @@ fn add_settings(row: &mut SummaryRow, info: &RunInfo, step: &StepReport) {
     let run = &info.run;
     row.text("store", &info.store);
     row.text("begun", &info.begun);
-    row.count("producers", run.processes.producers.into());
-    row.count("consumers", run.processes.consumers.into());
-    row.count("tables", run.processes.tables.into());
-    match run.commit.autocommit_duration_ms {
+    row.count("producers", run.producers.into());
+    row.count("consumers", run.consumers.into());
+    row.count("tables", run.tables.into());
+    match run.commit_interval {
         CommitInterval::Ms(ms) => row.count("autocommit_duration_ms", ms),
         CommitInterval::Auto => row.text("autocommit_duration_ms", "auto"),
     }
-    row.flag("group_commit", run.group_commit.is_on());
-    row.count("keys", run.key_count().unwrap_or(0).into());
-    row.text("partition_by", &value_name(&run.keys.partition_by));
+    row.flag("group_commit", run.has_group_commit);
+    row.count("keys", run.key_count.unwrap_or(0).into());
+    row.text("partition_by", &value_name(&run.partition_by));
     row.count("message_bytes", info.message.bytes() as u64);
     row.rate("megabytes_per_second", info.megabytes_per_second(step));
 }

@@ -25,12 +25,12 @@ pub(crate) struct Memory {
 
 #[async_trait]
 impl Transport for Memory {
-    async fn check(&self, _: &RunArgs, _: &[Rate]) -> Result<(), Failure> {
+    async fn check(&self, _: &RunSettings, _: &[Rate]) -> Result<(), Failure> {
         Ok(())
     }
 
-    async fn prepare(&self, run: &RunArgs, rate: Rate) -> Result<Vec<String>, Failure> {
-        let names: Vec<_> = (1..=run.processes.tables)
+    async fn prepare(&self, run: &RunSettings, rate: Rate) -> Result<Vec<String>, Failure> {
+        let names: Vec<_> = (1..=run.tables)
             .map(|table| format!("{rate}/{table}"))
             .collect();
         let mut topics = self.topics.lock().unwrap();
@@ -45,12 +45,12 @@ impl Transport for Memory {
         Ok(names)
     }
 
-    async fn clean_up(&self, run: &RunArgs, rate: Rate) -> Result<(), Failure> {
+    async fn clean_up(&self, run: &RunSettings, rate: Rate) -> Result<(), Failure> {
         self.abandon(run, rate).await;
         Ok(())
     }
 
-    async fn abandon(&self, _: &RunArgs, rate: Rate) {
+    async fn abandon(&self, _: &RunSettings, rate: Rate) {
         self.topics
             .lock()
             .unwrap()

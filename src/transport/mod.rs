@@ -17,12 +17,13 @@ use tokio_util::sync::CancellationToken;
 
 use crate::exit::Failure;
 use crate::model::bandwidth::Transfers;
-use crate::model::config::{Cleanup, RunArgs};
+use crate::model::config::Cleanup;
 use crate::model::cost::Load;
 use crate::model::cost::bill::RoleLoads;
 use crate::model::events::{Event, Requests, StoreClock, StoreStalls};
 use crate::model::kafka::KafkaLimits;
 use crate::model::result::{FaultCount, RunInfo};
+use crate::model::run::RunSettings;
 use crate::model::settings::{ProducerSettings, ReceiverSettings};
 use crate::model::units::Rate;
 use s3mq_clock::Anchor;
@@ -41,7 +42,7 @@ pub(crate) use sender::{Acknowledged, Sender, Sent};
 pub(crate) trait Transport: Send + Sync {
     /// Checks that the rates can run without harm to the data of others, and keeps other benches
     /// out until [`release`](Self::release).
-    async fn check(&self, run: &RunArgs, rates: &[Rate]) -> Result<(), Failure>;
+    async fn check(&self, run: &RunSettings, rates: &[Rate]) -> Result<(), Failure>;
 
     /// Checks for problems that would otherwise only show once the roles run: missing permissions,
     /// and messages that are too large.
@@ -55,13 +56,13 @@ pub(crate) trait Transport: Send + Sync {
     }
 
     /// Returns the names of a rate's topics, which hold nothing of an earlier run.
-    async fn prepare(&self, run: &RunArgs, rate: Rate) -> Result<Vec<String>, Failure>;
+    async fn prepare(&self, run: &RunSettings, rate: Rate) -> Result<Vec<String>, Failure>;
 
     /// Removes what a finished rate has left.
-    async fn clean_up(&self, run: &RunArgs, rate: Rate) -> Result<(), Failure>;
+    async fn clean_up(&self, run: &RunSettings, rate: Rate) -> Result<(), Failure>;
 
     /// Removes what it can of a failed rate within a few seconds, and warns about the rest.
-    async fn abandon(&self, run: &RunArgs, rate: Rate);
+    async fn abandon(&self, run: &RunSettings, rate: Rate);
 
     /// Lets other benches in again.
     async fn release(self: Box<Self>) {}

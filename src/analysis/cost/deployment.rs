@@ -109,27 +109,27 @@ impl Deployment {
         let subscribed = run.subscription.settings(ConsumerSettings::default());
         let subscription = subscribed.map(|subscribed| Subscription {
             settings: subscribed.options,
-            consumers_per_table: run.processes.consumers,
+            consumers_per_table: run.consumers,
         });
         let is_compressed = info.message.data_compression != DataCompression::None;
 
         Self {
-            arrival: run.arrival(),
-            takes_turns: run.keys.partition_by == PartitionBy::RoundRobin,
+            arrival: run.arrival,
+            takes_turns: run.partition_by == PartitionBy::RoundRobin,
             messages_per_full_file: messages_that_fit.clamp(1.0, MAX_BATCH_MESSAGES as f64),
             rows: info.rows.clone(),
             records: info.payload_file.as_ref().map(|file| file.records),
-            producers: run.processes.producers,
-            tables: run.processes.tables,
-            has_group_commit: run.group_commit.is_on(),
-            commit_seconds: run.commit.interval().as_secs_f64(),
-            has_auto_interval: run.commit.autocommit_duration_ms == CommitInterval::Auto,
+            producers: run.producers,
+            tables: run.tables,
+            has_group_commit: run.has_group_commit,
+            commit_seconds: run.commit_interval.as_duration().as_secs_f64(),
+            has_auto_interval: run.commit_interval == CommitInterval::Auto,
             groups: run.consumer_groups(),
             subscription,
             idle_pause: info.idle_pause(),
-            polls_at_fixed_times: info.poll.is_fixed(),
-            checkpoint_interval: run.checkpoint.checkpoint_interval,
-            retention: run.retention(),
+            polls_at_fixed_times: info.polls_at_fixed_times(),
+            checkpoint_interval: run.checkpoint_interval,
+            retention: run.retention,
             average_rate: info.average_rate,
             prices: info.prices.clone(),
             kms_per_million: info.kms_per_million,

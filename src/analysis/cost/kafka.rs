@@ -38,7 +38,7 @@ impl KafkaAssumptions {
     pub(in crate::analysis) fn new(info: &RunInfo) -> Self {
         let retention_seconds = match info.kafka_prices.retention_days {
             Some(days) => Some(days * 86_400.0),
-            None => info.run.retention().map(|kept| kept.as_f64()),
+            None => info.run.retention.map(|kept| kept.as_f64()),
         };
         Self {
             prices: info.kafka_prices.clone(),

@@ -243,7 +243,7 @@ fn disabled(name: &str) -> Code {
 /// The option that tells a consumer when to poll.
 fn poll_option(info: &RunInfo) -> Code {
     let interval = Duration::from_micros((info.poll_interval_ms * 1e3).round() as u64);
-    if info.poll.is_fixed() {
+    if info.polls_at_fixed_times() {
         option("poll_interval", duration(interval))
     } else {
         option("commit_interval", duration(interval))
@@ -253,12 +253,12 @@ fn poll_option(info: &RunInfo) -> Code {
 /// The producer's commit interval, and its options that differ from their defaults.
 fn producer_options(info: &RunInfo, message: &Message) -> Vec<Code> {
     let run = &info.run;
-    let interval = match run.commit.autocommit_duration_ms {
+    let interval = match run.commit_interval {
         CommitInterval::Ms(ms) => Duration::from_millis(ms),
         CommitInterval::Auto => Duration::ZERO,
     };
     let mut options = vec![option("commit_interval", duration(interval))];
-    if run.group_commit.is_on() {
+    if run.has_group_commit {
         options.push(enabled("group_commit"));
     }
 
@@ -292,14 +292,14 @@ fn producer_options(info: &RunInfo, message: &Message) -> Vec<Code> {
         options.push(option("encoding", value));
     }
 
-    let checkpoint_interval = run.checkpoint.checkpoint_interval;
+    let checkpoint_interval = run.checkpoint_interval;
     if checkpoint_interval != ProducerSettings::default().checkpoint_interval {
         options.push(option(
             "checkpoint_interval",
             Code::same(checkpoint_interval),
         ));
     }
-    if let Some(retention) = run.retention() {
+    if let Some(retention) = run.retention {
         options.push(option("retention", duration(retention.as_duration())));
     }
     options

@@ -36,7 +36,7 @@ enum Message {
 
 impl Message {
     fn new(info: &RunInfo) -> Self {
-        let has_key = info.run.key_count().is_some();
+        let has_key = info.run.key_count.is_some();
         let Some(RowsInfo { table, .. }) = &info.rows else {
             return Self::Bytes { has_key };
         };
@@ -95,11 +95,10 @@ impl ExamplePrograms {
         let message = Message::new(info);
         let program = library::program(info, &message, &subscriptions);
         let needs_library = subscriptions.iter().any(Subscription::needs_library)
-            || info.poll.is_fixed()
+            || info.polls_at_fixed_times()
             || !info.notifications
             || info.message.data_encoding != DataEncoding::Plain
-            || info.run.checkpoint.checkpoint_interval
-                != ProducerSettings::default().checkpoint_interval;
+            || info.run.checkpoint_interval != ProducerSettings::default().checkpoint_interval;
 
         Self {
             shell: shell::commands(info, &message, &subscriptions),

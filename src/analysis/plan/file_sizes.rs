@@ -77,8 +77,8 @@ impl<'a> FileSizes<'a> {
     /// Fills a batch with this many messages, as a producer would at `rate`.
     fn sample_batch(&self, rate: Rate, messages: u64) -> Result<Batch, PlanError> {
         let info = self.info;
-        let producers = u64::from(info.run.processes.producers);
-        let seed = info.run.arrival.seed;
+        let producers = u64::from(info.run.producers);
+        let seed = info.run.seed;
         let mut payload = Payload::with_ratio(
             info.message.message_size,
             info.message.payload,
@@ -99,7 +99,7 @@ impl<'a> FileSizes<'a> {
 
             // With group commit, the data file itself contains the times at which its messages were
             // handed over.
-            if info.run.group_commit.is_on() && due_us / HAND_OVER_US != last_hand_over {
+            if info.run.has_group_commit && due_us / HAND_OVER_US != last_hand_over {
                 last_hand_over = due_us / HAND_OVER_US;
                 batch.handed_over_at(due_us);
                 batch.sealed_at(due_us);

@@ -164,7 +164,7 @@ impl Plan {
         output: &OutputArgs,
         place: Place,
     ) -> Result<Self, PlanError> {
-        let CommitInterval::Ms(commit_ms) = info.run.commit.autocommit_duration_ms else {
+        let CommitInterval::Ms(commit_ms) = info.run.commit_interval else {
             return Err(PlanError::AutoInterval);
         };
         let commit_seconds = commit_ms as f64 / 1e3;
@@ -183,7 +183,7 @@ impl Plan {
         rate_plans.reverse();
 
         // Each preloaded version takes one PUT for its data file, and one for its log entry.
-        let preload_puts = 2 * info.run.preload_versions * u64::from(info.run.processes.tables);
+        let preload_puts = 2 * info.run.preload_versions * u64::from(info.run.tables);
         Ok(Self {
             rates: rate_plans,
             prices: info.prices.name.clone(),
@@ -200,7 +200,7 @@ impl Plan {
             kafka: KafkaAssumptions::new(info),
             workload: Workload::new(info),
             preload_usd: preload_puts as f64 * info.prices.put_list_per_million / 1e6,
-            retention_seconds: info.run.retention().map(Seconds::as_f64),
+            retention_seconds: info.run.retention.map(Seconds::as_f64),
         })
     }
 }
@@ -238,7 +238,7 @@ impl Planner<'_> {
         let billed = self.steady_traffic(billed_rate)?;
         let peak = self.steady_traffic(rate)?;
 
-        let duration = info.run.seconds_to_stream;
+        let duration = info.run.duration;
         let bench = self.traffic(rate, duration)?;
         let requests = self.bench_requests(bench, duration.as_f64());
 

@@ -57,7 +57,7 @@ fn leases_are_billed_apart_from_data() {
 fn a_gate_on_the_cost_includes_retention_although_no_round_ran() {
     let mut bench = Bench::at(10, "--seconds-to-stream 4 --autocommit-duration-ms 500");
     let plain = bench.run().number("/bill/usd_per_month");
-    bench.info.run.retention.retention = "7d".parse().ok();
+    bench.info.run.retention = "7d".parse().ok();
     bench.info.objective = vec![format!("cost<{}", plain + 2.0)];
     let finished = bench.run();
     assert!(finished.result["cost"]["retention_usd_per_month"].is_null());
@@ -78,9 +78,9 @@ async fn idle_load(bench: &Bench) -> Load {
     producer.flush().await.unwrap();
 
     let mut reading = ConsumerSettings::default();
-    reading.poll = bench.info.poll.policy(&run.commit).unwrap();
+    reading.poll = bench.info.polling();
     let subscribed = Arc::new(run.subscription.settings(reading).unwrap());
-    let queues = join_all((0..run.processes.consumers).map(|_| connect(&config))).await;
+    let queues = join_all((0..run.consumers).map(|_| connect(&config))).await;
     for queue in queues.clone() {
         let subscribed = subscribed.clone();
         tokio::spawn(async move {

@@ -11,6 +11,7 @@ use crate::bench::runs::Runs;
 use crate::compat::formats::upgrade;
 use crate::exit::Exit;
 use crate::model::config::CommitInterval;
+use crate::model::run::Timing;
 use crate::model::units::Seconds;
 
 fn runs(rates: &str, repeat: u16) -> Runs {
@@ -37,7 +38,13 @@ fn command_in(
     s3mq_testkit::run(async {
         let memory_of_roles = memory.clone();
         let mut session = Session {
-            given_run: config.info.run.clone(),
+            given_timing: Timing {
+                duration: config.info.run.duration,
+                warmup_seconds: Some(config.info.run.warmup_seconds),
+                commit_interval: config.info.run.commit_interval,
+                group_commit: Some(config.info.run.has_group_commit),
+            },
+            given_poll_interval_ms: None,
             sides: vec![Side {
                 config,
                 transport: Box::new(memory.clone()),

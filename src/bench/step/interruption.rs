@@ -37,12 +37,13 @@ impl Step<'_> {
         let Some(seconds) = state.elapsed_seconds(anchor) else {
             return Err(BenchError::Interrupted);
         };
-        if seconds <= run.warmup_seconds.unwrap_or(0.0) {
+        if seconds <= run.warmup_seconds {
             return Err(BenchError::Interrupted);
         }
         state.is_interrupted = true;
 
-        let interval = run.commit.interval().min(MAX_LAST_INTERVAL).as_secs_f64();
+        let commit_interval = run.commit_interval.as_duration();
+        let interval = commit_interval.min(MAX_LAST_INTERVAL).as_secs_f64();
         let end = ((seconds + lead.as_secs_f64()) / interval).ceil() * interval;
         self.end_schedule(&mut state.roles, end).await;
         let until_end = Duration::try_from_secs_f64(end - seconds).unwrap_or_default();

@@ -135,14 +135,14 @@ impl Step<'_> {
         first_versions: &[u64],
     ) -> Result<StepState, BenchError> {
         let run = &self.config.info.run;
-        let producers: Vec<_> = (1..=run.processes.producers)
+        let producers: Vec<_> = (1..=run.producers)
             .map(|number| self.role(Kind::Producer, number, anchor, first_versions))
             .collect();
         let consumers: Vec<_> = (1..=run.all_consumers())
             .map(|number| self.role(Kind::Consumer, number, anchor, first_versions))
             .collect();
         self.console
-            .step_started(self.rate, self.rate.messages_in(run.seconds_to_stream));
+            .step_started(self.rate, self.rate.messages_in(run.duration));
 
         let mut state = StepState::new(run, self.rate);
         let watched = match self.start_all(&consumers, &mut state.roles) {
@@ -159,7 +159,7 @@ impl Step<'_> {
     /// Describes the work of one process. `first_versions` is the result of [`Self::preload`].
     fn role(&self, kind: Kind, number: u16, anchor: &Anchor, first_versions: &[u64]) -> Role {
         let info = &self.config.info;
-        let table_index = usize::from(info.run.processes.table_of(number)) - 1;
+        let table_index = usize::from(info.run.table_of(number)) - 1;
         Role {
             kind,
             number,
@@ -315,10 +315,10 @@ impl Step<'_> {
 
     fn show_progress(&mut self, state: &StepState, anchor: &Anchor) {
         let run = &self.config.info.run;
-        let interval_seconds = run.timeline.interval_seconds.as_f64();
+        let interval_seconds = run.timeline_interval.as_f64();
         // After the end of the schedule, only the count of messages shows the progress, because the
         // timeline's last row is stale.
-        let stale_after = run.seconds_to_stream.as_f64() + interval_seconds;
+        let stale_after = run.duration.as_f64() + interval_seconds;
         let last_row = match state.elapsed_seconds(anchor) {
             Some(seconds) if seconds >= stale_after => None,
             _ => state.timeline.last(),
@@ -363,8 +363,8 @@ impl Step<'_> {
     fn schedule_start_us(&self, anchor: &Anchor) -> i64 {
         let earliest_us = anchor.now_us() + self.launcher.start_lead().as_micros() as i64;
         let run = &self.config.info.run;
-        let interval = run.commit.interval();
-        if !run.group_commit.is_on() || interval > run.seconds_to_stream.as_duration() {
+        let interval = run.commit_interval.as_duration();
+        if !run.has_group_commit || interval > run.duration.as_duration() {
             return earliest_us;
         }
 
@@ -377,14 +377,8 @@ impl Step<'_> {
     /// When the first message is due, in microseconds since the start of the schedule.
     fn first_arrival_us(&self) -> i64 {
         let run = &self.config.info.run;
-        let messages = self.rate.messages_in(run.seconds_to_stream).max(1);
-        let arrivals = Arrivals::new(
-            self.rate,
-            messages,
-            run.arrival(),
-            run.arrival.seed,
-            Share::WHOLE,
-        );
+        let messages = self.rate.messages_in(run.duration).max(1);
+        let arrivals = Arrivals::new(self.rate, messages, run.arrival, run.seed, Share::WHOLE);
         arrivals.next.us
     }
 
@@ -408,7 +402,7 @@ impl Step<'_> {
         }
         *stopping_rule = None;
 
-        let interval = run.commit.interval().as_secs_f64();
+        let interval = run.commit_interval.as_duration().as_secs_f64();
         let earliest_end = (seconds + self.launcher.start_lead().as_secs_f64()).ceil() + 1.0;
         let end = (earliest_end / interval).ceil() * interval;
         self.end_schedule(&mut state.roles, end).await;

@@ -12,12 +12,12 @@ use crate::bench::totals::{self, ConsumerTotals};
 use crate::bench::verdict::{Evidence, judge};
 use crate::measure::{Bounds, CONFIDENCE, Stage};
 use crate::model::bandwidth::{BandwidthLimit, ClientLimit, Direction};
-use crate::model::config::RunArgs;
 use crate::model::cost::Cost;
 use crate::model::cost::bill::Loads;
 use crate::model::events::{CheckpointOutcome, ConsumerSummary, Mark, ProducerSummary};
 use crate::model::fleet::FleetReport;
 use crate::model::result::{Outcome, RssGrowth, RunInfo, StepReport};
+use crate::model::run::RunSettings;
 use crate::system::machine::LoadMeter;
 use s3mq_clock::Anchor;
 
@@ -59,7 +59,7 @@ impl Step<'_> {
         ) {
             name_limit(
                 &mut report,
-                run.commit.interval(),
+                run.commit_interval.as_duration(),
                 &bandwidth_limits,
                 window_limit,
             );
@@ -90,8 +90,8 @@ impl Step<'_> {
         let judgement = judge(&Evidence {
             rate: self.rate,
             trend,
-            commit_interval: run.commit.interval(),
-            interval_seconds: run.timeline.interval_seconds.as_f64(),
+            commit_interval: run.commit_interval.as_duration(),
+            interval_seconds: run.timeline_interval.as_f64(),
             bench_pause_seconds,
             producers: &processes.producers,
             consumers: &processes.consumers,
@@ -154,10 +154,10 @@ fn checkpoint_starts_us(marks: &[Mark], anchor: &Anchor) -> impl Iterator<Item =
 }
 
 /// How much the memory of the producers and of the consumers has grown during the run.
-fn rss_growth(timeline: &WholeTimeline, run: &RunArgs) -> RssGrowth {
+fn rss_growth(timeline: &WholeTimeline, run: &RunSettings) -> RssGrowth {
     let rows = &timeline.rows;
-    let interval = run.timeline.interval_seconds.as_f64();
-    let warmup = run.warmup_seconds.unwrap_or(0.0);
+    let interval = run.timeline_interval.as_f64();
+    let warmup = run.warmup_seconds;
     RssGrowth {
         producer: growth(rows, interval, warmup, |row| row.producer_rss_bytes),
         consumer: growth(rows, interval, warmup, |row| row.consumer_rss_bytes),
@@ -165,8 +165,8 @@ fn rss_growth(timeline: &WholeTimeline, run: &RunArgs) -> RssGrowth {
 }
 
 /// The confidence intervals of the user's percentiles and of the usual ones.
-fn confidence_intervals(timeline: &WholeTimeline, run: &RunArgs) -> Vec<Bounds> {
-    let percentiles = run.percentiles().with_defaults();
+fn confidence_intervals(timeline: &WholeTimeline, run: &RunSettings) -> Vec<Bounds> {
+    let percentiles = run.percentiles.with_defaults();
     timeline.sections.bounds(percentiles.iter(), CONFIDENCE)
 }
 

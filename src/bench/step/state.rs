@@ -7,10 +7,10 @@ use crate::bench::problem::Problem;
 use crate::bench::roles::{FinalReport, ProcessEvent, Roles};
 use crate::launch::WorkerEvent;
 use crate::measure::{Lateness, Sections, Trend};
-use crate::model::config::RunArgs;
 use crate::model::events::{Event, MaintenanceRound, Mark};
 use crate::model::kafka::KafkaLimits;
 use crate::model::result::LatencyShift;
+use crate::model::run::RunSettings;
 use crate::model::units::Rate;
 use s3mq_clock::Anchor;
 
@@ -31,16 +31,16 @@ pub(super) struct StepState {
 }
 
 impl StepState {
-    pub(super) fn new(run: &RunArgs, rate: Rate) -> Self {
+    pub(super) fn new(run: &RunSettings, rate: Rate) -> Self {
         // At a low rate, commits are as far apart as the messages. `Sections` can't infer that from
         // its counts, because several consumers may each count the same message.
         let message_spacing = Duration::from_secs_f64(rate.per_second().recip());
-        let commit_spacing = run.commit.interval().max(message_spacing);
+        let commit_spacing = run.commit_interval.as_duration().max(message_spacing);
         let timeline = Timeline::new(
-            run.timeline.interval_seconds.as_duration(),
-            run.percentiles().clone(),
+            run.timeline_interval.as_duration(),
+            run.percentiles.clone(),
             (1..=run.all_consumers()).map(|number| run.assignment_of(number)),
-            Sections::new(commit_spacing, run.arrival().pacing()),
+            Sections::new(commit_spacing, run.arrival.pacing()),
         );
         Self {
             roles: Roles::default(),
@@ -63,7 +63,7 @@ impl StepState {
     }
 
     /// Whether the latency has been growing since the warm-up.
-    pub(super) fn trend(&self, run: &RunArgs) -> Trend {
+    pub(super) fn trend(&self, run: &RunSettings) -> Trend {
         // Commits aren't recorded while a consumer is catching up after its pause, and the
         // remaining commits aren't enough to show a trend.
         if self.timeline.is_paused_while_sending() {
@@ -81,7 +81,7 @@ impl StepState {
     }
 
     /// A lasting change of the latency during the run, if there certainly was one.
-    pub(super) fn latency_shift(&self, run: &RunArgs) -> Option<LatencyShift> {
+    pub(super) fn latency_shift(&self, run: &RunSettings) -> Option<LatencyShift> {
         let shift = self
             .roles
             .lateness(run)
@@ -100,8 +100,8 @@ impl StepState {
     }
 
     /// The end of the warm-up, in seconds since the anchor.
-    fn warmup_end(&self, run: &RunArgs) -> f64 {
-        self.start_seconds() + run.warmup_seconds.unwrap_or(0.0)
+    fn warmup_end(&self, run: &RunSettings) -> f64 {
+        self.start_seconds() + run.warmup_seconds
     }
 
     /// Records an event or the end of a process. Fails if that process has failed.

@@ -20,11 +20,7 @@ impl SetupArgs {
         refuse_unsupported(info)?;
         print_wrapped(&format!("s3mq {VERSION}, {}", cluster.describe()));
 
-        let mut run = self
-            .run
-            .clone()
-            .validated(TransportKind::Kafka)
-            .map_err(Failure::usage)?;
+        let mut run = self.run.resolve(TransportKind::Kafka)?;
         // If the bench also runs Delta, Kafka uses Delta's warm-up and measured time, so that both
         // transports measure the same messages.
         run.warmup_seconds = info.run.warmup_seconds;
@@ -53,7 +49,7 @@ fn refuse_unsupported(info: &RunInfo) -> Result<(), Failure> {
              --broker-cost-per-month",
         ));
     }
-    if info.run.processes.consumers > 1 && info.run.subscription.has_standbys() {
+    if info.run.consumers > 1 && info.run.subscription.has_standbys() {
         return Err(Failure::usage(
             "a consumer group of Kafka shares the messages; give --subscription-type shared or \
              key_shared",

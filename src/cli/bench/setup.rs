@@ -15,11 +15,11 @@ use crate::cli::storage::{BackendArg, StorageArgs};
 use crate::cli::store_model::{ModelArgs, described};
 use crate::cli::transport::TransportArgs;
 use crate::cli::{VERSION, given_file, stored_payload};
+use crate::compat::flags::{PollArgs, RunArgs};
 use crate::exit::Failure;
 use crate::input::{MAX_MESSAGE_BYTES, Rereadable};
 use crate::model::config::{
-    CompressibilityArgs, MAX_LOCAL_PROCESSES, MessageArgs, OutputArgs, PayloadFileArgs, PollArgs,
-    RunArgs,
+    CompressibilityArgs, MAX_LOCAL_PROCESSES, MessageArgs, OutputArgs, PayloadFileArgs,
 };
 use crate::model::cost::{PriceFile, StorePrices};
 use crate::model::fleet::FleetArgs;
@@ -156,21 +156,15 @@ impl SetupArgs {
                 self.storage.bucket = run.bucket.clone();
             }
         } else {
-            self.run
-                .check_processes(MAX_LOCAL_PROCESSES)
-                .map_err(Failure::usage)?;
+            self.run.unchecked().check_processes(MAX_LOCAL_PROCESSES)?;
         }
         let first_transport = if self.transport.has_delta() {
             TransportKind::Delta
         } else {
             TransportKind::Kafka
         };
-        let run = self
-            .run
-            .clone()
-            .validated(first_transport)
-            .map_err(Failure::usage)?;
-        let poll = self.poll.policy(&run.commit).map_err(Failure::usage)?;
+        let run = self.run.resolve(first_transport)?;
+        let poll = self.poll.resolve(run.commit_interval)?;
         self.message.size().map_err(Failure::usage)?;
 
         let table = self.read_schema(first_transport)?;
@@ -223,7 +217,7 @@ impl SetupArgs {
             payload_file,
             rows,
             zstd_share: zstd_share.or(generated_share),
-            poll: self.poll.clone(),
+            poll: self.poll.policy(),
             poll_interval_ms: poll.interval().as_secs_f64() * 1e3,
             notifications: self.poll.uses_notifications(),
             hedging: !self.storage.no_hedging,

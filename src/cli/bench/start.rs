@@ -18,8 +18,8 @@ use crate::exit::Failure;
 use crate::launch::Launcher;
 use crate::launch::fleet::Leader;
 use crate::launch::local::{Local, StoreFlags};
-use crate::model::config::RunArgs;
 use crate::model::cost::PriceFile;
+use crate::model::run::RunSettings;
 use crate::model::units::Rate;
 use crate::output::console::reserve_stdout_for_json;
 use crate::output::{lock_directory, prepare_directory};
@@ -85,7 +85,8 @@ impl Setup {
             directories: Vec::new(),
             earlier: PreviousResults::default(),
             outdated,
-            given_run: args.run.clone(),
+            given_timing: args.run.timing(),
+            given_poll_interval_ms: args.poll.poll_interval_ms,
             output_dir,
             stop,
             console: Console::new(args.quiet),
@@ -200,8 +201,8 @@ impl SetupArgs {
 const MIN_FILES_PER_PROCESS: u64 = 32;
 
 /// Fails if this process may not open enough files for the producers and consumers of `run`.
-fn check_open_file_limit(run: &RunArgs) -> Result<(), Failure> {
-    let needed = MIN_FILES_PER_PROCESS * u64::from(run.processes.producers + run.all_consumers());
+fn check_open_file_limit(run: &RunSettings) -> Result<(), Failure> {
+    let needed = MIN_FILES_PER_PROCESS * u64::from(run.producers + run.all_consumers());
     match getrlimit(Resource::Nofile).current {
         Some(files) if files < needed => Err(Failure::runtime(format!(
             "this process may have {files} files open, and this bench needs {needed}; raise the \

@@ -93,9 +93,8 @@ impl SendOptions {
                 "--rejected can't write to standard output; give it a file's name",
             ));
         }
-        self.group_commit
-            .check(&self.commit)
-            .map_err(Failure::usage)
+        self.group_commit.check(&self.commit)?;
+        Ok(())
     }
 }
 

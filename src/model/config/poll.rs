@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
-use clap::{Args, ValueEnum};
+use clap::ValueEnum;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::CommitArgs;
-use crate::model::units::parse_ms;
+use super::CommitInterval;
 use s3mq_queue::Poll;
 
 /// When a consumer asks for the next version.
@@ -30,49 +29,26 @@ pub enum PollPolicy {
 /// no commits come, it polls at this interval.
 const AUTO_EXPECTED: Duration = Duration::from_millis(10);
 
-/// How a consumer polls.
-#[derive(Clone, Debug, Args, Serialize, Deserialize, JsonSchema)]
-#[command(next_help_heading = "Polling")]
-pub struct PollArgs {
-    /// How consumers find new versions
-    #[arg(long, value_enum, default_value = "auto")]
-    pub poll: PollPolicy,
-
-    /// Polling interval of --poll fixed [default: a tenth of --commit-interval, at least 1]
-    #[arg(long, value_name = "MS", value_parser = parse_ms)]
-    #[serde(skip)]
-    pub poll_interval_ms: Option<u64>,
-}
-
-impl PollArgs {
-    /// Whether consumers use the store's notifications, if it has any.
-    pub(crate) fn uses_notifications(&self) -> bool {
-        self.poll == PollPolicy::Auto
-    }
-
-    pub(crate) fn is_fixed(&self) -> bool {
-        self.poll == PollPolicy::Fixed
-    }
-
-    /// The polling policy for producers with these commit options. Returns an error if the flags
-    /// can't be combined.
-    pub(crate) fn policy(&self, commit: &CommitArgs) -> Result<Poll, String> {
-        if self.is_fixed() {
-            let interval = match self.poll_interval_ms {
+impl PollPolicy {
+    /// How to poll a table whose producers have this commit interval. `fixed_interval_ms` is the
+    /// value of `--poll-interval-ms`, if the user gave one.
+    pub(crate) fn polling(
+        self,
+        commit_interval: CommitInterval,
+        fixed_interval_ms: Option<u64>,
+    ) -> Poll {
+        if self == Self::Fixed {
+            let interval = match fixed_interval_ms {
                 Some(ms) => Duration::from_millis(ms),
-                None => (commit.interval() / 10).max(Duration::from_millis(1)),
+                None => (commit_interval.as_duration() / 10).max(Duration::from_millis(1)),
             };
-            return Ok(Poll::Fixed { interval });
+            return Poll::Fixed { interval };
         }
 
-        if self.poll_interval_ms.is_some() {
-            return Err("--poll-interval-ms goes with --poll fixed".to_owned());
-        }
-        let expected = if commit.is_auto() {
-            AUTO_EXPECTED
-        } else {
-            commit.interval()
+        let expected = match commit_interval {
+            CommitInterval::Auto => AUTO_EXPECTED,
+            CommitInterval::Ms(ms) => Duration::from_millis(ms),
         };
-        Ok(Poll::Adaptive { expected })
+        Poll::Adaptive { expected }
     }
 }

@@ -9,6 +9,7 @@ use clap::{Arg, ArgAction, ArgGroup, ArgMatches, Args, Command, FromArgMatches, 
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use super::FlagConflict;
 use crate::model::cost::Load;
 use crate::model::units::{Seconds, count, parse_bytes, parse_ms, parse_seconds_or_none};
 use s3mq_queue::command::{ConsumerSettings, SubscriptionSettings};
@@ -221,7 +222,7 @@ fn with_name_option(command: Command) -> Command {
 
 /// Lets `--subscription` be repeated. A single consumer reads only one subscription, but a bench
 /// can have any number of them.
-pub(super) fn repeatable(option: Arg) -> Arg {
+pub(crate) fn repeatable_subscription(option: Arg) -> Arg {
     if option.get_id() != NAMES {
         return option;
     }
@@ -328,7 +329,7 @@ impl SubscriptionArgs {
 
     /// Checks that the names differ, and that the type allows this number of receivers and
     /// consumers.
-    pub(crate) fn check(&self, consumers: u16) -> Result<(), String> {
+    pub(crate) fn check(&self, consumers: u16) -> Result<(), FlagConflict> {
         self.check_names_differ()?;
 
         let subscription_type = self.delivery.subscription_type;
@@ -344,27 +345,24 @@ impl SubscriptionArgs {
         Ok(())
     }
 
-    fn check_names_differ(&self) -> Result<(), String> {
+    fn check_names_differ(&self) -> Result<(), FlagConflict> {
         let mut seen = BTreeSet::new();
         for name in self.names() {
             let is_new = seen.insert(name);
             if !is_new {
-                return Err(format!(
-                    "--subscription {name} is given twice; name each once, and give --consumers \
-                     for more members"
-                ));
+                return Err(FlagConflict::RepeatedSubscription(name.clone()));
             }
         }
         Ok(())
     }
 
     /// The error for a `flag` that asks for more handlers than the subscription's type allows.
-    fn too_many_handlers(&self, flag: &str, count: u16) -> String {
-        format!(
-            "{flag} {count} is for the types shared and key_shared: a subscription of the type \
-             {} has one handler at a time; give --subscription-type shared or key_shared",
-            self.delivery.subscription_type
-        )
+    fn too_many_handlers(&self, flag: &'static str, count: u16) -> FlagConflict {
+        FlagConflict::TooManyHandlers {
+            flag,
+            count,
+            subscription_type: self.delivery.subscription_type,
+        }
     }
 
     /// The PUTs, GETs and LISTs per second that are needed to maintain the state of one
@@ -388,14 +386,14 @@ impl SubscriptionArgs {
     }
 
     /// Deserializes the options of a result, in which null stands for the defaults.
-    pub(super) fn deserialized<'de, D: Deserializer<'de>>(
+    pub(crate) fn deserialized<'de, D: Deserializer<'de>>(
         deserializer: D,
     ) -> Result<Self, D::Error> {
         Ok(Option::deserialize(deserializer)?.unwrap_or_else(super::defaults))
     }
 
     /// Serializes the options for a result, as null if there is no subscription.
-    pub(super) fn serialized<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+    pub(crate) fn serialized<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         if self.subscription.is_some() {
             serializer.serialize_some(self)
         } else {

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
+use super::PartitionBy;
 use super::keys::{Keys, producer_of};
 
 /// The part of a schedule that one producer sends. It is either every `of`-th message, starting
@@ -16,6 +17,17 @@ pub struct Share {
     of: u64,
     /// The keys, if they decide which producer sends a message.
     keys: Option<Keys>,
+}
+
+impl PartitionBy {
+    /// A producer's `share` of the messages, divided in this way. Messages without keys are always
+    /// divided in turn.
+    pub(crate) fn apply_to(self, share: Share, keys: Option<Keys>) -> Share {
+        match keys {
+            Some(keys) if self == Self::Key => share.by_key(keys),
+            _ => share,
+        }
+    }
 }
 
 impl Share {

@@ -213,7 +213,7 @@ fn every_kind_of_answer_is_short_whatever_went_wrong() {
             let sweep = |sweep, name, interval_ms| {
                 changed(sweep, name, |rate| {
                     rate.run.objective = objective.split_whitespace().map(str::to_owned).collect();
-                    rate.run.run.commit.autocommit_duration_ms = CommitInterval::Ms(interval_ms);
+                    rate.run.run.commit_interval = CommitInterval::Ms(interval_ms);
                     for Trouble { cause, .. } in troubles {
                         cause(rate);
                     }
@@ -490,7 +490,7 @@ fn a_rough_bill_decides_only_what_is_far_from_it() {
 fn a_run_shorter_than_its_commit_interval_says_that_it_understates_latency() {
     for (seconds, is_said) in [(3.0, true), (10.0, false)] {
         let text = within_limits(&first_rate(STORE_SWEEP, |rate| {
-            rate.run.run.commit.autocommit_duration_ms = CommitInterval::Ms(10_000);
+            rate.run.run.commit_interval = CommitInterval::Ms(10_000);
             rate.result.producer.sending_seconds = seconds;
         }));
         assert_eq!(

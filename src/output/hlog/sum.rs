@@ -13,7 +13,7 @@ use super::{
     read_run_comment, tag_order,
 };
 use crate::measure::{Latencies, Pacing, Sections};
-use crate::model::config::CommitArgs;
+use crate::model::config::CommitInterval;
 use crate::model::result::{FORMAT_FIELD, readable_format};
 use crate::model::store::comparable_header;
 
@@ -198,16 +198,14 @@ impl HlogSum {
     /// every commit interval has a commit.
     fn time_between_commits(&self) -> Option<Duration> {
         let stated_interval = self.run_field("autocommit_duration_ms")?.clone();
-        let commit = CommitArgs {
-            autocommit_duration_ms: serde_json::from_value(stated_interval).ok()?,
-        };
+        let interval: CommitInterval = serde_json::from_value(stated_interval).ok()?;
 
         // `consumer_time` counts the time once for each consumer, because each consumer measures
         // its own copy of a message. Members of a subscription are counted in the same way although
         // they share the messages, so the number of commits may be underestimated.
         let deliveries = self.latencies_by_tag.get(E2E_TAG)?.count().max(1);
         let between_messages = self.consumer_time.div_f64(deliveries as f64);
-        Some(commit.interval().max(between_messages))
+        Some(interval.as_duration().max(between_messages))
     }
 
     /// A field of the run comment, from the first log that states it.

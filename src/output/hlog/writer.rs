@@ -16,7 +16,7 @@ use super::{
     tag_order,
 };
 use crate::measure::{Latencies, Sample, Stage};
-use crate::model::config::{CommitArgs, PollArgs};
+use crate::model::config::{CommitInterval, PollPolicy};
 
 /// The properties of a run that must be equal in logs that are added up. Fields are named as in
 /// `{rate}.json`.
@@ -30,11 +30,10 @@ pub(crate) struct HlogRun {
     /// Bytes of the first message; 0 if the messages come from the user's file.
     pub(crate) message_bytes: usize,
     /// The producers' commit interval, as given to the consumer.
-    #[serde(flatten)]
-    pub(crate) commit: CommitArgs,
+    #[serde(rename = "autocommit_duration_ms")]
+    pub(crate) commit_interval: CommitInterval,
     /// How the consumer polled.
-    #[serde(flatten)]
-    pub(crate) poll: PollArgs,
+    pub(crate) poll: PollPolicy,
     /// With the fixed policy, this is the pause between two polls. With the adaptive policy, it is
     /// the expected commit interval.
     pub(crate) poll_interval_ms: f64,

@@ -11,6 +11,7 @@ use crate::model::events::{Event, progress_ticks};
 use crate::model::role::Role;
 use crate::output::console::Progress;
 use s3mq_clock::{Anchor, monotonic_ns};
+use s3mq_queue::OptionalColumn;
 use s3mq_queue::{PreloadOptions, Queue, Writers};
 
 /// The message of the next version, which is the time in Unix seconds. `None` ends the preload.
@@ -32,18 +33,19 @@ impl Preload {
     pub(crate) fn new(role: &Role) -> Self {
         let run = &role.info.run;
         let mut columns = Vec::new();
-        columns.extend(run.keys.column());
+        if run.key_count.is_some() {
+            columns.push(OptionalColumn::Key);
+        }
         columns.extend(role.payload_file().column());
-        let producers = NonZeroU16::new(run.processes.producers / run.processes.tables)
-            .unwrap_or(NonZeroU16::MIN);
+        let producers = NonZeroU16::new(run.producers / run.tables).unwrap_or(NonZeroU16::MIN);
         Self {
             writers: Writers {
                 producers,
-                group_commit: run.group_commit.is_on(),
+                group_commit: run.has_group_commit,
             },
             options: PreloadOptions {
                 versions: run.preload_versions,
-                checkpoint_interval: run.checkpoint.checkpoint_interval,
+                checkpoint_interval: run.checkpoint_interval,
                 columns,
                 append_to_existing: false,
                 anchor: role.anchor.clone(),

@@ -7,8 +7,8 @@ use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 use crate::exit::Failure;
-use crate::model::config::RunArgs;
 use crate::model::result::FaultCount;
+use crate::model::run::RunSettings;
 use crate::model::units::Rate;
 use crate::model::workload::own_stamp_us;
 use crate::transport::Transport;
@@ -55,7 +55,7 @@ impl Tables {
     }
 
     /// The tables of a rate, including their dead-letter tables.
-    fn all_tables(&self, run: &RunArgs, rate: Rate) -> Result<Vec<Queue>, Error> {
+    fn all_tables(&self, run: &RunSettings, rate: Rate) -> Result<Vec<Queue>, Error> {
         all_directories(run, rate)
             .iter()
             .map(|directory| Queue::at(&self.store, self.prefix_of(directory)))
@@ -64,8 +64,8 @@ impl Tables {
 }
 
 /// The directories of a rate's tables, relative to the prefix.
-fn directories(run: &RunArgs, rate: Rate) -> Vec<String> {
-    match run.processes.tables {
+fn directories(run: &RunSettings, rate: Rate) -> Vec<String> {
+    match run.tables {
         1 => vec![rate.to_string()],
         tables => (1..=tables)
             .map(|table| format!("{rate}/{table}"))
@@ -74,7 +74,7 @@ fn directories(run: &RunArgs, rate: Rate) -> Vec<String> {
 }
 
 /// The directories of a rate's tables and of their dead-letter tables, if there may be any.
-fn all_directories(run: &RunArgs, rate: Rate) -> Vec<String> {
+fn all_directories(run: &RunSettings, rate: Rate) -> Vec<String> {
     let mut directories = directories(run, rate);
     if run.subscription.has_dead_letters() {
         let dead_letters: Vec<_> = directories
@@ -88,7 +88,7 @@ fn all_directories(run: &RunArgs, rate: Rate) -> Vec<String> {
 
 #[async_trait]
 impl Transport for Tables {
-    async fn check(&self, run: &RunArgs, rates: &[Rate]) -> Result<(), Failure> {
+    async fn check(&self, run: &RunSettings, rates: &[Rate]) -> Result<(), Failure> {
         // Foreign objects are looked for before locking, because the lock leaves an object below
         // the prefix.
         let root = Queue::at(&self.store, self.prefix.clone())?;
@@ -134,7 +134,7 @@ impl Transport for Tables {
         ))
     }
 
-    async fn prepare(&self, run: &RunArgs, rate: Rate) -> Result<Vec<String>, Failure> {
+    async fn prepare(&self, run: &RunSettings, rate: Rate) -> Result<Vec<String>, Failure> {
         for table in self.all_tables(run, rate)? {
             refuse_real_queue(&table).await?;
             if let Some(foreign) = table.empty_directory().await? {
@@ -147,7 +147,7 @@ impl Transport for Tables {
             .collect())
     }
 
-    async fn clean_up(&self, run: &RunArgs, rate: Rate) -> Result<(), Failure> {
+    async fn clean_up(&self, run: &RunSettings, rate: Rate) -> Result<(), Failure> {
         let tables = self.all_tables(run, rate)?;
         for (index, table) in tables.iter().enumerate() {
             match empty_own_table(table, LOG_SEARCH_TIMEOUT).await {
@@ -164,7 +164,7 @@ impl Transport for Tables {
         Ok(())
     }
 
-    async fn abandon(&self, run: &RunArgs, rate: Rate) {
+    async fn abandon(&self, run: &RunSettings, rate: Rate) {
         let mut grace = self.grace.lock().await;
         for table in self.all_tables(run, rate).unwrap_or_default() {
             tidy(&table, &mut grace).await;

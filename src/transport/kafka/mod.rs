@@ -104,7 +104,7 @@ impl Cluster {
     ) -> Result<(KafkaInfo, Box<dyn Transport>), Failure> {
         let run = &info.run;
         let members = if run.has_subscription() {
-            run.processes.consumers
+            run.consumers
         } else {
             0
         };

@@ -19,9 +19,10 @@ use super::probe::Probe;
 use super::settings::Settings;
 use super::{Cluster, KafkaTopic, TopicReceiver, TopicSender};
 use crate::exit::Failure;
-use crate::model::config::{Cleanup, RunArgs};
+use crate::model::config::Cleanup;
 use crate::model::kafka::KafkaInfo;
 use crate::model::result::RunInfo;
+use crate::model::run::RunSettings;
 use crate::model::settings::ReceiverSettings;
 use crate::model::units::Rate;
 use crate::output::console::{eprint_warning, print_verbatim};
@@ -250,7 +251,7 @@ impl Topics {
 
     async fn delete_topics_and_groups(
         &self,
-        run: &RunArgs,
+        run: &RunSettings,
         addresses: &[Address],
     ) -> Result<(), Failure> {
         let deleted = self.delete_topics(addresses).await;
@@ -275,8 +276,8 @@ impl Topics {
 
 #[async_trait]
 impl Transport for Topics {
-    async fn check(&self, run: &RunArgs, _: &[Rate]) -> Result<(), Failure> {
-        if self.existing_topic.is_some() && run.processes.tables > 1 {
+    async fn check(&self, run: &RunSettings, _: &[Rate]) -> Result<(), Failure> {
+        if self.existing_topic.is_some() && run.tables > 1 {
             return Err(Failure::usage(
                 "--tables needs a topic for each table; leave out either --tables or --kafka-topic",
             ));
@@ -313,9 +314,9 @@ impl Transport for Topics {
         }
     }
 
-    async fn prepare(&self, run: &RunArgs, rate: Rate) -> Result<Vec<String>, Failure> {
+    async fn prepare(&self, run: &RunSettings, rate: Rate) -> Result<Vec<String>, Failure> {
         let mut names = Vec::new();
-        for _ in 0..run.processes.tables {
+        for _ in 0..run.tables {
             names.push(self.ensure_topic().await?.to_string());
         }
         let addresses = std::mem::take(&mut *lock(&self.unused));
@@ -323,7 +324,7 @@ impl Transport for Topics {
         Ok(names)
     }
 
-    async fn clean_up(&self, run: &RunArgs, rate: Rate) -> Result<(), Failure> {
+    async fn clean_up(&self, run: &RunSettings, rate: Rate) -> Result<(), Failure> {
         let addresses = lock(&self.addresses_by_rate)
             .get(&rate)
             .cloned()
@@ -331,7 +332,7 @@ impl Transport for Topics {
         self.delete_topics_and_groups(run, &addresses).await
     }
 
-    async fn abandon(&self, run: &RunArgs, rate: Rate) {
+    async fn abandon(&self, run: &RunSettings, rate: Rate) {
         with_short_timeout(self.clean_up(run, rate)).await;
     }
 
