@@ -48,6 +48,6 @@ pub(crate) use objective::{Decision, decision};
 pub(crate) use ownership::rates_in;
 pub(crate) use rate_result::{Interval, RateResult, Upgrade};
 pub(crate) use read_error::ReadError;
-pub(crate) use result_set::{Kind, ResultSet, Sweep};
+pub(crate) use result_set::{Completion, Kind, ResultSet, Sweep};
 pub(crate) use search::{Attempt, Found, Search};
 pub(crate) use settings::{MissingFields, Settings};

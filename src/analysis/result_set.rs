@@ -219,6 +219,24 @@ fn compare_runs(before: &[Sweep], after: &[Sweep]) -> Option<Comparison> {
     Comparison::new(&before, &after, &[]).ok()
 }
 
+/// Whether a command has run everything that it meant to run.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Completion {
+    Finished,
+    /// The command failed or was interrupted, so its results are partial.
+    EndedEarly,
+}
+
+impl Completion {
+    /// The completion of a command whose runs had this result.
+    pub(crate) fn of<E>(result: &Result<(), E>) -> Self {
+        match result {
+            Ok(()) => Self::Finished,
+            Err(_) => Self::EndedEarly,
+        }
+    }
+}
+
 pub(crate) struct ResultSet {
     pub(crate) sweeps: Vec<Sweep>,
     pub(crate) kind: Kind,
@@ -256,18 +274,17 @@ impl ResultSet {
         output_dir: &Path,
         directories: &[PathBuf],
         upgrade: Upgrade,
-        is_partial: bool,
+        completion: Completion,
     ) -> Result<Self, ReadError> {
-        let preference = if is_partial {
-            Preference::Latest
-        } else {
-            Preference::Finished
+        let preference = match completion {
+            Completion::Finished => Preference::Finished,
+            Completion::EndedEarly => Preference::Latest,
         };
         let given = [output_dir.to_owned()];
         let sets = [directories.to_vec()];
 
         let mut results = Self::from_sets(&given, &sets, upgrade, preference)?;
-        results.is_partial |= is_partial;
+        results.is_partial |= completion == Completion::EndedEarly;
         Ok(results)
     }
 

@@ -2,11 +2,10 @@
 //! answer.
 
 use super::capacity::Capacity;
-use super::conclusion::Completion;
 use super::resume::{resume, say_how_to_resume};
 use super::runs::{Runs, announce, refuse_any_lossy, refuse_failed_checks};
 use super::{Config, OutdatedMark, PreviousResults, Session, unless_stopped};
-use crate::analysis::{Assertion, Found, rates_in};
+use crate::analysis::{Assertion, Completion, Found, rates_in};
 use crate::exit::{Exit, Failure};
 use crate::model::result::{RunInfo, StepReport, TransportKind};
 use crate::model::units::Rate;

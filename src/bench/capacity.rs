@@ -4,12 +4,11 @@ use std::path::Path;
 
 use tokio::time::Instant;
 
-use super::conclusion::Completion;
 use super::earlier::{check_sweep, refuse_foreign};
 use super::runs::{is_lossy, refuse_any_lossy};
 use super::{BenchError, PreviousResults, Session, duration};
 use crate::analysis::{
-    Assertion, Attempt, Found, RunContext, Search, objective_in_words, why_unmet,
+    Assertion, Attempt, Completion, Found, RunContext, Search, objective_in_words, why_unmet,
 };
 use crate::exit::{Exit, Failure};
 use crate::model::result::{StepReport, TransportKind};

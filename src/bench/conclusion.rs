@@ -6,28 +6,10 @@ use std::io;
 use std::path::PathBuf;
 
 use super::Session;
-use crate::analysis::{Answer, Assertion, ResultSet};
+use crate::analysis::{Answer, Assertion, Completion, ResultSet};
 use crate::exit::Failure;
 use crate::output::console::{eprint_warning, print_verbatim};
 use crate::output::{PartialFile, page, short_answer};
-
-/// Whether a command has run everything that it meant to run.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Completion {
-    Finished,
-    /// The command failed or was interrupted, so its results are partial.
-    EndedEarly,
-}
-
-impl Completion {
-    /// The completion of a command whose runs had this result.
-    pub(super) fn of(result: &Result<(), Failure>) -> Self {
-        match result {
-            Ok(()) => Self::Finished,
-            Err(_) => Self::EndedEarly,
-        }
-    }
-}
 
 impl Session {
     /// Reads what the command has measured. Returns `None` if it has measured nothing.
@@ -39,12 +21,11 @@ impl Session {
         if self.directories.is_empty() {
             return Ok(None);
         }
-        let is_partial = completion == Completion::EndedEarly;
         let mut results = ResultSet::from_command(
             &self.output_dir,
             &self.directories,
             self.upgrade,
-            is_partial,
+            completion,
         )
         .map_err(Failure::runtime_from)?;
 

@@ -3,10 +3,9 @@
 
 use std::path::PathBuf;
 
-use super::conclusion::Completion;
 use super::resume::{resume, say_how_to_resume};
 use super::{Config, OutdatedMark, PreviousResults, Session};
-use crate::analysis::{self, Assertion};
+use crate::analysis::{self, Assertion, Completion};
 use crate::exit::{Exit, Failure};
 use crate::model::groups::loss_reason;
 use crate::model::result::{Outcome, StepReport};

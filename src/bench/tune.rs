@@ -3,11 +3,11 @@
 
 use std::cmp::Ordering;
 
-use super::conclusion::Completion;
 use super::runs::{is_lossy, refuse_any_lossy};
 use super::{Config, PreviousResults, Session};
 use crate::analysis::{
-    Assertion, Decision, Deployment, Kind, RunContext, cheapest, decision, expense, interval_name,
+    Assertion, Completion, Decision, Deployment, Kind, RunContext, cheapest, decision, expense,
+    interval_name,
 };
 use crate::exit::{Exit, Failure};
 use crate::model::config::CommitInterval;

@@ -3,7 +3,7 @@
 use std::fs;
 
 use super::*;
-use crate::analysis::{RateResult, ResultSet, rates_in};
+use crate::analysis::{Completion, RateResult, ResultSet, rates_in};
 use crate::compat::formats::upgrade;
 
 /// Runs 1,000 messages a second for a minute, of which 6 s are the warm-up, and interrupts the run
@@ -113,7 +113,7 @@ fn the_results_of_an_earlier_bench_stay_and_are_not_mixed_with_the_partial_ones(
         let paths = [path.clone()];
         let (stored, own) = (
             ResultSet::read(&paths, upgrade).unwrap(),
-            ResultSet::from_command(&path, &paths, upgrade, true).unwrap(),
+            ResultSet::from_command(&path, &paths, upgrade, Completion::EndedEarly).unwrap(),
         );
         assert_eq!(
             (stored.is_partial, stored.sweeps[0].rates.len()),
