@@ -11,6 +11,19 @@ use crate::measure::{Bounds, Percentiles};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;
 
+/// An assertion is about a figure that the bench doesn't measure.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum NotMeasured {
+    #[error("'{rate}:{assertion}': {rate} is none of the rates")]
+    Rate { assertion: String, rate: Rate },
+    #[error("'{assertion}': choose it with --percentiles {chosen},{percentile}")]
+    Percentile {
+        assertion: String,
+        chosen: Percentiles,
+        percentile: f64,
+    },
+}
+
 /// A condition for all rates, or for a single rate.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Assertion {
@@ -375,21 +388,27 @@ impl Assertion {
     }
 
     /// Refuses an assertion that no run with these rates and percentiles can meet.
-    ///
-    /// # Errors
-    /// What is missing, on one line.
-    pub(crate) fn check(&self, rates: &[Rate], percentiles: &Percentiles) -> Result<(), String> {
+    pub(crate) fn check(
+        &self,
+        rates: &[Rate],
+        percentiles: &Percentiles,
+    ) -> Result<(), NotMeasured> {
         if let Some(rate) = self.rate
             && !rates.contains(&rate)
         {
-            return Err(format!("'{rate}:{self}': {rate} is none of the rates"));
+            return Err(NotMeasured::Rate {
+                assertion: self.to_string(),
+                rate,
+            });
         }
         if let Some(percentile) = self.bounded_percentile()
             && !percentiles.iter().any(|chosen| chosen == percentile)
         {
-            return Err(format!(
-                "'{self}': choose it with --percentiles {percentiles},{percentile}"
-            ));
+            return Err(NotMeasured::Percentile {
+                assertion: self.to_string(),
+                chosen: percentiles.clone(),
+                percentile,
+            });
         }
         Ok(())
     }
@@ -710,6 +729,7 @@ mod tests {
             text.parse::<Assertion>()
                 .unwrap()
                 .check(&rates, &Percentiles::default())
+                .map_err(|error| error.to_string())
         };
         assert_eq!(check("1000:p95<1s"), Ok(()));
         assert!(

@@ -67,7 +67,7 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
             runs: after.len(),
         },
     ];
-    Limit::require_enough_runs(&args.fail_on, run_counts).map_err(Failure::usage)?;
+    Limit::require_enough_runs(&args.fail_on, run_counts).map_err(Failure::usage_from)?;
     if !args.force {
         refuse_differences(&before.differences_from(&after)).map_err(Failure::usage)?;
     }
@@ -105,7 +105,7 @@ fn compare(
     limits: &[Limit],
     render: fn(&Comparison) -> String,
 ) -> Result<(), Failure> {
-    let comparison = Comparison::new(before, after, limits).map_err(Failure::usage)?;
+    let comparison = Comparison::new(before, after, limits).map_err(Failure::usage_from)?;
     print_verbatim(render(&comparison).trim_end());
 
     // The first failure goes into the error message, because a bench prints its verdict after the
@@ -176,7 +176,7 @@ impl BaselineArgs {
                 runs: usize::from(repeat),
             },
         ];
-        Limit::require_enough_runs(&self.fail_on, run_counts).map_err(Failure::usage)?;
+        Limit::require_enough_runs(&self.fail_on, run_counts).map_err(Failure::usage_from)?;
         if let Some(limit) = self
             .fail_on
             .iter()

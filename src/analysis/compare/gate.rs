@@ -5,7 +5,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use super::samples::{NotComparable, RateRuns, all_sustained, count_sustained};
-use super::{Comparison, Finding, RunSet, percent, ranks};
+use super::{CompareError, Comparison, Finding, RunSet, percent, ranks};
 use crate::analysis::figure::{Figure, SENT_NOT_CARRIED, Unit};
 use crate::analysis::welch::{LEVEL, MIN_RUNS, holm};
 use crate::measure::Percentiles;
@@ -266,13 +266,10 @@ impl Limit {
     }
 
     /// Refuses limits if one of the named `sets` has too few runs to check them.
-    ///
-    /// # Errors
-    /// What is missing, on one line.
     pub(crate) fn require_enough_runs(
         limits: &[Self],
         sets: [RunCount<'_>; 2],
-    ) -> Result<(), String> {
+    ) -> Result<(), CompareError> {
         let mut shortfalls = Vec::new();
         for RunCount { name, runs } in sets {
             if runs < MIN_RUNS {
@@ -282,10 +279,7 @@ impl Limit {
         if limits.is_empty() || shortfalls.is_empty() {
             return Ok(());
         }
-        Err(format!(
-            "--fail-on needs at least {MIN_RUNS} runs a side, but {}; use --repeat {MIN_RUNS}",
-            shortfalls.join(" and ")
-        ))
+        Err(CompareError::TooFewRuns { shortfalls })
     }
 
     /// Whether the limit is for a percentile that isn't among `percentiles`.

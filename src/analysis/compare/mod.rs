@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use strum::Display;
 
 use super::figure::Figure;
-use super::welch::{LEVEL, LogRatio, holm};
+use super::welch::{LEVEL, LogRatio, MIN_RUNS, holm};
 use crate::model::result::StepReport;
 use crate::model::units::Rate;
 use samples::{NotComparable, RateRuns, all_sustained, count_sustained, geometric_mean};
@@ -30,6 +30,21 @@ const FIGURES: [Figure; 4] = [
 ];
 /// Relative differences up to this size are ignored, even if they are significant.
 const MIN_DIFFERENCE: f64 = 0.01;
+
+/// Why two sets of runs can't be compared.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum CompareError {
+    #[error("the two sets have no rate in common")]
+    NoCommonRate,
+    #[error(
+        "--fail-on needs at least {MIN_RUNS} runs a side, but {}; use --repeat {MIN_RUNS}",
+        .shortfalls.join(" and ")
+    )]
+    TooFewRuns {
+        /// A phrase for each set that is too small, such as `the baseline has 2`.
+        shortfalls: Vec<String>,
+    },
+}
 
 /// The conclusion about a difference.
 #[derive(Clone, Copy, Debug, Display, PartialEq, Eq)]
@@ -150,8 +165,12 @@ impl Comparison {
     /// Compares the rates that both sets have. `limits` come from `--fail-on`.
     ///
     /// # Errors
-    /// One line, if the sets have no rate in common.
-    pub(crate) fn new(before: &RunSet, after: &RunSet, limits: &[Limit]) -> Result<Self, String> {
+    /// If the sets have no rate in common.
+    pub(crate) fn new(
+        before: &RunSet,
+        after: &RunSet,
+        limits: &[Limit],
+    ) -> Result<Self, CompareError> {
         let mut comparison = Self {
             losses: after.losses(),
             notes: notes::on_sets(before, after),
@@ -161,7 +180,7 @@ impl Comparison {
             comparison.add_rate(&RateRuns::new(rate, before, after));
         }
         if comparison.rows.is_empty() {
-            return Err("the two sets have no rate in common".to_owned());
+            return Err(CompareError::NoCommonRate);
         }
 
         comparison.find_differences();

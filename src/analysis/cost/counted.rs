@@ -333,7 +333,7 @@ mod tests {
             ("kms_per_million = nan", "`kms_per_million` must be"),
             ("[kafak]\nzones = 2", "unknown field `kafak`"),
         ] {
-            let error = PriceFile::parse(text).unwrap_err();
+            let error = PriceFile::parse(text).unwrap_err().to_string();
             assert!(
                 error.contains(words) && !error.contains('\n'),
                 "{text}: {error}"

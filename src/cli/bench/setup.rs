@@ -186,7 +186,7 @@ impl SetupArgs {
             priced_store,
         } = price_file
             .for_store(StoreKind::Other)
-            .map_err(Failure::runtime)?;
+            .map_err(Failure::runtime_from)?;
 
         let info = RunInfo {
             version: VERSION.to_owned(),
@@ -362,7 +362,9 @@ pub(super) fn record_prices(
     let StorePrices {
         prices,
         priced_store,
-    } = price_file.for_store(billed_as).map_err(Failure::runtime)?;
+    } = price_file
+        .for_store(billed_as)
+        .map_err(Failure::runtime_from)?;
     info.prices = prices;
     info.priced_store = priced_store;
     info.kms_per_million = if store.calls_kms {

@@ -5,7 +5,7 @@ use serde::de::IntoDeserializer;
 use toml::de::{DeTable, DeValue};
 
 use super::kafka_prices::{KafkaPrices, KafkaRules};
-use super::prices::{EXPRESS, Prices, STANDARD, check_amount, on_one_line};
+use super::prices::{EXPRESS, PriceError, Prices, STANDARD, check_amount};
 use crate::model::store::StoreKind;
 
 /// What AWS charges in `PRICED_REGION` for a million calls to KMS.
@@ -49,8 +49,8 @@ impl PriceFile {
 
     /// Reads the keys of [`Prices`], `kms_per_million` and the table `kafka`. One of the three is
     /// enough.
-    pub(crate) fn parse(text: &str) -> Result<Self, String> {
-        let describe = |error| on_one_line(text, error);
+    pub(crate) fn parse(text: &str) -> Result<Self, PriceError> {
+        let describe = |error| PriceError::in_toml(text, error);
         let mut table = DeTable::parse(text).map_err(describe)?;
         let mut file = Self::deserialize(table.clone().into_deserializer()).map_err(describe)?;
 
@@ -85,7 +85,7 @@ impl PriceFile {
         }
     }
 
-    fn check_kms_and_kafka(&self) -> Result<(), String> {
+    fn check_kms_and_kafka(&self) -> Result<(), PriceError> {
         if let Some(price) = self.kms_per_million {
             check_amount("kms_per_million", price)?;
         }
@@ -97,7 +97,7 @@ impl PriceFile {
     }
 
     /// The prices for a store of this kind, and the store that charges them.
-    pub(crate) fn for_store(&self, kind: StoreKind) -> Result<StorePrices, String> {
+    pub(crate) fn for_store(&self, kind: StoreKind) -> Result<StorePrices, PriceError> {
         if let Some(prices) = &self.store_prices {
             return Ok(StorePrices {
                 prices: prices.clone(),
@@ -109,7 +109,7 @@ impl PriceFile {
             _ => STANDARD,
         };
         Ok(StorePrices {
-            prices: Prices::parse(table.toml)?,
+            prices: Prices::from_toml(table.toml)?,
             priced_store: Some(table.store),
         })
     }

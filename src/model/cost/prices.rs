@@ -131,12 +131,17 @@ impl Prices {
     /// # Errors
     /// When the text isn't a valid price table. The error says why, on one line.
     pub fn parse(text: &str) -> Result<Self, String> {
-        let prices: Self = toml::from_str(text).map_err(|error| on_one_line(text, error))?;
+        Self::from_toml(text).map_err(|error| error.to_string())
+    }
+
+    pub(super) fn from_toml(text: &str) -> Result<Self, PriceError> {
+        let prices: Self =
+            toml::from_str(text).map_err(|error| PriceError::in_toml(text, error))?;
         prices.check()?;
         Ok(prices)
     }
 
-    pub(super) fn check(&self) -> Result<(), String> {
+    pub(super) fn check(&self) -> Result<(), PriceError> {
         check_amount("put_list_per_million", self.put_list_per_million)?;
         check_amount("get_per_million", self.get_per_million)?;
         check_amount("storage_gb_month", self.storage_gb_month)?;
@@ -158,22 +163,33 @@ impl Prices {
     }
 }
 
-/// Describes an error in the TOML `text` on one line, which ends with the error's line number.
-pub(super) fn on_one_line(text: &str, mut error: toml::de::Error) -> String {
-    let offset = error.span().map_or(0, |span| span.start);
-    let newlines_before = text.bytes().take(offset).filter(|byte| *byte == b'\n');
-    let line = newlines_before.count() + 1;
+/// Why a file of prices is invalid.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum PriceError {
+    #[error("{message} at line {line}")]
+    Toml { message: String, line: usize },
+    #[error("`{key}` must be a number, 0 or more")]
+    Amount { key: &'static str },
+}
 
-    // Without the text, the error names the key instead of quoting the line.
-    error.set_input(None);
-    let message = error.to_string().trim_end().replace(char::is_control, " ");
-    format!("{message} at line {line}")
+impl PriceError {
+    /// Describes an error in the TOML `text` on one line.
+    pub(super) fn in_toml(text: &str, mut error: toml::de::Error) -> Self {
+        let offset = error.span().map_or(0, |span| span.start);
+        let newlines_before = text.bytes().take(offset).filter(|byte| *byte == b'\n');
+        let line = newlines_before.count() + 1;
+
+        // Without the text, the error names the key instead of quoting the line.
+        error.set_input(None);
+        let message = error.to_string().trim_end().replace(char::is_control, " ");
+        Self::Toml { message, line }
+    }
 }
 
 /// Refuses a number that is negative or not finite. `key` is its name in the file.
-pub(super) fn check_amount(key: &str, number: f64) -> Result<(), String> {
+pub(super) fn check_amount(key: &'static str, number: f64) -> Result<(), PriceError> {
     if !is_valid_amount(number) {
-        return Err(format!("`{key}` must be a number, 0 or more"));
+        return Err(PriceError::Amount { key });
     }
     Ok(())
 }
