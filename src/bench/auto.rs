@@ -5,7 +5,7 @@ use crate::measure::{Sections, Trend};
 use crate::model::units::Rate;
 
 /// The time of the first check, in seconds after the start.
-const FIRST_LOOK_SECONDS: f64 = 10.0;
+const FIRST_CHECK_SECONDS: f64 = 10.0;
 /// Checks become rarer by this factor, because each check is another chance to stop wrongly.
 const SPACING: f64 = 1.2;
 /// The confidence needed to stop early. It is above that of the result, because each check is
@@ -15,7 +15,7 @@ const CONFIDENCE: f64 = 0.99;
 /// Decides when a rate has run for long enough.
 pub(super) struct StoppingRule {
     objective: Vec<Assertion>,
-    next_look_seconds: f64,
+    next_check_seconds: f64,
 }
 
 impl StoppingRule {
@@ -27,7 +27,7 @@ impl StoppingRule {
             .collect();
         Self {
             objective,
-            next_look_seconds: FIRST_LOOK_SECONDS,
+            next_check_seconds: FIRST_CHECK_SECONDS,
         }
     }
 
@@ -39,10 +39,10 @@ impl StoppingRule {
         sections: &Sections,
         trend: impl FnOnce() -> Trend,
     ) -> bool {
-        if seconds < self.next_look_seconds {
+        if seconds < self.next_check_seconds {
             return false;
         }
-        self.next_look_seconds = seconds * SPACING;
+        self.next_check_seconds = seconds * SPACING;
 
         let percentiles = self
             .objective
@@ -51,10 +51,11 @@ impl StoppingRule {
             .chain([99.0]);
         let bounds = sections.bounds(percentiles, CONFIDENCE);
 
+        let margin_seconds = 0.0;
         let mut is_any_missed = false;
         let mut is_any_undecided = false;
         for limit in self.percentile_limits() {
-            match limit.is_surely_met(&bounds, 0.0) {
+            match limit.is_surely_met(&bounds, margin_seconds) {
                 Some(true) => {}
                 Some(false) => is_any_missed = true,
                 None => is_any_undecided = true,

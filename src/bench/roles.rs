@@ -264,8 +264,10 @@ impl Roles {
 
     /// Sums a `part` of each process's loads; `None` if a process has reported no loads.
     fn summed_loads(&self, part: impl Fn(&RoleLoads) -> Loads) -> Option<Loads> {
-        let of_process = |process: &RoleProcess| process.loads.as_deref().map(&part);
-        self.processes.iter().map(of_process).sum()
+        self.processes
+            .iter()
+            .map(|process| process.loads.as_deref().map(&part))
+            .sum()
     }
 
     /// How long the slowest producer was sending.

@@ -50,43 +50,38 @@ impl RunDirectories {
             return Err(ReadError::NotADirectory(directory.to_owned()));
         }
 
-        let (mut with_results, without_results): (Vec<_>, Vec<_>) =
-            entries(directory).partition(|path| !rates_in(path).is_empty());
-        with_results.sort_by_key(|path| (leading_number(path).unwrap_or(u64::MAX), path.clone()));
-        let subdirectories: Vec<_> = with_results
-            .iter()
-            .map(|path| Subdirectory::read(path))
-            .collect();
-        let latest = subdirectories
+        let subdirectories = Subdirectory::all_with_results(directory);
+        let latest_creator = subdirectories
             .iter()
             .filter_map(Subdirectory::creator)
             .max_by_key(|creator| creator.order);
 
-        if !rates_in(directory).is_empty() {
-            let is_superseded = latest.is_some_and(|latest| has_older_results(directory, latest));
-            if !is_superseded {
-                return Ok(Self {
-                    directories: vec![directory.to_owned()],
-                    ..Self::default()
-                });
-            }
+        if has_current_results(directory, latest_creator) {
+            return Ok(Self {
+                directories: vec![directory.to_owned()],
+                ..Self::default()
+            });
         }
         if subdirectories.is_empty() {
             return Err(why_no_results(directory));
         }
-        if let Some(latest) = latest {
-            return Self::created_by(latest, &subdirectories);
+        match latest_creator {
+            Some(invocation) => Self::created_by(invocation, &subdirectories),
+            None => Ok(Self::arranged_by_user(directory, subdirectories)),
         }
+    }
 
-        let unfinished = without_results
-            .iter()
-            .filter(|path| has_partial_files(path))
+    /// Takes each of the `subdirectories` as a run. The user has made them, and not one command.
+    fn arranged_by_user(directory: &Path, subdirectories: Vec<Subdirectory>) -> Self {
+        let directories: Vec<_> = subdirectories.into_iter().map(|run| run.path).collect();
+        let unfinished = entries(directory)
+            .filter(|path| !directories.contains(path) && has_partial_files(path))
             .count();
-        Ok(Self {
-            directories: with_results,
+        Self {
+            directories,
             unfinished,
             ..Self::default()
-        })
+        }
     }
 
     /// Selects the subdirectories that `invocation` created, and notes which are left out.
@@ -94,39 +89,24 @@ impl RunDirectories {
         invocation: &Invocation,
         subdirectories: &[Subdirectory],
     ) -> Result<Self, ReadError> {
-        let planned_runs = usize::from(invocation.repeat.unwrap_or(0));
         let mut runs = Self::default();
         for subdirectory in subdirectories {
             let path = subdirectory.path.clone();
-            let Some(origin) = &subdirectory.origin else {
-                // A damaged run stays in the set, so that reading it fails.
+            // A damaged run stays in the set, so that reading the set fails.
+            if subdirectory.is_created_by(invocation) || subdirectory.is_damaged() {
                 runs.directories.push(path);
-                continue;
-            };
-            let creator = subdirectory.creator();
-            if creator.is_some_and(|creator| creator.id == invocation.id) {
-                runs.directories.push(path);
-                continue;
-            }
-
-            // If a later bench wrote the directory numbered one above the planned runs, the user
-            // meant to add a run. That is an error too, because `--fail-on` must not pass while the
-            // run is left out.
-            let is_later = planned_runs > 0 && origin.key().order >= invocation.order;
-            let last_number = if is_later {
-                planned_runs + 1
-            } else {
-                planned_runs
-            };
-            if (1..=last_number).any(|number| number.to_string() == name_of(&path)) {
+            } else if subdirectory.is_named_like_run_of(invocation) {
+                // Leaving this run out could make `--fail-on` pass.
                 return Err(ReadError::RunOfAnotherBench(path));
+            } else {
+                runs.notes.push(format!(
+                    "{} is left out, since the bench that made the other runs didn't write it",
+                    path.display()
+                ));
             }
-            runs.notes.push(format!(
-                "{} is left out, since the bench that made the other runs didn't write it",
-                path.display()
-            ));
         }
 
+        let planned_runs = usize::from(invocation.repeat.unwrap_or(0));
         runs.unfinished = planned_runs.saturating_sub(runs.directories.len());
         Ok(runs)
     }
@@ -147,6 +127,39 @@ impl Subdirectory {
         }
     }
 
+    /// The subdirectories of `directory` that have a finished rate, in the order of their numbers.
+    fn all_with_results(directory: &Path) -> Vec<Self> {
+        let mut paths: Vec<_> = entries(directory)
+            .filter(|path| !rates_in(path).is_empty())
+            .collect();
+        paths.sort_by_key(|path| (leading_number(path).unwrap_or(u64::MAX), path.clone()));
+        paths.iter().map(|path| Self::read(path)).collect()
+    }
+
+    fn is_damaged(&self) -> bool {
+        self.origin.is_none()
+    }
+
+    fn is_created_by(&self, invocation: &Invocation) -> bool {
+        self.creator()
+            .is_some_and(|creator| creator.id == invocation.id)
+    }
+
+    /// Whether the name is the number of a run that `invocation` planned with `--repeat`. The next
+    /// higher number counts too if a later bench wrote it, because the user meant to add a run.
+    fn is_named_like_run_of(&self, invocation: &Invocation) -> bool {
+        let mut last_number = usize::from(invocation.repeat.unwrap_or(0));
+        if last_number == 0 {
+            return false;
+        }
+        if let Some(origin) = &self.origin
+            && origin.key().order >= invocation.order
+        {
+            last_number += 1;
+        }
+        (1..=last_number).any(|number| number.to_string() == name_of(&self.path))
+    }
+
     /// The invocation that created this subdirectory; `None` if it counts as the user's.
     fn creator(&self) -> Option<&Invocation> {
         self.origin.as_ref()?.creator_of(&self.path)
@@ -162,9 +175,16 @@ fn leading_number(directory: &Path) -> Option<u64> {
     digits.parse().ok()
 }
 
-/// Whether the latest results in `directory` itself were made before `invocation`.
-fn has_older_results(directory: &Path, invocation: &Invocation) -> bool {
-    Origin::latest_in(directory).is_some_and(|origin| origin.key().order < invocation.order)
+/// Whether `directory` itself has results that aren't known to be older than `latest_creator`, the
+/// latest command that made a subdirectory there.
+fn has_current_results(directory: &Path, latest_creator: Option<&Invocation>) -> bool {
+    if rates_in(directory).is_empty() {
+        return false;
+    }
+    let Some(creator) = latest_creator else {
+        return true;
+    };
+    Origin::latest_in(directory).is_none_or(|origin| origin.key().order >= creator.order)
 }
 
 fn has_partial_files(directory: &Path) -> bool {

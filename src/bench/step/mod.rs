@@ -178,11 +178,7 @@ impl Step<'_> {
     /// The result files that a process writes. Only consumers write any.
     fn result_files(&self, kind: Kind, number: u16) -> ConsumerFiles {
         if kind != Kind::Consumer {
-            return ConsumerFiles {
-                output_path: None,
-                raw_output_path: None,
-                hlog_output_path: None,
-            };
+            return ConsumerFiles::default();
         }
         let paths = &self.files.consumers[usize::from(number) - 1];
         ConsumerFiles {

@@ -119,15 +119,7 @@ impl Claim {
                 return Ok(chosen);
             }
 
-            // Workers that joined before the timeout may not have answered the latest roll call
-            // yet. During a grace period, an answer to the previous call is therefore enough to
-            // keep the leader waiting.
-            let is_within_grace = began.elapsed() < timeout.saturating_add(GRACE);
-            let required_call = if is_within_grace {
-                call.saturating_sub(1)
-            } else {
-                call
-            };
+            let required_call = required_call(call, began.elapsed(), timeout);
             if began.elapsed() >= timeout
                 && let Err(lack) = choose_workers(present_since(&offers, required_call), count)
             {
@@ -241,6 +233,17 @@ impl Claim {
     }
 }
 
+/// The roll call that workers must have answered to keep the leader waiting beyond its `timeout`.
+/// Workers that joined just in time may not have answered the `latest` call yet, so the previous
+/// call is enough during a grace period.
+fn required_call(latest: u64, waited: Duration, timeout: Duration) -> u64 {
+    if waited < timeout.saturating_add(GRACE) {
+        latest.saturating_sub(1)
+    } else {
+        latest
+    }
+}
+
 /// The workers that have answered the roll call `call` or a later one, or whose hello is recent.
 fn present_since(offers: &Offers, call: u64) -> Vec<&Registration> {
     offers
@@ -283,8 +286,12 @@ fn choose_workers(
 /// The index of the surplus worker to leave out. It is taken from the side that has more workers.
 /// Workers that take both sides are left out last.
 fn least_needed(hellos: &[&Registration]) -> usize {
-    let peers = |index: &usize| hellos[*index].only.map(|side| workers_taking(side, hellos));
-    (0..hellos.len()).max_by_key(peers).unwrap_or_default()
+    (0..hellos.len())
+        .max_by_key(|&index| match hellos[index].only {
+            Some(side) => workers_taking(side, hellos),
+            None => 0,
+        })
+        .unwrap_or_default()
 }
 
 fn workers_taking(side: Side, hellos: &[&Registration]) -> usize {

@@ -303,15 +303,24 @@ impl Leader {
         } else {
             Side::Producer
         };
-        // If members have equal costs, the first member from this index on is chosen. The index is
-        // one higher for a producer than for a consumer, so that messages cross hosts.
-        let first = match side {
+
+        // Among members of equal cost, consumer 1 prefers the first member, consumer 2 the second,
+        // and so on. Producers begin with the second member, so that messages cross hosts.
+        let preferred = match side {
             Side::Consumer => usize::from(role.number) - 1,
             Side::Producer => usize::from(role.number),
         };
-        (0..shares.len())
-            .map(|step| (first + step) % shares.len())
-            .filter(|&index| self.members[index].hello.takes(side))
+
+        let mut candidates = Vec::new();
+        for step in 0..shares.len() {
+            let index = (preferred + step) % shares.len();
+            if self.members[index].hello.takes(side) {
+                candidates.push(index);
+            }
+        }
+        // `min_by_key` returns the first of equal candidates.
+        candidates
+            .into_iter()
             .min_by_key(|&index| PlacementCost::new(role, &self.members[index], &shares[index]))
     }
 }

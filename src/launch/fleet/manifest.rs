@@ -5,7 +5,7 @@ use serde_json::Value;
 use uuid::Uuid;
 
 use super::run::{MANIFEST, Run};
-use super::{HeartbeatMonitor, POLL, pause};
+use super::{POLL, SILENCE, pause};
 use crate::exit::Failure;
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -42,27 +42,40 @@ pub(super) async fn is_over(run: &Run) -> bool {
     }
 }
 
-/// Fails if the run's leader is alive. Unless the run has ended, this watches the manifest for as
-/// long as a host may be silent.
+/// Fails if the run's leader is alive. A live leader changes the manifest with each heartbeat, so
+/// this watches the manifest for as long as a host may be silent.
 pub(super) async fn refuse_live(run: &Run) -> Result<(), Failure> {
-    // The monitor always gets the same beat, and so serves only as a timeout. The loop itself
-    // detects a heartbeat, as any change of the manifest's body.
-    const SAME_BEAT: u64 = 0;
-    let mut heartbeat = HeartbeatMonitor::default();
-    let mut first_body = None;
-    while let Some(body) = run.get(MANIFEST).await? {
-        let manifest: Value = serde_json::from_slice(&body).unwrap_or_default();
-        if manifest["phase"] == "ended" || heartbeat.has_stopped(SAME_BEAT) {
-            break;
-        }
-        let first_body = first_body.get_or_insert_with(|| body.clone());
-        if *first_body != body {
-            let leader = manifest["leader"].as_str().unwrap_or_default();
+    let Some(first) = read_unless_ended(run).await? else {
+        return Ok(());
+    };
+
+    // Polls are counted instead of time, so that an outage of the store isn't taken for silence.
+    let mut polls = 1;
+    while POLL * polls < SILENCE {
+        pause(POLL).await;
+        polls += 1;
+        let Some(current) = read_unless_ended(run).await? else {
+            return Ok(());
+        };
+        if current != first {
+            let leader = current["leader"].as_str().unwrap_or_default();
             return Err(Failure::runtime(format!(
                 "{run} is still in progress; wait, or stop its leader {leader}"
             )));
         }
-        pause(POLL).await;
     }
     Ok(())
+}
+
+/// Reads the manifest; `None` if there is none, or if the run has ended. The manifest stays
+/// untyped, because another build may have written it.
+async fn read_unless_ended(run: &Run) -> Result<Option<Value>, Failure> {
+    let Some(body) = run.get(MANIFEST).await? else {
+        return Ok(None);
+    };
+    let manifest: Value = serde_json::from_slice(&body).unwrap_or_default();
+    if manifest["phase"] == "ended" {
+        return Ok(None);
+    }
+    Ok(Some(manifest))
 }

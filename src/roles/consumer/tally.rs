@@ -152,11 +152,11 @@ impl<'a> Tally<'a> {
         self.recovery
             .delivered(health, self.anchor, self.last_due_us, self.last_delivery_ns);
 
-        if head
+        let is_from_other_writer = head
             .stream
-            .is_none_or(|by| by.producer == UNSTAMPED_PRODUCER)
-        {
-            // The batch is from another writer, so its missing stamps are no damage.
+            .is_none_or(|by| by.producer == UNSTAMPED_PRODUCER);
+        if is_from_other_writer {
+            // Other writers need not stamp their messages, so missing stamps are no damage.
             self.unstamped += self.unreadable - unreadable_before;
             self.unreadable = unreadable_before;
         }

@@ -160,28 +160,37 @@ impl Cutter {
         }
     }
 
-    /// Cuts the batch if its interval is over and all earlier batches are counted in `committing`.
-    /// Otherwise, the batch keeps growing.
+    /// Cuts the batch if it is due. Until then, the batch keeps growing.
     pub(super) fn cut_if_due(&mut self, now_ns: u64) -> Result<(), QueueClosed> {
-        let is_empty = self.batcher.batch.is_empty();
-        if !is_empty && self.batches.is_closed() {
+        let has_messages = !self.batcher.batch.is_empty();
+        if has_messages && self.batches.is_closed() {
             return Err(QueueClosed);
         }
-
-        let is_held_up = self.is_held_up();
-        let is_due = match self.policy {
-            CutPolicy::Eager => self.batcher.cadence.closes(now_ns, is_empty, is_held_up),
-            CutPolicy::EachInterval => self.batcher.is_due(now_ns, is_held_up),
-        };
-        if !is_due {
+        if !self.is_due(now_ns) {
             return Ok(());
         }
+
+        // The channel has room, because no batch is due before the sender has taken the last one.
         let batch = self.close_batch();
         self.batches.try_send(batch).map_err(|_| QueueClosed)
     }
 
-    /// Whether an earlier batch is not yet counted in `committing`. A queue that has ended holds
-    /// nothing up, so that the next append returns the queue's error.
+    /// Whether the policy calls for a cut now, and no earlier batch holds the cut up. This also
+    /// sets the time of the next cut.
+    fn is_due(&mut self, now_ns: u64) -> bool {
+        let is_held_up = self.is_held_up();
+        match self.policy {
+            CutPolicy::EachInterval => self.batcher.is_due(now_ns, is_held_up),
+            CutPolicy::Eager => {
+                // Asking the cadence directly skips the wait for the end of the interval.
+                let is_empty = self.batcher.batch.is_empty();
+                self.batcher.cadence.closes(now_ns, is_empty, is_held_up)
+            }
+        }
+    }
+
+    /// Whether the transport has yet to start committing an earlier batch. A queue that has ended
+    /// holds nothing up, so that the next append returns the queue's error.
     fn is_held_up(&self) -> bool {
         let is_queue_open = self.committing.has_changed().is_ok();
         is_queue_open && *self.committing.borrow() < self.cut_batches

@@ -105,11 +105,9 @@ impl Pacer {
         // another producer's turn: a consumer that polls once a turn would find that producer's
         // commit late. The last messages of a sparse schedule wait too, since they are a large part
         // of the figures.
-        if (takes_turns || is_sparse)
-            && paced.is_complete
-            && paced.elapsed_ns > interval_ns
-            && !cutter.batcher.batch.is_empty()
-        {
+        let keeps_interval = (takes_turns || is_sparse) && paced.elapsed_ns > interval_ns;
+        let has_last_messages = paced.is_complete && !cutter.batcher.batch.is_empty();
+        if keeps_interval && has_last_messages {
             wait_until(cutter.batcher.cadence.boundary_ns(), &stop);
         }
         cutter.cut_last(&stop);

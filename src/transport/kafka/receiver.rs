@@ -378,6 +378,29 @@ impl TopicReceiver {
         }
     }
 
+    /// Whether the streams of all `producers` have been read to their ends. A member of a consumer
+    /// group also waits for the partitions of the other members.
+    async fn have_streams_ended(&mut self, producers: usize, seen: Seen) -> bool {
+        self.has_finished_own_partitions = have_ended(&self.reading.assigned, producers);
+        if !self.has_finished_own_partitions {
+            return false;
+        }
+        if !self.is_member() {
+            return true;
+        }
+
+        // The group's progress takes a request to the broker, so it is checked only once a tick.
+        // If the request fails, the next tick tries again.
+        if !seen.is_tick {
+            return false;
+        }
+        let client = self.clients.first();
+        match committed_progress(client, &self.address.topic, self.starts.clone()).await {
+            Ok(group) => have_ended(&group, producers) && !self.reading.is_behind(&group),
+            Err(_) => false,
+        }
+    }
+
     /// Tells the metric of the lag whether more messages are to come.
     fn update_expects_messages(&self) {
         let has_open_streams = self
@@ -560,29 +583,11 @@ impl Receiver for TopicReceiver {
             self.commit();
             self.update_expects_messages();
         }
-        let producers = match until {
+        match until {
             Until::Messages(count) => {
-                return Ok(seen.messages.saturating_add(self.missed_messages) >= count);
+                Ok(seen.messages.saturating_add(self.missed_messages) >= count)
             }
-            Until::Producers(count) => count,
-        };
-
-        self.has_finished_own_partitions = have_ended(&self.reading.assigned, producers);
-        if !self.has_finished_own_partitions {
-            return Ok(false);
-        }
-        if !self.is_member() {
-            return Ok(true);
-        }
-
-        // A member waits for its whole group. It asks the broker about the group once a tick.
-        if !seen.is_tick {
-            return Ok(false);
-        }
-        let client = self.clients.first();
-        match committed_progress(client, &self.address.topic, self.starts.clone()).await {
-            Ok(group) => Ok(have_ended(&group, producers) && !self.reading.is_behind(&group)),
-            Err(_) => Ok(false),
+            Until::Producers(count) => Ok(self.have_streams_ended(count, seen).await),
         }
     }
 
