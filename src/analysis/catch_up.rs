@@ -4,10 +4,12 @@ use std::fmt;
 
 use crate::model::result::StepReport;
 
-/// Catching up has fixed costs: opening the table or topic, gaining speed, and waiting for the last
-/// batch. They matter little if the consumer was behind for this many seconds, and for this many
-/// times its usual latency.
+/// A consumer must spend this long catching up for its rate to count as its full speed. In less
+/// time, fixed costs lower the rate: opening the table or topic, gaining speed, and waiting for the
+/// last batch.
 const MIN_SECONDS: f64 = 5.0;
+/// Catching up must also last this many times the usual latency, because the fixed costs grow with
+/// the latency.
 const MIN_LATENCIES: f64 = 10.0;
 
 #[derive(Clone, Copy, Debug, PartialEq)]

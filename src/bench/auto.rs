@@ -8,8 +8,8 @@ use crate::model::units::Rate;
 const FIRST_CHECK_SECONDS: f64 = 10.0;
 /// Checks become rarer by this factor, because each check is another chance to stop wrongly.
 const SPACING: f64 = 1.2;
-/// The confidence needed to stop early. It is above that of the result, because each check is
-/// another chance to stop wrongly.
+/// The confidence needed to stop early. For the same reason, it is higher than the confidence of
+/// the intervals in the results.
 const CONFIDENCE: f64 = 0.99;
 
 /// Decides when a rate has run for long enough.

@@ -61,7 +61,8 @@ fn new_sweeps(session: &mut Session, rates: &[Rate]) -> Result<Vec<TransportSwee
     Ok(sweeps.collect())
 }
 
-/// Prepares a sweep for each transport, which keeps the rates that the transport has finished.
+/// Prepares a sweep for each transport, for `--resume`. Each sweep keeps the results that its
+/// transport already has, and runs only the other rates.
 fn resume_sweeps(session: &mut Session, rates: &[Rate]) -> Result<Vec<TransportSweep>, Failure> {
     if !rates_in(&session.output_dir).is_empty() {
         return Err(Failure::usage(

@@ -29,7 +29,7 @@ impl Session {
         )
         .map_err(Failure::runtime_from)?;
 
-        // Rates that were kept may have been run with another objective.
+        // Rates that `--resume` has kept may have been run with another objective.
         for sweep in &mut results.sweeps {
             sweep.context.objective = objective.to_vec();
         }

@@ -1,5 +1,5 @@
-//! What earlier benches left in the output directory. It stays until this bench has finished a
-//! rate, so that a bench that is interrupted or fails before that takes no answer away.
+//! What earlier benches left in the output directory. Those files stay until this bench has
+//! finished a rate. If this bench ends sooner, the user still has the earlier answer.
 //!
 //! A bench deletes files only here. [`crate::analysis::ownership`] says which files are s3mq's.
 
@@ -27,8 +27,8 @@ pub(crate) struct PreviousResults {
 }
 
 impl PreviousResults {
-    /// Replaces only reports. Fails if one of the `sweeps` would write through a link, or over a
-    /// file of the user.
+    /// Selects only the earlier reports for replacement. Fails if one of the `sweeps` would write
+    /// through a link, or over a file of the user.
     pub(super) fn reports(output_dir: &Path, sweeps: &[Config]) -> Result<Self, Failure> {
         refuse_foreign(REPORTS.map(|name| output_dir.join(name)))?;
         let mut reports = vec![output_dir.to_owned()];
@@ -51,7 +51,7 @@ impl PreviousResults {
         })
     }
 
-    /// Also replaces the results in `output_dir`, in the directories of `sweeps`, and in further
+    /// Also selects the results in `output_dir`, in the directories of `sweeps`, and in further
     /// subdirectories that the same kind of command made.
     pub(super) fn all(output_dir: &Path, sweeps: &[Config]) -> Result<Self, Failure> {
         let mut directories = Self::reports(output_dir, sweeps)?.reports;

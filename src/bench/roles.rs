@@ -115,7 +115,8 @@ impl RoleProcess {
         }
     }
 
-    /// Whether the process's window of transfers held it back for more than a third of its time.
+    /// Whether the limit on bytes in flight held the process back for more than a third of the time
+    /// that it spent on transfers.
     fn was_held_back(&self) -> bool {
         self.transfers.held_back_seconds > self.transfers.seconds / 3.0
     }
@@ -283,7 +284,7 @@ impl Roles {
             .filter_map(RoleProcess::producer_summary)
     }
 
-    /// The window that held a role back for much of its time, if any did.
+    /// The limit on bytes in flight that held a producer or a consumer back, if any did.
     pub(super) fn window_limit(&self) -> Option<ClientLimit> {
         let was_held_back = |kind| self.with_kind(kind).any(RoleProcess::was_held_back);
         if was_held_back(Kind::Producer) {

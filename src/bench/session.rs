@@ -42,7 +42,7 @@ pub(crate) struct Session {
     pub(crate) console: Console,
     /// Keeps other benches out of the output directory.
     pub(crate) _output_lock: File,
-    /// Keeps the copy of a payload that came through a pipe.
+    /// The temporary copy of a payload that came through a pipe. Dropping it deletes the copy.
     pub(crate) _payload: Option<Rereadable>,
 }
 

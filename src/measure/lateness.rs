@@ -30,8 +30,8 @@ const ENOUGH_POINTS: usize = 6;
 const INDEPENDENCE_FACTOR: f64 = 4.0;
 /// The accepted probability that the true slope lies beyond a given end of its confidence interval.
 const ERROR_RATE: f64 = 0.002;
-/// The error rate for a store that is never idle and always late by more than `SLOW_SECONDS`. Less
-/// evidence is required here, because a healthy store rarely behaves this way.
+/// Replaces `ERROR_RATE` if the store is never idle and every point is more than `SLOW_SECONDS`
+/// late. Such a store is probably overloaded, so less evidence of a growing lateness is enough.
 const ERROR_RATE_IF_SLOW: f64 = 0.025;
 const SLOW_SECONDS: f64 = 0.5;
 /// The lateness grows if its slope is surely above this.

@@ -100,7 +100,8 @@ impl Meter {
     pub fn record(&mut self, due_us: i64, received_us: i64, count: u64) -> bool {
         let first_due_us = *self.first_due_us.get_or_insert(due_us);
         let since_first_us = due_us.saturating_sub(first_due_us);
-        // Without a warm-up, messages that were due before the first received one are measured too.
+        // `since_first_us` is negative for a message that a later message has overtaken. Such a
+        // message belongs to the warm-up if there is a warm-up, and is measured otherwise.
         if since_first_us < self.window.start && self.window.start > 0 {
             self.warmup_messages += count;
             return false;

@@ -33,10 +33,10 @@ pub(crate) enum Direction {
 pub(crate) struct BandwidthLimit {
     /// Whether the producers' uploads or the consumers' downloads were too slow.
     pub(crate) direction: Direction,
-    /// What all of them carried together.
+    /// The throughput of all those transfers together.
     pub(crate) bytes_per_second: f64,
-    /// What a single upload carried, if the connections were the limit and not the line that they
-    /// share.
+    /// The throughput of one upload, if the speed of each connection was the limit; `None` if the
+    /// limit was the bandwidth that the connections share.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) connection_bytes_per_second: Option<f64>,
 }

@@ -105,7 +105,8 @@ impl Sample {
         marks
     }
 
-    /// The median of the first few records at these offsets.
+    /// Estimates when the records at the start of `offsets` were written. It takes the median of
+    /// a few records, because a single timestamp may be far off.
     pub(super) fn first_mark(
         source: &dyn Source,
         partition: usize,

@@ -26,7 +26,8 @@ impl Timeout {
         }
     }
 
-    /// Extends the timeout by a pause of the bench.
+    /// Moves the deadline later by `pause`, a time for which the bench process was frozen. The
+    /// consumer must not be blamed for that time.
     pub(crate) fn extend(&mut self, pause: Duration) {
         self.until += pause;
     }

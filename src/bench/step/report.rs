@@ -204,7 +204,7 @@ fn name_limit(
     }
 
     // Uploads that each take longer than a commit interval are always under way, whatever the
-    // bandwidth is. So being busy doesn't make them the limit.
+    // bandwidth is. So constant uploading doesn't prove that the bandwidth is the limit.
     let may_be_uploads = !are_all_puts_slow(&step.producer, &step.consumer)
         && waits_most_before_the_commit(&step.consumer, commit_interval);
     step.bandwidth_limit = bandwidth_limits

@@ -83,8 +83,8 @@ impl PlacementCost {
 }
 
 impl Leader {
-    /// Takes the lead of a run, and waits for its workers. All requests of `store` count as
-    /// coordination.
+    /// Takes the lead of a run, and waits for its workers. The results count all requests of
+    /// `store` as the fleet's own, apart from those of the queue.
     pub(crate) async fn assemble(
         store: Store,
         args: &FleetArgs,

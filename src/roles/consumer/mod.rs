@@ -74,8 +74,8 @@ pub(crate) async fn run<T: Topic>(
     Ok(summary)
 }
 
-/// Counts what `receiver` yields, until it has all, nothing more comes, or `stop` is cancelled.
-/// `started_ns` is when the consumer began to connect, on the monotonic clock.
+/// Measures the messages of `receiver` until all have come, a timeout passes or `stop` is
+/// cancelled. `started_ns` is when the consumer began to connect, on the monotonic clock.
 pub(crate) async fn consume<Batch: Delivery, Error: From<io::Error> + Send>(
     settings: &ConsumerSettings,
     mut receiver: Box<dyn Receiver<Batch = Batch, Error = Error>>,

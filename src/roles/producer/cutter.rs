@@ -196,8 +196,8 @@ impl Cutter {
         is_queue_open && *self.committing.borrow() < self.cut_batches
     }
 
-    /// Closes the last batch, and sends it in its turn like the others. Otherwise it would take
-    /// bandwidth from the one before it, and a short run would show no steady trend.
+    /// Closes the last batch, and sends it once the earlier batches are being committed. If it were
+    /// sent sooner, it would take bandwidth from them, and a short run would show no steady trend.
     pub(super) fn cut_last(&mut self, stop: &CancellationToken) {
         if self.batcher.batch.is_empty() {
             return;

@@ -11,7 +11,8 @@ use s3mq_queue::command::Monitor;
 /// How often a subscription's backlog is counted.
 const BACKLOG_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Serves the backlog of a subscription, until the returned set is dropped.
+/// Starts a task that keeps the metric of a subscription's backlog up to date. Dropping the
+/// returned `JoinSet` stops the task.
 pub(super) fn watch(monitor: Monitor) -> JoinSet<()> {
     let mut tasks = JoinSet::new();
     tasks.spawn(keep_metric_updated(monitor));
