@@ -136,8 +136,8 @@ struct WindowSink {
 
 impl Sink for WindowSink {
     fn report(&mut self, event: Event) {
-        if let Some(ready_sender) = self.ready_sender.take()
-            && matches!(event, Event::Ready)
+        if matches!(event, Event::Ready)
+            && let Some(ready_sender) = self.ready_sender.take()
         {
             let _ = ready_sender.send(());
         }
@@ -155,5 +155,28 @@ impl Sink for WindowSink {
 
     fn interval(&mut self, _: i64, _: i64, _: &Sample) -> io::Result<()> {
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::job::tests::job;
+
+    #[test]
+    fn only_the_ready_event_lets_the_producer_start() {
+        let (ready_sender, mut ready) = oneshot::channel();
+        let mut sink = WindowSink {
+            ready_sender: Some(ready_sender),
+            reading: Reading::new(&job(Load::Paced, 1, "--rate 1")),
+        };
+
+        sink.report(Event::Progress {
+            messages: 0,
+            unanswered_seconds: 0.0,
+        });
+        assert_eq!(ready.try_recv(), Err(oneshot::error::TryRecvError::Empty));
+        sink.report(Event::Ready);
+        assert_eq!(ready.try_recv(), Ok(()));
     }
 }
