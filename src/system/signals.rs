@@ -86,7 +86,7 @@ async fn handle_signals(mut signals: StopSignals, stop: CancellationToken) {
         // SIGHUP never ends the process at once, because the system may send it after the parent
         // has ended.
         if is_repeated && received != Signal::HUP {
-            exit_now();
+            exit_now("interrupted a second time, and ended at once");
         }
         stop.cancel();
     }
@@ -158,17 +158,16 @@ fn watch_stdin(stop_at_eof: Option<CancellationToken>, lines: Vec<oneshot::Sende
     if let Some(stop) = stop_at_eof {
         stop.cancel();
         std::thread::sleep(ORPHAN_GRACE);
-        exit_now();
+        exit_now("standard input was closed, and shutting down took too long; ended at once");
     }
 }
 
-/// Ends the process at once. This happens on a second signal, or if the process is still running
-/// `ORPHAN_GRACE` after the end of its standard input.
-fn exit_now() -> ! {
+/// Prints `reason` as an error, and ends the process at once.
+fn exit_now(reason: &'static str) -> ! {
     // The message is written by another thread, since writing to standard error may block.
     let (written_sender, written) = mpsc::channel();
     std::thread::spawn(move || {
-        eprint_error("interrupted a second time, and ended at once");
+        eprint_error(reason);
         let _ = written_sender.send(());
     });
     let _ = written.recv_timeout(LAST_MESSAGE_TIMEOUT);

@@ -2,6 +2,10 @@
 //! keeps what was finished.
 
 use std::fs;
+use std::io::Write;
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
+use std::process::Stdio;
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -9,6 +13,7 @@ use rustix::process::{Signal, getpid, set_child_subreaper};
 use tokio::signal::unix::SignalKind;
 
 use crate::support::harness::{EARLY, Finished, Running, at_once, s3mq};
+use crate::support::messages::with_streams;
 use crate::support::processes::{Process, children, wait_at_most, wait_for};
 use crate::support::store::Store;
 
@@ -269,4 +274,30 @@ fn a_killed_bench_leaves_no_stopped_child_either() {
     sweep.producer.signal(Signal::STOP);
     sweep.bench.signal(Signal::KILL);
     sweep.ends_in_order();
+}
+
+#[test]
+fn an_orphan_that_is_stuck_says_that_its_input_was_closed() {
+    // The consumer can't end in order, because its standard output is full.
+    let (mut full, _unread) = UnixStream::pair().unwrap();
+    full.set_nonblocking(true).unwrap();
+    while full.write(&[0; 4096]).is_ok() {}
+    full.set_nonblocking(false).unwrap();
+
+    let store = Store::start();
+    let output = with_streams(
+        &store,
+        "consumer --lake-path queue --exit-on-stdin-eof --quiet",
+    )
+    .stdin(Stdio::null())
+    .stdout(OwnedFd::from(full))
+    .stderr(Stdio::piped())
+    .output()
+    .unwrap();
+    assert_eq!(output.status.code(), Some(130));
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(
+        stderr.contains("error: standard input was closed"),
+        "{stderr}"
+    );
 }
