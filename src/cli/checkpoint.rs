@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use clap::Args as ClapArgs;
-use tokio::sync::oneshot;
+use tokio::sync::mpsc;
 
 use super::failure::Failure;
 use super::interrupt::unless_interrupted;
@@ -53,9 +53,11 @@ pub(super) struct Args {
 
 pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     let store = args.storage.resolve_lake(&args.lake_path)?;
-    let (line_sender, first_line) = oneshot::channel();
+    let (line_sender, mut lines) = mpsc::unbounded_channel();
     let line_sender = args.exit_on_stdin_eof.then_some(line_sender);
     let stop = signals::watch_and_read(args.exit_on_stdin_eof, line_sender)?;
+    // The task drops the receiver after one line, so that no further input piles up.
+    let first_line = tokio::spawn(async move { lines.recv().await.unwrap_or_default() });
 
     let version = args.at_version;
     let work = async {

@@ -90,6 +90,7 @@ pub(crate) enum Instruction {
     /// message, and starts its warm-up there.
     StartAt { unix_us: i64 },
     /// A producer ends its schedule once all producers together have sent this many messages.
+    /// Of several such instructions, the lowest number counts.
     EndAfter { messages: u64 },
 }
 

@@ -64,8 +64,10 @@ impl Default for EarlyEnd {
 }
 
 impl EarlyEnd {
+    /// Sets the end, unless an earlier end is set. The pacer may have stopped at the earlier end,
+    /// and the messages between the two would count as unsent.
     fn set(&self, messages: u64) {
-        self.0.store(messages, Ordering::Relaxed);
+        self.0.fetch_min(messages, Ordering::Relaxed);
     }
 
     /// The schedule ends once all producers together have sent this many messages, or at once if
@@ -87,6 +89,15 @@ mod tests {
         drop(sender);
         assert_eq!(link.start_us().await, Some(1_000));
         assert_eq!(link.early_end.messages(), 7);
+    }
+
+    #[test]
+    fn the_earliest_of_several_ends_counts() {
+        let (sender, link) = channel();
+        for messages in [7, 5, 9] {
+            sender.send(Instruction::EndAfter { messages });
+        }
+        assert_eq!(link.early_end.messages(), 5);
     }
 
     #[tokio::test]

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use tokio::sync::mpsc::{self, UnboundedReceiver};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
@@ -23,10 +24,6 @@ use s3mq_clock::Anchor;
 /// How long a role may take to end in order once it was asked to stop: to commit the messages that
 /// were handed over, and to get the answers to its requests.
 pub(super) const STOP_GRACE: Duration = Duration::from_secs(3);
-
-/// How many instructions a role reads: when to start, and perhaps when to end. Further lines are
-/// ignored, so an end that has been set stays as it is.
-const MAX_INSTRUCTIONS: usize = 2;
 
 /// Connects to a role's topic. The future is boxed, since each layer that passes it on would
 /// otherwise copy it to the stack.
@@ -55,10 +52,9 @@ impl Process {
     /// The child of a bench. It reads instructions from its standard input, and ends when that is
     /// closed. It is quiet, since the bench shows the progress and the warnings for all its roles.
     pub(crate) fn in_bench() -> Result<Self, Failure> {
-        let (line_senders, lines): (Vec<_>, Vec<_>) =
-            (0..MAX_INSTRUCTIONS).map(|_| oneshot::channel()).unzip();
+        let (line_sender, lines) = mpsc::unbounded_channel();
         let exit_on_stdin_eof = true;
-        let stop = signals::watch_and_read(exit_on_stdin_eof, line_senders)?;
+        let stop = signals::watch_and_read(exit_on_stdin_eof, Some(line_sender))?;
 
         let (instructions, bench) = bench_link::channel();
         tokio::spawn(read_instructions(lines, instructions));
@@ -74,9 +70,11 @@ impl Process {
     pub(crate) fn standalone(options: StandaloneOptions) -> Result<Self, Failure> {
         let mut start_line = None;
         let stop = if options.start_on_stdin {
-            let (line_sender, line) = oneshot::channel();
+            let (line_sender, lines) = mpsc::unbounded_channel();
+            let (start_sender, line) = oneshot::channel();
+            tokio::spawn(read_start(lines, start_sender));
             start_line = Some(line);
-            signals::watch_and_read(options.exit_on_stdin_eof, [line_sender])?
+            signals::watch_and_read(options.exit_on_stdin_eof, Some(line_sender))?
         } else {
             signals::watch(options.exit_on_stdin_eof)?
         };
@@ -150,11 +148,14 @@ impl Process {
     }
 }
 
-/// Passes on the instruction in each line. Stops at a line that has none, such as the empty line
-/// that stands for the end of the input.
-async fn read_instructions(lines: Vec<oneshot::Receiver<String>>, role: InstructionSender) {
-    for line in lines {
-        let line = line.await.unwrap_or_default();
+/// Passes on the first line, which has the start time of `--start-on-stdin`.
+async fn read_start(mut lines: UnboundedReceiver<String>, start: oneshot::Sender<String>) {
+    let _ = start.send(lines.recv().await.unwrap_or_default());
+}
+
+/// Passes on the instruction in each line. Stops at a line that has none.
+async fn read_instructions(mut lines: UnboundedReceiver<String>, role: InstructionSender) {
+    while let Some(line) = lines.recv().await {
         let Ok(instruction) = serde_json::from_str(&line) else {
             return;
         };

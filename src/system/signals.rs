@@ -8,7 +8,7 @@ use futures::FutureExt;
 use rustix::process::Signal;
 use s3mq_seam::Process;
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::sync::oneshot;
+use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -34,7 +34,8 @@ const LAST_MESSAGE_TIMEOUT: Duration = Duration::from_millis(200);
 /// notice that its bench has ended: the bench holds the other end of the pipe, which is closed no
 /// matter how the bench ends.
 pub fn watch(exit_on_stdin_eof: bool) -> Result<CancellationToken, Failure> {
-    watch_and_read(exit_on_stdin_eof, std::iter::empty())
+    let lines = None;
+    watch_and_read(exit_on_stdin_eof, lines)
 }
 
 /// Like [`watch`], for a command that doesn't stop at the end of standard input.
@@ -43,13 +44,12 @@ pub(crate) fn stop_token() -> Result<CancellationToken, Failure> {
     watch(exit_on_stdin_eof)
 }
 
-/// Like [`watch`], but also reads one line of standard input for each sender in `lines`, and sends
-/// the line to it.
+/// Like [`watch`], but also sends each line of standard input to `lines`. The channel closes at the
+/// end of the input. Once its receiver is dropped, further input is discarded.
 pub(crate) fn watch_and_read(
     exit_on_stdin_eof: bool,
-    lines: impl IntoIterator<Item = oneshot::Sender<String>>,
+    lines: Option<UnboundedSender<String>>,
 ) -> Result<CancellationToken, Failure> {
-    let lines: Vec<_> = lines.into_iter().collect();
     if let Some(process) = s3mq_seam::process() {
         return Ok(watch_simulated(process, lines));
     }
@@ -60,7 +60,7 @@ pub(crate) fn watch_and_read(
     let _ignored = signal(SignalKind::from_raw(Signal::XFSZ.as_raw())).map_err(cannot_watch)?;
 
     let stop = CancellationToken::new();
-    if exit_on_stdin_eof || !lines.is_empty() {
+    if exit_on_stdin_eof || lines.is_some() {
         let stop_at_eof = exit_on_stdin_eof.then(|| stop.clone());
         // Standard input gets a thread and not a task, because it must be watched even when the
         // runtime is busy or stuck.
@@ -96,14 +96,18 @@ async fn handle_signals(mut signals: StopSignals, stop: CancellationToken) {
 /// an orphan.
 fn watch_simulated(
     process: Arc<dyn Process>,
-    lines: Vec<oneshot::Sender<String>>,
+    lines: Option<UnboundedSender<String>>,
 ) -> CancellationToken {
     let stop = CancellationToken::new();
     let token = stop.clone();
     tokio::spawn(async move {
         let forward_lines = async {
-            for sender in lines {
-                let _ = sender.send(process.read_line().await);
+            let Some(lines) = lines else { return };
+            loop {
+                let line = process.read_line().await;
+                if line.is_empty() || lines.send(line).is_err() {
+                    return;
+                }
             }
         };
         let stop_on_sigterm = process.terminated().map(|()| stop.cancel());
@@ -129,9 +133,28 @@ impl StopRequests {
 /// writes a checkpoint receives its log entries in a single line.
 const MAX_LINE_BYTES: u64 = 64 << 20;
 
-/// Sends the first lines of standard input to `lines`, and discards the rest. With `stop_at_eof`,
-/// the end of the input cancels that token, and ends the process after [`ORPHAN_GRACE`].
-fn watch_stdin(stop_at_eof: Option<CancellationToken>, lines: Vec<oneshot::Sender<String>>) {
+/// Sends lines of `input` until the input ends or the receiver is dropped.
+fn forward_lines(input: &mut impl BufRead, lines: UnboundedSender<String>) {
+    loop {
+        let mut bytes = Vec::new();
+        let read = input
+            .by_ref()
+            .take(MAX_LINE_BYTES)
+            .read_until(b'\n', &mut bytes);
+        if read.is_err() || bytes.is_empty() {
+            return;
+        }
+        // A line that isn't valid UTF-8 is sent as an empty line.
+        let line = String::from_utf8(bytes).unwrap_or_default();
+        if lines.send(line).is_err() {
+            return;
+        }
+    }
+}
+
+/// Reads standard input to its end. With `stop_at_eof`, the end of the input cancels that token,
+/// and ends the process after [`ORPHAN_GRACE`].
+fn watch_stdin(stop_at_eof: Option<CancellationToken>, lines: Option<UnboundedSender<String>>) {
     // The process asks to be continued when its parent ends, because a stopped process (SIGSTOP)
     // can't notice the end of standard input.
     if stop_at_eof.is_some()
@@ -141,11 +164,8 @@ fn watch_stdin(stop_at_eof: Option<CancellationToken>, lines: Vec<oneshot::Sende
     }
 
     let mut stdin = std::io::stdin().lock();
-    for sender in lines {
-        let mut line = String::new();
-        // A line that isn't valid UTF-8 stays empty.
-        let _ = stdin.by_ref().take(MAX_LINE_BYTES).read_line(&mut line);
-        let _ = sender.send(line);
+    if let Some(lines) = lines {
+        forward_lines(&mut stdin, lines);
     }
 
     let mut discarded = [0; 64];

@@ -209,3 +209,20 @@ fn a_search_for_the_capacity_leaves_results_below_its_directory() {
         "they are gone",
     );
 }
+
+/// A decided rate goes on to the end of its commit interval, which an interruption doesn't await.
+#[test]
+fn an_interruption_shortens_a_rate_that_is_already_decided() {
+    let command = "bench --rate 100 --duration auto --commit-interval 20s --warmup-seconds 0 \
+                   --slo lost=0 --quiet";
+    let whole = s3mq(command).run().exits(0).result(100);
+    let end_seconds = whole["result"]["producer"]["sending_seconds"]
+        .as_f64()
+        .unwrap();
+
+    let sigterm_at = (end_seconds - 4.5).to_string();
+    let bench = s3mq(command).env(SIGTERM_AT, &sigterm_at).run();
+    let file = bench.exits(130).json("benchmark-results/100.json.partial");
+    assert_eq!(file["result"]["unsent"], 0);
+    assert_eq!(file["result"]["verdict"]["outcome"], "sustained");
+}
