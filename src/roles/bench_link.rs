@@ -66,7 +66,7 @@ impl Default for EarlyEnd {
 impl EarlyEnd {
     /// Sets the end, unless an earlier end is set. The pacer may have stopped at the earlier end,
     /// and the messages between the two would count as unsent.
-    fn set(&self, messages: u64) {
+    pub(super) fn set(&self, messages: u64) {
         self.0.fetch_min(messages, Ordering::Relaxed);
     }
 

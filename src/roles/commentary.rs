@@ -15,7 +15,16 @@ use crate::output::console::{eprint_warning, eprint_wrapped, is_terminal};
 /// together differ by up to this much.
 const HEAD_START: Duration = Duration::from_secs(1);
 
+/// What a consumer does about messages that were sent before it started.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum OlderMessages {
+    Warn,
+    /// A bench or another program runs this consumer, and decides when each role starts.
+    Ignore,
+}
+
 pub(super) struct Commentary {
+    older_messages: OlderMessages,
     started: Instant,
     /// Whether the consumer has received messages from before its start, and warned about them.
     has_older_messages: bool,
@@ -23,8 +32,9 @@ pub(super) struct Commentary {
 }
 
 impl Commentary {
-    pub(super) fn new(quiet: bool) -> Self {
+    pub(super) fn new(older_messages: OlderMessages, quiet: bool) -> Self {
         Self {
+            older_messages,
             started: Instant::now(),
             has_older_messages: false,
             prints_summary: !quiet && is_terminal(&stderr()),
@@ -47,7 +57,7 @@ impl Commentary {
 
     /// Warns, at most once, if a latency is longer than this consumer has been running.
     fn warn_of_older_messages(&mut self, interval: &ReceivedInterval) {
-        if self.has_older_messages {
+        if self.has_older_messages || self.older_messages == OlderMessages::Ignore {
             return;
         }
         let longest = Duration::from_micros(interval.latencies.percentile_us(100.0).unwrap_or(0));

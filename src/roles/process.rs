@@ -8,8 +8,8 @@ use tokio::sync::mpsc::{self, UnboundedReceiver};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-use super::bench_link::{self, BenchLink, InstructionSender};
-use super::commentary::Commentary;
+use super::bench_link::{self, BenchLink, EarlyEnd, InstructionSender};
+use super::commentary::{Commentary, OlderMessages};
 use super::producer::Start;
 use super::{consumer, producer};
 use crate::exit::{Exit, Failure, interrupted};
@@ -44,8 +44,9 @@ pub(crate) struct Process {
     pub(crate) quiet: bool,
     /// The bench that has started this process, if one has.
     bench: Option<BenchLink>,
-    /// The line that `--start-on-stdin` waits for.
-    start_line: Option<oneshot::Receiver<String>>,
+    /// When a producer starts if it has no bench.
+    own_start: Start,
+    older_messages: OlderMessages,
 }
 
 impl Process {
@@ -62,27 +63,32 @@ impl Process {
             stop,
             quiet: true,
             bench: Some(bench),
-            start_line: None,
+            own_start: Start::WhenReady,
+            older_messages: OlderMessages::Ignore,
         })
     }
 
     /// The process of `s3mq producer` or `s3mq consumer`.
     pub(crate) fn standalone(options: StandaloneOptions) -> Result<Self, Failure> {
-        let mut start_line = None;
+        let mut own_start = Start::WhenReady;
         let stop = if options.start_on_stdin {
             let (line_sender, lines) = mpsc::unbounded_channel();
-            let (start_sender, line) = oneshot::channel();
-            tokio::spawn(read_start(lines, start_sender));
-            start_line = Some(line);
+            own_start = read_schedule(lines, options);
             signals::watch_and_read(options.exit_on_stdin_eof, Some(line_sender))?
         } else {
             signals::watch(options.exit_on_stdin_eof)?
+        };
+        let older_messages = if options.exit_on_stdin_eof {
+            OlderMessages::Ignore
+        } else {
+            OlderMessages::Warn
         };
         Ok(Self {
             stop,
             quiet: options.quiet,
             bench: None,
-            start_line,
+            own_start,
+            older_messages,
         })
     }
 
@@ -102,10 +108,9 @@ impl Process {
 
         let label = format!("producer {}", settings.producer_id);
         let report = self.reporter(&label, settings.schedule.messages());
-        let start = match (self.bench, self.start_line) {
-            (Some(bench), _) => Start::ByBench(bench),
-            (None, Some(line)) => Start::OnStdin(line),
-            (None, None) => Start::WhenReady,
+        let start = match self.bench {
+            Some(bench) => Start::ByBench(bench),
+            None => self.own_start,
         };
         let work = async {
             let topic = connect.await?;
@@ -137,20 +142,33 @@ impl Process {
     /// Returns the function that reports the role's events, to programs and to people.
     fn reporter(&self, label: &str, messages: Option<u64>) -> impl FnMut(Event) + use<> {
         let mut progress = Progress::new(label, messages, "messages", self.quiet);
-        // A bench needs no commentary: it starts its consumers first, and sums up its roles itself.
-        let mut commentary = self.bench.is_none().then(|| Commentary::new(self.quiet));
+        let mut commentary = Commentary::new(self.older_messages, self.quiet);
         move |event| {
             progress.report(&event);
-            if let Some(commentary) = &mut commentary {
-                commentary.observe(&event);
-            }
+            commentary.observe(&event);
         }
     }
 }
 
-/// Passes on the first line, which has the start time of `--start-on-stdin`.
-async fn read_start(mut lines: UnboundedReceiver<String>, start: oneshot::Sender<String>) {
-    let _ = start.send(lines.recv().await.unwrap_or_default());
+/// Reads the bare numbers of `--start-on-stdin`. The first line has the start time. With
+/// `--exit-on-stdin-eof`, a second line may have the number of messages to end after.
+fn read_schedule(mut lines: UnboundedReceiver<String>, options: StandaloneOptions) -> Start {
+    let (start_sender, line) = oneshot::channel();
+    let early_end = EarlyEnd::default();
+    let start = Start::OnStdin {
+        line,
+        early_end: early_end.clone(),
+    };
+    tokio::spawn(async move {
+        let _ = start_sender.send(lines.recv().await.unwrap_or_default());
+        if options.exit_on_stdin_eof
+            && let Some(line) = lines.recv().await
+            && let Ok(messages) = line.trim().parse()
+        {
+            early_end.set(messages);
+        }
+    });
+    start
 }
 
 /// Passes on the instruction in each line. Stops at a line that has none.

@@ -263,3 +263,33 @@ async fn a_bench_that_another_producer_sends_to_is_no_success() {
         "it has a result",
     );
 }
+
+#[s3mq_testkit::test]
+async fn a_second_number_ends_a_producer_that_watches_its_input() {
+    let store = world::start(S3::default()).await;
+    for (flag, messages) in [("--exit-on-stdin-eof", 150), ("", 500)] {
+        let mut producer = store.spawn(&format!(
+            "producer --lake-path ends --rate 100 --messages 500 --start-on-stdin {flag}"
+        ));
+        producer.wait_for_event("ready", |_| true).await;
+        let start_us = s3mq_clock::wall_us();
+        producer.write(&format!("{start_us}\n150\n")).await;
+
+        let produced = producer.finish().await.exits(0).event("produced");
+        assert_eq!(produced["planned"], messages);
+        assert_eq!(produced["committed"], messages);
+    }
+}
+
+#[s3mq_testkit::test]
+async fn a_consumer_that_watches_its_input_does_not_warn_of_older_messages() {
+    let store = world::start(S3::default()).await;
+    store
+        .run("producer --lake-path used --rate 100 --duration 3s")
+        .await
+        .exits(0);
+    let consumer = store
+        .run("consumer --lake-path used --quiet --exit-on-stdin-eof")
+        .await;
+    assert_eq!(consumer.exits(0).stderr, "");
+}

@@ -11,7 +11,7 @@ use std::time::Duration;
 use s3mq_seam::Child;
 use s3mq_testkit::{S3, process};
 use serde_json::Value;
-use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader};
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::time::timeout;
 
 use crate::support::common::TestStore;
@@ -47,6 +47,7 @@ impl TestStore {
         Running {
             command: words.join(" "),
             child: started.child,
+            stdin: started.stdin.unwrap(),
             stdout: Output::new(started.stdout.unwrap()),
             stderr: Output::new(started.stderr.unwrap()),
         }
@@ -62,6 +63,7 @@ impl TestStore {
 pub(crate) struct Running {
     command: String,
     child: Box<dyn Child>,
+    stdin: Box<dyn AsyncWrite + Send + Unpin>,
     stdout: Output,
     stderr: Output,
 }
@@ -84,6 +86,11 @@ impl Running {
     pub(crate) async fn wait_for_progress(&mut self) {
         self.wait_for_event("progress", |event| event["messages"].as_u64() > Some(0))
             .await;
+    }
+
+    /// Writes to standard input, which stays open.
+    pub(crate) async fn write(&mut self, text: &str) {
+        self.stdin.write_all(text.as_bytes()).await.unwrap();
     }
 
     /// Sends SIGTERM.

@@ -42,7 +42,11 @@ const TIME_TO_REPORT: Duration = Duration::from_millis(500);
 pub(crate) enum Start {
     WhenReady,
     /// `--start-on-stdin`: at the time in this line, which is a bare number of Unix microseconds.
-    OnStdin(oneshot::Receiver<String>),
+    OnStdin {
+        line: oneshot::Receiver<String>,
+        /// The end that a second line may set.
+        early_end: EarlyEnd,
+    },
     /// At the time that the bench gives.
     ByBench(BenchLink),
 }
@@ -52,7 +56,7 @@ impl Start {
     async fn monotonic_ns(self, anchor: &Anchor) -> Result<u64, Failure> {
         match self {
             Self::WhenReady => Ok(s3mq_clock::monotonic_ns()),
-            Self::OnStdin(line) => {
+            Self::OnStdin { line, .. } => {
                 let line = line.await.unwrap_or_default();
                 let text = line.trim();
                 let start_ns = text.parse().ok().and_then(|us| anchor.ns_at(us));
@@ -89,7 +93,8 @@ pub(crate) async fn run(
 ) -> Result<Exit, Failure> {
     let early_end = match &start {
         Start::ByBench(bench) => bench.early_end.clone(),
-        Start::WhenReady | Start::OnStdin(_) => EarlyEnd::default(),
+        Start::OnStdin { early_end, .. } => early_end.clone(),
+        Start::WhenReady => EarlyEnd::default(),
     };
     let shutdown = Shutdown {
         stop,
