@@ -1,6 +1,6 @@
 //! The settings of a run that its answer depends on, and how the answer's sentences name them.
 
-use super::cost::kafka::{KafkaAssumptions, codec, compresses};
+use super::cost_calculator::kafka::{KafkaAssumptions, codec, compresses};
 use super::workload::Workload;
 use super::{Assertion, Deployment, ExamplePrograms};
 use crate::model::config::CommitInterval;

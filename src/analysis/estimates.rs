@@ -1,7 +1,7 @@
 //! Applies the cost models to a run: its cost on Kafka, and the changes that would save money.
 
-use super::cost::kafka::KafkaCost;
-use super::cost::saving::{Baseline, TrafficSource};
+use super::cost_calculator::kafka::KafkaCost;
+use super::cost_calculator::saving::{Baseline, TrafficSource};
 use super::{Assertion, RunContext, Saving, Traffic, why_unmet};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;

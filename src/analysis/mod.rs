@@ -8,7 +8,7 @@ mod blame;
 mod catch_up;
 mod compare;
 mod context;
-pub(crate) mod cost;
+pub(crate) mod cost_calculator;
 mod doubt;
 mod estimates;
 mod example_programs;
@@ -38,7 +38,7 @@ pub(crate) use assertion::{
 pub(crate) use catch_up::CatchUp;
 pub(crate) use compare::{Comparison, Limit, RunCount, RunSet};
 pub(crate) use context::{RunContext, interval_name};
-pub(crate) use cost::{Change, Deployment, Footprint, Saving, Stored, Traffic};
+pub(crate) use cost_calculator::{Change, Deployment, Footprint, Saving, Stored, Traffic};
 pub(crate) use doubt::{cost_mark, interval_in_words, latency_mark, marked_latency};
 pub(crate) use example_programs::ExamplePrograms;
 pub(crate) use figure::{dollars, latency};

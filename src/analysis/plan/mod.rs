@@ -7,10 +7,10 @@ mod file_sizes;
 use serde::Serialize;
 
 use self::file_sizes::FileSizes;
-use super::cost::deployment::{ENTRY_BYTES, MISSES_PER_INTERVAL, PRODUCER_MISSES};
-use super::cost::kafka::{KafkaAssumptions, KafkaCost};
-use super::cost::saving::{Baseline, TrafficSource};
-use super::cost::time::MONTH_SECONDS;
+use super::cost_calculator::deployment::{ENTRY_BYTES, MISSES_PER_INTERVAL, PRODUCER_MISSES};
+use super::cost_calculator::kafka::{KafkaAssumptions, KafkaCost};
+use super::cost_calculator::saving::{Baseline, TrafficSource};
+use super::cost_calculator::time::MONTH_SECONDS;
 use super::estimates::spare_seconds;
 use super::workload::Workload;
 use super::{Assertion, Deployment, Saving, Stored, Traffic};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::state::StepState;
 use super::{Measurement, Step};
-use crate::analysis::cost::steady_cost;
+use crate::analysis::cost_calculator::steady_cost;
 use crate::analysis::timeline::WholeTimeline;
 use crate::analysis::{Deployment, RunContext};
 use crate::bench::growth::growth;

@@ -148,7 +148,7 @@ impl Cost {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::analysis::cost::traffic::EntryReads;
+    use crate::analysis::cost_calculator::traffic::EntryReads;
     use crate::analysis::fixtures::nothing_measured;
     use crate::model::cost::PriceFile;
     use crate::model::events::{ProducerSummary, Purpose, RequestRow, Requests};
