@@ -59,9 +59,10 @@ impl Purpose {
         let is_entry = in_log && path.ends_with(".json") && !path.ends_with(".compacted.json");
         match method {
             "GET" if query == "session" => Self::Other,
+            // A hedge may send a listing too, to confirm a 404.
+            "GET" if query.contains("list-type=2") => Self::List,
             "GET" if is_hedge() => Self::HedgedGet,
             "PUT" if is_hedge() => Self::HedgedPut,
-            "GET" if query.contains("list-type=2") => Self::List,
             "GET" if is_entry && status == Some(404) => Self::CommitGetMiss,
             "GET" if is_entry => Self::CommitGetHit,
             "PUT" if is_entry => Self::CommitPut,

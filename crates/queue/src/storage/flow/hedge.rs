@@ -274,7 +274,17 @@ impl Store {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::storage::Config;
+    use crate::storage::{Config, Purpose};
+
+    #[test]
+    fn a_listing_within_a_hedge_counts_as_a_listing() {
+        HEDGE.sync_scope((), || {
+            let listing = Purpose::of("GET", "/bucket", Some("list-type=2&prefix=q"), Some(200));
+            assert_eq!(listing, Purpose::List);
+            let read = Purpose::of("GET", "/bucket/q/a.parquet", None, Some(200));
+            assert_eq!(read, Purpose::HedgedGet);
+        });
+    }
 
     /// A request whose hedges take 10 ms. Returns whether one of them won.
     async fn request(store: &Store, hedge: Hedge, bytes: u64, takes_ms: u64) -> bool {
