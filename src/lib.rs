@@ -2,8 +2,6 @@
 //! `s3mq-queue`, and the embedded store is the crate `s3mq-server`. ARCHITECTURE.md describes how
 //! they are put together.
 
-#![warn(clippy::manual_let_else, clippy::match_bool, clippy::needless_for_each)]
-
 mod analysis;
 mod bench;
 pub mod cli;
