@@ -4,64 +4,55 @@ use std::sync::Arc;
 
 use arrow_array::{ArrayRef, RecordBatch, StringArray};
 use object_store::path::Path;
-use parquet::arrow::ArrowWriter;
 use parquet::basic::Compression;
 use parquet::file::properties::WriterProperties;
 use s3mq_queue::{Consumer, Lake, LostFile, Received};
 
 use super::TestStore;
+use super::rows::file;
 use super::streams::*;
 
+/// The names and types of the columns that most of these tables have.
 pub const FIELDS: [(&str, &str); 2] = [("n", "long"), ("data", "string")];
 
 pub fn messages(count: usize) -> Vec<String> {
     (0..count).map(|n| format!("message {n}")).collect()
 }
 
+/// Encodes a data file with these nullable columns, without dictionaries.
 pub fn parquet(columns: Vec<(&str, ArrayRef)>, compression: Compression) -> Vec<u8> {
-    let rows = RecordBatch::try_from_iter_with_nullable(
-        columns
-            .into_iter()
-            .map(|(name, column)| (name, column, true)),
-    )
-    .unwrap();
+    let nullable = columns
+        .into_iter()
+        .map(|(name, column)| (name, column, true));
+    let rows = RecordBatch::try_from_iter_with_nullable(nullable).unwrap();
     let properties = WriterProperties::builder()
         .set_compression(compression)
         .set_dictionary_enabled(false)
         .build();
-    let mut writer = ArrowWriter::try_new(Vec::new(), rows.schema(), Some(properties)).unwrap();
-    writer.write(&rows).unwrap();
-    writer.into_inner().unwrap()
+    file(&rows, properties)
 }
 
+/// Encodes an uncompressed data file that has only the column `data`.
 pub fn plain(texts: &[String]) -> Vec<u8> {
-    parquet(
-        vec![("data", Arc::new(StringArray::from_iter_values(texts)))],
-        Compression::UNCOMPRESSED,
-    )
+    let data = Arc::new(StringArray::from_iter_values(texts));
+    parquet(vec![("data", data)], Compression::UNCOMPRESSED)
 }
 
-pub async fn put_file(store: &TestStore, lake: &Lake, name: &str, bytes: Vec<u8>) {
-    put_bytes(
-        store,
-        &Path::parse(format!("{}/{name}", prefix(lake))).unwrap(),
-        bytes,
-    )
-    .await;
+/// Stores a file in the table's directory. Special characters in `name` are not escaped.
+pub async fn put_file(store: &TestStore, table: &impl TableLocation, name: &str, bytes: Vec<u8>) {
+    let key = Path::parse(format!("{}/{name}", prefix(table))).unwrap();
+    put_bytes(store, &key, bytes).await;
 }
 
 /// A table of another writer with these columns.
 pub async fn foreign(store: &TestStore, name: &str, fields: &[(&str, &str)]) -> Lake {
     let lake = lake(store, name);
-    put(
-        store,
-        &entry(&lake, 0),
-        &table(PLAIN_PROTOCOL, fields, "[]", "{}"),
-    )
-    .await;
+    let first_entry = table(PLAIN_PROTOCOL, fields, "[]", "{}");
+    put(store, &entry(&lake, 0), &first_entry).await;
     lake
 }
 
+/// Expects a batch next. Returns its messages, and how many nulls were left out.
 pub async fn batch(consumer: &mut Consumer) -> (Vec<String>, u64) {
     match next(consumer).await.unwrap() {
         Received::Batch(batch) => {
@@ -74,6 +65,7 @@ pub async fn batch(consumer: &mut Consumer) -> (Vec<String>, u64) {
     }
 }
 
+/// Expects the report of a lost file next.
 pub async fn lost(consumer: &mut Consumer) -> LostFile {
     match next(consumer).await.unwrap() {
         Received::Lost(lost) => lost,

@@ -1,5 +1,5 @@
-//! What the integration tests share: the stores they run on, and Python. A test that needs MinIO or
-//! Python is `#[ignore]`d, and fails if it is run without.
+//! What the integration tests of the queue and of the `s3mq` command share: stores, tables and
+//! Python. A test that needs MinIO or Python is `#[ignore]`d, and fails if it is run without.
 #![allow(
     dead_code,
     unreachable_pub,
@@ -10,13 +10,14 @@
 
 pub mod deletion_vectors;
 pub mod foreign;
+pub mod objects;
 pub mod python;
 pub mod retention;
 pub mod rows;
 pub mod streams;
 
-use s3mq_queue::storage::{Backend, Config, Overrides, Store};
-use s3mq_server::Server;
+use s3mq_queue::storage::{Backend, Config, Credentials, Overrides, Store};
+use s3mq_server::{Faults, Server};
 use uuid::Uuid;
 
 /// The value of a variable that `just test-all` sets.
@@ -25,7 +26,14 @@ fn required(variable: &str, what: &str) -> std::ffi::OsString {
         .unwrap_or_else(|| panic!("this test needs {what} ({variable}): run `just test-all`"))
 }
 
-/// A store to test on, for as long as it lives.
+/// Opens a new connection, which counts its own requests.
+pub async fn connect(config: Config) -> Store {
+    s3mq_queue::command::connect(config, |_| None)
+        .await
+        .unwrap()
+}
+
+/// A connection to a store. If the store is an embedded server, it runs until this is dropped.
 pub struct TestStore {
     pub store: Store,
     pub server: Option<Server>,
@@ -35,6 +43,16 @@ impl TestStore {
     /// The embedded server, in memory. In a simulated world, it has no socket.
     pub async fn embedded() -> Self {
         Self::of(s3mq_server::Config::in_memory("s3mq")).await
+    }
+
+    /// The embedded server with these fault rules, which are in TOML.
+    pub async fn injecting(rules: &str) -> Self {
+        let faults = Faults::parse(rules).unwrap_or_else(|error| panic!("{error}\n{rules}"));
+        let config = s3mq_server::Config {
+            faults: Some(faults),
+            ..s3mq_server::Config::in_memory("s3mq")
+        };
+        Self::of(config).await
     }
 
     /// The embedded server with this configuration, whose bucket is `s3mq`.
@@ -53,7 +71,7 @@ impl TestStore {
         )
         .unwrap();
         Self {
-            store: Store::connect(config).await.unwrap(),
+            store: connect(config).await,
             server: Some(server),
         }
     }
@@ -61,37 +79,28 @@ impl TestStore {
     /// The MinIO of `scripts/with-minio.sh`.
     pub async fn of_minio() -> Self {
         required("S3MQ_TEST_MINIO", "MinIO");
-        let config = Config::resolve(Backend::Minio, &Overrides::default(), |name| {
-            std::env::var(name).ok()
-        })
-        .unwrap();
+        let variable = |name: &str| std::env::var(name).ok();
+        let config = Config::resolve(Backend::Minio, &Overrides::default(), variable).unwrap();
         Self {
-            store: Store::connect(config).await.unwrap(),
+            store: connect(config).await,
             server: None,
         }
     }
 
-    /// The variables that reach the store.
+    /// The environment variables with which a program connects to the store.
     pub fn environment(&self) -> Vec<(&'static str, String)> {
         let config = self.store.config();
-        let s3mq_queue::storage::Credentials::Static {
+        let Credentials::Static {
             access_key,
             secret_key,
         } = &config.credentials
         else {
             panic!("test stores have static keys")
         };
+        let url = config.endpoint.as_ref().unwrap();
+        let endpoint = url.as_str().trim_end_matches('/');
         vec![
-            (
-                "MINIO_S3_ENDPOINT",
-                config
-                    .endpoint
-                    .as_ref()
-                    .unwrap()
-                    .as_str()
-                    .trim_end_matches('/')
-                    .to_owned(),
-            ),
+            ("MINIO_S3_ENDPOINT", endpoint.to_owned()),
             ("MINIO_S3_BUCKET", config.bucket.clone()),
             ("MINIO_S3_ACCESS_KEY", access_key.clone()),
             ("MINIO_S3_SECRET_ACCESS_KEY", secret_key.clone()),

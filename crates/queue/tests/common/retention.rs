@@ -10,6 +10,7 @@ use super::TestStore;
 
 pub const SECOND: Duration = Duration::from_secs(1);
 
+/// A round that expires messages after a second, and deletes their files a second later.
 pub fn a_second() -> RetentionOptions {
     RetentionOptions {
         retention: SECOND,

@@ -1,6 +1,8 @@
 //! Tables whose messages are rows: orders to send, a table of another writer, and ways to receive
 //! from a queue.
 
+use std::collections::BTreeMap;
+
 use arrow_array::RecordBatch;
 use parquet::arrow::ArrowWriter;
 use parquet::file::properties::WriterProperties;
@@ -12,14 +14,19 @@ use s3mq_queue::{
 use serde_json::{Value, json};
 
 use super::TestStore;
-use super::streams::{DEADLINE, entry, lake, prefix, put, put_bytes};
+use super::objects::{DEADLINE, TableLocation, entry, key_in, prefix, put, put_bytes};
+use super::streams::lake;
 
 /// Delta's form of a struct with these nullable fields.
 pub fn fields(fields: &[(&str, Value)]) -> Value {
-    let field = |(name, kind): &(&str, Value)| json!({ "name": name, "type": kind, "nullable": true, "metadata": {} });
-    json!({ "type": "struct", "fields": fields.iter().map(field).collect::<Vec<_>>() })
+    let mut declared = Vec::new();
+    for (name, kind) in fields {
+        declared.push(json!({ "name": name, "type": kind, "nullable": true, "metadata": {} }));
+    }
+    json!({ "type": "struct", "fields": declared })
 }
 
+/// The schema of a table of orders.
 pub fn orders() -> Value {
     fields(&[("customer", json!("string")), ("cents", json!("long"))])
 }
@@ -33,28 +40,20 @@ pub fn schema(json: &Value) -> Schema {
     Schema::from_json(json.to_string()).unwrap()
 }
 
-pub async fn queue(store: &TestStore, lake: &Lake) -> Queue {
-    queue_builder(store, lake).open().await.unwrap()
+/// Opens the table's queue as a program does, with a connection of its own.
+pub async fn queue(store: &TestStore, table: &impl TableLocation) -> Queue {
+    queue_builder(store, table).open().await.unwrap()
 }
 
-pub fn queue_builder(store: &TestStore, lake: &Lake) -> QueueBuilder {
-    let variable = |name| {
-        store
-            .environment()
-            .into_iter()
-            .find(|(is, _)| *is == name)
-            .unwrap()
-            .1
-    };
-    let options = [
-        ("endpoint_url", variable("MINIO_S3_ENDPOINT")),
-        ("AWS_ACCESS_KEY_ID", variable("MINIO_S3_ACCESS_KEY")),
-        (
+pub fn queue_builder(store: &TestStore, table: &impl TableLocation) -> QueueBuilder {
+    let variables: BTreeMap<_, _> = store.environment().into_iter().collect();
+    Queue::builder(&table.table_url())
+        .option("endpoint_url", &variables["MINIO_S3_ENDPOINT"])
+        .option("AWS_ACCESS_KEY_ID", &variables["MINIO_S3_ACCESS_KEY"])
+        .option(
             "AWS_SECRET_ACCESS_KEY",
-            variable("MINIO_S3_SECRET_ACCESS_KEY"),
-        ),
-    ];
-    Queue::builder(&lake.describe()).options(options)
+            &variables["MINIO_S3_SECRET_ACCESS_KEY"],
+        )
 }
 
 pub fn text(message: &Message) -> &str {
@@ -83,7 +82,7 @@ pub fn lines(batch: &MessageBatch) -> Vec<&str> {
         .collect()
 }
 
-/// Acknowledges so many messages and returns them.
+/// Receives and acknowledges `count` messages, and returns their texts.
 pub async fn take(subscription: &mut QueueSubscription, count: usize) -> Vec<String> {
     let mut taken = Vec::new();
     for _ in 0..count {
@@ -94,48 +93,63 @@ pub async fn take(subscription: &mut QueueSubscription, count: usize) -> Vec<Str
     taken
 }
 
+/// The text of the error with which the producer fails to open.
 pub async fn refusal(builder: ProducerBuilder) -> String {
     builder.open().await.expect_err("a refusal").to_string()
 }
 
-/// A table that is written action by action.
+/// Another writer's table, which a test writes action by action.
 pub struct Foreign<'a> {
     store: &'a TestStore,
     pub lake: Lake,
-    next: u64,
+    next_version: u64,
 }
 
 impl<'a> Foreign<'a> {
+    /// Creates a table at a new location.
     pub async fn new(store: &'a TestStore, metadata: Value) -> Self {
         Self::create(store, lake(store, "rows"), metadata).await
     }
 
-    pub async fn create(store: &'a TestStore, lake: Lake, metadata: Value) -> Self {
+    /// Creates a table at this location, with the lowest protocol that `metadata` needs.
+    pub async fn create(
+        store: &'a TestStore,
+        location: impl TableLocation,
+        metadata: Value,
+    ) -> Self {
+        let properties = &metadata["metaData"]["configuration"];
+        let protocol = if properties.get("delta.columnMapping.mode").is_some() {
+            json!({ "minReaderVersion": 2, "minWriterVersion": 5 })
+        } else {
+            json!({ "minReaderVersion": 1, "minWriterVersion": 2 })
+        };
+
+        let lake = Lake::new(&store.store, prefix(&location).parse().unwrap()).unwrap();
         let mut table = Self {
             store,
             lake,
-            next: 0,
+            next_version: 0,
         };
-        let (reader, writer) =
-            match metadata["metaData"]["configuration"].get("delta.columnMapping.mode") {
-                Some(_) => (2, 5),
-                None => (1, 2),
-            };
         table
-            .commit(&[
-                json!({ "protocol": { "minReaderVersion": reader, "minWriterVersion": writer } }),
-                metadata,
-            ])
+            .commit(&[json!({ "protocol": protocol }), metadata])
             .await;
         table
     }
 
-    pub async fn commit(&mut self, actions: &[Value]) {
-        let lines: Vec<_> = actions.iter().map(Value::to_string).collect();
-        put(self.store, &entry(&self.lake, self.next), &lines.join("\n")).await;
-        self.next += 1;
+    /// Opens the table's queue, with a connection of its own.
+    pub async fn queue(&self) -> Queue {
+        queue(self.store, &self.lake).await
     }
 
+    /// Writes these actions as the next version.
+    pub async fn commit(&mut self, actions: &[Value]) {
+        let lines: Vec<_> = actions.iter().map(Value::to_string).collect();
+        let key = entry(&self.lake, self.next_version);
+        put(self.store, &key, &lines.join("\n")).await;
+        self.next_version += 1;
+    }
+
+    /// Stores a data file, and commits it.
     pub async fn add_file(&mut self, file: Vec<u8>, partition_values: Value) {
         let add = self.store_file(file, partition_values).await;
         self.commit(&[add]).await;
@@ -143,61 +157,71 @@ impl<'a> Foreign<'a> {
 
     /// Stores the file of the next version, and returns the action that adds it.
     async fn store_file(&self, file: Vec<u8>, partition_values: Value) -> Value {
-        let path = format!("{}.parquet", self.next);
+        let path = format!("{}.parquet", self.next_version);
         let add = json!({
-            "path": path, "partitionValues": partition_values, "size": file.len(), "modificationTime": 1, "dataChange": true,
+            "path": path,
+            "partitionValues": partition_values,
+            "size": file.len(),
+            "modificationTime": 1,
+            "dataChange": true,
         });
-        put_bytes(
-            self.store,
-            &format!("{}/{path}", prefix(&self.lake)).into(),
-            file,
-        )
-        .await;
+        put_bytes(self.store, &key_in(&self.lake, &path), file).await;
         json!({ "add": add })
     }
 
+    /// Commits a data file with these rows, each of which is a line of JSON.
     pub async fn add(&mut self, schema: &Value, lines: impl IntoIterator<Item = impl AsRef<[u8]>>) {
         let add = self.store_rows(schema, lines).await;
         self.commit(&[add]).await;
     }
 
+    /// Stores the rows as the file of the next version, and returns the action that adds it.
     pub async fn store_rows(
         &self,
         schema: &Value,
         lines: impl IntoIterator<Item = impl AsRef<[u8]>>,
     ) -> Value {
         let mut rows = RowBuilder::new(&Schema::from_json(schema.to_string()).unwrap());
-        lines
-            .into_iter()
-            .for_each(|line| rows.push_json(line.as_ref()).unwrap());
-        self.store_file(file(&rows.finish(), WriterProperties::default()), json!({}))
-            .await
+        for line in lines {
+            rows.push_json(line.as_ref()).unwrap();
+        }
+        let bytes = file(&rows.finish(), WriterProperties::default());
+        self.store_file(bytes, json!({})).await
     }
 }
 
+/// A `metaData` action.
 pub fn metadata(schema: &Value, partitions: &[&str], properties: Value) -> Value {
     json!({ "metaData": {
-        "id": "x", "format": { "provider": "parquet", "options": {} }, "schemaString": schema.to_string(),
-        "partitionColumns": partitions, "configuration": properties,
+        "id": "x",
+        "format": { "provider": "parquet", "options": {} },
+        "schemaString": schema.to_string(),
+        "partitionColumns": partitions,
+        "configuration": properties,
     }})
 }
 
+/// The `metaData` of a table without partitions and properties.
 pub fn plain(schema: &Value) -> Value {
     metadata(schema, &[], json!({}))
 }
 
-/// A schema whose columns have these physical names, and the `metaData` that maps them.
+/// The `metaData` of a table with column mapping. Each column is a name, a physical name and a
+/// type.
 pub fn mapped(columns: &[(&str, &str, &str)]) -> Value {
-    let field = |(id, (name, physical, kind)): (usize, &(&str, &str, &str))| {
-        let mapping =
-            json!({ "delta.columnMapping.physicalName": physical, "delta.columnMapping.id": id });
-        json!({ "name": name, "type": kind, "nullable": true, "metadata": mapping })
-    };
-    let schema =
-        json!({ "type": "struct", "fields": (1..).zip(columns).map(field).collect::<Vec<_>>() });
+    let mut fields = Vec::new();
+    for (id, (name, physical_name, kind)) in (1..).zip(columns) {
+        let mapping = json!({
+            "delta.columnMapping.physicalName": physical_name,
+            "delta.columnMapping.id": id,
+        });
+        fields.push(json!({ "name": name, "type": kind, "nullable": true, "metadata": mapping }));
+    }
+    let schema = json!({ "type": "struct", "fields": fields });
     metadata(&schema, &[], json!({ "delta.columnMapping.mode": "name" }))
 }
 
+/// Encodes rows as a Parquet file.
 pub fn file(rows: &RecordBatch, properties: WriterProperties) -> Vec<u8> {
     let mut writer = ArrowWriter::try_new(Vec::new(), rows.schema(), Some(properties)).unwrap();
     writer.write(rows).unwrap();
@@ -210,12 +234,8 @@ pub async fn rewritten(store: &TestStore) -> Foreign<'_> {
     let mut table = Foreign::new(store, plain(&orders())).await;
     table.add(&orders(), (0..3).map(order)).await;
     let add = table.store_rows(&orders(), [0, 2].map(order)).await;
-    table
-        .commit(&[
-            json!({ "remove": { "path": "1.parquet", "dataChange": true } }),
-            add,
-        ])
-        .await;
+    let remove = json!({ "remove": { "path": "1.parquet", "dataChange": true } });
+    table.commit(&[remove, add]).await;
     table.add(&orders(), [order(3)]).await;
     table
 }

@@ -1,21 +1,28 @@
-//! Streams for the tests to send and receive, and what lies in the store for them to damage.
+//! Sending and receiving through the frozen API, for the suite `compat` and for the tests of the
+//! `s3mq` command. The queue's other tests use `simulated/support`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use futures::TryStreamExt;
-use object_store::path::Path;
-use object_store::{ObjectStoreExt, PutPayload};
 use s3mq_queue::{
     Batch, Consumer, ConsumerOptions, Lake, Notice, Poll, Producer, ProducerEpoch, ProducerOptions,
     QueueError, Received,
 };
 use tokio::sync::mpsc;
 
+pub use super::objects::*;
 use super::{TestStore, fresh_path};
 
-pub const DEADLINE: Duration = Duration::from_secs(60);
+/// The messages of each producer epoch, with their sequence numbers.
+pub type MessagesByEpoch = BTreeMap<ProducerEpoch, Vec<(i64, String)>>;
 
+impl TableLocation for Lake {
+    fn table_url(&self) -> String {
+        self.describe()
+    }
+}
+
+/// A new location for a table, whose path contains `name`.
 pub fn lake(store: &TestStore, name: &str) -> Lake {
     Lake::new(&store.store, fresh_path(name).parse().unwrap()).unwrap()
 }
@@ -23,13 +30,11 @@ pub fn lake(store: &TestStore, name: &str) -> Lake {
 /// The same table, for a test that counts requests or data files: on a busy machine, hedges add to
 /// both.
 pub fn unhedged(lake: &Lake) -> Lake {
-    Lake::new(
-        &lake.store().clone().with_hedging(false),
-        prefix(lake).parse().unwrap(),
-    )
-    .unwrap()
+    let store = lake.store().clone().with_hedging(false);
+    Lake::new(&store, prefix(lake).parse().unwrap()).unwrap()
 }
 
+/// The options of a consumer that finds new versions quickly.
 pub fn options() -> ConsumerOptions {
     ConsumerOptions {
         poll: Poll::Adaptive {
@@ -40,81 +45,62 @@ pub fn options() -> ConsumerOptions {
 }
 
 pub async fn producer(lake: &Lake, producer_id: i32) -> Producer {
-    Producer::open(
-        lake,
-        ProducerOptions {
-            producer_id,
-            ..ProducerOptions::default()
-        },
-    )
-    .await
-    .unwrap()
+    let options = ProducerOptions {
+        producer_id,
+        ..ProducerOptions::default()
+    };
+    Producer::open(lake, options).await.unwrap()
 }
 
+/// The ten messages of the batch with this number, such as `3.0` to `3.9`.
+fn numbered_batch(number: usize) -> Batch {
+    (0..10).map(|index| format!("{number}.{index}")).collect()
+}
+
+/// Sends batches of ten messages, and the end of the stream. Batches may share a commit.
 pub async fn send(lake: &Lake, producer_id: i32, batches: usize) -> ProducerEpoch {
     let mut producer = producer(lake, producer_id).await;
     for batch in 0..batches {
-        producer
-            .append(Batch::from_iter((0..10).map(|n| format!("{batch}.{n}"))))
-            .await
-            .unwrap();
+        producer.append(numbered_batch(batch)).await.unwrap();
     }
-    let by = producer.epoch();
-    assert_eq!(
-        producer.finish().await.unwrap().messages,
-        batches as u64 * 10
-    );
-    by
+    let epoch = producer.epoch();
+    let totals = producer.finish().await.unwrap();
+    assert_eq!(totals.messages, batches as u64 * 10);
+    epoch
 }
 
-/// Receives everything up to the `ends`-th end of stream: the messages by producer, and what else
-/// came.
-pub async fn receive(
-    consumer: &mut Consumer,
-    ends: usize,
-) -> (BTreeMap<ProducerEpoch, Vec<(i64, String)>>, Vec<Received>) {
-    let (mut messages, mut others, mut ended) = (BTreeMap::new(), Vec::new(), 0);
+/// Receives until this many streams have ended, or a file is lost. Returns the messages, and the
+/// report of the lost file if there is one.
+pub async fn receive(consumer: &mut Consumer, ends: usize) -> (MessagesByEpoch, Vec<Received>) {
+    let mut streams = MessagesByEpoch::new();
+    let mut ended = 0;
     while ended < ends {
         match next(consumer).await.unwrap() {
             Received::Batch(batch) => {
-                let stream: &mut Vec<_> = messages.entry(batch.origin.unwrap().by).or_default();
-                let texts = batch
-                    .messages()
-                    .map(|message| String::from_utf8(message.to_vec()).unwrap());
-                stream.extend(
-                    batch
-                        .part(0..batch.len())
-                        .sequences()
-                        .flatten()
-                        .copied()
-                        .zip(texts),
-                );
+                let stream = streams.entry(batch.origin.unwrap().by).or_default();
+                let sequences = batch.part(0..batch.len()).sequences().flatten();
+                for (sequence, data) in sequences.zip(batch.messages()) {
+                    stream.push((*sequence, String::from_utf8(data.to_vec()).unwrap()));
+                }
             }
             Received::End(end) => {
-                assert_eq!(
-                    messages.get(&end.by).map_or(0, Vec::len) as u64,
-                    end.count,
-                    "count of {:?}",
-                    end.by
-                );
+                let count = streams.get(&end.by).map_or(0, Vec::len);
+                assert_eq!(count as u64, end.count, "count of {:?}", end.by);
                 ended += 1;
             }
-            other => {
-                others.push(other);
-                // The stream is incomplete, which the caller checks.
-                return (messages, others);
-            }
+            lost @ Received::Lost(_) => return (streams, vec![lost]),
         }
     }
-    (messages, others)
+    (streams, Vec::new())
 }
 
 pub async fn next(consumer: &mut Consumer) -> Result<Received, QueueError> {
     tokio::time::timeout(DEADLINE, consumer.next())
         .await
-        .expect("the consumer came to something")
+        .expect("nothing came in time")
 }
 
+/// Receives until the consumer fails.
 pub async fn error_of(consumer: &mut Consumer) -> QueueError {
     loop {
         if let Err(error) = next(consumer).await {
@@ -123,131 +109,42 @@ pub async fn error_of(consumer: &mut Consumer) -> QueueError {
     }
 }
 
-/// A producer, and the receiver of its notices.
+/// Opens a producer that makes no checkpoints, and also returns the receiver of its notices.
 pub async fn telling(lake: &Lake) -> (Producer, mpsc::UnboundedReceiver<Notice>) {
-    let (notices, told) = mpsc::unbounded_channel();
+    let (sender, notices) = mpsc::unbounded_channel();
     let options = ProducerOptions {
         checkpoint_interval: 0,
-        notices: Some(notices),
+        notices: Some(sender),
         ..ProducerOptions::default()
     };
-    (Producer::open(lake, options).await.unwrap(), told)
+    (Producer::open(lake, options).await.unwrap(), notices)
 }
 
 /// Appends batches of ten messages, each a commit of its own.
 pub async fn append_one_by_one(
     producer: &mut Producer,
-    told: &mut mpsc::UnboundedReceiver<Notice>,
+    notices: &mut mpsc::UnboundedReceiver<Notice>,
     batches: usize,
 ) {
     for batch in 0..batches {
-        producer
-            .append(Batch::from_iter((0..10).map(|n| format!("{batch}.{n}"))))
-            .await
-            .unwrap();
-        while !matches!(told.recv().await.unwrap(), Notice::Committed { .. }) {}
+        producer.append(numbered_batch(batch)).await.unwrap();
+        while !matches!(notices.recv().await.unwrap(), Notice::Committed { .. }) {}
     }
 }
 
 /// Sends like [`send`], with a version for each batch.
 pub async fn send_each(lake: &Lake, batches: usize) -> ProducerEpoch {
-    let (mut producer, mut told) = telling(lake).await;
-    append_one_by_one(&mut producer, &mut told, batches).await;
-    let by = producer.epoch();
+    let (mut producer, mut notices) = telling(lake).await;
+    append_one_by_one(&mut producer, &mut notices, batches).await;
+    let epoch = producer.epoch();
     producer.finish().await.unwrap();
-    by
+    epoch
 }
 
+/// Asserts that these are the first messages of [`send`], each once and in order.
 pub fn assert_in_order(messages: &[(i64, String)]) {
-    for (expected, (seq, text)) in messages.iter().enumerate() {
-        assert_eq!(
-            (*seq as usize, text.as_str()),
-            (
-                expected,
-                format!("{}.{}", expected / 10, expected % 10).as_str()
-            )
-        );
+    for (index, (sequence, text)) in messages.iter().enumerate() {
+        assert_eq!(*sequence as usize, index);
+        assert_eq!(*text, format!("{}.{}", index / 10, index % 10));
     }
 }
-
-pub fn entry(lake: &Lake, version: u64) -> Path {
-    Path::from(format!("{}/_delta_log/{version:020}.json", prefix(lake)))
-}
-
-pub fn prefix(lake: &Lake) -> String {
-    lake.describe().splitn(4, '/').nth(3).unwrap().to_owned()
-}
-
-pub async fn put(store: &TestStore, path: &Path, body: &str) {
-    store
-        .store
-        .objects()
-        .put(path, PutPayload::from(body.to_owned()))
-        .await
-        .unwrap();
-}
-
-pub async fn data_files(store: &TestStore, lake: &Lake) -> Vec<Path> {
-    let prefix = Path::from(prefix(lake));
-    let mut files: Vec<_> = store
-        .store
-        .objects()
-        .list(Some(&prefix))
-        .try_collect()
-        .await
-        .unwrap();
-    files.retain(|file| file.location.as_ref().ends_with(".parquet"));
-    files.into_iter().map(|file| file.location).collect()
-}
-
-pub async fn put_bytes(store: &TestStore, path: &Path, body: impl Into<PutPayload>) {
-    store.store.objects().put(path, body.into()).await.unwrap();
-}
-
-/// Deletes the entries of these versions, as a cleanup of the log does.
-pub async fn clean(store: &TestStore, lake: &Lake, versions: std::ops::Range<u64>) {
-    for version in versions {
-        store
-            .store
-            .objects()
-            .delete(&entry(lake, version))
-            .await
-            .unwrap();
-    }
-}
-
-/// An entry that adds a data file of another writer: its path as the log has it, and its stated
-/// number of rows.
-pub fn add(path: &str, rows: u64) -> String {
-    let stats = format!(r#"{{\"numRecords\":{rows}}}"#);
-    format!(
-        r#"{{"add":{{"path":"{path}","partitionValues":{{}},"size":1000,"modificationTime":1,"dataChange":true,"stats":"{stats}"}}}}"#
-    )
-}
-
-/// The first entry of a table of another writer, with these fields, partitions and properties
-/// (JSON).
-pub fn table(
-    protocol: &str,
-    fields: &[(&str, &str)],
-    partitions: &str,
-    properties: &str,
-) -> String {
-    let fields: Vec<_> = fields
-        .iter()
-        .map(|(name, kind)| {
-            format!(
-                r#"{{\"name\":\"{name}\",\"type\":\"{kind}\",\"nullable\":true,\"metadata\":{{}}}}"#
-            )
-        })
-        .collect();
-    let schema = format!(
-        r#"{{\"type\":\"struct\",\"fields\":[{}]}}"#,
-        fields.join(",")
-    );
-    format!(
-        "{{\"protocol\":{protocol}}}\n{{\"metaData\":{{\"id\":\"x\",\"format\":{{\"provider\":\"parquet\",\"options\":{{}}}},\"schemaString\":\"{schema}\",\"partitionColumns\":{partitions},\"configuration\":{properties}}}}}"
-    )
-}
-
-pub const PLAIN_PROTOCOL: &str = r#"{"minReaderVersion":1,"minWriterVersion":2}"#;

@@ -3,27 +3,28 @@
 use std::pin::pin;
 use std::time::{Duration, SystemTime};
 
-use crate::common::streams::{PLAIN_PROTOCOL, table};
 use futures::FutureExt;
-use object_store::ObjectStoreExt;
-use s3mq_queue::storage::{Config, Store};
 use s3mq_queue::{
     Error, ErrorKind, Message, Queue, QueueBuilder, QueueSubscription, Remedy, StartAt,
     SubscriptionType,
 };
-use s3mq_server::{Faults, Server};
+use s3mq_server::Server;
 use tokio::task::coop::unconstrained;
 
+use crate::common::TestStore;
+use crate::common::objects::{PLAIN_PROTOCOL, put, table};
+use crate::common::rows::text;
+
+/// A time that no test reaches.
 const NEVER: Duration = Duration::from_secs(3_600);
 
-async fn server(rules: &str) -> Server {
-    let faults = (!rules.is_empty()).then(|| Faults::parse(rules).unwrap());
-    Server::start(s3mq_server::Config {
-        faults,
-        ..s3mq_server::Config::in_memory("s3mq")
-    })
-    .await
-    .unwrap()
+async fn server() -> Server {
+    TestStore::embedded().await.server.unwrap()
+}
+
+/// Starts a server with these fault rules.
+async fn faulty_server(rules: &str) -> Server {
+    TestStore::injecting(rules).await.server.unwrap()
 }
 
 fn builder(server: &Server, url: &str) -> QueueBuilder {
@@ -49,10 +50,6 @@ async fn send(queue: &Queue, messages: &[&str]) {
     producer.close().await.unwrap();
 }
 
-fn text(message: &Message) -> &str {
-    str::from_utf8(message.data()).unwrap()
-}
-
 async fn next(subscription: &mut QueueSubscription) -> Message {
     subscription
         .receive_timeout(Duration::from_secs(120))
@@ -61,6 +58,7 @@ async fn next(subscription: &mut QueueSubscription) -> Message {
         .expect("a message")
 }
 
+/// The kind and the remedy of a call that must have failed.
 fn described<T: std::fmt::Debug>(result: Result<T, Error>) -> (ErrorKind, Option<Remedy>) {
     let error = result.unwrap_err();
     (error.kind(), error.remedy())
@@ -68,7 +66,7 @@ fn described<T: std::fmt::Debug>(result: Result<T, Error>) -> (ErrorKind, Option
 
 #[s3mq_testkit::test]
 async fn messages_of_one_interval_share_a_file_with_and_without_keys() {
-    let server = server("").await;
+    let server = server().await;
     let queue = queue(&server).await;
     let producer = queue
         .producer()
@@ -85,7 +83,8 @@ async fn messages_of_one_interval_share_a_file_with_and_without_keys() {
     assert!(first.is_committed() && producer.committed_messages() == 4);
 
     let mut consumer = queue.consumer().open().await.unwrap();
-    let messages = Vec::from_iter(consumer.receive_batch(10).await.unwrap());
+    let batch = consumer.receive_batch(10).await.unwrap();
+    let messages: Vec<_> = batch.into_iter().collect();
     let contents: Vec<_> = messages
         .iter()
         .map(|message| (message.key(), text(message)))
@@ -115,7 +114,7 @@ async fn messages_of_one_interval_share_a_file_with_and_without_keys() {
 
 #[s3mq_testkit::test]
 async fn the_interval_commits_without_a_flush() {
-    let server = server("").await;
+    let server = server().await;
     for (interval_ms, is_in_group) in [(0, false), (20, false), (1, true), (20, true)] {
         let builder = queue(&server)
             .await
@@ -132,7 +131,7 @@ async fn the_interval_commits_without_a_flush() {
 
 #[s3mq_testkit::test]
 async fn tasks_that_share_a_producer_keep_their_order_through_full_batches() {
-    let server = server("").await;
+    let server = server().await;
     let queue = queue(&server).await;
     let producer = queue
         .producer()
@@ -169,7 +168,7 @@ async fn tasks_that_share_a_producer_keep_their_order_through_full_batches() {
 
 #[s3mq_testkit::test]
 async fn a_store_that_commits_nothing_holds_the_sender_up() {
-    let server = server(
+    let server = faulty_server(
         "[[rule]]\nmethod = 'PUT'\nkey = '*/_delta_log/*01.json'\naction = 'status'\nstatus = 503",
     )
     .await;
@@ -180,8 +179,8 @@ async fn a_store_that_commits_nothing_holds_the_sender_up() {
         .open()
         .await
         .unwrap();
-    // Four batches in flight, one at the pipeline's door, one that waits for that place, and the
-    // open one.
+    // The producer takes seven batches: four are in flight, two wait to enter the pipeline, and one
+    // is open.
     for _ in 0..7 {
         producer.send("a").await.unwrap();
     }
@@ -198,7 +197,7 @@ async fn a_store_that_commits_nothing_holds_the_sender_up() {
 
 #[s3mq_testkit::test]
 async fn a_refused_commit_fails_its_confirmation_and_no_earlier_one() {
-    let server = server(
+    let server = faulty_server(
         "[[rule]]\nmethod = 'PUT'\nkey = '*/_delta_log/*02.json'\naction = 'status'\nstatus = 403",
     )
     .await;
@@ -229,7 +228,7 @@ async fn a_refused_commit_fails_its_confirmation_and_no_earlier_one() {
 
 #[s3mq_testkit::test]
 async fn a_table_without_keys_takes_only_messages_without() {
-    let server = server("").await;
+    let server = server().await;
     let queue = queue(&server).await;
     queue
         .producer()
@@ -265,7 +264,7 @@ async fn a_table_without_keys_takes_only_messages_without() {
 #[s3mq_testkit::test]
 async fn each_type_resumes_after_what_was_acknowledged_and_seeks() {
     use SubscriptionType::*;
-    let server = server("").await;
+    let server = server().await;
     let queue = &queue(&server).await;
     send(queue, &["a", "b", "c"]).await;
     let of_type = |kind: SubscriptionType| async move {
@@ -314,7 +313,7 @@ async fn each_type_resumes_after_what_was_acknowledged_and_seeks() {
 
 #[s3mq_testkit::test]
 async fn a_message_that_is_refused_too_often_becomes_a_dead_letter() {
-    let server = server("").await;
+    let server = server().await;
     let queue = queue(&server).await;
     send(&queue, &["good", "bad"]).await;
     let subscription = queue
@@ -351,7 +350,7 @@ async fn a_message_that_is_refused_too_often_becomes_a_dead_letter() {
 
 #[s3mq_testkit::test]
 async fn a_start_in_the_future_skips_what_is_there() {
-    let server = server("").await;
+    let server = server().await;
     let queue = queue(&server).await;
     send(&queue, &["old"]).await;
     let start = "2999-01-01".parse().unwrap();
@@ -369,9 +368,10 @@ async fn a_start_in_the_future_skips_what_is_there() {
 
 #[s3mq_testkit::test]
 async fn a_lost_file_is_an_error_after_which_the_rest_comes() {
-    let server =
-        server("[[rule]]\nmethod = 'GET'\nkey = '*/batches/*'\naction = 'status'\nstatus = 404")
-            .await;
+    let server = faulty_server(
+        "[[rule]]\nmethod = 'GET'\nkey = '*/batches/*'\naction = 'status'\nstatus = 404",
+    )
+    .await;
     let queue = queue(&server).await;
     let producer = queue.producer().group_commit(true).open().await.unwrap();
     producer.send("lost").await.unwrap();
@@ -390,7 +390,7 @@ async fn a_lost_file_is_an_error_after_which_the_rest_comes() {
 
 #[s3mq_testkit::test]
 async fn retention_expires_what_is_old() {
-    let server = server("").await;
+    let server = server().await;
     let queue = queue(&server).await;
     let producer = queue
         .producer()
@@ -427,9 +427,10 @@ async fn retention_expires_what_is_old() {
 
 #[s3mq_testkit::test]
 async fn a_subscriber_needs_no_permission_to_write_beside_the_table() {
-    let server =
-        server("[[rule]]\nmethod = 'PUT'\nkey = '*preflight*'\naction = 'status'\nstatus = 403")
-            .await;
+    let server = faulty_server(
+        "[[rule]]\nmethod = 'PUT'\nkey = '*preflight*'\naction = 'status'\nstatus = 403",
+    )
+    .await;
     let queue = queue(&server).await;
     queue
         .subscription("billing")
@@ -452,7 +453,7 @@ async fn a_subscriber_needs_no_permission_to_write_beside_the_table() {
 
 #[s3mq_testkit::test]
 async fn errors_have_kinds_and_remedies() {
-    let server = server("").await;
+    let server = server().await;
     let invalid = (ErrorKind::Invalid, None);
     assert_eq!(
         described(builder(&server, "gs://s3mq/orders").open().await),
@@ -552,16 +553,8 @@ async fn errors_have_kinds_and_remedies() {
 
 #[s3mq_testkit::test]
 async fn retention_is_refused_where_no_round_could_succeed() {
-    let server = server("").await;
-    let keys = server.credentials();
-    let config = Config::of_server(
-        &server.endpoint(),
-        "s3mq",
-        &keys.access_key,
-        &keys.secret_key,
-    )
-    .unwrap();
-    let store = Store::connect(config).await.unwrap();
+    let store = TestStore::embedded().await;
+    let server = store.server.as_ref().unwrap();
     let fields = [("data", "binary"), ("producer", "integer"), ("seq", "long")];
     let of_older_build = r#"{"delta.appendOnly":"true","delta.enableExpiredLogCleanup":"false"}"#;
     for (name, properties, reason) in [
@@ -569,15 +562,9 @@ async fn retention_is_refused_where_no_round_could_succeed() {
         ("foreign", "{}", "not created"),
     ] {
         let key = format!("{name}/_delta_log/{:020}.json", 0).into();
-        store
-            .objects()
-            .put(
-                &key,
-                table(PLAIN_PROTOCOL, &fields, "[]", properties).into(),
-            )
-            .await
-            .unwrap();
-        let queue = builder(&server, &format!("s3://s3mq/{name}"))
+        let first_entry = table(PLAIN_PROTOCOL, &fields, "[]", properties);
+        put(&store, &key, &first_entry).await;
+        let queue = builder(server, &format!("s3://s3mq/{name}"))
             .open()
             .await
             .unwrap();
@@ -593,7 +580,7 @@ async fn retention_is_refused_where_no_round_could_succeed() {
 
 #[s3mq_testkit::test]
 async fn a_dropped_message_comes_again_unless_it_was_acknowledged() {
-    let server = server("").await;
+    let server = server().await;
     let queue = queue(&server).await;
     send(&queue, &["done", "dropped"]).await;
     let mut subscription = queue
@@ -611,7 +598,7 @@ async fn a_dropped_message_comes_again_unless_it_was_acknowledged() {
 
 #[s3mq_testkit::test]
 async fn what_is_dispatched_ahead_comes_after_redeliveries_and_is_not_counted() {
-    let server = server("").await;
+    let server = server().await;
     let queue = queue(&server).await;
     send(&queue, &["a", "b", "c"]).await;
     for kind in [SubscriptionType::Exclusive, SubscriptionType::KeyShared] {
@@ -634,7 +621,7 @@ async fn what_is_dispatched_ahead_comes_after_redeliveries_and_is_not_counted() 
 
 #[s3mq_testkit::test]
 async fn a_batch_is_settled_as_a_whole() {
-    let server = server("").await;
+    let server = server().await;
     let queue = queue(&server).await;
     send(&queue, &["a", "b", "c"]).await;
     let mut subscription = queue
@@ -666,7 +653,7 @@ async fn a_batch_is_settled_as_a_whole() {
 
 #[s3mq_testkit::test]
 async fn only_the_contents_of_messages_fill_a_batch() {
-    let server = server("").await;
+    let server = server().await;
     let queue = queue(&server).await;
     let producer = queue
         .producer()
@@ -687,7 +674,7 @@ async fn only_the_contents_of_messages_fill_a_batch() {
 
 #[s3mq_testkit::test]
 async fn many_messages_are_sent_in_parts_that_keep_to_the_size_of_a_batch() {
-    let server = server("").await;
+    let server = server().await;
     let queue = queue(&server).await;
     let producer = queue
         .producer()
@@ -713,7 +700,7 @@ async fn many_messages_are_sent_in_parts_that_keep_to_the_size_of_a_batch() {
 
 #[s3mq_testkit::test]
 async fn small_messages_do_not_pass_a_large_one_that_waits() {
-    let server = server("").await;
+    let server = server().await;
     let queue = queue(&server).await;
     let producer = queue
         .producer()
@@ -746,7 +733,7 @@ async fn a_refused_lease_is_not_an_unavailable_store() {
     ] {
         let rule =
             "[[rule]]\nmethod = 'PUT'\nkey = '*/cursor.json'\naction = 'status'\nstatus = 403";
-        let server = server(&format!("{rule}\ncode = '{code}'")).await;
+        let server = faulty_server(&format!("{rule}\ncode = '{code}'")).await;
         assert_eq!(
             described(queue(&server).await.subscription("billing").open().await),
             (kind, None)

@@ -6,22 +6,18 @@ use s3mq_queue::{ConsumerBuilder, Queue};
 use s3mq_testkit::{S3, elapsed};
 
 use crate::common::TestStore;
+use crate::support::queue_at;
 
 const MB: usize = 1_000_000;
-
-async fn queue_on(store: S3) -> (TestStore, Queue) {
-    let store = TestStore::of_server(store.start().await).await;
-    let queue = Queue::at(&store.store, "heavy".parse().unwrap()).unwrap();
-    (store, queue)
-}
 
 fn message(number: usize) -> Vec<u8> {
     number.to_le_bytes().repeat(MB / 8)
 }
 
-/// Returns the MB/s.
+/// Sends messages of 1 MB, and returns the speed in MB/s.
 async fn send(queue: &Queue, megabytes: usize) -> f64 {
-    let (producer, began) = (queue.producer().open().await.unwrap(), elapsed());
+    let producer = queue.producer().open().await.unwrap();
+    let began = elapsed();
     for number in 0..megabytes {
         producer.send(message(number)).await.unwrap();
     }
@@ -29,15 +25,29 @@ async fn send(queue: &Queue, megabytes: usize) -> f64 {
     megabytes as f64 / (elapsed() - began).as_secs_f64()
 }
 
-/// Returns the MB/s, and how many MB were fetched beyond those that were received.
+/// How a consumer has read.
+struct Reading {
+    /// The speed in MB/s.
+    speed: f64,
+    /// How many MB were fetched beyond the received messages.
+    ahead: usize,
+}
+
+fn downloaded_megabytes(store: &TestStore) -> usize {
+    let [_uploads, downloads] = store.store.transfers();
+    downloads.bytes as usize / MB
+}
+
+/// Receives messages of 1 MB, with a pause after each.
 async fn receive(
     store: &TestStore,
     builder: ConsumerBuilder,
     megabytes: usize,
     pause: Duration,
-) -> (f64, usize) {
-    let fetched = || store.store.transfers()[1].bytes as usize / MB;
-    let (before, mut consumer, began) = (fetched(), builder.open().await.unwrap(), elapsed());
+) -> Reading {
+    let before = downloaded_megabytes(store);
+    let mut consumer = builder.open().await.unwrap();
+    let began = elapsed();
     for number in 0..megabytes {
         assert!(
             consumer.receive().await.unwrap().data() == message(number),
@@ -47,16 +57,19 @@ async fn receive(
     }
     let speed = megabytes as f64 / (elapsed() - began).as_secs_f64();
     tokio::time::sleep(Duration::from_secs(1)).await;
-    (speed, fetched() - before - megabytes)
+    let ahead = downloaded_megabytes(store) - before - megabytes;
+    Reading { speed, ahead }
 }
 
 #[s3mq_testkit::test]
 #[ignore = "slow"]
 async fn windows_widen_unless_the_handler_is_slow_or_a_limit_is_given() {
-    let (store, queue) = queue_on(S3::default().model("s3-standard")).await;
+    let server = S3::default().model("s3-standard").start().await;
+    let store = TestStore::of_server(server).await;
+    let queue = queue_at(&store.store, "heavy");
     let speed = send(&queue, 800).await;
     assert!(speed > 350.0, "sent {speed} MB/s");
-    let (speed, ahead) = receive(&store, queue.consumer(), 500, Duration::ZERO).await;
+    let Reading { speed, ahead } = receive(&store, queue.consumer(), 500, Duration::ZERO).await;
     assert!(
         speed > 400.0 && (100..235).contains(&ahead),
         "received {speed} MB/s, {ahead} MB ahead"
@@ -65,7 +78,8 @@ async fn windows_widen_unless_the_handler_is_slow_or_a_limit_is_given() {
         (queue.consumer(), 20),
         (queue.consumer().max_inflight_bytes(64 << 20), 0),
     ] {
-        let (_, ahead) = receive(&store, builder, 200, Duration::from_millis(pause_ms)).await;
+        let Reading { ahead, .. } =
+            receive(&store, builder, 200, Duration::from_millis(pause_ms)).await;
         assert!((50..68).contains(&ahead), "{ahead} MB ahead");
     }
 }

@@ -8,38 +8,28 @@ use s3mq_testkit::{S3, elapsed};
 
 use crate::common::TestStore;
 
-const FILE: usize = 2_000_000;
+const FILE_BYTES: usize = 2_000_000;
 
 async fn connect(store: S3) -> TestStore {
     TestStore::of_server(store.start().await).await
 }
 
 async fn put(store: &TestStore, key: &str) -> object_store::Result<()> {
-    store
-        .store
-        .objects()
-        .put(&key.into(), vec![0; FILE].into())
-        .await
-        .map(drop)
+    let body = vec![0; FILE_BYTES];
+    store.store.objects().put(&key.into(), body.into()).await?;
+    Ok(())
 }
 
+/// Downloads an object, and returns its size.
 async fn get(store: &TestStore, key: &str) -> object_store::Result<usize> {
-    Ok(store
-        .store
-        .objects()
-        .get(&key.into())
-        .await?
-        .bytes()
-        .await?
-        .len())
+    let object = store.store.objects().get(&key.into()).await?;
+    Ok(object.bytes().await?.len())
 }
 
 #[s3mq_testkit::test]
 async fn transfers_that_share_a_thin_line_are_sent_once_and_are_no_outage() {
-    let (store, keys) = (
-        connect(S3::default().line(50_000)).await,
-        ["a", "b", "c", "d"],
-    );
+    let store = connect(S3::default().line(50_000)).await;
+    let keys = ["a", "b", "c", "d"];
     try_join_all(keys.map(|key| put(&store, key)))
         .await
         .unwrap();
@@ -47,7 +37,7 @@ async fn transfers_that_share_a_thin_line_are_sent_once_and_are_no_outage() {
         try_join_all(keys.map(|key| get(&store, key)))
             .await
             .unwrap(),
-        [FILE; 4]
+        [FILE_BYTES; 4]
     );
     assert_eq!(elapsed().as_secs(), 2 * 160);
     assert_eq!(store.store.availability().unanswered(), Duration::ZERO);
@@ -92,7 +82,7 @@ async fn a_trickling_download_is_given_up() {
     put(&store, "a").await.unwrap();
     assert_eq!(
         (get(&store, "a").await.unwrap(), elapsed().as_secs()),
-        (FILE, 34)
+        (FILE_BYTES, 34)
     );
 }
 

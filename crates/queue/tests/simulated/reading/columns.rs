@@ -3,85 +3,68 @@
 use std::sync::Arc;
 
 use arrow_array::{ArrayRef, Int64Array, RecordBatch, StringArray};
+use arrow_schema::Schema;
 use parquet::arrow::ArrowWriter;
-use s3mq_queue::{Consumer, Lake, Received, Subscription, subscription_stats};
+use s3mq_queue::Queue;
 use serde_json::{Value, json};
 
 use crate::common::TestStore;
-use crate::common::streams::*;
+use crate::support::*;
 
-pub(super) fn texts(texts: &[&str]) -> ArrayRef {
-    Arc::new(StringArray::from_iter_values(texts))
+pub(super) fn strings(strings: &[&str]) -> ArrayRef {
+    Arc::new(StringArray::from_iter_values(strings))
 }
 
 /// Stores a data file whose columns have the field ids 1, 2, …, and returns the action that adds
 /// it.
 pub(super) async fn file(
     store: &TestStore,
-    lake: &Lake,
+    queue: &Queue,
     name: &str,
     columns: &[(&str, ArrayRef)],
 ) -> String {
     let rows = RecordBatch::try_from_iter(columns.iter().cloned()).unwrap();
-    let mut schema = (*rows.schema()).clone();
-    let id = |id: u32| [("PARQUET:field_id".to_owned(), id.to_string())].into();
-    schema.fields = (1..)
-        .zip(&schema.fields)
-        .map(|(n, field)| (**field).clone().with_metadata(id(n)))
-        .collect();
+    let mut fields = Vec::new();
+    for (id, field) in (1..).zip(rows.schema().fields()) {
+        let metadata = [("PARQUET:field_id".to_owned(), format!("{id}"))];
+        fields.push(field.as_ref().clone().with_metadata(metadata.into()));
+    }
+    let schema = Schema::new(fields);
+
     let mut writer = ArrowWriter::try_new(Vec::new(), Arc::new(schema), None).unwrap();
     writer.write(&rows).unwrap();
     let bytes = writer.into_inner().unwrap();
-    let action = add(name, rows.num_rows() as u64).replace(":1000,", &format!(":{},", bytes.len()));
-    put_bytes(store, &format!("{}/{name}", prefix(lake)).into(), bytes).await;
+
+    let true_size = format!(":{},", bytes.len());
+    let action = add(name, rows.num_rows() as u64).replace(":1000,", &true_size);
+    put_bytes(store, &key_in(queue, name), bytes).await;
     action
 }
 
-/// The messages up to the end of the log, joined.
-pub(super) async fn rest(consumer: &mut Consumer) -> String {
-    let mut all = Vec::new();
-    consumer.ask();
-    while let Some(received) = consumer.next_or_nothing().await.unwrap() {
-        let Received::Batch(batch) = received else {
-            panic!("{received:?}")
-        };
-        all.extend(batch.messages().flatten());
-    }
-    String::from_utf8(all).unwrap()
-}
-
-/// What a consumer gets from a table of one file. It is the same if it came before the table, and a
-/// backlog agrees.
+/// Returns the joined messages of a table with one file. Asserts that a consumer which opened
+/// before the table gets the same messages, and that a subscription counts them as its backlog.
 async fn read(table: &str, columns: &[(&str, ArrayRef)]) -> String {
     let store = &TestStore::embedded().await;
-    let lake = lake(store, "columns");
-    let mut early = Consumer::open(&lake, options()).await.unwrap();
-    put(
-        store,
-        &entry(&lake, 0),
-        &format!("{table}\n{}", file(store, &lake, "file", columns).await),
-    )
-    .await;
-    let all = rest(&mut Consumer::open(&lake, options()).await.unwrap()).await;
-    assert_eq!(rest(&mut early).await, all);
-    let _idle = Subscription::open(&lake, "s".parse().unwrap(), Default::default())
-        .await
-        .unwrap();
-    assert_eq!(
-        subscription_stats(&lake, &"s".parse().unwrap())
-            .await
-            .unwrap()
-            .backlog,
-        all.len() as u64
-    );
-    all
+    let queue = new_queue(store, "columns");
+    let mut early = open_consumer(&queue).await;
+    let add = file(store, &queue, "file", columns).await;
+    put(store, &entry(&queue, 0), &format!("{table}\n{add}")).await;
+
+    let mut late = open_consumer(&queue).await;
+    let messages = remaining_texts(&mut late).await;
+    assert_eq!(remaining_texts(&mut early).await, messages);
+
+    let _idle = queue.subscription("s").open().await.unwrap();
+    let backlog = queue.statistics("s").await.unwrap().backlog;
+    assert_eq!(backlog, messages.len() as u64);
+    messages.concat()
 }
 
 #[s3mq_testkit::test]
 async fn names_match_in_any_letter_case() {
     for (in_schema, in_file) in [("Data", "Data"), ("data", "DATA"), ("Data", "data")] {
         let table = table(PLAIN_PROTOCOL, &[(in_schema, "string")], "[]", "{}");
-        assert_eq!(read(&table, &[(in_file, texts(&["a", "b"]))]).await, "ab");
+        assert_eq!(read(&table, &[(in_file, strings(&["a", "b"]))]).await, "ab");
     }
 }
 
@@ -92,9 +75,9 @@ async fn mapped_columns_are_found_by_physical_name_or_id() {
     let fields =
         json!([{ "name": "data", "type": "string", "nullable": true, "metadata": mapping }]);
     let columns = [
-        ("data", texts(&["a"])),
-        ("col-x", texts(&["b"])),
-        ("third", texts(&["c"])),
+        ("data", strings(&["a"])),
+        ("col-x", strings(&["b"])),
+        ("third", strings(&["c"])),
     ];
     for (mode, expected) in [("none", "a"), ("name", "b"), ("Name", "b"), ("id", "c")] {
         let properties = json!({ "delta.columnMapping.mode": mode }).to_string();
@@ -119,7 +102,9 @@ async fn mapped_columns_are_found_by_physical_name_or_id() {
 
 #[s3mq_testkit::test]
 async fn diff_retracts_only_in_pathways_layout() {
-    let (data, time, diff) = (("data", "string"), ("time", "long"), ("diff", "long"));
+    let data = ("data", "string");
+    let time = ("time", "long");
+    let diff = ("diff", "long");
     for (fields, expected) in [
         (&[data, time, diff][..], "b"),
         (&[data, diff], "ab"),
@@ -131,7 +116,7 @@ async fn diff_retracts_only_in_pathways_layout() {
             if kind == "long" {
                 Arc::new(Int64Array::from(vec![-1, 1]))
             } else {
-                texts(&["a", "b"])
+                strings(&["a", "b"])
             }
         };
         let columns: Vec<_> = fields
@@ -154,17 +139,14 @@ async fn features_that_leave_the_messages_alone_are_accepted() {
         ("variantType", "variant"),
         ("geospatial", "geometry(OGC:CRS84)"),
     ] {
-        let protocol = json!({
-            "minReaderVersion": 3, "minWriterVersion": 7, "readerFeatures": [feature], "writerFeatures": [feature],
-        });
         let table = table(
-            &protocol.to_string(),
+            &protocol_with(feature),
             &[("other", kind), ("data", "string")],
             "[]",
             "{}",
         );
         assert_eq!(
-            read(&table, &[("data", texts(&["a"]))]).await,
+            read(&table, &[("data", strings(&["a"]))]).await,
             "a",
             "{feature}"
         );

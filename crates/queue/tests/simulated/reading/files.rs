@@ -6,14 +6,14 @@ use arrow_array::{
     ArrayRef, BinaryArray, BinaryViewArray, FixedSizeBinaryArray, Int64Array, LargeBinaryArray,
     LargeStringArray, RecordBatch, StringArray, StringViewArray,
 };
-use parquet::arrow::ArrowWriter;
 use parquet::basic::{BrotliLevel, Compression, Encoding, GzipLevel, ZstdLevel};
 use parquet::file::properties::{WriterProperties, WriterVersion};
-use s3mq_queue::{Consumer, ConsumerOptions, Lake, Received};
+use s3mq_queue::{ErrorKind, Loss, Queue, QueueConsumer};
 
 use crate::common::TestStore;
-use crate::common::foreign::{FIELDS, foreign, lost, messages, put_file};
-use crate::common::streams::*;
+use crate::common::foreign::{FIELDS, messages, put_file};
+use crate::common::rows::file;
+use crate::support::*;
 
 on_every_store!(
     simulated:
@@ -28,13 +28,12 @@ on_every_store!(
     of_a_large_file_that_breaks_off_the_rest_is_lost,
 );
 
+/// Encodes a data file with the columns of [`FIELDS`].
 fn parquet(data: ArrayRef, properties: WriterProperties) -> Vec<u8> {
-    let n: ArrayRef = Arc::new(Int64Array::from_iter_values(0..data.len() as i64));
-    let rows =
-        RecordBatch::try_from_iter_with_nullable([("n", n, true), ("data", data, true)]).unwrap();
-    let mut writer = ArrowWriter::try_new(Vec::new(), rows.schema(), Some(properties)).unwrap();
-    writer.write(&rows).unwrap();
-    writer.into_inner().unwrap()
+    let numbers: ArrayRef = Arc::new(Int64Array::from_iter_values(0..data.len() as i64));
+    let columns = [("n", numbers, true), ("data", data, true)];
+    let rows = RecordBatch::try_from_iter_with_nullable(columns).unwrap();
+    file(&rows, properties)
 }
 
 fn plain(texts: &[String]) -> Vec<u8> {
@@ -44,18 +43,8 @@ fn plain(texts: &[String]) -> Vec<u8> {
     )
 }
 
-async fn texts(consumer: &mut Consumer) -> Vec<String> {
-    match next(consumer).await.unwrap() {
-        Received::Batch(batch) => batch
-            .messages()
-            .map(|message| String::from_utf8(message.to_vec()).unwrap())
-            .collect(),
-        other => panic!("{other:?}"),
-    }
-}
-
 async fn every_compression_and_encoding_is_read(store: &TestStore) {
-    let lake = foreign(store, "codecs", &FIELDS).await;
+    let queue = foreign_queue(store, "codecs", &FIELDS).await;
     // Use few distinct values, so that the writer keeps the dictionary encoding.
     let sent: Vec<String> = (0..3_000).map(|n| format!("value {}", n % 50)).collect();
     let data: ArrayRef = Arc::new(StringArray::from_iter_values(&sent));
@@ -93,26 +82,26 @@ async fn every_compression_and_encoding_is_read(store: &TestStore) {
     for (kind, properties) in kinds.iter().enumerate() {
         put_file(
             store,
-            &lake,
+            &queue,
             &format!("{kind}.parquet"),
             parquet(data.clone(), properties.clone()),
         )
         .await;
         put(
             store,
-            &entry(&lake, kind as u64 + 1),
+            &entry(&queue, kind as u64 + 1),
             &add(&format!("{kind}.parquet"), 3_000),
         )
         .await;
     }
-    let mut consumer = Consumer::open(&lake, options()).await.unwrap();
+    let mut consumer = open_consumer(&queue).await;
     for properties in &kinds {
-        assert_eq!(texts(&mut consumer).await, sent, "{properties:?}");
+        assert_eq!(next_texts(&mut consumer).await, sent, "{properties:?}");
     }
 }
 
 async fn every_type_that_delta_calls_binary_or_string_is_read(store: &TestStore) {
-    let lake = foreign(store, "types", &FIELDS).await;
+    let queue = foreign_queue(store, "types", &FIELDS).await;
     let sent = messages(500);
     let arrays: [ArrayRef; 6] = [
         Arc::new(StringArray::from_iter_values(&sent)),
@@ -126,38 +115,38 @@ async fn every_type_that_delta_calls_binary_or_string_is_read(store: &TestStore)
     for (kind, array) in arrays.iter().enumerate() {
         put_file(
             store,
-            &lake,
+            &queue,
             &format!("{kind}.parquet"),
             parquet(array.clone(), build()),
         )
         .await;
         put(
             store,
-            &entry(&lake, kind as u64 + 1),
+            &entry(&queue, kind as u64 + 1),
             &add(&format!("{kind}.parquet"), 500),
         )
         .await;
     }
     let fixed: ArrayRef =
         Arc::new(FixedSizeBinaryArray::try_from_iter(["abc", "def"].iter()).unwrap());
-    put_file(store, &lake, "fixed.parquet", parquet(fixed, build())).await;
-    put(store, &entry(&lake, 7), &add("fixed.parquet", 2)).await;
-    let mut consumer = Consumer::open(&lake, options()).await.unwrap();
+    put_file(store, &queue, "fixed.parquet", parquet(fixed, build())).await;
+    put(store, &entry(&queue, 7), &add("fixed.parquet", 2)).await;
+    let mut consumer = open_consumer(&queue).await;
     for _ in arrays {
-        assert_eq!(texts(&mut consumer).await, sent);
+        assert_eq!(next_texts(&mut consumer).await, sent);
     }
-    assert_eq!(texts(&mut consumer).await, ["abc", "def"]);
+    assert_eq!(next_texts(&mut consumer).await, ["abc", "def"]);
 }
 
 async fn many_row_groups_and_many_files_a_commit_come_in_order(store: &TestStore) {
-    let lake = foreign(store, "groups", &FIELDS).await;
+    let queue = foreign_queue(store, "groups", &FIELDS).await;
     let sent = messages(2_000);
     let groups = WriterProperties::builder()
         .set_max_row_group_row_count(Some(7))
         .build();
     put_file(
         store,
-        &lake,
+        &queue,
         "0.parquet",
         parquet(
             Arc::new(StringArray::from_iter_values(&sent[..1_000])),
@@ -169,24 +158,25 @@ async fn many_row_groups_and_many_files_a_commit_come_in_order(store: &TestStore
     for file in 0..20 {
         let part = &sent[1_000 + file * 50..1_050 + file * 50];
         let name = format!("{}.parquet", file + 1);
-        put_file(store, &lake, &name, plain(part)).await;
+        put_file(store, &queue, &name, plain(part)).await;
         commit.push(add(&name, 50));
     }
-    put_file(store, &lake, "none.parquet", plain(&[])).await;
+    put_file(store, &queue, "none.parquet", plain(&[])).await;
     commit.push(add("none.parquet", 0));
-    put(store, &entry(&lake, 1), &commit.join("\n")).await;
-    let mut consumer = Consumer::open(&lake, options()).await.unwrap();
+    put(store, &entry(&queue, 1), &commit.join("\n")).await;
+    let mut consumer = open_consumer(&queue).await;
     let mut came = Vec::new();
     for _ in 0..commit.len() {
-        came.extend(texts(&mut consumer).await);
+        let batch = next_stamped_batch(&mut consumer).await;
+        came.extend(batch.messages().map(utf8));
     }
     assert_eq!(came, sent);
 }
 
 async fn paths_are_decoded_once_and_may_be_absolute(store: &TestStore) {
-    let lake = foreign(store, "paths", &FIELDS).await;
+    let queue = foreign_queue(store, "paths", &FIELDS).await;
     let bucket = &store.store.config().bucket;
-    let here = format!("s3://{bucket}/{}", prefix(&lake));
+    let here = format!("s3://{bucket}/{}", prefix(&queue));
     let sent = messages(3);
     let mut version = 0;
     for (key, path) in [
@@ -216,25 +206,25 @@ async fn paths_are_decoded_once_and_may_be_absolute(store: &TestStore) {
         ),
     ] {
         version += 1;
-        put_file(store, &lake, key, plain(&sent)).await;
-        put(store, &entry(&lake, version), &add(&path, 3)).await;
+        put_file(store, &queue, key, plain(&sent)).await;
+        put(store, &entry(&queue, version), &add(&path, 3)).await;
     }
-    let mut consumer = Consumer::open(&lake, options()).await.unwrap();
+    let mut consumer = open_consumer(&queue).await;
     for _ in 0..version {
-        assert_eq!(texts(&mut consumer).await, sent);
+        assert_eq!(next_texts(&mut consumer).await, sent);
     }
 }
 
 async fn files_that_are_not_there_are_lost_by_name(store: &TestStore) {
-    let lake = foreign(store, "not-there", &FIELDS).await;
+    let queue = foreign_queue(store, "not-there", &FIELDS).await;
     let paths = ["vanished.parquet", "../sibling/x.parquet"];
     let adds: Vec<_> = paths.iter().map(|path| add(path, 7)).collect();
-    put(store, &entry(&lake, 1), &adds.join("\n")).await;
-    put_file(store, &lake, "there.parquet", plain(&messages(3))).await;
-    put(store, &entry(&lake, 2), &add("there.parquet", 3)).await;
-    let mut consumer = Consumer::open(&lake, options()).await.unwrap();
+    put(store, &entry(&queue, 1), &adds.join("\n")).await;
+    put_file(store, &queue, "there.parquet", plain(&messages(3))).await;
+    put(store, &entry(&queue, 2), &add("there.parquet", 3)).await;
+    let mut consumer = open_consumer(&queue).await;
     for path in paths {
-        let lost = lost(&mut consumer).await;
+        let lost = next_lost(&mut consumer).await;
         assert_eq!(
             (lost.path.as_str(), lost.rows, lost.version),
             (path, Some(7), 1)
@@ -245,31 +235,31 @@ async fn files_that_are_not_there_are_lost_by_name(store: &TestStore) {
             lost.reason
         );
     }
-    assert_eq!(texts(&mut consumer).await, messages(3));
+    assert_eq!(next_texts(&mut consumer).await, messages(3));
 }
 
 async fn a_file_with_other_rows_than_the_log_says_is_lost(store: &TestStore) {
-    let lake = foreign(store, "other-rows", &FIELDS).await;
-    put_file(store, &lake, "less.parquet", plain(&messages(5))).await;
+    let queue = foreign_queue(store, "other-rows", &FIELDS).await;
+    put_file(store, &queue, "less.parquet", plain(&messages(5))).await;
     put(
         store,
-        &entry(&lake, 1),
+        &entry(&queue, 1),
         &[add("less.parquet", 8), add("less.parquet", 5)].join("\n"),
     )
     .await;
-    let mut consumer = Consumer::open(&lake, options()).await.unwrap();
-    let lost = lost(&mut consumer).await;
+    let mut consumer = open_consumer(&queue).await;
+    let lost = next_lost(&mut consumer).await;
     assert_eq!(lost.rows, Some(8));
     assert!(
         lost.reason.contains("5 rows instead of 8"),
         "{}",
         lost.reason
     );
-    assert_eq!(texts(&mut consumer).await, messages(5));
+    assert_eq!(next_texts(&mut consumer).await, messages(5));
 }
 
 async fn files_of_random_bytes_are_lost_and_the_rest_comes(store: &TestStore) {
-    let lake = foreign(store, "random", &FIELDS).await;
+    let queue = foreign_queue(store, "random", &FIELDS).await;
     let whole = plain(&messages(50));
     let mut commit = Vec::new();
     for file in 0..60_usize {
@@ -288,17 +278,17 @@ async fn files_of_random_bytes_are_lost_and_the_rest_comes(store: &TestStore) {
                 .concat()
             }
         };
-        put_file(store, &lake, &format!("{file}.parquet"), bytes).await;
+        put_file(store, &queue, &format!("{file}.parquet"), bytes).await;
         commit.push(add(&format!("{file}.parquet"), 50));
     }
-    put_file(store, &lake, "whole.parquet", whole).await;
+    put_file(store, &queue, "whole.parquet", whole).await;
     commit.push(add("whole.parquet", 50));
-    put(store, &entry(&lake, 1), &commit.join("\n")).await;
-    let mut consumer = Consumer::open(&lake, options()).await.unwrap();
+    put(store, &entry(&queue, 1), &commit.join("\n")).await;
+    let mut consumer = open_consumer(&queue).await;
     for _ in 0..60 {
-        lost(&mut consumer).await;
+        next_lost(&mut consumer).await;
     }
-    assert_eq!(texts(&mut consumer).await, messages(50));
+    assert_eq!(next_texts(&mut consumer).await, messages(50));
 }
 
 /// A file of this many messages of 16 KiB, 20 in each row group.
@@ -312,17 +302,10 @@ fn large(count: usize) -> Vec<u8> {
     parquet(Arc::new(StringArray::from_iter_values(texts)), properties)
 }
 
-/// Room for 1 MiB, half of which is a part.
-async fn with_little_room(lake: &Lake) -> Consumer {
-    Consumer::open(
-        lake,
-        ConsumerOptions {
-            max_inflight_bytes: 1 << 20,
-            ..options()
-        },
-    )
-    .await
-    .unwrap()
+/// Opens a consumer that may hold 1 MiB, and so decodes a large file in parts of half that size.
+async fn with_little_room(queue: &Queue) -> QueueConsumer {
+    let builder = consumer_builder(queue).max_inflight_bytes(1 << 20);
+    builder.open().await.unwrap()
 }
 
 fn trimmed(texts: Vec<String>) -> impl Iterator<Item = String> {
@@ -330,60 +313,59 @@ fn trimmed(texts: Vec<String>) -> impl Iterator<Item = String> {
 }
 
 async fn a_large_file_comes_in_parts(store: &TestStore) {
-    let lake = foreign(store, "large", &FIELDS).await;
-    put_file(store, &lake, "large.parquet", large(200)).await;
-    put_file(store, &lake, "small.parquet", plain(&messages(3))).await;
+    let queue = foreign_queue(store, "large", &FIELDS).await;
+    put_file(store, &queue, "large.parquet", large(200)).await;
+    put_file(store, &queue, "small.parquet", plain(&messages(3))).await;
     put(
         store,
-        &entry(&lake, 1),
+        &entry(&queue, 1),
         &[add("large.parquet", 200), add("small.parquet", 3)].join("\n"),
     )
     .await;
-    let mut consumer = with_little_room(&lake).await;
-    let (mut received, mut parts) = (Vec::new(), 0);
+    let mut consumer = with_little_room(&queue).await;
+    let mut received = Vec::new();
+    let mut parts = 0;
     while received.len() < 200 {
-        received.extend(trimmed(texts(&mut consumer).await));
+        received.extend(trimmed(next_texts(&mut consumer).await));
         parts += 1;
     }
     assert_eq!(received, messages(200));
     assert!(parts >= 4, "{parts} parts");
-    assert_eq!(texts(&mut consumer).await, messages(3));
+    assert_eq!(next_texts(&mut consumer).await, messages(3));
 }
 
 async fn of_a_large_file_that_breaks_off_the_rest_is_lost(store: &TestStore) {
-    let lake = foreign(store, "large-broken", &FIELDS).await;
+    let queue = foreign_queue(store, "large-broken", &FIELDS).await;
     let mut file = large(200);
-    // The messages of the last row groups: nothing but blanks, most of them.
+    // Find the padding of a message in the last row group.
     let blanks = file
         .windows(1_000)
         .rposition(|bytes| bytes.iter().all(|byte| *byte == b' '))
         .unwrap();
     // This byte makes the text invalid UTF-8.
     file[blanks] = 0xff;
-    put_file(store, &lake, "large.parquet", file).await;
-    put_file(store, &lake, "small.parquet", plain(&messages(3))).await;
+    put_file(store, &queue, "large.parquet", file).await;
+    put_file(store, &queue, "small.parquet", plain(&messages(3))).await;
     put(
         store,
-        &entry(&lake, 1),
+        &entry(&queue, 1),
         &[add("large.parquet", 200), add("small.parquet", 3)].join("\n"),
     )
     .await;
-    let mut consumer = with_little_room(&lake).await;
+    let mut consumer = with_little_room(&queue).await;
     let mut received = Vec::new();
     let lost = loop {
-        match next(&mut consumer).await.unwrap() {
-            Received::Batch(batch) => {
-                let batch = batch
-                    .messages()
-                    .map(|message| String::from_utf8(message.to_vec()).unwrap());
-                received.extend(trimmed(batch.collect()));
-            }
-            Received::Lost(lost) => break lost,
-            other => panic!("{other:?}"),
+        match next_batch(&mut consumer).await {
+            Ok(batch) => received.extend(trimmed(texts(&batch))),
+            Err(error) => break error,
         }
     };
     assert!(received.len() >= 100, "{}", received.len());
     assert_eq!(received, messages(received.len()));
-    assert_eq!(lost.rows, Some(200 - received.len() as u64), "{lost}");
-    assert_eq!(texts(&mut consumer).await, messages(3));
+    assert_eq!(lost.kind(), ErrorKind::Lost, "{lost}");
+    let Some(Loss::File { messages: count }) = lost.loss() else {
+        panic!("{lost}")
+    };
+    assert_eq!(count, Some(200 - received.len() as u64), "{lost}");
+    assert_eq!(next_texts(&mut consumer).await, messages(3));
 }

@@ -1,9 +1,12 @@
 //! Tables of other writers, and other writers' changes to a table while it is read.
 
-use s3mq_queue::{Consumer, Lake, Producer, ProducerOptions, QueueError, Received};
+use std::time::Duration;
+
+use s3mq_queue::command::{PacedProducer, ProducerSettings};
+use s3mq_queue::{Error, ErrorKind, Queue};
 
 use crate::common::TestStore;
-use crate::common::streams::*;
+use crate::support::*;
 
 on_every_store!(
     simulated:
@@ -18,19 +21,10 @@ on_every_store!(
 
 const DATA: (&str, &str) = ("data", "binary");
 
-/// The `metaData` alone.
-fn change(fields: &[(&str, &str)], partitions: &str, properties: &str) -> String {
-    table(PLAIN_PROTOCOL, fields, partitions, properties)
-        .lines()
-        .nth(1)
-        .unwrap()
-        .to_owned()
-}
-
 async fn columns_may_be_added_while_reading(store: &TestStore) {
-    let lake = lake(store, "columns-added");
-    let first = send_each(&lake, 2).await;
-    let mut early = Consumer::open(&lake, options()).await.unwrap();
+    let queue = new_queue(store, "columns-added");
+    send_each(&queue, 2).await;
+    let mut early = open_consumer(&queue).await;
     receive(&mut early, 1).await;
     // Add a column before `data` and a column after it, and two properties. The protocol doesn't
     // support the second property.
@@ -42,135 +36,138 @@ async fn columns_may_be_added_while_reading(store: &TestStore) {
         ("seq", "long"),
         ("extra", "string"),
     ];
-    put(store, &entry(&lake, 4), &change(&wider, "[]", properties)).await;
-    let second = send(&lake, 1, 2).await;
-    assert_in_order(&receive(&mut early, 1).await.0[&second]);
-    let mut late = Consumer::open(&lake, options()).await.unwrap();
-    let messages = receive(&mut late, 2).await.0;
-    assert_in_order(&messages[&first]);
-    assert_in_order(&messages[&second]);
+    put(
+        store,
+        &entry(&queue, 4),
+        &metadata_line(&wider, "[]", properties),
+    )
+    .await;
+    send(&queue, 1, 2).await;
+    assert_eq!(receive(&mut early, 1).await.of(1), whole_stream(2));
+    let mut late = open_consumer(&queue).await;
+    let streams = receive(&mut late, 2).await;
+    assert_eq!(streams.of(0), whole_stream(2));
+    assert_eq!(streams.of(1), whole_stream(2));
 }
 
-/// What a reader, and a producer that comes later, say of a table whose version 3 is this.
-async fn said_of(store: &TestStore, name: &str, version_3: &str) -> [String; 3] {
-    let lake = lake(store, name);
-    send(&lake, 0, 1).await;
-    let mut early = Consumer::open(&lake, options()).await.unwrap();
-    put(store, &entry(&lake, 3), version_3).await;
-    let unsupported = |error: QueueError| {
-        assert!(
-            matches!(error, QueueError::Unsupported { .. }),
-            "{version_3}: {error}"
-        );
-        error.to_string()
-    };
-    [
-        unsupported(error_of(&mut early).await),
-        unsupported(opening_error(&lake).await),
-        unsupported(
-            Producer::open(&lake, ProducerOptions::default())
-                .await
-                .unwrap_err(),
-        ),
-    ]
+/// Commits `change` as version 3 of a new table. Returns the queue, and the error of a consumer
+/// that was reading it.
+async fn change_while_reading(store: &TestStore, change: &str) -> (Queue, Error) {
+    let queue = new_queue(store, "changed");
+    send(&queue, 0, 1).await;
+    let mut early = open_consumer(&queue).await;
+    put(store, &entry(&queue, 3), change).await;
+    let error = error_of(&mut early).await;
+    (queue, error)
 }
 
-async fn opening_error(lake: &Lake) -> QueueError {
-    match Consumer::open(lake, options()).await {
-        Ok(_) => panic!("it was opened"),
-        Err(error) => error,
-    }
+async fn opening_error(queue: &Queue) -> Error {
+    queue.consumer().open().await.unwrap_err()
 }
 
 async fn a_change_that_takes_data_away_is_named(store: &TestStore) {
     let other = [("producer", "integer"), ("seq", "long")];
     for (change, named) in [
-        (change(&other, "[]", "{}"), "no column `data`"),
+        (metadata_line(&other, "[]", "{}"), "no column `data`"),
         (
-            change(&[("data", "long"), other[0], other[1]], "[]", "{}"),
+            metadata_line(&[("data", "long"), other[0], other[1]], "[]", "{}"),
             "`data` is long",
         ),
         (
-            change(&[("payload", "binary"), other[0], other[1]], "[]", "{}"),
+            metadata_line(&[("payload", "binary"), other[0], other[1]], "[]", "{}"),
             "no column `data`",
         ),
         (
-            change(&[DATA, other[0], other[1]], r#"["data"]"#, "{}"),
+            metadata_line(&[DATA, other[0], other[1]], r#"["data"]"#, "{}"),
             "partitioned by `data`",
         ),
     ] {
-        for said in said_of(store, "data-gone", &change).await {
-            assert!(said.contains(named), "{said}");
+        let (queue, while_reading) = change_while_reading(store, &change).await;
+        // The builders would open a table without `data` as a table of rows. These settings ask for
+        // bytes.
+        let consumer = queue.consumer_with(consumer_settings()).await;
+        let interval = Duration::from_secs(1);
+        let producer = PacedProducer::open(&queue, ProducerSettings::default(), interval).await;
+        for error in [while_reading, consumer.unwrap_err(), producer.unwrap_err()] {
+            assert_error(&error, ErrorKind::Unsupported, named);
         }
     }
 }
 
 async fn features_that_we_lack_are_named_at_open_and_while_reading(store: &TestStore) {
-    let needs = |feature: &str| {
-        format!(
-            r#"{{"protocol":{{"minReaderVersion":3,"minWriterVersion":7,"readerFeatures":["{feature}"],"writerFeatures":["{feature}"]}}}}"#
-        )
-    };
-    for feature in ["catalogManaged", "madeUp"] {
-        for said in said_of(store, "features", &needs(feature)).await {
-            assert!(said.contains(feature), "{said}");
+    let far = r#"{"minReaderVersion":9,"minWriterVersion":9}"#;
+    for (protocol, named) in [
+        (protocol_with("catalogManaged"), "catalogManaged"),
+        (protocol_with("madeUp"), "madeUp"),
+        (far.to_owned(), "version 9"),
+    ] {
+        let change = format!(r#"{{"protocol":{protocol}}}"#);
+        let (queue, while_reading) = change_while_reading(store, &change).await;
+        let of_consumer = opening_error(&queue).await;
+        let of_producer = queue.producer().open().await.unwrap_err();
+        for error in [while_reading, of_consumer, of_producer] {
+            assert_error(&error, ErrorKind::Unsupported, named);
         }
     }
-    let far = r#"{"protocol":{"minReaderVersion":9,"minWriterVersion":9}}"#;
-    for said in said_of(store, "far-version", far).await {
-        assert!(said.contains("version 9"), "{said}");
-    }
+
     // The schema doesn't say which names the columns have in the files.
     let mapped = [
         r#"{"protocol":{"minReaderVersion":2,"minWriterVersion":5}}"#,
-        &change(
+        &metadata_line(
             &[DATA, ("producer", "integer"), ("seq", "long")],
             "[]",
             r#"{"delta.columnMapping.mode":"name"}"#,
         ),
     ];
-    let said = said_of(store, "mapped", &mapped.join("\n")).await;
-    for said in &said[..2] {
-        assert!(said.contains("columnMapping"), "{said}");
+    let (queue, while_reading) = change_while_reading(store, &mapped.join("\n")).await;
+    for error in [while_reading, opening_error(&queue).await] {
+        assert_error(&error, ErrorKind::Unsupported, "columnMapping");
     }
-    assert!(said[2].contains("writer version 5"), "{}", said[2]);
+    let error = queue.producer().open().await.unwrap_err();
+    assert_error(&error, ErrorKind::Unsupported, "writer version 5");
 }
 
 async fn a_deletion_vector_of_null_is_none(store: &TestStore) {
-    let lake = lake(store, "no-deletion-vectors");
-    let by = send(&lake, 0, 1).await;
+    let queue = new_queue(store, "no-deletion-vectors");
+    send(&queue, 0, 1).await;
     put(
         store,
-        &entry(&lake, 3),
+        &entry(&queue, 3),
         &add("part.parquet", 10).replace(r#""size""#, r#""deletionVector":null,"size""#),
     )
     .await;
-    let mut consumer = Consumer::open(&lake, options()).await.unwrap();
-    assert_in_order(&receive(&mut consumer, 1).await.0[&by]);
-    assert!(
-        matches!(next(&mut consumer).await.unwrap(), Received::Lost(_)),
-        "it is read as any other"
-    );
+    let mut consumer = open_consumer(&queue).await;
+    assert_eq!(receive(&mut consumer, 1).await.of(0), whole_stream(1));
+    // The file is fetched like any other, and is lost because it doesn't exist.
+    assert_eq!(next_lost(&mut consumer).await.path, "part.parquet");
 }
 
 async fn a_feature_that_is_not_in_use_is_no_hindrance(store: &TestStore) {
+    let several = serde_json::json!({
+        "minReaderVersion": 3,
+        "minWriterVersion": 7,
+        "readerFeatures": ["timestampNtz", "vacuumProtocolCheck"],
+        "writerFeatures": [
+            "timestampNtz", "vacuumProtocolCheck", "inCommitTimestamp", "changeDataFeed",
+        ],
+    });
     for protocol in [
         r#"{"minReaderVersion":2,"minWriterVersion":5}"#,
-        r#"{"minReaderVersion":3,"minWriterVersion":7,"readerFeatures":["columnMapping"],"writerFeatures":["columnMapping"]}"#,
-        r#"{"minReaderVersion":3,"minWriterVersion":7,"readerFeatures":["timestampNtz","vacuumProtocolCheck"],"writerFeatures":["timestampNtz","vacuumProtocolCheck","inCommitTimestamp","changeDataFeed"]}"#,
+        &protocol_with("columnMapping"),
+        &several.to_string(),
         r#"{"minReaderVersion":1,"minWriterVersion":4}"#,
     ] {
-        let lake = lake(store, "unused-features");
-        let by = send_each(&lake, 2).await;
+        let queue = new_queue(store, "unused-features");
+        send_each(&queue, 2).await;
         put(
             store,
-            &entry(&lake, 4),
+            &entry(&queue, 4),
             &format!(r#"{{"protocol":{protocol}}}"#),
         )
         .await;
-        let consumer = Consumer::open(&lake, options()).await;
+        let consumer = consumer_builder(&queue).open().await;
         let mut consumer = consumer.unwrap_or_else(|error| panic!("{protocol}: {error}"));
-        assert_in_order(&receive(&mut consumer, 1).await.0[&by]);
+        assert_eq!(receive(&mut consumer, 1).await.of(0), whole_stream(2));
     }
 }
 
@@ -181,14 +178,14 @@ async fn partitions_that_take_a_column_out_of_the_files_are_refused(store: &Test
         (r#"["DATA"]"#, "`DATA`"),
         (r#"["day","diff"]"#, "`diff`"),
     ] {
-        let lake = lake(store, "partitioned");
+        let queue = new_queue(store, "partitioned");
         put(
             store,
-            &entry(&lake, 0),
+            &entry(&queue, 0),
             &table(PLAIN_PROTOCOL, &fields, partitions, "{}"),
         )
         .await;
-        let error = opening_error(&lake).await;
+        let error = opening_error(&queue).await;
         assert!(
             error
                 .to_string()
@@ -196,28 +193,23 @@ async fn partitions_that_take_a_column_out_of_the_files_are_refused(store: &Test
             "{error}"
         );
     }
-    let lake = lake(store, "partitioned-otherwise");
+    let queue = new_queue(store, "partitioned-otherwise");
     put(
         store,
-        &entry(&lake, 0),
+        &entry(&queue, 0),
         &table(PLAIN_PROTOCOL, &fields, r#"["day"]"#, "{}"),
     )
     .await;
-    assert!(Consumer::open(&lake, options()).await.is_ok());
+    assert!(consumer_builder(&queue).open().await.is_ok());
 }
 
 async fn a_log_of_only_a_checkpoint_is_named_and_left_alone(store: &TestStore) {
-    let lake = lake(store, "lone-checkpoint");
-    send_each(&lake, 1).await;
-    s3mq_queue::make_checkpoint(&lake, 2, Default::default())
-        .await
-        .1
-        .unwrap();
-    clean(store, &lake, 0..3).await;
-    let of_producer = Producer::open(&lake, ProducerOptions::default())
-        .await
-        .unwrap_err();
-    for error in [of_producer, opening_error(&lake).await] {
+    let queue = new_queue(store, "lone-checkpoint");
+    send_each(&queue, 1).await;
+    checkpoint(&queue, 2).await;
+    clean(store, &queue, 0..3).await;
+    let of_producer = queue.producer().open().await.unwrap_err();
+    for error in [of_producer, opening_error(&queue).await] {
         assert!(
             error
                 .to_string()
@@ -226,9 +218,7 @@ async fn a_log_of_only_a_checkpoint_is_named_and_left_alone(store: &TestStore) {
         );
     }
     // The error's advice works.
-    put(store, &entry(&lake, 3), r#"{"commitInfo":{}}"#).await;
-    let mut consumer = Consumer::open(&lake, options()).await.unwrap();
-    assert!(
-        matches!(next(&mut consumer).await.unwrap(), Received::Batch(batch) if batch.len() == 10)
-    );
+    put(store, &entry(&queue, 3), r#"{"commitInfo":{}}"#).await;
+    let mut consumer = open_consumer(&queue).await;
+    assert_eq!(next_batch(&mut consumer).await.unwrap().len(), 10);
 }

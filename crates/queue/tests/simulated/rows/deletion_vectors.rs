@@ -4,17 +4,19 @@ use s3mq_queue::{ErrorKind, Position, StartAt};
 
 use super::*;
 use crate::common::deletion_vectors::*;
+use crate::common::objects::TableLocation;
 
 #[s3mq_testkit::test]
 async fn each_kind_of_vector_is_applied_to_each_part_of_its_file() {
     let store = &TestStore::embedded().await;
-    let kinds: [fn(&Lake) -> Value; 3] = [
+    let kinds: [fn(&str) -> Value; 3] = [
         |_| vector("i", INLINE),
         |_| vector("u", RELATIVE),
-        |lake| vector("p", &format!("{}/{FILE}", lake.describe())),
+        |url| vector("p", &format!("{url}/{FILE}")),
     ];
     for kind in kinds {
-        let queue = queue(store, &table(store, true, kind).await.lake).await;
+        let table = table(store, true, |location| kind(&location.table_url())).await;
+        let queue = table.queue().await;
         // With room for one byte, a file is decoded row by row.
         for (start, room) in [
             (StartAt::Snapshot, 1),
@@ -49,7 +51,7 @@ async fn cursors_and_backlogs_count_only_the_rows_that_are_left() {
     let store = &TestStore::embedded().await;
     for (kind, has_stats) in TYPES.into_iter().zip([true, false, true]) {
         let mut table = table(store, has_stats, |_| vector("u", RELATIVE)).await;
-        let queue = queue(store, &table.lake).await;
+        let queue = table.queue().await;
         let consume = async |count| {
             let builder = queue
                 .subscription("s")
@@ -70,7 +72,11 @@ async fn cursors_and_backlogs_count_only_the_rows_that_are_left() {
 
         // The saved position stays in the snapshot of version 2, whatever happens to the file
         // later.
-        let remove = json!({ "path": "1.parquet", "dataChange": true, "deletionVector": vector("u", RELATIVE) });
+        let remove = json!({
+            "path": "1.parquet",
+            "dataChange": true,
+            "deletionVector": vector("u", RELATIVE),
+        });
         table.commit(&[json!({ "remove": remove })]).await;
         table.add(&orders(), [order(10)]).await;
         assert_eq!(
@@ -114,7 +120,7 @@ async fn a_bad_vector_stops_the_consumer_before_any_row_of_its_file() {
         (vector("p", "s3://other/vector.bin"), "outside the bucket"),
     ];
     let check = async |(vector, reason): (Value, &str)| {
-        let queue = queue(store, &table(store, true, |_| vector.clone()).await.lake).await;
+        let queue = table(store, true, |_| vector.clone()).await.queue().await;
         let error = queue
             .consumer()
             .open()

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use object_store::ObjectStoreExt;
 use s3mq_queue::StartAt;
 
 use super::*;
@@ -10,7 +9,7 @@ use super::*;
 #[s3mq_testkit::test]
 async fn a_skipped_version_is_no_backlog_even_if_an_earlier_consumer_began_it() {
     let store = &TestStore::embedded().await;
-    let queue = queue(store, &rewritten(store).await.lake).await;
+    let queue = rewritten(store).await.queue().await;
     for kind in TYPES {
         let name = &kind.to_string();
         let builder = queue
@@ -59,7 +58,7 @@ async fn a_consumer_has_no_lag_after_it_skipped_the_last_version() {
     table
         .commit(&[json!({ "remove": { "path": "1.parquet", "dataChange": true } })])
         .await;
-    let queue = queue(store, &table.lake).await;
+    let queue = table.queue().await;
     let mut consumer = queue
         .consumer()
         .skip_change_commits(true)
@@ -86,16 +85,11 @@ async fn acknowledged_rows_of_a_vacuumed_file_are_not_lost() {
     let mut add = table.store_rows(&orders(), (0..3).map(order)).await;
     add["add"]["stats"] = json!(r#"{"numRecords":3}"#);
     table.commit(&[add]).await;
-    let queue = queue(store, &table.lake).await;
+    let queue = table.queue().await;
     let mut billing = queue.subscription("billing").open().await.unwrap();
     take(&mut billing, 2).await;
     billing.close().await.unwrap();
-    store
-        .store
-        .objects()
-        .delete(&format!("{}/1.parquet", prefix(&table.lake)).into())
-        .await
-        .unwrap();
+    store.delete(&key_in(&queue, "1.parquet")).await;
     let mut billing = queue.subscription("billing").open().await.unwrap();
     let error = tokio::time::timeout(DEADLINE, billing.receive())
         .await

@@ -7,14 +7,11 @@ use std::time::Duration;
 use arrow_array::cast::AsArray;
 use arrow_array::types::Int64Type;
 use arrow_array::{ArrayRef, Int64Array, RecordBatch, StringArray};
-use futures::TryStreamExt;
-use object_store::ObjectStoreExt;
 use parquet::file::properties::{EnabledStatistics, WriterProperties};
 use s3mq_queue::rows::{RowBuilder, Schema};
 use s3mq_queue::{ErrorKind, StartAt, SubscriptionType};
 
 use super::*;
-use crate::common::streams::lake;
 
 #[s3mq_testkit::test]
 async fn mapped_columns_are_found_by_physical_name_or_id() {
@@ -50,12 +47,7 @@ async fn mapped_columns_are_found_by_physical_name_or_id() {
                 json!({ "col-p": "-5" }),
             )
             .await;
-        let mut consumer = queue(store, &table.lake)
-            .await
-            .consumer()
-            .open()
-            .await
-            .unwrap();
+        let mut consumer = table.queue().await.consumer().open().await.unwrap();
         assert_eq!(
             lines(&next_batch(&mut consumer).await),
             [format!(r#"{{"renamed":"{expected}","part":-5}}"#)]
@@ -75,15 +67,7 @@ async fn a_file_of_which_no_column_is_read_still_has_its_rows() {
             json!({ "customer": "ann" }),
         )
         .await;
-    let batch = next_batch(
-        &mut queue(store, &table.lake)
-            .await
-            .consumer()
-            .open()
-            .await
-            .unwrap(),
-    )
-    .await;
+    let batch = next_batch(&mut table.queue().await.consumer().open().await.unwrap()).await;
     assert_eq!(lines(&batch), [r#"{"customer":"ann","cents":null}"#; 2]);
 }
 
@@ -101,15 +85,7 @@ async fn no_name_of_a_column_is_special() {
     let row = r#"{"data":null,"key":"k","seq":5,"time":0,"diff":-1}"#;
     let mut table = Foreign::new(store, plain(&schema)).await;
     table.add(&schema, [row]).await;
-    let batch = next_batch(
-        &mut queue(store, &table.lake)
-            .await
-            .consumer()
-            .open()
-            .await
-            .unwrap(),
-    )
-    .await;
+    let batch = next_batch(&mut table.queue().await.consumer().open().await.unwrap()).await;
     assert_eq!(
         (lines(&batch), batch.keys().collect()),
         (vec![row], vec![None])
@@ -119,8 +95,7 @@ async fn no_name_of_a_column_is_special() {
 #[s3mq_testkit::test]
 async fn a_column_that_is_added_appears_even_if_it_is_data() {
     let store = &TestStore::embedded().await;
-    let lake = lake(store, "rows");
-    let queue = queue(store, &lake).await;
+    let queue = open_new_queue(store, "rows").await;
     let subscribe = |name| {
         let kind = if name == "early-shared" {
             SubscriptionType::Shared
@@ -130,11 +105,9 @@ async fn a_column_that_is_added_appears_even_if_it_is_data() {
         queue.subscription(name).subscription_type(kind).open()
     };
     let names = ["early", "early-shared", "late"];
-    let (early, early_shared) = (
-        subscribe(names[0]).await.unwrap(),
-        subscribe(names[1]).await.unwrap(),
-    );
-    let mut table = Foreign::create(store, lake, plain(&orders())).await;
+    let early = subscribe(names[0]).await.unwrap();
+    let early_shared = subscribe(names[1]).await.unwrap();
+    let mut table = Foreign::create(store, queue.clone(), plain(&orders())).await;
     table.add(&orders(), [order(0), order(1)]).await;
     let mut consumer = queue.consumer().open().await.unwrap();
     for mut subscription in [early, early_shared, subscribe(names[2]).await.unwrap()] {
@@ -172,7 +145,9 @@ async fn a_column_that_is_added_appears_even_if_it_is_data() {
 #[s3mq_testkit::test]
 async fn earlier_rows_get_the_latest_schema_only_if_it_has_evolved_from_theirs() {
     let store = &TestStore::embedded().await;
-    let (text, long, as_written) = (|| json!("string"), || json!("long"), &*order(1));
+    let text = || json!("string");
+    let long = || json!("long");
+    let as_written = &*order(1);
     let of_orders = || {
         mapped(&[
             ("customer", "customer", "string"),
@@ -220,7 +195,7 @@ async fn earlier_rows_get_the_latest_schema_only_if_it_has_evolved_from_theirs()
         let mut table = Foreign::new(store, before).await;
         table.add(&orders(), [order(1)]).await;
         table.commit(std::slice::from_ref(&after)).await;
-        let queue = queue(store, &table.lake).await;
+        let queue = table.queue().await;
         // With and without the entry that has their schema.
         for start in [StartAt::Earliest, StartAt::Version(1)] {
             let batch =
@@ -239,7 +214,7 @@ async fn a_subscription_that_resumes_before_a_new_schema_gets_the_rows_of_each()
     let store = &TestStore::embedded().await;
     let mut table = Foreign::new(store, plain(&orders())).await;
     table.add(&orders(), [order(0), order(1)]).await;
-    let queue = queue(store, &table.lake).await;
+    let queue = table.queue().await;
     let mut subscription = queue.subscription("s").open().await.unwrap();
     next(&mut subscription).await.ack();
     subscription.close().await.unwrap();
@@ -262,7 +237,7 @@ async fn a_subscription_that_resumes_before_a_new_schema_gets_the_rows_of_each()
 async fn what_cannot_be_delivered_is_named_and_not_skipped() {
     let store = &TestStore::embedded().await;
     let mut table = Foreign::new(store, plain(&orders())).await;
-    let queue = queue(store, &table.lake).await;
+    let queue = table.queue().await;
     let mut subscription = queue.subscription("s").open().await.unwrap();
     table
         .add(
@@ -277,12 +252,7 @@ async fn what_cannot_be_delivered_is_named_and_not_skipped() {
     );
 
     let mut table = Foreign::new(store, plain(&orders())).await;
-    let mut consumer = super::queue(store, &table.lake)
-        .await
-        .consumer()
-        .open()
-        .await
-        .unwrap();
+    let mut consumer = table.queue().await.consumer().open().await.unwrap();
     table
         .commit(&[plain(&fields(&[("extra", json!("variant"))]))])
         .await;
@@ -301,7 +271,7 @@ async fn each_type_of_subscription_delivers_counts_and_resumes() {
     for first in [0, 10, 20] {
         table.add(&orders(), (first..first + 10).map(order)).await;
     }
-    let queue = queue(store, &table.lake).await;
+    let queue = table.queue().await;
     for kind in [Exclusive, Failover, Shared, KeyShared] {
         let name = kind.to_string();
         let mut by_key = BTreeMap::<_, Vec<_>>::new();
@@ -353,8 +323,7 @@ async fn each_type_of_subscription_delivers_counts_and_resumes() {
 #[s3mq_testkit::test]
 async fn a_key_that_would_divide_the_rows_otherwise_is_refused() {
     let store = &TestStore::embedded().await;
-    let lake = Foreign::new(store, plain(&orders())).await.lake;
-    let queue = queue(store, &lake).await;
+    let queue = Foreign::new(store, plain(&orders())).await.queue().await;
     let builder = || {
         queue
             .subscription("s")
@@ -382,25 +351,14 @@ async fn a_key_that_would_divide_the_rows_otherwise_is_refused() {
         "{error}"
     );
 
-    // Released builds would save it without the key, if it had the `slots` that they need.
-    let objects = store.store.objects();
-    let listed: Vec<_> = objects
-        .list(Some(&prefix(&lake).into()))
-        .try_collect()
-        .await
-        .unwrap();
-    let cursor = listed
+    // Released builds would save the cursor without its key. They can't open a cursor that has no
+    // `slots`.
+    let keys = store.keys_below(&prefix(&queue).into()).await;
+    let cursor = keys
         .iter()
-        .find(|object| object.location.filename() == Some("cursor.json"))
+        .find(|key| key.filename() == Some("cursor.json"))
         .unwrap();
-    let cursor = objects
-        .get(&cursor.location)
-        .await
-        .unwrap()
-        .bytes()
-        .await
-        .unwrap();
-    let state = &serde_json::from_slice::<Value>(&cursor).unwrap()["state"];
+    let state = &store.get_json(cursor).await["state"];
     assert_eq!(
         (state["key"].as_str(), state.get("slots")),
         (Some("customer"), None)
@@ -412,7 +370,7 @@ async fn key_shared_refuses_a_table_that_names_another_key_than_before() {
     let store = &TestStore::embedded().await;
     let keyed_by = |column: &str| metadata(&orders(), &[], json!({ "s3mq.key": column }));
     let mut table = Foreign::new(store, keyed_by("customer")).await;
-    let queue = queue(store, &table.lake).await;
+    let queue = table.queue().await;
     let builder = || {
         queue
             .subscription("s")
@@ -431,7 +389,7 @@ async fn key_shared_refuses_a_table_that_names_another_key_than_before() {
 async fn a_standby_gets_the_key_that_the_subscription_got_meanwhile() {
     let store = &TestStore::embedded().await;
     let mut table = Foreign::new(store, plain(&orders())).await;
-    let queue = queue(store, &table.lake).await;
+    let queue = table.queue().await;
     let builder = || {
         queue
             .subscription("s")
@@ -464,7 +422,7 @@ async fn a_dead_letter_has_the_json_and_the_key_of_its_row() {
     let store = &TestStore::embedded().await;
     let mut table = Foreign::new(store, plain(&orders())).await;
     table.add(&orders(), (0..3).map(order)).await;
-    let queue = queue(store, &table.lake).await;
+    let queue = table.queue().await;
     let builder = queue
         .subscription("s")
         .key("customer")
@@ -515,7 +473,7 @@ async fn a_run_of_large_rows_is_buried_whole_and_in_order() {
         .collect();
     let mut table = Foreign::new(store, plain(&orders())).await;
     table.add(&orders(), &rows).await;
-    let queue = queue(store, &table.lake).await;
+    let queue = table.queue().await;
     let mut subscription = queue.subscription("s").open().await.unwrap();
     subscription
         .receive_batch(10)
@@ -548,10 +506,10 @@ async fn small_files_of_large_rows_come_in_parts() {
         ("part", json!("string")),
     ]);
     let mut rows = RowBuilder::new(&Schema::from_json(schema.to_string()).unwrap());
-    (0..600).for_each(|id| {
-        rows.push_json(json!({ "id": id, "texts": [large] }).to_string().as_bytes())
-            .unwrap()
-    });
+    for id in 0..600 {
+        let row = json!({ "id": id, "texts": [large] });
+        rows.push_json(row.to_string().as_bytes()).unwrap();
+    }
     let rows = rows.finish().project(&[0, 1]).unwrap();
     let ids: ArrayRef = Arc::new(Int64Array::from_iter_values(0..600));
     let without_sizes = WriterProperties::builder()
@@ -571,11 +529,9 @@ async fn small_files_of_large_rows_come_in_parts() {
         assert!(file.len() < LIMIT / 10);
         let mut table = Foreign::new(store, metadata(&schema, &["part"], json!({}))).await;
         table.add_file(file, json!({ "part": partition })).await;
-        let builder = queue(store, &table.lake)
-            .await
-            .consumer()
-            .max_inflight_bytes(LIMIT);
-        let (mut consumer, mut ids) = (builder.open().await.unwrap(), Vec::<i64>::new());
+        let builder = table.queue().await.consumer().max_inflight_bytes(LIMIT);
+        let mut consumer = builder.open().await.unwrap();
+        let mut ids = Vec::<i64>::new();
         while ids.len() < 600 {
             let rows = next_batch(&mut consumer).await.rows().unwrap();
             assert!(
@@ -585,6 +541,6 @@ async fn small_files_of_large_rows_come_in_parts() {
             );
             ids.extend(rows["id"].as_primitive::<Int64Type>().values());
         }
-        assert_eq!(ids, Vec::from_iter(0..600));
+        assert_eq!(ids, (0..600).collect::<Vec<_>>());
     }
 }

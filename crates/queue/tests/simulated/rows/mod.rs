@@ -3,15 +3,19 @@
 mod deletion_vectors;
 mod erasing;
 mod following;
-mod low_level;
 mod writing;
 
-use s3mq_queue::{Lake, MessageBatch, SubscriptionType};
+use s3mq_queue::{MessageBatch, Queue, SubscriptionType};
 use serde_json::{Value, json};
 
 use crate::common::TestStore;
 use crate::common::rows::*;
-use crate::common::streams::{DEADLINE, prefix};
+use crate::support::{DEADLINE, key_in, new_queue, prefix};
+
+/// Opens a queue without a table yet, as a program does.
+async fn open_new_queue(store: &TestStore, name: &str) -> Queue {
+    queue(store, &new_queue(store, name)).await
+}
 
 const TYPES: [SubscriptionType; 3] = [
     SubscriptionType::Exclusive,

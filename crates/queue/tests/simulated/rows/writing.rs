@@ -8,7 +8,7 @@ use s3mq_queue::rows::Value as Cell;
 use s3mq_queue::{ErrorKind, SubscriptionType};
 
 use super::*;
-use crate::common::streams::{lake, send};
+use crate::support::send;
 
 const NEVER: Duration = Duration::from_secs(3_600);
 
@@ -23,7 +23,7 @@ fn lines_and_keys(batch: &MessageBatch) -> Vec<(String, String)> {
 #[s3mq_testkit::test]
 async fn a_row_that_does_not_fit_harms_no_other() {
     let store = &TestStore::embedded().await;
-    let queue = queue(store, &lake(store, "refused")).await;
+    let queue = open_new_queue(store, "refused").await;
     let builder = queue
         .producer()
         .schema(schema(&orders()))
@@ -107,7 +107,7 @@ async fn a_row_that_does_not_fit_harms_no_other() {
 #[s3mq_testkit::test]
 async fn a_subscription_that_came_before_its_table_counts_by_key() {
     let store = &TestStore::embedded().await;
-    let queue = queue(store, &lake(store, "early")).await;
+    let queue = open_new_queue(store, "early").await;
     let mut subscription = queue
         .subscription("s")
         .subscription_type(SubscriptionType::KeyShared)
@@ -138,7 +138,7 @@ async fn a_subscription_that_came_before_its_table_counts_by_key() {
 async fn a_large_frame_is_sent_in_batches_of_the_usual_size() {
     const MAX_BYTES: usize = 16 << 10;
     let store = &TestStore::embedded().await;
-    let queue = queue(store, &lake(store, "frame")).await;
+    let queue = open_new_queue(store, "frame").await;
     let builder = queue
         .producer()
         .schema(schema(&orders()))
@@ -157,7 +157,8 @@ async fn a_large_frame_is_sent_in_batches_of_the_usual_size() {
         rest = rest.slice(count, rest.num_rows() - count);
     }
     producer.close().await.unwrap();
-    let (mut consumer, mut cents) = (queue.consumer().open().await.unwrap(), Vec::new());
+    let mut consumer = queue.consumer().open().await.unwrap();
+    let mut cents = Vec::new();
     while cents.len() < 2_000 {
         let batch = next_batch(&mut consumer).await;
         assert!(s3mq_queue::rows::bytes(&batch.rows().unwrap(), 0..batch.len()) <= MAX_BYTES);
@@ -167,13 +168,13 @@ async fn a_large_frame_is_sent_in_batches_of_the_usual_size() {
                 .unwrap()
         }));
     }
-    assert_eq!(cents, Vec::from_iter(0..2_000));
+    assert_eq!(cents, (0..2_000).collect::<Vec<_>>());
 }
 
 #[s3mq_testkit::test]
 async fn a_schema_or_key_that_the_table_does_not_have_is_refused() {
     let store = &TestStore::embedded().await;
-    let rows = queue(store, &lake(store, "contract")).await;
+    let rows = open_new_queue(store, "contract").await;
     let with = |columns: &[(&str, Value)]| rows.producer().schema(schema(&fields(columns)));
     let of_orders = || rows.producer().schema(schema(&orders()));
     for (builder, named) in [
@@ -198,7 +199,7 @@ async fn a_schema_or_key_that_the_table_does_not_have_is_refused() {
         .unwrap();
     assert_eq!(rows.schema().await.unwrap(), Some(schema(&orders())));
 
-    let of_bytes = lake(store, "bytes");
+    let of_bytes = open_new_queue(store, "bytes").await;
     send(&of_bytes, 0, 1).await;
     for (builder, named) in [
         (
@@ -208,13 +209,7 @@ async fn a_schema_or_key_that_the_table_does_not_have_is_refused() {
         (with(&[("note", json!("string"))]), "no column `note`"),
         (of_orders().key("cents"), "`customer`, not `cents`"),
         (rows.producer().keys(true), "key in a column"),
-        (
-            queue(store, &of_bytes)
-                .await
-                .producer()
-                .schema(schema(&orders())),
-            "bytes",
-        ),
+        (of_bytes.producer().schema(schema(&orders())), "bytes"),
     ] {
         let error = refusal(builder).await;
         assert!(error.contains(named), "{error}");
@@ -256,10 +251,7 @@ async fn what_cannot_be_written_is_named_at_open_and_while_writing() {
         ),
     ] {
         let mut table = Foreign::new(store, plain(&orders())).await;
-        let builder = queue(store, &table.lake)
-            .await
-            .producer()
-            .append_to_existing(true);
+        let builder = table.queue().await.producer().append_to_existing(true);
         let producer = builder.clone().open().await.unwrap();
         table.commit(change).await;
         producer.send("{}").await.unwrap();
@@ -278,47 +270,14 @@ async fn what_cannot_be_written_is_named_at_open_and_while_writing() {
     }
 }
 
-/// Released builds make the same checks as the low level.
-#[s3mq_testkit::test]
-async fn the_low_level_refuses_a_table_of_rows() {
-    let store = &TestStore::embedded().await;
-    let lake = lake(store, "low-level");
-    queue(store, &lake)
-        .await
-        .producer()
-        .schema(schema(&orders()))
-        .open()
-        .await
-        .unwrap()
-        .close()
-        .await
-        .unwrap();
-    let reading = s3mq_queue::Consumer::open(&lake, Default::default())
-        .await
-        .unwrap_err();
-    let writing = s3mq_queue::Producer::open(&lake, Default::default())
-        .await
-        .unwrap_err();
-    for error in [reading, writing] {
-        assert!(error.to_string().contains("no column `data`"), "{error}");
-    }
-}
-
 #[s3mq_testkit::test]
 async fn a_column_that_is_dropped_again_stops_only_a_producer_that_has_taken_it() {
     let store = &TestStore::embedded().await;
     let narrow = plain(&fields(&[("cents", json!("long"))]));
     for (row, is_taken) in [("{}".to_owned(), false), (order(1), true)] {
         let mut table = Foreign::new(store, narrow.clone()).await;
-        let builder = queue(store, &table.lake)
-            .await
-            .producer()
-            .append_to_existing(true);
-        let producer = builder
-            .commit_interval(std::time::Duration::from_secs(3_600))
-            .open()
-            .await
-            .unwrap();
+        let builder = table.queue().await.producer().append_to_existing(true);
+        let producer = builder.commit_interval(NEVER).open().await.unwrap();
         table.commit(&[plain(&orders())]).await;
         producer.send(row).await.unwrap();
         table.commit(std::slice::from_ref(&narrow)).await;

@@ -1,12 +1,14 @@
-//! One bad message stays one bad message.
+//! A bad message holds up no other message, and takes none with it to the dead letters.
 
-use s3mq_queue::{CloseReason, ErrorKind, Message, Queue, QueueSubscription, SubscriptionBuilder};
+use std::collections::BTreeMap;
+
+use s3mq_queue::{CloseReason, Message};
 
 use super::*;
 
 /// A queue with the numbers from 0 as its messages and keys, in files of 100.
 async fn numbers(store: &TestStore, files: u32) -> Queue {
-    let queue = Queue::of_checked(lake(store, "refusals"));
+    let queue = new_queue(store, "refusals");
     let producer = queue
         .producer()
         .commit_interval(DEADLINE)
@@ -27,7 +29,8 @@ fn number(data: &[u8]) -> u32 {
     str::from_utf8(data).unwrap().parse().unwrap()
 }
 
-fn billing(queue: &Queue) -> SubscriptionBuilder {
+/// Prepares a consumer of `billing` that gets refused messages again almost at once.
+fn retrying(queue: &Queue) -> SubscriptionBuilder {
     queue
         .subscription("billing")
         .lease(DEADLINE)
@@ -40,7 +43,7 @@ async fn refused_messages_do_not_hold_their_files() {
     for subscription_type in [SubscriptionType::Exclusive, SubscriptionType::KeyShared] {
         let queue = numbers(&store, 5).await;
         // Each file takes all of the limit.
-        let builder = billing(&queue)
+        let builder = retrying(&queue)
             .subscription_type(subscription_type)
             .max_inflight_bytes(1);
         let mut subscription = builder
@@ -48,14 +51,13 @@ async fn refused_messages_do_not_hold_their_files() {
             .open()
             .await
             .unwrap();
-        let (mut good, mut bad) = (0, BTreeMap::new());
+        let mut good = 0;
+        let mut bad = BTreeMap::new();
         let handle = async {
             while good < 500 {
                 let message = subscription.receive().await.unwrap();
-                let (number, seen) = (
-                    number(message.data()),
-                    (message.position(), message.commit_time()),
-                );
+                let number = number(message.data());
+                let seen = (message.position(), message.commit_time());
                 assert_eq!(message.key(), Some(&*number.to_string()));
                 if number % 100 == 7 && good < 495 {
                     assert_eq!(
@@ -86,8 +88,9 @@ async fn is_done(subscription: &QueueSubscription) -> bool {
     subscription.statistics().await.unwrap().backlog == 0
 }
 
-async fn buried(queue: &Queue) -> Vec<u32> {
-    let mut letters = billing(&queue.dead_letters().unwrap())
+/// The numbers of all dead letters, in ascending order.
+async fn dead_letters(queue: &Queue) -> Vec<u32> {
+    let mut letters = retrying(&queue.dead_letters().unwrap())
         .open()
         .await
         .unwrap();
@@ -111,7 +114,7 @@ async fn a_batch_that_fails_buries_only_its_bad_messages() {
     let store = TestStore::embedded().await;
     for (max_redeliveries, is_refused) in [(3, true), (1, false), (0, true)] {
         let queue = numbers(&store, 2).await;
-        let mut subscription = billing(&queue)
+        let mut subscription = retrying(&queue)
             .max_redeliveries(max_redeliveries)
             .open()
             .await
@@ -128,7 +131,11 @@ async fn a_batch_that_fails_buries_only_its_bad_messages() {
                 Err(_) => {}
             }
         }
-        assert_eq!(buried(&queue).await, BAD, "{max_redeliveries} redeliveries");
+        assert_eq!(
+            dead_letters(&queue).await,
+            BAD,
+            "{max_redeliveries} redeliveries"
+        );
     }
 }
 
@@ -148,7 +155,7 @@ async fn a_handler_that_gathers_messages_and_fails_buries_only_the_bad_ones() {
     let store = TestStore::embedded().await;
     for (max_redeliveries, ends_the_program) in [(1, true), (0, true), (1, false)] {
         let queue = numbers(&store, 2).await;
-        let open = || billing(&queue).max_redeliveries(max_redeliveries).open();
+        let open = || retrying(&queue).max_redeliveries(max_redeliveries).open();
         let mut subscription = open().await.unwrap();
         loop {
             let messages = gather(&mut subscription).await;
@@ -158,14 +165,16 @@ async fn a_handler_that_gathers_messages_and_fails_buries_only_the_bad_ones() {
                 .iter()
                 .all(|message| !BAD.contains(&number(message.data())))
             {
-                messages.iter().for_each(Message::ack);
+                for message in &messages {
+                    message.ack();
+                }
             } else if ends_the_program {
                 subscription.close_with(CloseReason::Failed).await.unwrap();
                 subscription = open().await.unwrap();
             }
         }
         assert_eq!(
-            buried(&queue).await,
+            dead_letters(&queue).await,
             BAD,
             "{max_redeliveries} redeliveries, {ends_the_program}"
         );
@@ -185,7 +194,7 @@ async fn only_a_failure_or_a_refusal_counts_as_an_attempt() {
     ] {
         let queue = numbers(&store, 1).await;
         let open = || {
-            billing(&queue)
+            retrying(&queue)
                 .max_redeliveries(5)
                 .nack_delay(DEADLINE)
                 .open()
@@ -213,7 +222,7 @@ async fn single_rows_of_a_batch_are_refused() {
     let store = TestStore::embedded().await;
     for subscription_type in [SubscriptionType::Exclusive, SubscriptionType::KeyShared] {
         let queue = numbers(&store, 1).await;
-        let builder = billing(&queue)
+        let builder = retrying(&queue)
             .subscription_type(subscription_type)
             .max_redeliveries(0);
         let mut subscription = builder.nack_delay(DEADLINE).open().await.unwrap();
@@ -226,12 +235,14 @@ async fn single_rows_of_a_batch_are_refused() {
         let rest = batch.split_off(60).unwrap();
         rest.nack_rows([39]).unwrap();
         batch.ack();
-        rest.into_iter().for_each(|message| message.ack());
+        for message in rest {
+            message.ack();
+        }
         // The refused messages are buried although their delay isn't over.
         subscription.close().await.unwrap();
         assert_eq!(queue.statistics("billing").await.unwrap().backlog, 0);
         assert_eq!(
-            buried(&queue).await,
+            dead_letters(&queue).await,
             [0, 7, 8, 61, 99],
             "{subscription_type}"
         );

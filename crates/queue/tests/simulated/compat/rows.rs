@@ -1,15 +1,18 @@
-//! The low level, when it is asked for rows.
+//! The frozen API takes a table of rows only when it is asked to.
 
 use s3mq_queue::{Batch, Consumer, Producer, Received, TransactionalProducer};
+use serde_json::json;
 
-use super::*;
+use crate::common::TestStore;
+use crate::common::rows::{fields, order, orders, queue, schema};
 use crate::common::streams::lake;
 
 #[s3mq_testkit::test]
 async fn a_producer_takes_only_rows_of_its_schema() {
     let store = &TestStore::embedded().await;
-    let (of_rows, of_bytes, columns) =
-        (lake(store, "rows"), lake(store, "bytes"), schema(&orders()));
+    let of_rows = lake(store, "rows");
+    let of_bytes = lake(store, "bytes");
+    let columns = schema(&orders());
     let open = |lake, key| Producer::open_with_schema(lake, Default::default(), &columns, key);
     let mut producer = open(&of_rows, Some("customer")).await.unwrap();
     let mut rows = Batch::with_schema(&columns);
@@ -61,4 +64,46 @@ async fn a_producer_takes_only_rows_of_its_schema() {
     let mut json = Vec::new();
     s3mq_queue::rows::write_json(&batch.part(0..1).record_batch().unwrap(), 0, &mut json);
     assert_eq!(json, order(1).as_bytes());
+}
+
+/// Released builds make the same checks as the low level.
+#[s3mq_testkit::test]
+async fn the_low_level_refuses_a_table_of_rows() {
+    let store = &TestStore::embedded().await;
+    let lake = lake(store, "low-level");
+    queue(store, &lake)
+        .await
+        .producer()
+        .schema(schema(&orders()))
+        .open()
+        .await
+        .unwrap()
+        .close()
+        .await
+        .unwrap();
+    let reading = Consumer::open(&lake, Default::default()).await.unwrap_err();
+    let writing = Producer::open(&lake, Default::default()).await.unwrap_err();
+    for error in [reading, writing] {
+        assert!(error.to_string().contains("no column `data`"), "{error}");
+    }
+}
+
+#[s3mq_testkit::test]
+async fn a_transactional_producer_appends_rows() {
+    let store = &TestStore::embedded().await;
+    let lake = lake(store, "rows");
+    let columns = schema(&orders());
+    let key = Some("customer");
+    let mut producer =
+        TransactionalProducer::open_with_schema(&lake, Default::default(), &columns, key)
+            .await
+            .unwrap();
+    let mut rows = Batch::with_schema(&columns);
+    rows.try_push(order(1).as_bytes()).unwrap();
+    assert_eq!(producer.append(rows, &[]).await.unwrap(), 1);
+
+    let mut consumer = queue(store, &lake).await.consumer().open().await.unwrap();
+    let message = consumer.receive().await.unwrap();
+    assert_eq!(message.data(), order(1).as_bytes());
+    assert_eq!(message.key(), Some("c1"));
 }

@@ -2,14 +2,13 @@
 
 use std::time::Duration;
 
-use crate::common::{TestStore, fresh_path};
 use futures::future::join_all;
 use object_store::path::Path;
-use object_store::{ObjectStoreExt, PutPayload};
 use s3mq_clock::boottime_ns;
-use s3mq_queue::storage::{Config, Store};
 use s3mq_queue::{Lease, LeaseError};
-use s3mq_server::{Faults, Server};
+
+use crate::common::objects::put;
+use crate::common::{TestStore, fresh_path};
 
 on_every_store!(
     simulated:
@@ -21,9 +20,9 @@ on_every_store!(
     what_is_no_lease_is_left_alone,
 );
 
-/// The durations of a lease that ends within a test, and of a lease that is renewed in time on
-/// MinIO too.
+/// The duration of a lease that ends within a test.
 const SHORT: Duration = Duration::from_millis(900);
+/// The duration of a lease that is renewed in time on MinIO too.
 const LONG: Duration = Duration::from_secs(6);
 
 fn key() -> Path {
@@ -114,80 +113,40 @@ async fn whoever_lost_it_is_told(store: &TestStore) {
     let other = format!(
         r#"{{"generation":2,"holder":"the second","id":"{id}","renewal":0,"durationMs":60000}}"#
     );
-    store
-        .store
-        .objects()
-        .put(&key, PutPayload::from(other.clone()))
-        .await
-        .unwrap();
+    put(store, &key, &other).await;
     assert_eq!(lease.superseded().await, "the second");
     assert!(!lease.is_held());
     lease.release().await;
-    let left = store
-        .store
-        .objects()
-        .get(&key)
-        .await
-        .unwrap()
-        .bytes()
-        .await
-        .unwrap();
+    let left = store.get(&key).await;
     assert_eq!(left, other);
 }
 
 async fn what_is_no_lease_is_left_alone(store: &TestStore) {
     let key = key();
-    store
-        .store
-        .objects()
-        .put(&key, "somebody's".into())
-        .await
-        .unwrap();
+    put(store, &key, "somebody's").await;
     let refused = Lease::acquire(&store.store, key.clone(), "me", SHORT)
         .await
         .unwrap_err();
     assert!(matches!(refused, LeaseError::Foreign(_)), "{refused}");
-    assert_eq!(
-        store
-            .store
-            .objects()
-            .get(&key)
-            .await
-            .unwrap()
-            .bytes()
-            .await
-            .unwrap(),
-        "somebody's"
-    );
+    assert_eq!(store.get(&key).await, "somebody's");
 }
 
-async fn behind(rules: &str) -> (Server, Store) {
-    let faults = Some(Faults::parse(rules).unwrap());
-    let server = Server::start(s3mq_server::Config {
-        faults,
-        ..s3mq_server::Config::in_memory("s3mq")
-    });
-    let server = server.await.unwrap();
-    let keys = server.credentials();
-    let config = Config::of_server(
-        &server.endpoint(),
-        "s3mq",
-        &keys.access_key,
-        &keys.secret_key,
-    )
-    .unwrap();
-    (server, Store::connect(config).await.unwrap())
+/// Starts a store that answers every PUT after the first with this status.
+async fn failing_after_one_put(status: u16) -> TestStore {
+    let later: Vec<_> = (2..500).collect();
+    let rule =
+        format!("[[rule]]\nmethod = 'PUT'\nnth = {later:?}\naction = 'status'\nstatus = {status}");
+    TestStore::injecting(&rule).await
 }
 
 /// A holder that can't renew its lease stops believing in it by itself.
 #[s3mq_testkit::test]
 async fn a_lease_that_can_not_be_renewed_ends_for_its_holder() {
-    let later: Vec<_> = (2..500).collect();
-    let rule =
-        format!("[[rule]]\nmethod = 'PUT'\nnth = {later:?}\naction = 'status'\nstatus = 503");
-    let (_server, store) = behind(&rule).await;
+    let store = failing_after_one_put(503).await;
     let began_ns = boottime_ns();
-    let lease = Lease::acquire(&store, key(), "me", SHORT).await.unwrap();
+    let lease = Lease::acquire(&store.store, key(), "me", SHORT)
+        .await
+        .unwrap();
     while lease.is_held() {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
@@ -200,17 +159,14 @@ async fn a_lease_that_can_not_be_renewed_ends_for_its_holder() {
 /// Ceph's gateway of some versions refuses each If-Match.
 #[s3mq_testkit::test]
 async fn a_store_that_refuses_each_condition_is_named() {
-    let later: Vec<_> = (2..500).collect();
-    let rule =
-        format!("[[rule]]\nmethod = 'PUT'\nnth = {later:?}\naction = 'status'\nstatus = 412");
-    let (_server, store) = behind(&rule).await;
+    let store = failing_after_one_put(412).await;
     let key = key();
     drop(
-        Lease::acquire(&store, key.clone(), "me", SHORT)
+        Lease::acquire(&store.store, key.clone(), "me", SHORT)
             .await
             .unwrap(),
     );
-    let refused = Lease::acquire(&store, key, "another", SHORT)
+    let refused = Lease::acquire(&store.store, key, "another", SHORT)
         .await
         .unwrap_err();
     assert!(matches!(refused, LeaseError::NoConditions(_)), "{refused}");

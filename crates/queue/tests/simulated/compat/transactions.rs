@@ -1,11 +1,17 @@
 //! Appends that carry the numbers of an application, tested on every store.
 
-use crate::common::TestStore;
-use crate::common::streams::*;
+use std::time::Duration;
+
 use s3mq_queue::{
     Batch, Consumer, Lake, Notice, ProducerOptions, QueueError, Received, Transaction,
     TransactionalProducer,
 };
+
+use super::lake_of;
+use crate::common::TestStore;
+use crate::common::streams::*;
+use crate::faults::Faulty;
+use crate::support::utf8;
 
 on_every_store!(
     simulated:
@@ -22,9 +28,10 @@ async fn open(lake: &Lake) -> TransactionalProducer {
 }
 
 fn batch(messages: &[&str]) -> Batch {
-    Batch::from_iter(messages)
+    messages.iter().collect()
 }
 
+/// The transaction that moves an application's number from `expected` to `next`.
 fn set(app_id: &str, expected: Option<i64>, next: i64) -> [Transaction<'_>; 1] {
     [Transaction {
         app_id,
@@ -40,17 +47,13 @@ async fn messages(lake: &Lake) -> Vec<String> {
     let mut messages = Vec::new();
     while let Some(received) = consumer.next_or_nothing().await.unwrap() {
         if let Received::Batch(batch) = received {
-            messages.extend(
-                batch
-                    .messages()
-                    .map(|message| String::from_utf8(message.to_vec()).unwrap()),
-            );
+            messages.extend(batch.messages().map(utf8));
         }
     }
     messages
 }
 
-fn is_refused(result: Result<u64, QueueError>, app_id: &str) {
+fn assert_conflict(result: Result<u64, QueueError>, app_id: &str) {
     match result {
         Err(QueueError::TxnConflict {
             app_id: refused, ..
@@ -91,7 +94,7 @@ async fn numbers_are_found_by_whoever_comes_after(store: &TestStore) {
         producer.last_txns(["b", "a"]).await.unwrap(),
         [Some(-7), Some(3)]
     );
-    is_refused(
+    assert_conflict(
         producer
             .append(batch(&["again"]), &set("a", Some(2), 3))
             .await,
@@ -106,21 +109,23 @@ async fn numbers_are_found_by_whoever_comes_after(store: &TestStore) {
 
 async fn of_two_with_one_application_the_second_is_refused(store: &TestStore) {
     let lake = lake(store, "two");
-    let (mut old, mut new) = (open(&lake).await, open(&lake).await);
+    let mut old = open(&lake).await;
+    let mut new = open(&lake).await;
     old.append(batch(&["1"]), &set("a", None, 1)).await.unwrap();
     // The new producer opened the table before the old producer's commit.
-    is_refused(new.append(batch(&["1"]), &set("a", None, 1)).await, "a");
+    assert_conflict(new.append(batch(&["1"]), &set("a", None, 1)).await, "a");
     assert_eq!(new.last_txns(["a"]).await.unwrap(), [Some(1)]);
     new.append(batch(&["2"]), &set("a", Some(1), 2))
         .await
         .unwrap();
-    is_refused(old.append(batch(&["2"]), &set("a", Some(1), 2)).await, "a");
+    assert_conflict(old.append(batch(&["2"]), &set("a", Some(1), 2)).await, "a");
     assert_eq!(messages(&lake).await, ["1", "2"]);
 }
 
 async fn applications_dont_get_in_each_others_way(store: &TestStore) {
     let lake = lake(store, "apart");
-    let (mut first, mut second) = (open(&lake).await, open(&lake).await);
+    let mut first = open(&lake).await;
+    let mut second = open(&lake).await;
     assert_eq!(first.last_txns(["b"]).await.unwrap(), [None]);
     for number in 0..5 {
         let expected = (number > 0).then_some(number - 1);
@@ -178,4 +183,48 @@ async fn numbers_outlive_the_log_that_set_them(store: &TestStore) {
             .unwrap(),
         [Some(9), Some(5)]
     );
+}
+
+#[s3mq_testkit::test]
+async fn transactions_whose_answers_are_lost_are_committed_once() {
+    let rules = r#"
+        [[rule]]
+        method = "PUT"
+        key = "*_delta_log/*.json"
+        probability = 0.3
+        action = "apply-then-reset"
+
+        [[rule]]
+        method = "PUT"
+        key = "*_delta_log/*.json"
+        probability = 0.2
+        action = "status"
+        status = 409
+    "#;
+    let faulty = Faulty::new(rules, Duration::from_secs(20)).await;
+    let mut producer = open(&lake_of(&faulty.queue)).await;
+    for number in 0..40 {
+        let transaction = Transaction {
+            app_id: "a",
+            expected: (number > 0).then_some(number - 1),
+            next: number,
+        };
+        producer
+            .append(Batch::from_iter([number.to_string()]), &[transaction])
+            .await
+            .unwrap();
+    }
+    faulty.assert_all_fired();
+    let set: Vec<_> = faulty
+        .log()
+        .await
+        .iter()
+        .filter(|action| action["txn"]["appId"] == "a")
+        .cloned()
+        .collect();
+    let numbers: Vec<_> = set
+        .iter()
+        .filter_map(|action| action["txn"]["version"].as_i64())
+        .collect();
+    assert_eq!(numbers, (0..40).collect::<Vec<_>>());
 }

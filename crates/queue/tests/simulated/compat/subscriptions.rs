@@ -1,0 +1,296 @@
+//! `Subscription`, its dispatcher, and the functions that administer subscriptions.
+
+use std::time::Duration;
+
+use s3mq_queue::{
+    Delivery, Lake, LeaseError, Messages, Position, Queue, QueueError, Start, Subscription,
+    SubscriptionError, SubscriptionMonitor, SubscriptionOptions, SubscriptionType,
+    delete_subscription, list_subscriptions, seek_subscription, subscription_stats,
+};
+use tokio::time::timeout;
+
+use super::checkpoint;
+use crate::common::TestStore;
+use crate::common::streams::{clean, lake, options, send, send_each};
+use crate::subscription::take_lease_away;
+use crate::support::{in_time, utf8};
+
+on_every_store!(
+    simulated:
+    what_is_acknowledged_does_not_come_again,
+    too_many_gaps_stop_new_messages,
+);
+
+/// Options with a short lease and short delays.
+fn quick() -> SubscriptionOptions {
+    SubscriptionOptions {
+        consumer: options(),
+        lease: Duration::from_millis(900),
+        ack_interval: Duration::from_millis(20),
+        nack_delay: Duration::from_millis(30),
+        ..SubscriptionOptions::default()
+    }
+}
+
+async fn open(
+    lake: &Lake,
+    options: SubscriptionOptions,
+) -> Result<Subscription, SubscriptionError> {
+    Subscription::open(lake, "billing".parse().unwrap(), options).await
+}
+
+/// Receives at most `max` messages, and passes over the ends of streams.
+async fn next(subscription: &mut Subscription, max: usize) -> Messages {
+    loop {
+        match in_time(subscription.receive(max)).await.unwrap() {
+            Delivery::Messages(messages) => return messages,
+            Delivery::End(_) => {}
+            lost => panic!("{lost:?}"),
+        }
+    }
+}
+
+fn texts(messages: &Messages) -> Vec<String> {
+    messages.iter().map(utf8).collect()
+}
+
+async fn what_is_acknowledged_does_not_come_again(store: &TestStore) {
+    let lake = lake(store, "subscription");
+    send(&lake, 1, 3).await;
+    let mut first = open(&lake, quick()).await.unwrap();
+    let messages = next(&mut first, 4).await;
+    assert_eq!(texts(&messages), ["0.0", "0.1", "0.2", "0.3"]);
+    assert_eq!(first.ack(&messages), 4);
+    assert_eq!(first.ack(&messages), 0);
+    // These messages are delivered, and never acknowledged.
+    assert_eq!(next(&mut first, 100).await.len(), 6);
+    first.close().await.unwrap();
+
+    let mut second = open(&lake, quick()).await.unwrap();
+    let messages = next(&mut second, 100).await;
+    assert_eq!(
+        (
+            texts(&messages)[0].as_str(),
+            messages.len(),
+            messages.redeliveries
+        ),
+        ("0.4", 6, 1)
+    );
+    let messages = next(&mut second, 100).await;
+    assert_eq!((texts(&messages)[0].as_str(), messages.len()), ("1.0", 10));
+    assert_eq!(second.ack_cumulative(&messages).unwrap(), 16);
+    second.close().await.unwrap();
+    let mut third = open(&lake, quick()).await.unwrap();
+    assert_eq!(texts(&next(&mut third, 1).await), ["2.0"]);
+
+    // Another subscription knows nothing of these acknowledgements.
+    let other = "audit".parse().unwrap();
+    let mut other = Subscription::open(&lake, other, quick()).await.unwrap();
+    assert_eq!(texts(&next(&mut other, 1).await), ["0.0"]);
+}
+
+async fn too_many_gaps_stop_new_messages(store: &TestStore) {
+    let lake = lake(store, "gaps");
+    send(&lake, 1, 1).await;
+    let mut subscription = open(
+        &lake,
+        SubscriptionOptions {
+            max_ack_holes: 1,
+            ..quick()
+        },
+    )
+    .await
+    .unwrap();
+    let mut left = Vec::new();
+    for _ in 0..2 {
+        left.push(next(&mut subscription, 1).await);
+        let message = next(&mut subscription, 1).await;
+        subscription.ack(&message);
+    }
+    let more = timeout(Duration::from_millis(100), subscription.receive(1)).await;
+    assert!(more.is_err(), "{more:?}");
+    subscription.ack(&left[0]);
+    assert_eq!(texts(&next(&mut subscription, 1).await), ["0.4"]);
+}
+
+#[s3mq_testkit::test]
+async fn a_subscription_is_counted_moved_and_deleted() {
+    let store = &TestStore::embedded().await;
+    let lake = lake(store, "administered");
+    let name = "billing".parse().unwrap();
+    let missing = subscription_stats(&lake, &name).await;
+    assert!(matches!(missing, Err(SubscriptionError::Missing { .. })));
+
+    send_each(&lake, 3).await;
+    let mut subscription = open(&lake, quick()).await.unwrap();
+    next(&mut subscription, 10).await;
+    let second = next(&mut subscription, 10).await;
+    subscription.ack_cumulative(&second).unwrap();
+    subscription.handle().flush().await.unwrap();
+    let saved = subscription.acknowledged_until().await.unwrap();
+    assert_eq!(saved, subscription.mark_delete_position());
+    let mut monitor = SubscriptionMonitor::new(&lake, name.clone());
+    assert_eq!(monitor.stats().await.unwrap().backlog, 10);
+    subscription.close().await.unwrap();
+
+    let start = seek_subscription(&lake, &name, Start::Earliest).await;
+    assert_eq!(start.unwrap(), Position::default());
+    assert_eq!(subscription_stats(&lake, &name).await.unwrap().backlog, 30);
+    assert_eq!(
+        list_subscriptions(&lake).await.unwrap(),
+        std::slice::from_ref(&name)
+    );
+    delete_subscription(&lake, &name).await.unwrap();
+    assert_eq!(list_subscriptions(&lake).await.unwrap(), []);
+}
+
+#[s3mq_testkit::test]
+async fn a_dispatcher_delivers_until_the_subscription_is_drained() {
+    let store = &TestStore::embedded().await;
+    let lake = lake(store, "dispatched");
+    send(&lake, 1, 1).await;
+    let shared = SubscriptionOptions {
+        subscription_type: SubscriptionType::Shared,
+        ..quick()
+    };
+    let [puts_of_one, ..] = shared.requests_a_second(1);
+    let [puts_of_four, ..] = shared.requests_a_second(4);
+    assert!(puts_of_four > puts_of_one);
+
+    let subscription = open(&lake, shared.clone()).await.unwrap();
+    let (dispatcher, mut receivers) = subscription.dispatch(1, 100);
+    let receiver = &mut receivers[0];
+    assert_eq!(receiver.permits(), 100);
+    let Delivery::Messages(messages) = in_time(receiver.receive(10)).await.unwrap() else {
+        panic!("no messages")
+    };
+    let refused = receiver.ack_cumulative(&messages);
+    assert!(matches!(
+        refused,
+        Err(SubscriptionError::NotCumulative { .. })
+    ));
+    assert!(!receiver.is_drained().await.unwrap());
+    assert_eq!(receiver.ack(&messages), 10);
+    in_time(async {
+        while !receiver.is_drained().await.unwrap() {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    })
+    .await;
+
+    assert_eq!(receiver.ended_streams(), 1);
+    dispatcher.end().await.unwrap().finish().await.unwrap();
+    assert_eq!(open(&lake, shared).await.unwrap().ended_streams(), 0);
+}
+
+#[s3mq_testkit::test]
+async fn conflicts_between_consumers_have_their_variants() {
+    let store = &TestStore::embedded().await;
+    let lake = lake(store, "conflicts");
+    send(&lake, 1, 1).await;
+    let mut first = open(&lake, quick()).await.unwrap();
+    let held = open(&lake, quick()).await;
+    assert!(matches!(held, Err(SubscriptionError::Held { .. })));
+
+    let messages = next(&mut first, 5).await;
+    take_lease_away(store, &Queue::of_checked(lake.clone())).await;
+    first.ack(&messages);
+    let superseded = first.flush().await;
+    assert!(matches!(
+        superseded,
+        Err(SubscriptionError::Lease(LeaseError::Superseded { .. }))
+    ));
+
+    let failover = SubscriptionOptions {
+        subscription_type: SubscriptionType::Failover,
+        ..quick()
+    };
+    let refused = open(&lake, failover).await;
+    assert!(matches!(refused, Err(SubscriptionError::OtherType { .. })));
+}
+
+#[s3mq_testkit::test]
+async fn versions_that_are_gone_are_a_delivery_and_are_counted() {
+    let store = &TestStore::embedded().await;
+    let lake = lake(store, "gone");
+    send_each(&lake, 6).await;
+    let mut from_version_2 = quick();
+    from_version_2.consumer.start = Start::Version(2);
+    let subscription = open(&lake, from_version_2.clone()).await.unwrap();
+    subscription.close().await.unwrap();
+    checkpoint(&lake, 4).await;
+    clean(store, &lake, 0..4).await;
+
+    let mut subscription = open(&lake, quick()).await.unwrap();
+    let gone = in_time(subscription.receive(10)).await.unwrap();
+    assert!(
+        matches!(&gone, Delivery::Removed(versions) if *versions == (2..=3)),
+        "{gone:?}"
+    );
+    assert_eq!(texts(&next(&mut subscription, 1).await), ["3.0"]);
+    assert_eq!(subscription.activity().removed_versions, 2);
+
+    let refused = Subscription::open(&lake, "late".parse().unwrap(), from_version_2).await;
+    assert!(matches!(
+        refused,
+        Err(SubscriptionError::Queue(QueueError::CleanedAway { .. }))
+    ));
+}
+
+/// Only this API shows that no end of a stream comes during the wait either.
+#[s3mq_testkit::test]
+async fn what_is_not_acknowledged_in_time_comes_again() {
+    let store = &TestStore::embedded().await;
+    let lake = lake(store, "in-time");
+    send(&lake, 1, 1).await;
+    let options = SubscriptionOptions {
+        ack_timeout: Some(Duration::from_millis(700)),
+        ..quick()
+    };
+    let mut subscription = open(&lake, options).await.unwrap();
+    let slow = next(&mut subscription, 2).await;
+    let quick = next(&mut subscription, 8).await;
+    subscription.ack(&quick);
+    let again = next(&mut subscription, 100).await;
+    assert_eq!((texts(&again), again.redeliveries), (texts(&slow), 1));
+    subscription.ack(&slow);
+    let more = timeout(Duration::from_millis(900), subscription.receive(1)).await;
+    assert!(more.is_err(), "{more:?}");
+}
+
+/// Only this API shows that no end of a stream comes during the wait either.
+#[s3mq_testkit::test]
+async fn a_last_attempt_has_nothing_beside_it() {
+    let store = &TestStore::embedded().await;
+    let lake = lake(store, "last-attempt");
+    send(&lake, 1, 1).await;
+    let options = || SubscriptionOptions {
+        max_redeliveries: Some(2),
+        ..quick()
+    };
+    let mut crashes = open(&lake, options()).await.unwrap();
+    next(&mut crashes, 9).await;
+    let last = next(&mut crashes, 1).await;
+    crashes.nack(last);
+    assert_eq!(next(&mut crashes, 1).await.redeliveries, 1);
+    crashes.flush().await.unwrap();
+    drop(crashes);
+    let mut subscription = open(
+        &lake,
+        SubscriptionOptions {
+            lease: Duration::from_secs(4),
+            ..options()
+        },
+    )
+    .await
+    .unwrap();
+    let others = next(&mut subscription, 9).await;
+    assert_eq!(others.len(), 9);
+    assert!(
+        timeout(Duration::from_millis(300), subscription.receive(1))
+            .await
+            .is_err()
+    );
+    subscription.ack(&others);
+    assert_eq!(texts(&next(&mut subscription, 1).await), ["0.9"]);
+}
