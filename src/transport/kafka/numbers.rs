@@ -40,8 +40,9 @@ pub(super) fn normalize(key: &str, value: &str) -> Result<String, Misread> {
         return Ok(value.to_owned());
     }
     let read = read_by_librdkafka(key, value);
-    // Some numbers have a name, as in `acks=all`.
-    if value.starts_with(char::is_alphabetic) && read.is_some_and(f64::is_finite) {
+    // Some numbers have a name, as in `acks=all`. librdkafka itself refuses any other word,
+    // except for `nan`.
+    if value.starts_with(char::is_alphabetic) && !read.is_some_and(f64::is_nan) {
         return Ok(value.to_owned());
     }
 
@@ -173,6 +174,7 @@ mod tests {
             ("retries", "03", "3"),
             ("acks", "-1", "-1"),
             ("acks", "all", "all"),
+            ("acks", "al", "al"),
             ("client.id", "1_000", "1_000"),
             ("sasl.password", "010", "010"),
             ("check.crcs", "1", "1"),
