@@ -1,5 +1,6 @@
 //! A store that refuses the credentials or lacks the bucket: each command says so in one line.
 
+use crate::support::gateway::{Gateway, answer, refusal};
 use crate::support::harness::{DEADLINE, S3mq};
 use crate::support::stalls::each_command_fails;
 use crate::support::store::{SECRET_KEY, Store};
@@ -60,4 +61,31 @@ fn permanent_errors_are_said_without_a_preflight() {
         }
     }
     snapshot!(errors);
+}
+
+#[test]
+fn a_long_answer_is_cut_to_a_few_lines() {
+    let store = Store::start();
+    let long = "très long ".repeat(2000);
+    let location = format!("Location: /login?{}\r\n", "x".repeat(5000));
+    for response in [
+        refusal("403 Forbidden", "AccessDenied", &long),
+        refusal("400 Bad Request", &long, "no"),
+        answer(
+            "400 Bad Request",
+            "",
+            &format!("<html>\x1b[2J{long}</html>"),
+        ),
+        answer("302 Found", &location, ""),
+    ] {
+        let gateway = Gateway::alone(move |_| response.clone());
+        for command in ["check", "consumer --lake-path queue --no-preflight"] {
+            let command = store.s3mq(command);
+            let failed = command.env("MINIO_S3_ENDPOINT", &gateway.endpoint()).run();
+            failed.exits(1);
+            let mut lines = failed.stderr.lines().chain(failed.stdout.lines());
+            failed.check(lines.all(|line| line.len() < 1200), "a line is long");
+            failed.check(!failed.stderr.contains('\x1b'), "an escape got through");
+        }
+    }
 }

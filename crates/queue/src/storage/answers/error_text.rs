@@ -35,6 +35,24 @@ pub(in crate::storage) fn compact(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
+/// Like [`compact`], for one part of a store's answer, such as its message. The limit leaves room
+/// for an `AccessDenied` of S3, which names a role, an action, a resource and a policy.
+pub(super) fn excerpt(text: &str) -> String {
+    const MAX_BYTES: usize = 500;
+    without_middle(compact(text), MAX_BYTES)
+}
+
+/// Replaces the middle of a long text with `…`, and keeps at most `max_bytes` of the text. Both
+/// ends are kept, because an error begins with what failed, and ends with the cause or the advice.
+pub(super) fn without_middle(text: String, max_bytes: usize) -> String {
+    if text.len() <= max_bytes {
+        return text;
+    }
+    let head_end = text.floor_char_boundary(max_bytes / 2);
+    let tail_start = text.ceil_char_boundary(text.len() - max_bytes / 2);
+    format!("{} … {}", &text[..head_end], &text[tail_start..])
+}
+
 /// Cuts the text off where a backtrace begins, which is at the line of its frame 0.
 fn without_backtrace(text: &str) -> &str {
     let mut end = 0;

@@ -9,7 +9,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use s3mq_clock::wall_us;
 
-use super::error_text::compact;
+use super::error_text::{compact, excerpt, without_middle};
 use super::mismatch::Mismatch;
 use super::xml::ErrorBody;
 
@@ -158,9 +158,9 @@ impl Outcome {
     fn from_error(status: u16, error: ErrorBody) -> Self {
         Self {
             status: Some(status),
-            code: error.code.as_deref().map(compact),
-            message: error.message.as_deref().map(compact),
-            region: error.region.as_deref().map(compact),
+            code: error.code.as_deref().map(excerpt),
+            message: error.message.as_deref().map(excerpt),
+            region: error.region.as_deref().map(excerpt),
             ..Self::default()
         }
     }
@@ -202,11 +202,11 @@ impl Outcome {
     ) -> Self {
         let body = String::from_utf8_lossy(body);
         let error = Self::from_error(status, ErrorBody::of(&body));
-        let region = header("x-amz-bucket-region").map(compact).or(error.region);
+        let region = header("x-amz-bucket-region").map(excerpt).or(error.region);
         Self {
             region: region.filter(|region| !region.is_empty()),
             mismatch: Mismatch::of_answer(status, &body),
-            location: header("location").map(str::to_owned),
+            location: header("location").map(excerpt),
             clock_offset_seconds: header("date").and_then(clock_offset_seconds),
             ..error
         }
@@ -330,7 +330,15 @@ fn advice_on_refusal(method: &str, answer: &Outcome, authorization: Authorizatio
 
 /// An error and its causes on one line. Each cause is named once, backtraces are left out
 /// (delta-rs's kernel adds one), and an S3 error body is reduced to its code and message.
+///
+/// The middle of a very long text is left out, because a store may answer with a whole web page.
 pub fn one_line(error: &(dyn Error + 'static)) -> String {
+    const MAX_BYTES: usize = 800;
+    without_middle(with_causes(error), MAX_BYTES)
+}
+
+/// The text of [`one_line`], at its full length.
+fn with_causes(error: &(dyn Error + 'static)) -> String {
     // The words that `object_store` puts around a failed request add nothing.
     if error.is::<object_store::Error>()
         && let Some(failed) = RequestFailed::among_causes(error)
