@@ -2,7 +2,7 @@
 //! its row, so owners exclude columns such as e-mail addresses. The rules are Spark's. A setting
 //! that can't be understood chooses no column.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use s3mq_rows::{Declared, Stats};
 use serde_json::value::{RawValue, to_raw_value};
@@ -24,9 +24,10 @@ impl StatsColumns {
     pub(crate) fn new(schema: &str, properties: &HashMap<String, String>) -> Self {
         let schema = Declared::parse(schema).unwrap_or_default();
         if let Some(names) = properties.get(NAMES) {
-            let named = parse_paths(&names.to_lowercase());
+            let named: HashSet<_> = parse_paths(&names.to_lowercase()).into_iter().collect();
+            // Naming a struct chooses all fields within it.
             return Self::choose(&schema, &[], &mut |path| {
-                named.iter().any(|named| path.starts_with(named))
+                (1..=path.len()).any(|depth| named.contains(&path[..depth]))
             });
         }
         let count = match properties.get(COUNT).map(|count| count.trim()) {

@@ -4,7 +4,7 @@
 //! their values would arrive as nulls. With a wider type, `key_shared` would assign their keys to
 //! other slots.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use s3mq_rows::{ColumnMapping, Declared};
@@ -154,12 +154,17 @@ impl StoredSchema {
 
     /// Whether the versions share a column, and each shared column has kept its type.
     fn keeps_shared_types(&self, earlier: &Self) -> bool {
+        let mut types = HashMap::new();
+        for column in &self.columns {
+            types.insert(&column.physical_name, &column.primitive_type);
+        }
+
         let mut shares_a_column = false;
         for column in &earlier.columns {
-            let Some(index) = self.find(&column.physical_name) else {
+            let Some(&own_type) = types.get(&column.physical_name) else {
                 continue;
             };
-            if self.columns[index].primitive_type != column.primitive_type {
+            if *own_type != column.primitive_type {
                 return false;
             }
             shares_a_column = true;
