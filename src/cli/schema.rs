@@ -34,4 +34,14 @@ impl SchemaArgs {
         let table = given_file::read("--schema", path, |json| RowTable::new(json, key_column))?;
         Ok(Some(table))
     }
+
+    /// Checks that a bench can pass the `table` from this file to its child processes.
+    pub(super) fn check_size_for_child(&self, table: &RowTable) -> Result<(), Failure> {
+        if let Some(path) = &self.schema
+            && let Err(error) = table.check_size_for_child()
+        {
+            return Err(given_file::cannot_use("--schema", path, &error));
+        }
+        Ok(())
+    }
 }

@@ -18,6 +18,7 @@ const MINIMUM_COST: &str =
     "The minimum cost is what the data files and one commit per interval would cost alone.";
 const EXTRA_DAY: &str = "Data files are stored a day longer than the retention, so that \
                          readers of older versions can finish.";
+const NEEDS_WORKERS: &str = "The bench has too many processes for one host, so it needs --workers.";
 
 impl fmt::Display for Plan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -48,7 +49,11 @@ impl fmt::Display for Plan {
         if let Some(highest_rate) = self.rates.last() {
             write_wrapped(f, &self.replay_sentence(highest_rate))?;
         }
-        write_wrapped(f, &self.bench_sentence())
+        write_wrapped(f, &self.bench_sentence())?;
+        if self.lacks_workers {
+            write_wrapped(f, NEEDS_WORKERS)?;
+        }
+        Ok(())
     }
 }
 

@@ -231,3 +231,18 @@ fn a_flag_overrides_the_variable_of_an_option_that_it_conflicts_with() {
         assert_eq!(json_lines(plan.exits(0)).len(), rates);
     }
 }
+
+#[test]
+fn a_plan_takes_more_processes_than_one_host_runs() {
+    for command in [
+        "plan --producers 100",
+        "plan --consumers 100",
+        "plan --tables 50 --producers 50",
+        "plan --subscription a --subscription b --subscription-type shared --consumers 50",
+        "bench --dry-run --producers 100",
+    ] {
+        let plan = s3mq(&format!("{command} --rate 10k")).run();
+        plan.exits(0)
+            .check(plan.stdout.contains("needs --workers"), command);
+    }
+}

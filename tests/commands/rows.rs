@@ -116,7 +116,6 @@ fn what_cannot_be_sent_as_rows_is_refused_before_anything_starts() {
         texts.push(refused(command, "id long", ORDERS));
         texts.push(refused(command, &with("Data"), ORDERS));
         texts.push(refused(command, &with("DUE_US"), ORDERS));
-        texts.push(refused(command, &many, ORDERS));
         texts.push(refused(
             &format!("{command} --keys 3"),
             &with("key"),
@@ -138,6 +137,7 @@ fn what_cannot_be_sent_as_rows_is_refused_before_anything_starts() {
             s3mq(command).args(["--schema=a", "--payload-file=b", "--data-encoding=prefix"]);
         texts.push(encoded.run().refusal());
     }
+    texts.push(refused(BENCH, &many, ORDERS));
     texts.push(refused(
         &format!("{BENCH} --preload-versions 3"),
         &plain,
@@ -152,6 +152,18 @@ fn what_cannot_be_sent_as_rows_is_refused_before_anything_starts() {
     // Commands with the same error become neighbours.
     texts.sort_by(|one, other| one.lines().nth(1).cmp(&other.lines().nth(1)));
     snapshot!(grouped(texts));
+}
+
+#[test]
+fn a_command_without_child_processes_takes_a_large_schema() {
+    let store = Store::start();
+    let large = wide(2_000, "long").to_string();
+    for command in [
+        "plan --rate 1",
+        "producer --lake-path t --rate max --messages 1",
+    ] {
+        with_files(store.s3mq(command), &large, "{\"c0\":1}\n").exits(0);
+    }
 }
 
 /// A struct of so many fields of one type, from `c0` on.

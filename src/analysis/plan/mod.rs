@@ -14,7 +14,7 @@ use super::cost_calculator::time::MONTH_SECONDS;
 use super::estimates::spare_seconds;
 use super::workload::Workload;
 use super::{Assertion, Deployment, Saving, Stored, Traffic};
-use crate::model::config::{CommitInterval, OutputArgs};
+use crate::model::config::{CommitInterval, MAX_LOCAL_PROCESSES, OutputArgs};
 use crate::model::cost::bill::Bill;
 use crate::model::cost::{Load, Prices};
 use crate::model::result::RunInfo;
@@ -33,6 +33,8 @@ pub(crate) struct Plan {
     pub(crate) place: &'static str,
     /// Whether the messages stay in the store after the bench.
     pub(crate) keeps_data: bool,
+    /// Whether the bench has too many processes for one host, and no workers.
+    pub(crate) lacks_workers: bool,
     /// The cost of the PUTs that preload the tables of one rate with versions.
     pub(crate) preload_usd: f64,
     pub(crate) broker_usd: Option<f64>,
@@ -182,6 +184,7 @@ impl Plan {
         }
         rate_plans.reverse();
 
+        let fits_one_host = info.run.check_processes(MAX_LOCAL_PROCESSES).is_ok();
         // Each preloaded version takes one PUT for its data file, and one for its log entry.
         let preload_puts = 2 * info.run.preload_versions * u64::from(info.run.tables);
         Ok(Self {
@@ -192,6 +195,7 @@ impl Plan {
                 Place::EmbeddedStore => "the embedded store",
                 Place::Bucket => "the bucket",
             },
+            lacks_workers: !fits_one_host && info.workers.is_none(),
             keeps_data: output.keep_data,
             broker_usd: info.broker_usd_per_month,
             commit_seconds,

@@ -18,9 +18,7 @@ use crate::cli::{VERSION, given_file, stored_payload};
 use crate::compat::flags::{PollArgs, RunArgs};
 use crate::exit::Failure;
 use crate::input::{MAX_MESSAGE_BYTES, Rereadable};
-use crate::model::config::{
-    CompressibilityArgs, MAX_LOCAL_PROCESSES, MessageArgs, OutputArgs, PayloadFileArgs,
-};
+use crate::model::config::{CompressibilityArgs, MessageArgs, OutputArgs, PayloadFileArgs};
 use crate::model::cost::{PriceFile, StorePrices};
 use crate::model::fleet::FleetArgs;
 use crate::model::result::{Deadlines, PayloadFile, RunInfo, TransportKind};
@@ -82,7 +80,7 @@ pub(in crate::cli) struct SetupArgs {
     own_messages: PayloadFileArgs,
 
     #[command(flatten)]
-    schema: SchemaArgs,
+    pub(super) schema: SchemaArgs,
 
     #[command(flatten)]
     pub(super) poll: PollArgs,
@@ -150,13 +148,11 @@ impl SetupArgs {
 
     /// Validates the flags, reads the files that they name, and makes the settings of the bench.
     pub(in crate::cli) fn resolve(mut self) -> Result<Setup, Failure> {
-        if let Some(run) = &self.fleet.run {
-            // By default, a fleet's tables are in the bucket of its run.
-            if self.storage.bucket.is_none() {
-                self.storage.bucket = run.bucket.clone();
-            }
-        } else {
-            self.run.unchecked().check_processes(MAX_LOCAL_PROCESSES)?;
+        // By default, a fleet's tables are in the bucket of its run.
+        if let Some(run) = &self.fleet.run
+            && self.storage.bucket.is_none()
+        {
+            self.storage.bucket = run.bucket.clone();
         }
         let first_transport = if self.transport.has_delta() {
             TransportKind::Delta

@@ -18,6 +18,7 @@ use crate::exit::Failure;
 use crate::launch::Launcher;
 use crate::launch::fleet::Leader;
 use crate::launch::local::{Local, StoreFlags};
+use crate::model::config::MAX_LOCAL_PROCESSES;
 use crate::model::cost::PriceFile;
 use crate::model::run::RunSettings;
 use crate::model::units::Rate;
@@ -42,6 +43,7 @@ impl Setup {
         rates: &[Rate],
         earlier: EarlierResults,
     ) -> Result<Session, Failure> {
+        self.check_process_limits()?;
         self.warn_of_repeated_rows(rates);
         let Self {
             mut config,
@@ -93,6 +95,18 @@ impl Setup {
             _output_lock: output_lock,
             _payload: payload_source,
         })
+    }
+
+    /// Checks the limits that come from starting processes. They don't apply to a plan.
+    fn check_process_limits(&self) -> Result<(), Failure> {
+        let info = &self.config.info;
+        if self.args.fleet.run.is_none() {
+            info.run.check_processes(MAX_LOCAL_PROCESSES)?;
+        }
+        if let Some(rows) = &info.rows {
+            self.args.schema.check_size_for_child(&rows.table)?;
+        }
+        Ok(())
     }
 }
 

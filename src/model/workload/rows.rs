@@ -12,8 +12,8 @@ use s3mq_queue::{Batch, DataFormat, Schema};
 
 const DUE_US: &str = "due_us";
 const KEY: &str = "key";
-/// The largest schema. A child process gets its role, with the schema, in one environment variable,
-/// which Linux limits to 128 KiB.
+/// The largest schema of a bench. A child process gets its role, with the schema, in one
+/// environment variable, which Linux limits to 128 KiB.
 const MAX_SCHEMA_BYTES: usize = 96 << 10;
 
 /// A table whose messages are rows.
@@ -85,14 +85,18 @@ impl RowTable {
             add_column(fields, KEY, "string", "--keys")?;
         }
 
-        let json = schema.to_string();
-        if json.len() > MAX_SCHEMA_BYTES {
-            return Err(RowTableError::SchemaTooLarge);
-        }
         Ok(Self {
-            schema: Schema::from_json(json)?,
+            schema: Schema::from_json(schema.to_string())?,
             key: has_keys.then(|| KEY.to_owned()),
         })
+    }
+
+    /// Checks that the schema is small enough to be passed to a child process.
+    pub(crate) fn check_size_for_child(&self) -> Result<(), RowTableError> {
+        if self.schema.to_json().len() > MAX_SCHEMA_BYTES {
+            return Err(RowTableError::SchemaTooLarge);
+        }
+        Ok(())
     }
 
     /// The names of the user's own columns.
