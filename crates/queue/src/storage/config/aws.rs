@@ -30,30 +30,58 @@ impl AwsSettings {
             tracing::warn!("no endpoint or region is taken from the AWS profile: {problem}");
             ProfileSet::default()
         });
-        let property = |name| {
-            profiles
-                .get(name)
-                .filter(|value| !value.is_empty())
-                .map(str::to_owned)
-        };
-        let is_on = |name: &'static str| {
-            let value =
-                variable(&format!("AWS_{}", name.to_uppercase())).or_else(|| property(name));
-            value.is_some_and(|value| value.eq_ignore_ascii_case("true"))
+        let sources = SettingSources {
+            variable: &variable,
+            profiles,
         };
         Self {
-            endpoint: variable("AWS_ENDPOINT_URL_S3")
-                .or_else(|| variable("AWS_ENDPOINT_URL"))
-                .or_else(|| service_endpoint(&profiles))
-                .or_else(|| property("endpoint_url"))
-                .filter(|_| !is_on("ignore_configured_endpoint_urls")),
+            endpoint: sources.endpoint(),
             region: variable("AWS_REGION")
                 .or_else(|| variable("AWS_DEFAULT_REGION"))
-                .or_else(|| property("region")),
-            ca_bundle: variable("AWS_CA_BUNDLE").or_else(|| property("ca_bundle")),
-            uses_fips: is_on("use_fips_endpoint"),
-            uses_dual_stack: is_on("use_dualstack_endpoint"),
+                .or_else(|| sources.in_profile("region")),
+            ca_bundle: sources.get("ca_bundle"),
+            uses_fips: sources.is_on("use_fips_endpoint"),
+            uses_dual_stack: sources.is_on("use_dualstack_endpoint"),
         }
+    }
+}
+
+/// The variables and the profiles that settings are looked up in.
+struct SettingSources<'a> {
+    variable: &'a dyn Fn(&str) -> Option<String>,
+    profiles: ProfileSet,
+}
+
+impl SettingSources<'_> {
+    /// A setting such as `ca_bundle`, from `AWS_CA_BUNDLE` or else from the selected profile.
+    fn get(&self, name: &str) -> Option<String> {
+        self.in_environment(name).or_else(|| self.in_profile(name))
+    }
+
+    fn in_environment(&self, name: &str) -> Option<String> {
+        (self.variable)(&format!("AWS_{}", name.to_uppercase()))
+    }
+
+    fn in_profile(&self, name: &str) -> Option<String> {
+        match self.profiles.get(name)? {
+            "" => None,
+            value => Some(value.to_owned()),
+        }
+    }
+
+    fn is_on(&self, name: &str) -> bool {
+        self.get(name)
+            .is_some_and(|value| value.eq_ignore_ascii_case("true"))
+    }
+
+    fn endpoint(&self) -> Option<String> {
+        if self.is_on("ignore_configured_endpoint_urls") {
+            return None;
+        }
+        self.in_environment("endpoint_url_s3")
+            .or_else(|| self.in_environment("endpoint_url"))
+            .or_else(|| service_endpoint(&self.profiles))
+            .or_else(|| self.in_profile("endpoint_url"))
     }
 }
 
@@ -62,45 +90,52 @@ pub(in crate::storage) fn login_command(
     variable: impl Fn(&str) -> Option<String>,
 ) -> Option<String> {
     let profiles = profiles(variable).ok()?;
-    source_profiles(&profiles).find_map(|profile| {
-        let kinds = [
-            ("login_session", "login"),
-            ("sso_session", "sso login"),
-            ("sso_start_url", "sso login"),
-        ];
-        let (_, command) = kinds
-            .into_iter()
-            .find(|(key, _)| profile.get(key).is_some())?;
-        Some(format!("aws {command} --profile {}", profile.name()))
-    })
+    for profile in source_profiles(&profiles) {
+        let name = profile.name();
+        if profile.get("login_session").is_some() {
+            return Some(format!("aws login --profile {name}"));
+        }
+        if profile.get("sso_session").is_some() || profile.get("sso_start_url").is_some() {
+            return Some(format!("aws sso login --profile {name}"));
+        }
+    }
+    None
 }
 
-/// The selected profile, and those that it takes a role from.
+/// The selected profile, then its `source_profile`, and so on. A profile assumes its role with the
+/// credentials of its source.
 pub(in crate::storage) fn source_profiles(profiles: &ProfileSet) -> impl Iterator<Item = &Profile> {
     let selected = profiles.get_profile(profiles.selected_profile());
     let sources = std::iter::successors(selected, |profile| {
         profiles.get_profile(profile.get("source_profile")?)
     });
-    // A profile may be its own source.
+    // The length is limited, because a profile may be its own source.
     sources.take(profiles.profiles().count())
 }
 
+/// Reads the files of profiles. Fails if the user has selected a profile that they lack.
 pub(in crate::storage) fn profiles(
     variable: impl Fn(&str) -> Option<String>,
 ) -> Result<ProfileSet, String> {
-    let set = PROFILE_VARIABLES
-        .into_iter()
-        .filter_map(|name| Some((name.to_owned(), variable(name)?)));
-    let environment = set.collect::<HashMap<_, _>>().into();
+    let mut environment = HashMap::new();
+    for name in PROFILE_VARIABLES {
+        if let Some(value) = variable(name) {
+            environment.insert(name.to_owned(), value);
+        }
+    }
+    let environment = environment.into();
+
     // The SDK reads the files with blocking calls, so its future is ready at once.
     let profiles = profile::load(&Default::default(), &environment, &Default::default(), None)
         .now_or_never()
         .ok_or("its files can't be read")?
         .map_err(|error| crate::storage::one_line(&error))?;
-    match profiles.selected_profile() {
-        name if name == "default" || profiles.get_profile(name).is_some() => Ok(profiles),
-        name => Err(format!("there is no profile `{name}`; check AWS_PROFILE")),
+
+    let name = profiles.selected_profile();
+    if name != "default" && profiles.get_profile(name).is_none() {
+        return Err(format!("there is no profile `{name}`; check AWS_PROFILE"));
     }
+    Ok(profiles)
 }
 
 /// The endpoint for S3 in the `[services]` section that the profile names.

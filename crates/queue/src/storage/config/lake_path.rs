@@ -27,8 +27,11 @@ impl Prefix {
 
     /// A key or prefix below this one. `name` may have several segments.
     pub fn join(&self, name: &str) -> Path {
-        name.split('/')
-            .fold(self.0.clone(), |path, segment| path.join(segment))
+        let mut path = self.0.clone();
+        for segment in name.split('/') {
+            path = path.join(segment);
+        }
+        path
     }
 
     /// The prefix with `segments` appended; the prefix itself if there are none.
@@ -110,18 +113,22 @@ impl FromStr for LakePath {
                 prefix: text.parse()?,
             });
         };
-        let problem = match rest.split_once('/').unwrap_or((rest, "")) {
-            _ if !matches!(scheme, "s3" | "s3a") => "is not an S3 location",
-            ("", _) => "has no bucket",
-            (_, "") => "has no path below the bucket",
-            (bucket, path) => {
-                return Ok(Self {
-                    bucket: Some(bucket.to_owned()),
-                    prefix: path.parse()?,
-                });
-            }
-        };
-        Err(format!("`{text}` {problem}; give s3://BUCKET/PATH"))
+        let (bucket, path) = rest.split_once('/').unwrap_or((rest, ""));
+
+        let refusal = |problem| format!("`{text}` {problem}; give s3://BUCKET/PATH");
+        if !matches!(scheme, "s3" | "s3a") {
+            return Err(refusal("is not an S3 location"));
+        }
+        if bucket.is_empty() {
+            return Err(refusal("has no bucket"));
+        }
+        if path.is_empty() {
+            return Err(refusal("has no path below the bucket"));
+        }
+        Ok(Self {
+            bucket: Some(bucket.to_owned()),
+            prefix: path.parse()?,
+        })
     }
 }
 

@@ -3,6 +3,7 @@
 
 mod address;
 mod aws;
+mod given;
 pub(super) mod lake_path;
 #[cfg(test)]
 mod tests;
@@ -15,10 +16,11 @@ use std::time::Duration;
 
 use url::{Host, Url};
 
-use self::address::{Address, USUAL_DOMAIN, is_of_aws, zone_of};
-use self::aws::AwsSettings;
+use self::address::{Address, USUAL_DOMAIN, is_aws_s3, zone_of};
 pub(super) use self::aws::{login_command, profiles, source_profiles};
+use self::given::{GivenStore, parse_endpoint, validate_bucket};
 pub use self::trust::Trust;
+use self::trust::resolve_trust;
 use super::remedy::{Remedy, Wording};
 
 /// The kind of store, which decides which environment variables configure it.
@@ -197,55 +199,32 @@ impl Config {
     /// Resolves the configuration of a backend from the overrides first and then the environment,
     /// or names the variable that is missing or the value that is malformed.
     ///
-    /// `minio` reads
-    /// `MINIO_S3_{ENDPOINT,BUCKET,ACCESS_KEY,SECRET_ACCESS_KEY,REGION}`. `s3` reads `AWS_S3_{BUCKET,ACCESS_KEY,SECRET_ACCESS_KEY}`,
-    /// and the endpoint, region, CA bundle, FIPS and dual-stack settings of the standard `AWS_*`
-    /// variables or the profile. An empty variable counts as not set.
+    /// - `minio` reads `MINIO_S3_{ENDPOINT,BUCKET,ACCESS_KEY,SECRET_ACCESS_KEY,REGION}`.
+    /// - `s3` reads `AWS_S3_{BUCKET,ACCESS_KEY,SECRET_ACCESS_KEY}`. It takes the endpoint, region,
+    ///   CA bundle, FIPS and dual-stack settings from the standard `AWS_*` variables or the
+    ///   profile.
+    ///
+    /// An empty variable counts as not set.
     pub fn resolve(
         backend: Backend,
         overrides: &Overrides,
         environment: impl Fn(&str) -> Option<String>,
     ) -> Result<Self, ConfigError> {
-        let get = |name: &str| environment(name).filter(|value| !value.is_empty());
-        let require = |given: &Option<String>, variable: &'static str, remedy: Remedy| {
-            given
-                .clone()
-                .or_else(|| get(variable))
-                .ok_or(ConfigError::Missing(variable, remedy.default_words()))
-        };
-        let bucket = |variable| require(&overrides.bucket, variable, Remedy::Bucket);
-        let aws = if backend == Backend::S3 {
-            AwsSettings::read(get)
-        } else {
-            AwsSettings::default()
-        };
+        let variable = |name: &str| environment(name).filter(|value| !value.is_empty());
         let mut overrides = overrides.clone();
-        let (endpoint, bucket, credentials) = match backend {
-            Backend::Minio => {
-                overrides.region = overrides.region.or_else(|| get("MINIO_S3_REGION"));
-                let key = |variable| require(&None, variable, Remedy::AwsBackend);
-                (
-                    Some(require(
-                        &overrides.endpoint,
-                        "MINIO_S3_ENDPOINT",
-                        Remedy::Endpoint,
-                    )?),
-                    bucket("MINIO_S3_BUCKET")?,
-                    Credentials::Static {
-                        access_key: key("MINIO_S3_ACCESS_KEY")?,
-                        secret_key: key("MINIO_S3_SECRET_ACCESS_KEY")?,
-                    },
-                )
-            }
-            Backend::S3 => {
-                let credentials = aws_credentials(get)?;
-                (
-                    overrides.endpoint.clone().or(aws.endpoint.clone()),
-                    bucket("AWS_S3_BUCKET")?,
-                    credentials,
-                )
-            }
+        if backend == Backend::Minio && overrides.region.is_none() {
+            overrides.region = variable("MINIO_S3_REGION");
+        }
+        let GivenStore {
+            endpoint,
+            bucket,
+            credentials,
+            aws,
+        } = match backend {
+            Backend::Minio => GivenStore::read_minio(&overrides, variable)?,
+            Backend::S3 => GivenStore::read_s3(&overrides, variable)?,
         };
+
         let endpoint = endpoint.as_deref().map(parse_endpoint).transpose()?;
         let trust = resolve_trust(endpoint.as_ref(), &overrides.trust, &aws)?;
         let bucket = validate_bucket(bucket)?;
@@ -253,7 +232,7 @@ impl Config {
             endpoint,
             addressing,
             region,
-        } = Address::of(&bucket, endpoint, &overrides, &aws)?;
+        } = Address::resolve(&bucket, endpoint, &overrides, &aws)?;
         if let Some(url) = &endpoint
             && addressing == Addressing::Virtual
             && !matches!(url.host(), Some(Host::Domain(_)))
@@ -314,8 +293,8 @@ impl Config {
         self.addressing == Addressing::Path
     }
 
-    /// The endpoint; with virtual addressing, the bucket is put before the host's name. On AWS it
-    /// is the zonal endpoint of a directory bucket, and `None` for others.
+    /// The endpoint, with the bucket before the host's name if addressing is virtual. If no endpoint
+    /// is configured, a directory bucket gets the endpoint of its zone, and other buckets `None`.
     pub(super) fn bucket_endpoint(&self) -> Option<String> {
         let Some(mut url) = self.endpoint.clone() else {
             let zone = zone_of(&self.bucket)?;
@@ -345,7 +324,7 @@ impl Config {
 
     /// Whether the store is AWS's, by its host.
     pub fn is_aws(&self) -> bool {
-        self.endpoint.as_ref().is_none_or(is_of_aws)
+        self.endpoint.as_ref().is_none_or(is_aws_s3)
     }
 
     pub(super) fn plain_http(&self) -> bool {
@@ -354,8 +333,8 @@ impl Config {
             .is_some_and(|url| url.scheme() == "http")
     }
 
-    /// Whether bodies are left out of the signature: with TLS and on loopback, since hashing costs
-    /// more than sending, and in directory buckets.
+    /// Whether bodies are left out of the signature. They are left out with TLS and on loopback,
+    /// since hashing a body costs more than sending it. They are also left out in directory buckets.
     pub fn unsigned_payload(&self) -> bool {
         !self.plain_http()
             || self.is_directory_bucket()
@@ -387,110 +366,11 @@ impl Config {
     }
 }
 
-/// The fixed keys of the S3 backend, or the default chain if neither key is set.
-fn aws_credentials(variable: impl Fn(&str) -> Option<String>) -> Result<Credentials, ConfigError> {
-    const ACCESS: &str = "AWS_S3_ACCESS_KEY";
-    const SECRET: &str = "AWS_S3_SECRET_ACCESS_KEY";
-    match (variable(ACCESS), variable(SECRET)) {
-        (Some(access_key), Some(secret_key)) => Ok(Credentials::Static {
-            access_key,
-            secret_key,
-        }),
-        (None, None) => Ok(Credentials::Chain),
-        (Some(_), None) => Err(ConfigError::HalfAKey(ACCESS, SECRET)),
-        (None, Some(_)) => Err(ConfigError::HalfAKey(SECRET, ACCESS)),
-    }
-}
-
-/// Checks the `chosen` trust. AWS's CA bundle applies only if the user has kept the default.
-fn resolve_trust(
-    endpoint: Option<&Url>,
-    chosen: &Trust,
-    aws: &AwsSettings,
-) -> Result<Trust, ConfigError> {
-    if let Some(url) = endpoint
-        && url.scheme() == "http"
-        && *chosen != Trust::System
-    {
-        return Err(ConfigError::NoCertificates(url.clone()));
-    }
-    chosen.authorities().map_err(ConfigError::Authorities)?;
-
-    let has_tls = endpoint.is_none_or(|url| url.scheme() == "https");
-    match &aws.ca_bundle {
-        Some(path) if has_tls && *chosen == Trust::System => read_bundle(path).map_err(|problem| {
-            ConfigError::Authorities(format!("AWS CA bundle {path}: {problem}"))
-        }),
-        _ => Ok(chosen.clone()),
-    }
-}
-
-fn read_bundle(path: &str) -> Result<Trust, String> {
-    let trust = Trust::Also(
-        std::fs::read(path)
-            .map_err(|error| error.to_string())?
-            .into(),
-    );
-    trust.authorities()?;
-    Ok(trust)
-}
-
 fn is_loopback(url: &Url) -> bool {
     match url.host() {
         Some(Host::Domain(name)) => name == "localhost",
         Some(Host::Ipv4(address)) => address.is_loopback(),
         Some(Host::Ipv6(address)) => address.is_loopback(),
         None => false,
-    }
-}
-
-fn parse_endpoint(text: &str) -> Result<Url, ConfigError> {
-    let problem = match Url::parse(text) {
-        _ if !text.contains("://") => "has no scheme".to_owned(),
-        Err(error) => format!("is not a URL ({error})"),
-        Ok(url) if !matches!(url.scheme(), "http" | "https") => {
-            "is neither http nor https".to_owned()
-        }
-        Ok(url) if url.host().is_none() => "has no host".to_owned(),
-        Ok(url) if !url.username().is_empty() || url.password().is_some() => {
-            "carries credentials, which belong in the access-key variables".to_owned()
-        }
-        Ok(url) if url.query().is_some() || url.fragment().is_some() => {
-            "has a query or fragment".to_owned()
-        }
-        Ok(url) => return Ok(url),
-    };
-    Err(ConfigError::Endpoint(redact(text), problem))
-}
-
-/// Removes everything before `@` from an endpoint, except the scheme, in case it contains a
-/// password.
-fn redact(endpoint: &str) -> String {
-    let Some(at) = endpoint.rfind('@') else {
-        return endpoint.to_owned();
-    };
-    let scheme = ["http://", "https://"]
-        .into_iter()
-        .find(|scheme| endpoint.starts_with(scheme));
-    format!("{}***{}", scheme.unwrap_or_default(), &endpoint[at..])
-}
-
-/// <https://docs.aws.amazon.com/AmazonS3/latest/userguide/bucketnamingrules.html>
-fn validate_bucket(bucket: String) -> Result<String, ConfigError> {
-    let is_alphanumeric = |byte: &u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
-    let bytes = bucket.as_bytes();
-    let well_formed = (3..=63).contains(&bytes.len())
-        && bytes
-            .iter()
-            .all(|byte| is_alphanumeric(byte) || matches!(byte, b'-' | b'.'))
-        && [bytes.first(), bytes.last()]
-            .into_iter()
-            .flatten()
-            .all(is_alphanumeric)
-        && !bucket.contains("..");
-    if well_formed {
-        Ok(bucket)
-    } else {
-        Err(ConfigError::Bucket(bucket))
     }
 }

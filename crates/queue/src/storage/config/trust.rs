@@ -3,7 +3,10 @@
 use std::sync::Arc;
 
 use reqwest::Certificate;
+use url::Url;
 
+use super::ConfigError;
+use super::aws::AwsSettings;
 use crate::storage::answers::outcome::one_line;
 
 /// Which server certificates are trusted.
@@ -31,4 +34,34 @@ impl Trust {
             Err(error) => Err(one_line(&error)),
         }
     }
+}
+
+/// Checks the `chosen` trust. AWS's CA bundle applies only if the user has kept the default.
+pub(super) fn resolve_trust(
+    endpoint: Option<&Url>,
+    chosen: &Trust,
+    aws: &AwsSettings,
+) -> Result<Trust, ConfigError> {
+    if let Some(url) = endpoint
+        && url.scheme() == "http"
+        && *chosen != Trust::System
+    {
+        return Err(ConfigError::NoCertificates(url.clone()));
+    }
+    chosen.authorities().map_err(ConfigError::Authorities)?;
+
+    let has_tls = endpoint.is_none_or(|url| url.scheme() == "https");
+    match &aws.ca_bundle {
+        Some(path) if has_tls && *chosen == Trust::System => read_bundle(path).map_err(|problem| {
+            ConfigError::Authorities(format!("AWS CA bundle {path}: {problem}"))
+        }),
+        _ => Ok(chosen.clone()),
+    }
+}
+
+fn read_bundle(path: &str) -> Result<Trust, String> {
+    let pem = std::fs::read(path).map_err(|error| error.to_string())?;
+    let trust = Trust::Also(pem.into());
+    trust.authorities()?;
+    Ok(trust)
 }

@@ -13,7 +13,12 @@ const CHECKSUM: &str = "AWS_CHECKSUM_ALGORITHM";
 /// `AWS_SERVER_SIDE_ENCRYPTION`, `AWS_SSE_KMS_KEY_ID`, `AWS_SSE_BUCKET_KEY_ENABLED` and
 /// `AWS_CHECKSUM_ALGORITHM`.
 #[derive(Clone, Debug)]
-pub struct UploadSettings(Vec<(&'static str, String)>);
+pub struct UploadSettings {
+    encryption: Option<&'static str>,
+    kms_key: Option<String>,
+    bucket_key: Option<&'static str>,
+    checksum: Option<&'static str>,
+}
 
 impl UploadSettings {
     /// The settings of every connection of this process. The error names the variable that is
@@ -23,74 +28,89 @@ impl UploadSettings {
     }
 
     pub(crate) fn of(variables: &Variables) -> Result<Self, String> {
-        let variable = |name| variables.get(name);
-        let choice = |name, values: &[&'static str]| {
-            let Some(given) = variable(name) else {
-                return Ok(None);
-            };
-            let found = values
-                .iter()
-                .copied()
-                .find(|value| value.eq_ignore_ascii_case(given.trim()));
-            found
-                .map(Some)
-                .ok_or_else(|| format!("{name} is {given:?}; set it to {}", values.join(" or ")))
-        };
-        let key = variable(KMS_KEY);
-        let encryption = match (
-            choice(ENCRYPTION, &["AES256", "aws:kms", "aws:kms:dsse"])?,
-            &key,
-        ) {
-            (Some("AES256"), Some(_)) => {
-                return Err(format!("{KMS_KEY} needs {ENCRYPTION}=aws:kms"));
+        let kms_key = variables.get(KMS_KEY).map(|key| key.trim().to_owned());
+        let mut encryption = read_choice(
+            variables,
+            ENCRYPTION,
+            &["AES256", "aws:kms", "aws:kms:dsse"],
+        )?;
+        if kms_key.is_some() {
+            match encryption {
+                Some("AES256") => return Err(format!("{KMS_KEY} needs {ENCRYPTION}=aws:kms")),
+                Some(_) => {}
+                None => encryption = Some("aws:kms"),
             }
-            (None, Some(_)) => Some("aws:kms"),
-            (encryption, _) => encryption,
-        };
+        }
+        Ok(Self {
+            encryption,
+            kms_key,
+            bucket_key: read_choice(variables, BUCKET_KEY, &["true", "false"])?,
+            checksum: read_choice(variables, CHECKSUM, &["SHA256"])?,
+        })
+    }
+
+    /// The variable and the value of each setting that is in effect.
+    fn as_variables(&self) -> impl Iterator<Item = (&'static str, &str)> {
         let settings = [
-            (ENCRYPTION, encryption),
-            (KMS_KEY, key.as_deref().map(str::trim)),
-            (BUCKET_KEY, choice(BUCKET_KEY, &["true", "false"])?),
-            (CHECKSUM, choice(CHECKSUM, &["SHA256"])?),
+            (ENCRYPTION, self.encryption),
+            (KMS_KEY, self.kms_key.as_deref()),
+            (BUCKET_KEY, self.bucket_key),
+            (CHECKSUM, self.checksum),
         ];
-        Ok(Self(
-            settings
-                .into_iter()
-                .filter_map(|(name, value)| Some((name, value?.to_owned())))
-                .collect(),
-        ))
+        settings
+            .into_iter()
+            .filter_map(|(name, value)| Some((name, value?)))
     }
 
     /// The settings in effect, as variables; `None` if there are none.
     pub fn describe(&self) -> Option<String> {
-        self.0
-            .iter()
+        let assignments: Vec<_> = self
+            .as_variables()
             .map(|(name, value)| format!("{name}={value}"))
-            .reduce(|all, one| format!("{all} {one}"))
+            .collect();
+        if assignments.is_empty() {
+            return None;
+        }
+        Some(assignments.join(" "))
     }
 
     /// Whether the settings make S3 call KMS for each object, unless the bucket has a bucket key by
     /// default.
     pub fn calls_kms(&self) -> bool {
-        let value = |name| {
-            self.0
-                .iter()
-                .find(|(own, _)| *own == name)
-                .map(|(_, value)| value.as_str())
-        };
-        value(ENCRYPTION).is_some_and(|encryption| calls_kms(encryption, value(BUCKET_KEY)))
+        self.encryption
+            .is_some_and(|encryption| calls_kms(encryption, self.bucket_key))
     }
 
     pub(in crate::storage) fn apply(
         self,
-        builder: AmazonS3Builder,
+        mut builder: AmazonS3Builder,
     ) -> object_store::Result<AmazonS3Builder> {
-        self.0
-            .into_iter()
-            .try_fold(builder, |builder, (name, value)| {
-                Ok(builder.with_config(name.to_lowercase().parse::<AmazonS3ConfigKey>()?, value))
-            })
+        for (name, value) in self.as_variables() {
+            let key: AmazonS3ConfigKey = name.to_lowercase().parse()?;
+            builder = builder.with_config(key, value);
+        }
+        Ok(builder)
     }
+}
+
+/// Reads a variable whose value must be one of `choices`, in any letter case.
+fn read_choice(
+    variables: &Variables,
+    name: &str,
+    choices: &[&'static str],
+) -> Result<Option<&'static str>, String> {
+    let Some(given) = variables.get(name) else {
+        return Ok(None);
+    };
+    for choice in choices {
+        if choice.eq_ignore_ascii_case(given.trim()) {
+            return Ok(Some(choice));
+        }
+    }
+    Err(format!(
+        "{name} is {given:?}; set it to {}",
+        choices.join(" or ")
+    ))
 }
 
 /// Whether this kind of encryption, with this setting of the bucket key, calls KMS for each object.

@@ -28,7 +28,7 @@ impl Variables {
     }
 }
 
-/// Shows no values: some are secrets.
+/// Shows only the names, because some values are secrets.
 impl fmt::Debug for Variables {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_set().entries(self.0.keys()).finish()

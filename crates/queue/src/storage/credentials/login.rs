@@ -1,8 +1,8 @@
-//! What the SDK leaves to its caller when it renews a session of `aws login`.
+//! Renews a session of `aws login`. The SDK sends the request, but leaves two things to its caller:
 //!
-//! Only the region that began a session renews it. And each renewal replaces the refresh token in a
-//! file that all processes share, so the processes take turns: the first renews, and the others
-//! then read its keys there.
+//! - The request must go to the region in which the session began.
+//! - Each renewal replaces the refresh token in a file that all processes share, so the processes
+//!   must take turns. The first process renews, and the others then read the new keys from the file.
 
 use std::fs::{self, File, TryLockError};
 use std::path::{Path, PathBuf};
@@ -21,13 +21,14 @@ use crate::storage::config::{profiles, source_profiles};
 
 /// The longest wait for another process's renewal. A process whose turn takes longer may be frozen.
 pub(super) const LONGEST_TURN: Duration = Duration::from_secs(20);
-/// A renewal that takes longer hangs, and would keep later ones waiting.
+/// The timeout of a renewal. Without it, a renewal that hangs would block all later renewals.
 const LONGEST_RENEWAL: Duration = Duration::from_secs(120);
 /// The SDK renews a token in its last five minutes. The extra seconds are there because the SDK
 /// checks a little later than we do.
 const RENEWAL_WINDOW: Duration = Duration::from_secs(5 * 60 + 10);
-const PAUSE: Duration = Duration::from_millis(20);
+const LOCK_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
+/// A session of `aws login`.
 #[derive(Debug)]
 pub(super) struct Login {
     /// The directory with the tokens of all sessions.
@@ -41,21 +42,24 @@ impl Login {
     /// The session of the selected profile, or of the profile that it takes a role from.
     pub(super) async fn find(variables: &Variables) -> Option<Self> {
         let profiles = profiles(|name| variables.get(name)).ok()?;
-        let (session, profile) = source_profiles(&profiles)
-            .find_map(|profile| Some((profile.get("login_session")?, profile)))?;
+        let profile =
+            source_profiles(&profiles).find(|profile| profile.get("login_session").is_some())?;
+        let session = profile.get("login_session")?;
         let cache = match variables.get("AWS_LOGIN_CACHE_DIRECTORY") {
             Some(directory) => directory.into(),
             None => Path::new(&variables.get("HOME")?).join(".aws/login/cache"),
         };
+
         let mut login = Self::in_cache(cache, session);
         let mut token = login.token();
         if token.is_none() {
             // Another process may be writing the token.
-            let _turn = login.turn().await;
+            let _turn = login.wait_for_turn().await;
             token = login.token();
         }
-        let issued = token.and_then(|token| token.region);
-        login.region = issued
+
+        let token_region = token.and_then(|token| token.region);
+        login.region = token_region
             .or_else(|| profile.get("region").map(str::to_owned))
             .filter(|name| is_region(name));
         Some(login)
@@ -69,9 +73,16 @@ impl Login {
         }
     }
 
+    /// Reads this session's token from the cache.
     fn token(&self) -> Option<Token> {
-        let mut files = fs::read_dir(&self.cache).ok()?.flatten();
-        files.find_map(|file| Token::parse(&fs::read(file.path()).ok()?, &self.session))
+        for file in fs::read_dir(&self.cache).ok()?.flatten() {
+            if let Ok(content) = fs::read(file.path())
+                && let Some(token) = Token::parse(&content, &self.session)
+            {
+                return Some(token);
+            }
+        }
+        None
     }
 
     /// Whether the SDK may renew the token if it is asked now.
@@ -81,16 +92,18 @@ impl Login {
             .is_none_or(|expiry| expiry <= now() + RENEWAL_WINDOW)
     }
 
-    /// If the token is due, waits until no other process renews it, and keeps the others waiting
-    /// while the result lives. Without locks, or after [`LONGEST_TURN`], it goes ahead all the
-    /// same.
-    pub(super) async fn turn(&self) -> Option<RenewalLock> {
+    /// Waits until no other process renews the token, and returns a lock that keeps the others
+    /// waiting. The caller goes ahead without a lock if the token isn't due, if the file system has
+    /// no locks, or after [`LONGEST_TURN`].
+    pub(super) async fn wait_for_turn(&self) -> Option<RenewalLock> {
         let directory = File::open(&self.cache).ok()?;
         let deadline = Instant::now() + LONGEST_TURN;
         while self.is_due() {
             match directory.try_lock() {
                 Ok(()) => return Some(RenewalLock(directory)),
-                Err(TryLockError::WouldBlock) if Instant::now() < deadline => sleep(PAUSE).await,
+                Err(TryLockError::WouldBlock) if Instant::now() < deadline => {
+                    sleep(LOCK_POLL_INTERVAL).await
+                }
                 Err(_) => break,
             }
         }
@@ -98,8 +111,8 @@ impl Login {
     }
 }
 
-/// Fetches credentials, and finishes even if the caller gives up: a refresh token that has been
-/// replaced but not saved is lost.
+/// Fetches credentials in a task that finishes even if the caller gives up. Otherwise AWS could
+/// replace the refresh token, and the new token would never be saved.
 pub(super) async fn fetch(
     provider: SharedCredentialsProvider,
     turn: Option<RenewalLock>,
@@ -112,10 +125,11 @@ pub(super) async fn fetch(
     asking.await.map_err(CredentialsError::provider_error)?
 }
 
+/// A lock on the cache's directory, which is held during a renewal.
 pub(super) struct RenewalLock(File);
 
 impl Drop for RenewalLock {
-    /// Closing isn't enough if the process has forked meanwhile.
+    /// Unlocks explicitly, because closing the file keeps the lock if a forked child has it open.
     fn drop(&mut self) {
         let _ = self.0.unlock();
     }
@@ -132,9 +146,9 @@ impl Token {
     /// Parses a cached token; `None` unless it belongs to `session`.
     fn parse(cached: &[u8], session: &str) -> Option<Self> {
         let cached: Value = serde_json::from_slice(cached).ok()?;
-        let claims = BASE64_URL_SAFE_NO_PAD
-            .decode(cached["idToken"].as_str()?.split('.').nth(1)?)
-            .ok()?;
+        // The identity token is a JWT, which has the form `HEADER.CLAIMS.SIGNATURE`.
+        let encoded_claims = cached["idToken"].as_str()?.split('.').nth(1)?;
+        let claims = BASE64_URL_SAFE_NO_PAD.decode(encoded_claims).ok()?;
         let claims: Value = serde_json::from_slice(&claims).ok()?;
         if claims["sub"] != session {
             return None;
@@ -185,13 +199,13 @@ mod tests {
         let login = Login::in_cache(cache.path().into(), "own");
         save("other", 2020);
         save("own", 2020);
-        let _frozen = login.turn().await.unwrap();
-        let mut waiting = Box::pin(login.turn());
+        let _frozen = login.wait_for_turn().await.unwrap();
+        let mut waiting = Box::pin(login.wait_for_turn());
         assert!(waiting.as_mut().now_or_never().is_none());
 
         save("own", 2999);
         let began = Instant::now();
-        assert!(login.turn().await.is_none() && waiting.await.is_none());
+        assert!(login.wait_for_turn().await.is_none() && waiting.await.is_none());
         assert!(began.elapsed() < LONGEST_TURN / 2);
     }
 }

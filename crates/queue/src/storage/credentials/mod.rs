@@ -1,8 +1,9 @@
-//! One identity for both clients: [`Keys`] has the credentials of the AWS SDK's chain, also for
-//! `object_store`, whose own chain could find others.
+//! The credentials that sign requests. [`Keys`] gets them from the AWS SDK, and gives them to both
+//! clients. Left to itself, `object_store` would search in other places, and could find another
+//! identity.
 //!
-//! Temporary credentials are renewed in the background, so that the time it takes is in no
-//! request's latency.
+//! Temporary credentials are renewed in the background, so that a renewal adds to no request's
+//! latency.
 
 mod login;
 
@@ -10,8 +11,12 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use async_trait::async_trait;
+use aws_config::default_provider::credentials::DefaultCredentialsChain;
+use aws_config::profile::ProfileFileCredentialsProvider;
+use aws_config::provider_config::ProviderConfig;
 use aws_credential_types::provider::error::CredentialsError;
 use aws_credential_types::provider::{ProvideCredentials, SharedCredentialsProvider, future};
+use aws_sdk_s3::config::Region;
 use object_store::CredentialProvider;
 use object_store::aws::AwsCredential;
 use parking_lot::Mutex;
@@ -24,87 +29,91 @@ use super::config::{Config, Credentials, Settings, login_command};
 use super::error::{Cause, StoreError};
 use super::remedy::{Remedy, Wording};
 
-/// Credentials are renewed half way to their expiry, but no earlier than this long before the
-/// expiry: until then, an instance role and `aws login` give the same credentials again.
+/// Credentials are renewed half way to their expiry, but at most this long before the expiry. If
+/// they were asked earlier, an instance role and `aws login` would return the same credentials.
 const RENEW_BEFORE_EXPIRY: Duration = Duration::from_secs(300);
 /// Each connection renews up to this much later, so that the processes of a bench don't all ask at
 /// one moment.
 const MAX_JITTER: Duration = Duration::from_secs(120);
 /// The shortest pause between two renewals.
 const RENEW_AGAIN_AFTER: Duration = Duration::from_secs(1);
-/// This close to the expiry, requests wait for the renewal: they might arrive too late. The margin
-/// is at most a quarter of the lifetime.
+/// This close to the expiry, requests wait for the renewal, because the old credentials might
+/// expire before a request arrives. The margin is at most a quarter of the credentials' lifetime.
 const WAIT_BEFORE_EXPIRY: Duration = Duration::from_secs(10);
 
+/// The SDK's provider for the configured kind of credentials.
 async fn provider(
     config: &Config,
     variables: &Variables,
     login: Option<&Login>,
 ) -> SharedCredentialsProvider {
-    let region = login
-        .and_then(|login| login.region.as_ref())
-        .unwrap_or(&config.region);
-    let region = aws_sdk_s3::config::Region::new(region.clone());
-    match &config.credentials {
-        Credentials::Static {
+    if let Credentials::Static {
+        access_key,
+        secret_key,
+    } = &config.credentials
+    {
+        let token = session_token(access_key, variables);
+        let expiry = None;
+        let keys = aws_credential_types::Credentials::new(
             access_key,
             secret_key,
-        } => SharedCredentialsProvider::new(aws_credential_types::Credentials::new(
-            access_key,
-            secret_key,
-            session_token(access_key, variables),
-            None,
+            token,
+            expiry,
             "s3mq configuration",
-        )),
-        // The chain would prefer the keys of the environment.
-        Credentials::Chain if let Some(profile) = variables.given("AWS_PROFILE") => {
-            let of_profile = aws_config::profile::ProfileFileCredentialsProvider::builder();
-            let settings =
-                aws_config::provider_config::ProviderConfig::default().with_region(Some(region));
-            SharedCredentialsProvider::new(
-                of_profile
-                    .configure(&settings)
-                    .profile_name(profile)
-                    .build(),
-            )
-        }
-        Credentials::Chain => {
-            let chain =
-                aws_config::default_provider::credentials::DefaultCredentialsChain::builder()
-                    .region(region)
-                    .build()
-                    .await;
-            SharedCredentialsProvider::new(chain)
-        }
+        );
+        return SharedCredentialsProvider::new(keys);
     }
+
+    let login_region = login.and_then(|login| login.region.as_ref());
+    let region = Region::new(login_region.unwrap_or(&config.region).clone());
+
+    // A profile that the program has chosen is read directly, because the default chain would
+    // prefer keys in the environment.
+    if let Some(profile) = variables.given("AWS_PROFILE") {
+        let settings = ProviderConfig::default().with_region(Some(region));
+        let provider = ProfileFileCredentialsProvider::builder()
+            .configure(&settings)
+            .profile_name(profile)
+            .build();
+        return SharedCredentialsProvider::new(provider);
+    }
+
+    let chain = DefaultCredentialsChain::builder()
+        .region(region)
+        .build()
+        .await;
+    SharedCredentialsProvider::new(chain)
 }
 
-/// The token that the environment has beside this access key. Another key's token would get
-/// requests refused.
+/// The session token that the environment has for this access key. The store would refuse requests
+/// with another key's token.
 fn session_token(access_key: &str, variables: &Variables) -> Option<String> {
-    let pairs = [
+    for (key_variable, token_variable) in [
         ("MINIO_S3_ACCESS_KEY", "MINIO_S3_SESSION_TOKEN"),
         ("AWS_S3_ACCESS_KEY", "AWS_S3_SESSION_TOKEN"),
         ("AWS_ACCESS_KEY_ID", "AWS_SESSION_TOKEN"),
-    ];
-    let variable = |name| variables.get(name);
-    pairs
-        .into_iter()
-        .filter(|(key, _)| variable(*key).as_deref() == Some(access_key))
-        .find_map(|(_, token)| variable(token))
+    ] {
+        if variables.get(key_variable).as_deref() == Some(access_key)
+            && let Some(token) = variables.get(token_variable)
+        {
+            return Some(token);
+        }
+    }
+    None
 }
 
 /// The credentials of a connection. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(super) struct Keys {
-    source: Arc<Source>,
-    held: Arc<Mutex<Held>>,
+    source: Arc<KeySource>,
+    held: Arc<Mutex<HeldKeys>>,
     /// Locked during a renewal.
     renewing: Arc<tokio::sync::Mutex<()>>,
 }
 
+/// Where credentials come from.
 #[derive(Debug)]
-struct Source {
+struct KeySource {
     provider: SharedCredentialsProvider,
     variables: Arc<Variables>,
     /// How long a renewal may take. The first credentials have no limit, since a person may be
@@ -115,22 +124,23 @@ struct Source {
     login: Option<Login>,
 }
 
+/// The credentials that sign requests at present.
 #[derive(Clone, Debug)]
-struct Held {
+struct HeldKeys {
     credential: Arc<AwsCredential>,
     /// `None` if the credentials never expire.
-    times: Option<Times>,
+    times: Option<RenewalTimes>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Times {
+struct RenewalTimes {
     renew_at: SystemTime,
-    /// From then on, requests wait for a renewal that is due.
+    /// From this time on, requests wait for a renewal that is due.
     wait_from: SystemTime,
     expiry: SystemTime,
 }
 
-impl Times {
+impl RenewalTimes {
     fn new(expiry: SystemTime, now: SystemTime, jitter: Duration) -> Self {
         let left = expiry.duration_since(now).unwrap_or_default();
         let renewal_margin = (RENEW_BEFORE_EXPIRY - jitter).min(left / 2);
@@ -146,8 +156,8 @@ fn now() -> SystemTime {
     SystemTime::UNIX_EPOCH + Duration::from_micros(s3mq_clock::wall_us().max(0) as u64)
 }
 
-/// Rejects control characters, on which the signer panics.
-fn fits_headers(texts: &[&str]) -> Result<(), StoreError> {
+/// Refuses values of headers that have control characters, because the signer panics on them.
+fn check_header_values(texts: &[&str]) -> Result<(), StoreError> {
     let problem = "the access key, session token or region contains a line break or control \
         character; remove it";
     if texts.iter().any(|text| text.contains(char::is_control)) {
@@ -157,18 +167,19 @@ fn fits_headers(texts: &[&str]) -> Result<(), StoreError> {
     }
 }
 
-impl Source {
-    async fn turn(&self) -> Option<RenewalLock> {
-        self.login.as_ref()?.turn().await
+impl KeySource {
+    /// Waits until no other process renews the session of `aws login`, if there is such a session.
+    async fn wait_for_turn(&self) -> Option<RenewalLock> {
+        self.login.as_ref()?.wait_for_turn().await
     }
 
-    async fn fetch(&self, turn: Option<RenewalLock>) -> Result<Held, StoreError> {
+    async fn fetch(&self, turn: Option<RenewalLock>) -> Result<HeldKeys, StoreError> {
         let given = match self.login {
             Some(_) => login::fetch(self.provider.clone(), turn).await,
             None => self.provider.provide_credentials().await,
         };
         let given = given.map_err(|error| self.explain(&error))?;
-        fits_headers(&[
+        check_header_values(&[
             given.access_key_id(),
             given.session_token().unwrap_or_default(),
         ])?;
@@ -177,35 +188,51 @@ impl Source {
             secret_key: given.secret_access_key().to_owned(),
             token: given.session_token().map(str::to_owned),
         });
-        Ok(Held {
+        Ok(HeldKeys {
             credential,
             times: given
                 .expiry()
-                .map(|expiry| Times::new(expiry, now(), self.jitter)),
+                .map(|expiry| RenewalTimes::new(expiry, now(), self.jitter)),
         })
     }
 
-    fn explain(&self, error: &CredentialsError) -> StoreError {
-        let cause = match (error, login_command(|name| self.variables.get(name))) {
-            (CredentialsError::CredentialsNotLoaded(_), _) => {
-                "no variable, profile or role has any".to_owned()
-            }
-            (_, None) => one_line(error),
-            (_, Some(login)) => {
-                // The outer errors only say that a provider failed.
-                let cause = chain(error).find(|cause| !cause.is::<CredentialsError>());
-                let cause = one_line(cause.unwrap_or(error));
-                return StoreError::new(
-                    Cause::Credentials,
-                    format!("the AWS login gives no credentials ({cause}); run `{login}`"),
-                );
-            }
-        };
-        StoreError::other(format!(
-            "no AWS credentials found ({cause}); set AWS_ACCESS_KEY_ID and \
-             AWS_SECRET_ACCESS_KEY, or AWS_PROFILE"
-        ))
+    /// Fetches new credentials within the timeout. Waiting for another process doesn't count.
+    async fn fetch_again(&self) -> Result<HeldKeys, StoreError> {
+        let turn = self.wait_for_turn().await;
+        let timeout = self.timeout;
+        match tokio::time::timeout(timeout, self.fetch(turn)).await {
+            Ok(fetched) => fetched,
+            Err(_) => Err(StoreError::other(format!(
+                "the credential provider did not answer in {timeout:?} {}",
+                Remedy::RequestTimeout.words(self.wording)
+            ))),
+        }
     }
+
+    /// Turns an error of the provider into one that says what to do.
+    fn explain(&self, error: &CredentialsError) -> StoreError {
+        if matches!(error, CredentialsError::CredentialsNotLoaded(_)) {
+            return no_credentials("no variable, profile or role has any");
+        }
+        let Some(login) = login_command(|name| self.variables.get(name)) else {
+            return no_credentials(&one_line(error));
+        };
+
+        // The outer errors are skipped, because they only say that a provider failed.
+        let cause = chain(error).find(|cause| !cause.is::<CredentialsError>());
+        let cause = one_line(cause.unwrap_or(error));
+        StoreError::new(
+            Cause::Credentials,
+            format!("the AWS login gives no credentials ({cause}); run `{login}`"),
+        )
+    }
+}
+
+fn no_credentials(cause: &str) -> StoreError {
+    StoreError::other(format!(
+        "no AWS credentials found ({cause}); set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or \
+         AWS_PROFILE"
+    ))
 }
 
 impl Keys {
@@ -215,14 +242,14 @@ impl Keys {
         config: &Settings,
         variables: Arc<Variables>,
     ) -> Result<Self, StoreError> {
-        fits_headers(&[&config.region])?;
+        check_header_values(&[&config.region])?;
         let login = match config.credentials {
             Credentials::Chain => Login::find(&variables).await,
             Credentials::Static { .. } => None,
         };
         let provider = provider(config, &variables, login.as_ref()).await;
         let jitter = MAX_JITTER.mul_f64(s3mq_seam::random::fraction());
-        Self::new(Source {
+        Self::new(KeySource {
             provider,
             variables,
             timeout: config.request_timeout,
@@ -233,67 +260,63 @@ impl Keys {
         .await
     }
 
-    async fn new(source: Source) -> Result<Self, StoreError> {
-        let held = Arc::new(Mutex::new(source.fetch(source.turn().await).await?));
+    async fn new(source: KeySource) -> Result<Self, StoreError> {
+        let turn = source.wait_for_turn().await;
+        let first = source.fetch(turn).await?;
         Ok(Self {
             source: Arc::new(source),
-            held,
+            held: Arc::new(Mutex::new(first)),
             renewing: Arc::default(),
         })
     }
 
-    fn due(&self) -> Option<Times> {
+    /// The times of the held credentials, if their renewal is due.
+    fn due_renewal(&self) -> Option<RenewalTimes> {
         self.held
             .lock()
             .times
             .filter(|times| times.renew_at <= now())
     }
 
+    /// The credentials for a request. Starts a renewal if one is due.
     async fn current(&self) -> Result<Arc<AwsCredential>, StoreError> {
-        match self.due() {
-            Some(times) if times.wait_from <= now() => {
+        if let Some(times) = self.due_renewal() {
+            if times.wait_from <= now() {
                 let _renewing = self.renewing.lock().await;
                 self.renew().await?;
+            } else {
+                self.renew_in_background();
             }
-            Some(_) if let Ok(renewing) = self.renewing.clone().try_lock_owned() => {
-                let keys = self.clone();
-                tokio::spawn(async move {
-                    let _renewing = renewing;
-                    // If the credentials have expired meanwhile, the next request asks again and
-                    // gets the error.
-                    let _ = keys.renew().await;
-                });
-            }
-            _ => {}
         }
         Ok(self.held.lock().credential.clone())
     }
 
-    /// Fails only if the old credentials have expired.
+    /// Starts a task that renews the credentials, unless a renewal is under way.
+    fn renew_in_background(&self) {
+        let Ok(renewing) = self.renewing.clone().try_lock_owned() else {
+            return;
+        };
+        let keys = self.clone();
+        tokio::spawn(async move {
+            let _renewing = renewing;
+            // An error means that the credentials have expired meanwhile. The next request then
+            // tries again, and gets the error itself.
+            let _ = keys.renew().await;
+        });
+    }
+
+    /// Renews the credentials if that is still due. Fails only if the old credentials have expired.
     async fn renew(&self) -> Result<(), StoreError> {
-        let Some(times) = self.due() else {
+        let Some(times) = self.due_renewal() else {
             return Ok(());
         };
-        let timeout = self.source.timeout;
-        let silent = |_| {
-            StoreError::other(format!(
-                "the credential provider did not answer in {timeout:?} {}",
-                Remedy::RequestTimeout.words(self.source.wording)
-            ))
-        };
-        let turn = self.source.turn().await;
-        match tokio::time::timeout(timeout, self.source.fetch(turn))
-            .await
-            .map_err(silent)
-            .flatten()
-        {
+        match self.source.fetch_again().await {
             Ok(held) => *self.held.lock() = held,
             Err(error) if now() < times.expiry => {
                 tracing::warn!("the credentials could not be renewed yet: {error}");
-                let renew_at = Times::new(times.expiry, now(), self.source.jitter)
-                    .renew_at
-                    .min(times.expiry);
-                self.held.lock().times = Some(Times { renew_at, ..times });
+                let next_attempt = RenewalTimes::new(times.expiry, now(), self.source.jitter);
+                let renew_at = next_attempt.renew_at.min(times.expiry);
+                self.held.lock().times = Some(RenewalTimes { renew_at, ..times });
             }
             Err(error) => return Err(error),
         }
@@ -354,9 +377,9 @@ mod tests {
 
     /// Waits for the name of each key, which is good for an hour. `None` is a failure.
     #[derive(Debug)]
-    struct Slow(tokio::sync::Mutex<mpsc::UnboundedReceiver<Option<&'static str>>>);
+    struct ScriptedProvider(tokio::sync::Mutex<mpsc::UnboundedReceiver<Option<&'static str>>>);
 
-    impl ProvideCredentials for Slow {
+    impl ProvideCredentials for ScriptedProvider {
         fn provide_credentials<'a>(&'a self) -> future::ProvideCredentials<'a>
         where
             Self: 'a,
@@ -377,7 +400,7 @@ mod tests {
 
     async fn keys_of(provider: impl ProvideCredentials + 'static) -> Keys {
         let provider = SharedCredentialsProvider::new(provider);
-        Keys::new(Source {
+        Keys::new(KeySource {
             provider,
             variables: Arc::default(),
             timeout: HOUR,
@@ -393,9 +416,9 @@ mod tests {
     async fn aged(left: u64) -> (Keys, mpsc::UnboundedSender<Option<&'static str>>) {
         let (give, given) = mpsc::unbounded_channel();
         give.send(Some("old")).unwrap();
-        let keys = keys_of(Slow(given.into())).await;
+        let keys = keys_of(ScriptedProvider(given.into())).await;
         let expiry = now() + Duration::from_secs(left);
-        keys.held.lock().times = Some(Times::new(expiry, expiry - HOUR, Duration::ZERO));
+        keys.held.lock().times = Some(RenewalTimes::new(expiry, expiry - HOUR, Duration::ZERO));
         (keys, give)
     }
 
@@ -467,7 +490,7 @@ mod tests {
         let (cache, timeout) = (tempfile::tempdir().unwrap(), Duration::from_secs(5));
         let (mut keys, give) = aged(0).await;
         let login = Login::in_cache(cache.path().into(), "session");
-        let _frozen = login.turn().await.unwrap();
+        let _frozen = login.wait_for_turn().await.unwrap();
         let source = Arc::get_mut(&mut keys.source).unwrap();
         (source.login, source.timeout) = (Some(login), timeout);
 
@@ -495,12 +518,12 @@ mod tests {
             (16_000, MAX_JITTER, 8_000, 12_000),
             (0, MAX_JITTER, 1_000, 0),
         ] {
-            let expected = Times {
+            let expected = RenewalTimes {
                 renew_at: at(renew_at),
                 wait_from: at(wait_from),
                 expiry: at(expiry),
             };
-            assert_eq!(Times::new(at(expiry), at(0), jitter), expected);
+            assert_eq!(RenewalTimes::new(at(expiry), at(0), jitter), expected);
         }
     }
 
