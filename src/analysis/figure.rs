@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use crate::measure::LatencySummary;
 use crate::model::result::{Outcome, StepReport};
-use crate::model::units::{Rate, Seconds, grouped};
+use crate::model::units::{Rate, Seconds, grouped, parse_count, parse_number};
 
 /// The warning for a limit of `achieved` at a rate that isn't sustained.
 pub(super) const SENT_NOT_CARRIED: &str =
@@ -175,23 +175,29 @@ impl Unit {
     pub(super) fn parse(self, text: &str) -> Result<f64, String> {
         match self {
             // A bare number is refused, because it could mean milliseconds or seconds.
-            Self::Seconds if text.parse::<f64>().is_ok() => {
+            Self::Seconds if parse_number(text).is_some() => {
                 Err(format!("say the unit: {text}ms or {text}s"))
             }
             Self::Seconds => text.parse::<Seconds>().map(Seconds::as_f64),
-            Self::Messages => text
-                .replace([',', '_'], "")
-                .parse::<u64>()
-                .map(|count| count as f64)
-                .map_err(|_| format!("`{text}` is no count")),
+            Self::Messages => {
+                // Results store a limit such as `12,345`, which an option would refuse as a
+                // possible list. Only a comma that may be a decimal point is refused here.
+                let has_fraction = text
+                    .rsplit_once(',')
+                    .is_some_and(|(_, last_group)| last_group.len() != 3);
+                match parse_count(&text.replace(',', "")) {
+                    Some(count) if !has_fraction => Ok(count as f64),
+                    _ => Err(format!("`{text}` is no count")),
+                }
+            }
             Self::MessagesPerSecond => text
                 .trim_end_matches("/s")
                 .parse::<Rate>()
                 .map(Rate::per_second),
             Self::DollarsPerMonth => {
                 let number = text.trim_start_matches('$').trim_end_matches(" a month");
-                match number.parse::<f64>() {
-                    Ok(dollars) if dollars.is_finite() => Ok(dollars),
+                match parse_number(number) {
+                    Some(dollars) if dollars.is_finite() => Ok(dollars),
                     _ => Err(format!("`{text}` is no number of dollars")),
                 }
             }

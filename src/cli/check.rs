@@ -1,5 +1,6 @@
 //! `s3mq check`.
 
+use crate::model::units::count;
 use clap::Args as ClapArgs;
 use s3mq_queue::Remedy;
 
@@ -27,7 +28,7 @@ pub(super) struct Args {
         long,
         value_name = "COUNT",
         default_value_t = 100,
-        value_parser = clap::value_parser!(u16).range(1..)
+        value_parser = count::<u16>(1..)
     )]
     round_trips: u16,
 

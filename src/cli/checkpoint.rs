@@ -12,6 +12,7 @@ use super::storage::StorageArgs;
 use crate::exit::Exit;
 use crate::model::config::WriteArgs;
 use crate::model::events::Event;
+use crate::model::units::count;
 use crate::output::console::print_json;
 use crate::roles::process::report_failure;
 use crate::system::signals;
@@ -30,13 +31,13 @@ pub(super) struct Args {
     lake_path: LakePath,
 
     /// The version, which must exist
-    #[arg(long, value_name = "VERSION")]
+    #[arg(long, value_name = "VERSION", value_parser = count::<u64>(0..))]
     at_version: u64,
 
     /// The maximum number of concurrent requests
     #[arg(long, value_name = "COUNT",
           default_value_t = CheckpointOptions::default().requests_at_once as u16,
-          value_parser = clap::value_parser!(u16).range(1..))]
+          value_parser = count::<u16>(1..))]
     requests_at_once: u16,
 
     /// Stop when standard input is closed, which means that the producer is gone. The first line of

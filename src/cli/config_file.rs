@@ -2,25 +2,24 @@
 //! as keys.
 
 use std::collections::BTreeMap;
-use std::error::Error;
 use std::ffi::OsString;
 use std::path::Path;
 
-use clap::error::ContextKind;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 use toml::{Spanned, Value};
 
-use super::definition::released_name;
 use super::failure::Failure;
 use super::given_options::{OptionValues, option_values, remember_file_flags};
 use super::options::{
     conflict, is_given, is_on_command_line, is_repeatable, is_switch, name_in, option_named,
 };
-use super::{given_file, mistakes};
+use super::values::{is_boolean, is_switched_off, parse_switch};
+use super::{given_file, mistakes, secrets};
 use crate::input;
 use crate::model::kafka::Property;
 use crate::output::console::eprint_warning;
+use s3mq_queue::command::user_text::trim_file_marks;
 use s3mq_server::read_toml;
 
 pub(super) const CONFIG: &str = "config";
@@ -197,6 +196,9 @@ impl<'a> ConfigFile<'a> {
     /// Whether a flag or a variable sets this option, or an option that conflicts with it. For
     /// example, a given rate overrides the file's range.
     fn is_overridden(&self, option: &Arg) -> bool {
+        if is_switched_off(option) {
+            return true;
+        }
         self.command
             .get_arguments()
             .any(|other| is_given(self.given, other) && self.clash(option, other))
@@ -283,9 +285,7 @@ fn resolve_beside_config(config: &Path, option: &Arg, value: &Value) -> Option<V
 fn flags_of_value(option: &Arg, value: &Value) -> Result<Vec<String>, String> {
     let name = option.get_long().unwrap_or_default();
     if is_switch(option) {
-        let is_on = value
-            .as_bool()
-            .ok_or("must be true or false, without quotes")?;
+        let is_on = parse_switch(&text_of(value).unwrap_or_default())?;
         let flags = if is_on {
             vec![format!("--{name}")]
         } else {
@@ -319,7 +319,7 @@ fn flags_of_value(option: &Arg, value: &Value) -> Result<Vec<String>, String> {
 /// A single TOML value as it would be typed on a command line.
 fn text_of(value: &Value) -> Result<String, &'static str> {
     match value {
-        Value::String(text) => Ok(text.clone()),
+        Value::String(text) => Ok(trim_file_marks(text).to_owned()),
         Value::Integer(_) | Value::Float(_) | Value::Boolean(_) => Ok(value.to_string()),
         _ => Err("must be a text, a number, true or false, or a list of them"),
     }
@@ -338,11 +338,7 @@ fn check_value(option: &Arg, text: &str) -> Result<(), String> {
     else {
         return Ok(());
     };
-    let reason = match (error.source(), error.get(ContextKind::ValidValue)) {
-        (Some(reason), _) => reason.to_string(),
-        (None, Some(values)) if !text.is_empty() => format!("must be one of {values}"),
-        _ => "a value is required".to_owned(),
-    };
+    let reason = secrets::why_invalid(&error, text);
     Err(format!("is invalid: {reason}"))
 }
 
@@ -356,7 +352,10 @@ pub(super) fn printed(matches: &ArgMatches, definition: &Command) -> Option<Stri
 
     let mut text = String::new();
     for OptionValues { option, values } in option_values(matches, command) {
-        let values: Vec<_> = values.iter().map(|value| toml_value(value)).collect();
+        let values: Vec<_> = values
+            .iter()
+            .map(|value| toml_value(option, value))
+            .collect();
         let value = match values.as_slice() {
             // A single subscription is printed as a string and not as a list, because earlier
             // releases printed it that way.
@@ -364,19 +363,21 @@ pub(super) fn printed(matches: &ArgMatches, definition: &Command) -> Option<Stri
             several => Value::Array(several.to_vec()).to_string(),
         };
         let comment = if is_given(matches, option) { "" } else { "# " };
-        let key = released_name(option).unwrap_or_default();
+        let key = option.get_long().unwrap_or_default();
         text += &format!("{comment}{key} = {value}\n");
     }
     Some(text)
 }
 
-/// A boolean or an integer if TOML prints it as exactly this text, and otherwise a string.
-fn toml_value(text: &str) -> Value {
-    match text {
-        "true" | "false" => Value::Boolean(text == "true"),
-        _ => match text.parse::<i64>() {
-            Ok(number) if number.to_string() == text => Value::Integer(number),
-            _ => Value::String(text.to_owned()),
-        },
+/// An option's value as TOML. It becomes an integer only if TOML prints that as exactly this text.
+fn toml_value(option: &Arg, text: &str) -> Value {
+    if is_boolean(option)
+        && let Ok(is_on) = parse_switch(text)
+    {
+        return Value::Boolean(is_on);
+    }
+    match text.parse::<i64>() {
+        Ok(number) if number.to_string() == text => Value::Integer(number),
+        _ => Value::String(text.to_owned()),
     }
 }

@@ -4,11 +4,10 @@
 use std::ffi::OsString;
 use std::sync::LazyLock;
 
-use clap::builder::BoolishValueParser;
-use clap::{Arg, ArgAction, CommandFactory, Id};
+use clap::{Arg, CommandFactory, Id};
 
 use super::options::{command_in, conflict, name_in, option_named};
-use super::{Cli, config_file, help, storage};
+use super::{Cli, config_file, help, secrets, storage, values};
 use crate::compat::names::with_earlier_options;
 use crate::model::units;
 
@@ -21,6 +20,7 @@ impl Cli {
                 .mut_subcommands(|command| command.mut_args(with_common_settings))
                 .mut_subcommands(with_earlier_options)
                 .mut_subcommands(without_variables_of_benches)
+                .mut_subcommands(|command| command.mut_args(secrets::hidden_in_help))
                 .mut_subcommands(help::arranged)
         });
         DEFINITION.clone()
@@ -53,8 +53,8 @@ pub(super) const RENAMED_OPTIONS: [RenamedOption; 2] = [
     },
 ];
 
-/// The name that an option was first released with, which `--print-config` keeps.
-pub(super) fn released_name(option: &Arg) -> Option<&str> {
+/// The name that an option was first released with.
+fn released_name(option: &Arg) -> Option<&str> {
     let aliases = option.get_visible_aliases().unwrap_or_default();
     for renamed in RENAMED_OPTIONS {
         if aliases.contains(&renamed.pathway_name) {
@@ -95,13 +95,7 @@ pub(super) fn with_common_settings(option: Arg) -> Arg {
     let option = with_aliases(option);
     let option = with_variable(option);
     let option = with_unit_in_help(option);
-    match option.get_action() {
-        // This parser lets a variable also be 1 or 0, yes or no, on or off.
-        ArgAction::SetTrue => option.value_parser(BoolishValueParser::new()),
-        // This makes clap report `-1` as an invalid value, and not as an unknown option.
-        ArgAction::Set => option.allow_negative_numbers(true).ignore_case(true),
-        _ => option,
-    }
+    values::with_common_parser(option)
 }
 
 /// Lets an environment variable set the option. An empty variable counts as not set.
@@ -110,6 +104,10 @@ fn with_variable(option: Arg) -> Arg {
         return option;
     };
     if std::env::var_os(&name).is_some_and(|value| value.is_empty()) {
+        return option;
+    }
+    // clap would count a switch that is off as given, and refuse the options that conflict with it.
+    if values::is_switched_off(&option) {
         return option;
     }
     // clap needs a `'static` name. Leaking it is fine, since a process builds the definition only

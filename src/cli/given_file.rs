@@ -6,6 +6,20 @@ use std::path::Path;
 use super::failure::Failure;
 use crate::input;
 
+/// The Rust types that serde's errors name, each with the words that a user knows.
+const TYPES_IN_WORDS: [(&str, &str); 10] = [
+    ("f64", "a number"),
+    ("u16", "a whole number from 0 to 65,535"),
+    ("u32", "a whole number from 0 to 4,294,967,295"),
+    ("u64", "a whole number, 0 or more"),
+    ("usize", "a whole number, 0 or more"),
+    ("a nonzero u16", "a whole number from 1 to 65,535"),
+    ("a nonzero u32", "a whole number from 1 to 4,294,967,295"),
+    ("a nonzero u64", "a whole number, 1 or more"),
+    ("a boolean", "true or false"),
+    ("a sequence", "a list"),
+];
+
 /// Reads the file that `flag` names, and parses it with `read`. A failure names the flag and the
 /// file.
 pub fn read<T, E: Display>(
@@ -19,5 +33,12 @@ pub fn read<T, E: Display>(
 
 /// The failure for a file that `flag` names and that can't be used.
 pub fn cannot_use(flag: &str, path: &Path, error: &dyn Display) -> Failure {
-    Failure::usage(format!("{flag} {}: {error}", path.display()))
+    let mut problem = error.to_string();
+    for (rust_type, words) in TYPES_IN_WORDS {
+        problem = problem.replace(
+            &format!(", expected {rust_type}"),
+            &format!(", expected {words}"),
+        );
+    }
+    Failure::usage(format!("{flag} {}: {problem}", path.display()))
 }

@@ -7,6 +7,7 @@ use clap::{Arg, ArgMatches, Command};
 use super::Cli;
 use super::config_file::{CONFIG, KAFKA_CONFIG, PRINT_CONFIG};
 use super::options::{is_on_command_line, is_switch, name_in, option_named};
+use super::secrets::redact_value;
 use crate::model::kafka::Property;
 
 /// The options of the running command. They are kept because `--config` may be a pipe, which can't
@@ -56,7 +57,7 @@ pub(super) fn option_values<'a>(
         };
 
         let mut values: Vec<String> = raw_values
-            .map(|value| value.to_string_lossy().into_owned())
+            .map(|value| redact_value(option, &value.to_string_lossy()))
             .collect();
         if name == KAFKA_CONFIG {
             values.retain(|property| Property::from(property.as_str()).is_safe_to_print());

@@ -1,14 +1,19 @@
-//! Likely mistakes in the input: mistyped names, and numbers whose unit isn't the expected one.
+//! Likely mistakes in the input: mistyped names, stray characters in paths, and numbers whose unit
+//! isn't the expected one.
 
 use std::ffi::OsString;
 
-use clap::Command;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::{ArgMatches, Command};
 
 use super::definition::{RENAMED_OPTIONS, variable_of};
+use super::given_options::{OptionValues, option_values};
 use super::options::command_in;
 use super::storage;
+use super::values::is_destination;
+use crate::model::units::parse_number;
 use crate::output::console::eprint_warning;
+use s3mq_queue::command::user_text::path_warning;
 
 /// The name that `typed` is a misspelling of. clap's own suggestions are too loose: for
 /// `--commit-period`, it suggests `--checkpoint-interval`.
@@ -102,6 +107,29 @@ pub(super) fn warn_of_misreadings(line: &[OsString], definition: &Command) {
     }
 }
 
+/// Warns of quotes and spaces around a path, before the command creates a queue or a file there.
+pub(super) fn warn_of_odd_paths(matches: &ArgMatches, definition: &Command) {
+    let Some((name, matches)) = matches.subcommand() else {
+        return;
+    };
+    let Some(command) = definition.find_subcommand(name) else {
+        return;
+    };
+    // A producer starts these commands again and again, and has warned already.
+    if matches!(name, "checkpoint" | "maintain") && matches.get_flag("exit_on_stdin_eof") {
+        return;
+    }
+
+    for OptionValues { option, values } in option_values(matches, command) {
+        if is_destination(option)
+            && let Some(flag) = option.get_long()
+            && let Some(warning) = values.iter().find_map(|path| path_warning(path))
+        {
+            eprint_warning(&format!("--{flag}: {warning}"));
+        }
+    }
+}
+
 /// Warns if a variable seems meant for an option of `command`, but is ignored or lacks a unit.
 fn warn_of_variable(variable: &str, command: &Command, definition: &Command) {
     let Some(typed) = variable.strip_prefix("S3MQ_") else {
@@ -150,6 +178,11 @@ pub(super) fn warn_of_missing_unit(name: &str, value: &str) {
         return;
     }
 
+    // In a single interval, a comma groups thousands.
+    if value.contains(',') && !normalized_name.ends_with("intervals") {
+        return;
+    }
+
     let first = value.split(',').next().unwrap_or_default().trim();
     // In `50,100` the second number shows that milliseconds are meant, but in `1,5s` it doesn't.
     let all_may_be_seconds = value
@@ -165,8 +198,6 @@ pub(super) fn warn_of_missing_unit(name: &str, value: &str) {
 
 /// Whether `text` is a bare number that is small enough for a commit interval in seconds.
 fn may_be_seconds(text: &str) -> bool {
-    const MAX_LIKELY_SECONDS: u32 = 60;
-    text.trim()
-        .parse::<u32>()
-        .is_ok_and(|number| number <= MAX_LIKELY_SECONDS)
+    const MAX_LIKELY_SECONDS: f64 = 60.0;
+    parse_number(text).is_some_and(|number| number <= MAX_LIKELY_SECONDS)
 }

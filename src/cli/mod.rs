@@ -15,6 +15,7 @@ mod consumer;
 mod definition;
 mod failure;
 mod faults;
+mod file_marks;
 pub(crate) mod fuzz;
 pub mod given_file;
 mod given_options;
@@ -33,6 +34,7 @@ mod receive;
 mod report;
 mod role;
 mod schema;
+mod secrets;
 mod send;
 mod serve;
 mod stats;
@@ -43,6 +45,7 @@ mod stored_results;
 mod subscription;
 mod transport;
 mod tune;
+mod values;
 mod worker;
 
 use std::ffi::OsString;
@@ -57,6 +60,8 @@ pub use crate::exit::interrupted;
 pub use crate::output::console::print_verbatim as say;
 pub use crate::system::signals;
 pub use failure::Failure;
+#[doc(hidden)]
+pub use file_marks::corrected_variables;
 
 use self::bench::RunLength;
 use self::bench_child::BenchChild;
@@ -184,7 +189,7 @@ impl Job {
                 role_json,
                 arguments,
             })),
-            None => parse_command(&arguments),
+            None => parse_command(&file_marks::corrected_line(&arguments)),
         }
     }
 }
@@ -205,6 +210,7 @@ fn parse_command(typed: &[OsString]) -> Result<Job, Failure> {
     };
 
     mistakes::warn_of_misreadings(typed, &definition);
+    mistakes::warn_of_odd_paths(&matches, &definition);
     given_options::remember(&matches);
     transport::refuse_unused(&matches, &definition)?;
     if let Some(file) = config_file::printed(&matches, &definition) {
@@ -220,6 +226,10 @@ fn parse_command(typed: &[OsString]) -> Result<Job, Failure> {
 
 /// Prints the help, the version or a usage error. clap returns all three as errors.
 fn print_usage(error: clap::Error, typed: &[OsString], definition: &clap::Command) -> Exit {
+    if let Some(message) = secrets::rewritten_error(&error) {
+        console::eprint_error(&message);
+        return Exit::Usage;
+    }
     let error = mistakes::with_suggestion(error, typed, definition);
     console::print_clap_message(&error);
     if error.use_stderr() {
@@ -289,7 +299,7 @@ fn exit_code(mut outcome: Result<Exit, Failure>) -> u8 {
     match outcome {
         Ok(exit) => exit.code(),
         Err(failure) => {
-            console::eprint_error(&failure.message);
+            console::eprint_error(&secrets::redact_message(&failure.message));
             failure.exit.code()
         }
     }

@@ -39,7 +39,7 @@ pub(super) struct Args {
 
     /// Imitate this many producers. They take turns, or with --group-commit each adds a data file
     /// to every version
-    #[arg(long, value_name = "COUNT", default_value = "1")]
+    #[arg(long, value_name = "COUNT", default_value = "1", value_parser = parse_producers)]
     producers: NonZeroU16,
 
     /// Write as producers with --group-commit would
@@ -67,6 +67,11 @@ pub(super) struct Args {
 
     #[command(flatten)]
     role: RoleArgs,
+}
+
+fn parse_producers(text: &str) -> Result<NonZeroU16, String> {
+    let producers = count::<u16>(1..)(text)?;
+    NonZeroU16::try_from(producers).map_err(|error| error.to_string())
 }
 
 pub(super) async fn run(args: Args) -> Result<Exit, Failure> {

@@ -18,7 +18,7 @@ use crate::model::config::{
 use crate::model::settings::{
     DEFAULT_GRACE, ProducerSettings, TableSettings, refuse_empty_schedule,
 };
-use crate::model::units::{Rate, Seconds, count};
+use crate::model::units::{Rate, Seconds, count, parse_signed};
 use crate::model::workload::{MAX_BATCH_BYTES, RowTable, Schedule, Share};
 use crate::roles::process::Process;
 use s3mq_clock::Anchor;
@@ -156,7 +156,8 @@ struct ProducerArgs {
         long,
         value_name = "ID",
         default_value_t = 0,
-        allow_negative_numbers = true
+        allow_negative_numbers = true,
+        value_parser = parse_signed
     )]
     producer_id: i32,
 
@@ -188,7 +189,7 @@ impl std::str::FromStr for RateArg {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        if text == "max" {
+        if text.trim().eq_ignore_ascii_case("max") {
             Ok(Self::Max)
         } else {
             text.parse().map(Self::Paced)

@@ -10,7 +10,7 @@ use super::faults::FaultArgs;
 use super::storage::variable;
 use super::store_model::ModelArgs;
 use crate::exit::Exit;
-use crate::model::units::parse_address;
+use crate::model::units::{mebibytes, parse_address};
 use crate::output::console::{print_faults, print_verbatim};
 use crate::system::signals;
 use crate::transport::delta::fault_counts;
@@ -43,13 +43,13 @@ pub(super) struct Args {
 
     /// The maximum size of an object in MiB, also if it is uploaded in parts
     #[arg(long, value_name = "MIB", default_value_t = 1024,
-          value_parser = clap::value_parser!(u64).range(1..=5120))]
+          value_parser = mebibytes(1..=5120))]
     max_object_mib: u64,
 
     /// The memory limit in MiB. It covers unfinished uploads, the list of objects and, without
     /// --data-dir, the objects themselves. A write beyond the limit fails with 400
     /// InsufficientStorage [default: three quarters of the machine's memory]
-    #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u64).range(1..=1 << 40))]
+    #[arg(long, value_name = "MIB", value_parser = mebibytes(1..=1 << 40))]
     max_memory_mib: Option<u64>,
 
     /// Run as a proxy that injects --faults in front of the store at http://host:port. Clients use

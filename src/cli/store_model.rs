@@ -3,6 +3,8 @@
 use clap::Args;
 
 use super::failure::Failure;
+use super::given_file::cannot_use;
+use super::values::built_in_name;
 use crate::input;
 use crate::model::result;
 use s3mq_server::Model;
@@ -24,14 +26,14 @@ impl ModelArgs {
             return Ok(None);
         };
         let model = read_model(name)
-            .map_err(|problem| Failure::usage(format!("--store-model {name}: {problem}")))?;
+            .map_err(|problem| cannot_use("--store-model", name.as_ref(), &problem))?;
         Ok(Some(model))
     }
 }
 
 /// The built-in model of this name, or else the model in the file of this name.
 fn read_model(name: &str) -> Result<Model, String> {
-    if let Some(model) = Model::built_in(name).map_err(|error| error.to_string())? {
+    if let Some(model) = Model::built_in(&built_in_name(name)).map_err(|error| error.to_string())? {
         return Ok(model);
     }
     let text = input::read_text(name.as_ref()).map_err(|error| {

@@ -191,7 +191,7 @@ pub struct ArrivalArgs {
 
     /// Seed of --arrival poisson and of --keys; the same seed gives the same times and the same
     /// keys
-    #[arg(long, value_name = "NUMBER", default_value_t = 0)]
+    #[arg(long, value_name = "NUMBER", default_value_t = 0, value_parser = count::<u64>(0..))]
     pub seed: u64,
 }
 

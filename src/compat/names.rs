@@ -8,6 +8,7 @@ use clap::{Arg, Command};
 use toml::Table;
 
 use super::flags::ProcessArgs;
+use s3mq_queue::command::user_text::parse_switch;
 use s3mq_server::read_toml;
 
 pub use s3mq_queue::{self as queue, storage};
@@ -59,9 +60,6 @@ pub(crate) fn with_earlier_options(command: Command) -> Command {
 /// Gives a renamed option its earlier flag as an alias. clap allows only one environment variable
 /// for an option, so the earlier variable is used only if it is set and the current variable isn't.
 fn with_earlier_name(option: Arg) -> Arg {
-    const SWITCHES: [&str; 12] = [
-        "1", "0", "true", "false", "t", "f", "yes", "no", "y", "n", "on", "off",
-    ];
     let found = CONSUMER_OPTIONS
         .into_iter()
         .find(|renamed| option.get_long() == Some(renamed.flag));
@@ -72,8 +70,8 @@ fn with_earlier_name(option: Arg) -> Arg {
     let value = std::env::var_os(renamed.earlier_variable).unwrap_or_default();
     // A value such as `S3MQ_RAW_OUTPUT=1` is meant for the on/off option of `s3mq bench`, so it
     // must not be taken as a file name.
-    let is_switch = renamed.earlier_flag == "raw-output"
-        && SWITCHES.iter().any(|word| value.eq_ignore_ascii_case(word));
+    let is_switch =
+        renamed.earlier_flag == "raw-output" && value.to_str().and_then(parse_switch).is_some();
     let has_present_variable = option.get_env().and_then(std::env::var_os).is_some();
     let option = option.alias(renamed.earlier_flag);
     if value.is_empty() || is_switch || has_present_variable {

@@ -4,7 +4,7 @@ use clap::{Args, ValueEnum};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::units::Seconds;
+use super::units::{Seconds, count};
 use crate::system::machine::Machine;
 use s3mq_queue::storage::{LakePath, Requests};
 
@@ -26,7 +26,7 @@ pub(crate) struct FleetArgs {
         long,
         value_name = "COUNT",
         requires = "run",
-        value_parser = clap::value_parser!(u16).range(1..)
+        value_parser = count::<u16>(1..)
     )]
     pub(crate) workers: Option<u16>,
 

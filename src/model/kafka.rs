@@ -9,6 +9,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::model::result::Verdict;
+use crate::model::units::count;
 
 /// Which cluster is used, and how.
 #[derive(Clone, Debug, Default, Args)]
@@ -26,13 +27,13 @@ pub(crate) struct KafkaArgs {
     /// Partitions of the topics that a bench creates [default: 6, or the number of consumers in a
     /// group if that is more]
     #[arg(long, value_name = "COUNT", conflicts_with = "kafka_topic",
-          value_parser = clap::value_parser!(u16).range(1..=10_000))]
+          value_parser = count::<u16>(1..=10_000))]
     pub(crate) kafka_partitions: Option<u16>,
 
     /// Replicas of each partition of the topics that a bench creates [default: 3, or the number of
     /// brokers if that is less]
     #[arg(long, value_name = "COUNT", conflicts_with = "kafka_topic",
-          value_parser = clap::value_parser!(u16).range(1..=1000))]
+          value_parser = count::<u16>(1..=1000))]
     pub(crate) kafka_replication_factor: Option<u16>,
 
     /// A property of librdkafka, such as linger.ms=0; may be repeated, and overrides

@@ -191,9 +191,29 @@ pub(crate) fn count<T: TryFrom<u64>>(
     }
 }
 
-fn parse_count(text: &str) -> Option<u64> {
+/// A parser of a number of MiB within `range`. It takes no suffix, because `512M` would be read as
+/// 512 million MiB.
+pub(crate) fn mebibytes(
+    range: impl RangeBounds<u64> + Clone,
+) -> impl Fn(&str) -> Result<u64, String> + Clone {
+    let parse = count(range);
+    move |text| match parse_number(text) {
+        Some(_) => parse(text),
+        None => Err(parse_error(text, "a number of MiB, such as 512")),
+    }
+}
+
+/// Parses a whole number that may be negative.
+pub(crate) fn parse_signed(text: &str) -> Result<i32, String> {
+    match parse_number(text) {
+        Some(number) if f64::from(number as i32) == number => Ok(number as i32),
+        _ => Err(parse_error(text, "a whole number of 32 bits")),
+    }
+}
+
+pub(crate) fn parse_count(text: &str) -> Option<u64> {
     // Plain digits are parsed as an integer, because a float can't hold every `u64`.
-    if let Ok(count) = text.parse() {
+    if let Ok(count) = text.trim().parse() {
         return Some(count);
     }
     parse_quantity(text, COUNTS).and_then(to_exact_integer)
@@ -290,7 +310,7 @@ impl FromStr for Rate {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let quantity = text.strip_suffix("/s").unwrap_or(text);
+        let quantity = text.trim().strip_suffix("/s").unwrap_or(text);
         let per_second = parse_quantity(quantity, COUNTS)
             .ok_or_else(|| parse_error(text, "a number of messages, such as 20000 or 20k"))?;
         Self::try_from(per_second)
@@ -408,7 +428,8 @@ pub fn grouped(count: u64) -> String {
 
 /// Parses an address to listen on.
 pub(crate) fn parse_address(text: &str) -> Result<std::net::SocketAddr, &'static str> {
-    text.parse()
+    text.trim()
+        .parse()
         .map_err(|_| "give an IP address and a port, such as 127.0.0.1:9100 or [::1]:9100")
 }
 

@@ -130,7 +130,7 @@ fn an_invalid_config_file_is_refused() {
         "rate = -1",
         "# Ours\r\n\r\nproducers = 'three'",
         "arrival = 'often'",
-        "quiet = 'yes'",
+        "quiet = 'maybe'",
         "rate = [1, 2]",
         "[bench]\nrate = 1",
         "rate = 1\nrange-end = 2",

@@ -56,6 +56,7 @@ mod tables;
 mod terminal;
 mod usage;
 mod user_files;
+mod values;
 mod verdicts;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_s3mq");

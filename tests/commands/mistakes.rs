@@ -11,12 +11,12 @@ fn a_variable_may_have_either_name_of_its_option() {
         (
             "S3MQ_DURATION",
             "S3MQ_SECONDS_TO_STREAM",
-            "\nseconds-to-stream = \"7s\"",
+            "\nduration = \"7s\"",
         ),
         (
             "S3MQ_COMMIT_INTERVAL",
             "S3MQ_AUTOCOMMIT_DURATION_MS",
-            "\nautocommit-duration-ms = \"7s\"",
+            "\ncommit-interval = \"7s\"",
         ),
     ] {
         for values in [["7s", ""], ["", "7s"], ["9s", "7s"]] {
@@ -94,6 +94,8 @@ fn a_commit_interval_that_could_be_seconds_is_named_with_its_unit() {
             false,
         ),
         (plan_with_file("commit-interval = 1"), true),
+        (plan_with_file("commit-interval = 1.0"), true),
+        (plan_with_file("commit-interval = '1,000'"), false),
         (plan_with_file("autocommit-duration-ms = 1"), false),
         (
             s3mq("plan --rate 10 --autocommit-duration-ms 1").run(),

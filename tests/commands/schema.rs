@@ -74,7 +74,7 @@ fn mistakes_with_a_schema_are_told_their_remedy() {
     let schema = s3mq("schema").stdin_of(EVENTS).run().stdout.clone();
     let mut texts = vec![
         send("rows", EVENTS).failure(2),
-        send("rows --rejected -", &schema).failure(2),
+        send("rows --rejected -", &schema).exits(2).errors(),
     ];
 
     send("rows", &schema).exits(0);

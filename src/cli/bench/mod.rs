@@ -21,7 +21,7 @@ use crate::bench::runs::Runs;
 use crate::bench::{Session, both, duration};
 use crate::exit::Exit;
 use crate::model::config::MAX_UNTIL_DECIDED;
-use crate::model::units::{Rate, Seconds, grouped};
+use crate::model::units::{Rate, Seconds, count, grouped};
 use crate::output::console::{self, print_verbatim, print_wrapped};
 use crate::output::short_answer;
 pub(super) use length::RunLength;
@@ -67,7 +67,7 @@ pub(super) struct Args {
         long,
         value_name = "COUNT",
         default_value_t = 1,
-        value_parser = clap::value_parser!(u16).range(1..=1000)
+        value_parser = count::<u16>(1..=1000)
     )]
     repeat: u16,
 

@@ -6,6 +6,7 @@ use std::path::Path;
 use clap::Args;
 
 use crate::cli::given_file;
+use crate::cli::values::built_in_name;
 use crate::exit::Failure;
 use crate::model::cost::{KafkaPrices, PriceFile, Prices};
 use crate::model::kafka::KafkaArgs;
@@ -71,8 +72,9 @@ impl PriceArgs {
 /// The built-in prices of this name, or else the prices in the file of this name.
 fn read_prices(name: &str) -> Result<PriceFile, Failure> {
     let invalid = |error: String| Failure::usage(format!("--prices {name}: {error}"));
-    match Prices::named(name).map_err(invalid)? {
-        Some(prices) => Ok(PriceFile::new(prices, Prices::store_of(name))),
+    let built_in = built_in_name(name);
+    match Prices::named(&built_in).map_err(invalid)? {
+        Some(prices) => Ok(PriceFile::new(prices, Prices::store_of(&built_in))),
         None if !Path::new(name).exists() => Err(invalid(format!(
             "there is no such file, and the names are {}",
             Prices::NAMES.join(", ")

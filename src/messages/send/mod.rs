@@ -86,13 +86,6 @@ impl SendSummary {
 impl SendOptions {
     /// Refuses options that can't be combined.
     pub(crate) fn check(&self) -> Result<(), Failure> {
-        if let Some(path) = &self.rejected
-            && path.as_os_str() == "-"
-        {
-            return Err(Failure::usage(
-                "--rejected can't write to standard output; give it a file's name",
-            ));
-        }
         self.group_commit.check(&self.commit)?;
         Ok(())
     }

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize, Serializer};
 
 use crate::exit::Failure;
 use crate::input::MAX_MESSAGE_BYTES;
-use crate::model::units::parse_bytes;
+use crate::model::units::{parse_bytes, parse_number};
 use crate::model::workload::{
     MAX_COMPRESSION_RATIO, Padding, PayloadFormat, Records, RowTable, STAMP_BYTES,
 };
@@ -167,8 +167,8 @@ pub(crate) struct CompressibilityArgs {
 }
 
 fn parse_ratio(text: &str) -> Result<f64, String> {
-    match text.parse() {
-        Ok(ratio) if (1.0..=MAX_COMPRESSION_RATIO).contains(&ratio) => Ok(ratio),
+    match parse_number(text) {
+        Some(ratio) if (1.0..=MAX_COMPRESSION_RATIO).contains(&ratio) => Ok(ratio),
         _ => Err(format!(
             "must be a number from 1 to {MAX_COMPRESSION_RATIO}: the original size divided by \
              the compressed one"

@@ -11,7 +11,9 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::FlagConflict;
 use crate::model::cost::Load;
-use crate::model::units::{Seconds, count, parse_bytes, parse_ms, parse_seconds_or_none};
+use crate::model::units::{
+    Seconds, count, parse_bytes, parse_ms, parse_number, parse_seconds_or_none,
+};
 use s3mq_queue::command::{ConsumerSettings, SubscriptionSettings};
 use s3mq_queue::{SubscriptionName, SubscriptionType};
 
@@ -240,8 +242,8 @@ pub(crate) fn repeatable_subscription(option: Arg) -> Arg {
 }
 
 fn parse_share(text: &str) -> Result<f64, String> {
-    match text.parse() {
-        Ok(share) if (0.0..=1.0).contains(&share) => Ok(share),
+    match parse_number(text) {
+        Some(share) if (0.0..=1.0).contains(&share) => Ok(share),
         _ => Err("must be a number from 0 to 1".to_owned()),
     }
 }
@@ -415,9 +417,10 @@ impl FromStr for WorkTime {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let text = text.trim().to_ascii_lowercase();
         let varying = text.strip_prefix("exponential:");
-        match varying.unwrap_or(text).parse() {
-            Ok(mean_us) if (0.0..=1e9).contains(&mean_us) => Ok(Self {
+        match parse_number(varying.unwrap_or(&text)) {
+            Some(mean_us) if (0.0..=1e9).contains(&mean_us) => Ok(Self {
                 mean_us,
                 is_exponential: varying.is_some(),
             }),

@@ -4,7 +4,6 @@
 use std::borrow::Cow;
 use std::fmt;
 
-use clap::error::ContextValue;
 use tracing_subscriber::field::RecordFields;
 use tracing_subscriber::fmt::FormatFields;
 use tracing_subscriber::fmt::format::{DefaultFields, Writer};
@@ -30,21 +29,6 @@ pub(super) fn escaped(text: &str) -> Cow<'_, str> {
 
 fn needs_escape(character: char) -> bool {
     character.is_control() && !matches!(character, '\n' | '\t')
-}
-
-/// The text of a usage error that quotes an argument with control characters; `None` for any other
-/// error. The text has no colours, because clap's escape sequences look like the argument's.
-pub(super) fn escaped_usage_error(error: &clap::Error) -> Option<String> {
-    for (_, value) in error.context() {
-        if let ContextValue::String(argument) = value
-            && argument.contains(needs_escape)
-        {
-            let coloured = error.render().ansi().to_string();
-            let coloured = coloured.replace(argument, &escaped(argument));
-            return Some(anstream::adapter::strip_str(&coloured).to_string());
-        }
-    }
-    None
 }
 
 /// Escapes the message and the fields of a log line. The whole line can't be escaped, because its

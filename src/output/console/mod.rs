@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use serde::Serialize;
 
 pub(crate) use self::escape::EscapedFields;
-use self::escape::{escaped, escaped_usage_error};
+use self::escape::escaped;
 pub(crate) use self::progress::{Progress, can_redraw_stderr};
 use self::progress::{clear_bar, with_bar_hidden};
 use crate::model::result::FaultCount;
@@ -113,10 +113,6 @@ fn record_stdout_failure(written: io::Result<()>) {
 
 /// Shows the help, the version or what is wrong with the command line.
 pub(crate) fn print_clap_message(message: &clap::Error) {
-    if let Some(text) = escaped_usage_error(message) {
-        let _ = write_stderr(&text);
-        return;
-    }
     let shown = message.print().and_then(|()| stdout().flush());
     if !message.use_stderr() {
         record_stdout_failure(shown);

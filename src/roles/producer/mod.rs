@@ -58,10 +58,10 @@ impl Start {
             Self::WhenReady => Ok(s3mq_clock::monotonic_ns()),
             Self::OnStdin { line, .. } => {
                 let line = line.await.unwrap_or_default();
-                let text = line.trim();
+                let text = line.trim_start_matches('\u{feff}').trim();
                 let start_ns = text.parse().ok().and_then(|us| anchor.ns_at(us));
                 start_ns.ok_or_else(|| {
-                    Failure::runtime(format!(
+                    Failure::usage(format!(
                         "--start-on-stdin: `{text}` is not a time in Unix microseconds, or is \
                          before this host booted"
                     ))

@@ -187,7 +187,8 @@ fn a_token_goes_with_its_own_key() {
             .run()
     };
     producer("own").exits(0);
-    snapshot!([producer("own\r").failure(1)]);
+    producer("own\r").exits(0);
+    snapshot!([producer("ow\rn").failure(1)]);
     every_request_has(&gateway, "x-amz-security-token: own");
     producer("").exits(0);
     assert!(

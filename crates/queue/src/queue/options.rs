@@ -10,6 +10,7 @@ use super::prometheus::Registry;
 use super::{Error, ErrorKind, Queue, check_duration};
 use crate::log::lake::Lake;
 use crate::storage::remedy::Wording;
+use crate::storage::user_text::{parse_switch, path_warning, printable, trim_file_marks};
 use crate::storage::{
     Addressing, Backend, Cause, Config, LakePath, Overrides, Settings, Store, Trust,
     UploadSettings, Variables,
@@ -225,15 +226,18 @@ impl QueueBuilder {
 
     /// Parses the queue's URL, and refuses local paths and other schemes than `s3`.
     fn parse_url(&self) -> Result<LakePath, Error> {
-        let path: LakePath = self
-            .url
+        let url = trim_file_marks(&self.url);
+        let path: LakePath = url
             .parse()
             .map_err(|problem| Error::invalid(format!("the queue's URL {problem}")))?;
-        if path.bucket.is_none() && (self.url.contains(":/") || self.url.starts_with('/')) {
+        if path.bucket.is_none() && (url.contains(":/") || url.starts_with('/')) {
             return Err(Error::invalid(format!(
                 "the queue's URL {:?} must be s3://BUCKET/PATH or a PATH within a bucket",
-                self.url
+                printable(url)
             )));
+        }
+        if let Some(warning) = path_warning(path.prefix.path().as_ref()) {
+            tracing::warn!("{warning}");
         }
         Ok(path)
     }
@@ -250,6 +254,7 @@ impl QueueBuilder {
             allows_http: true,
         };
         for (name, value) in &self.options {
+            let value = trim_file_marks(value);
             if !value.is_empty() {
                 self.apply_option(name, value, &mut draft)?;
             }
@@ -274,7 +279,7 @@ impl QueueBuilder {
     fn has(&self, name: &str) -> bool {
         self.options
             .get(name)
-            .is_some_and(|value| !value.is_empty())
+            .is_some_and(|value| !trim_file_marks(value).is_empty())
     }
 
     fn check_timeouts(&self) -> Result<(), Error> {
@@ -401,15 +406,6 @@ fn unknown_option_advice() -> String {
         .chain(VARIABLE_OPTIONS.map(|option| option.names[0]))
         .collect();
     format!("is unknown; the options are {}", names.join(", "))
-}
-
-/// Parses a boolean in any spelling that deltalake accepts.
-fn parse_switch(value: &str) -> Option<bool> {
-    match value.to_ascii_lowercase().as_str() {
-        "1" | "true" | "on" | "yes" | "y" => Some(true),
-        "0" | "false" | "off" | "no" | "n" => Some(false),
-        _ => None,
-    }
 }
 
 /// Shows no values of options: some are secrets.

@@ -51,6 +51,7 @@ pub(crate) use checks::scratch::{PREFLIGHT, what_is_left};
 pub(crate) use config::Settings;
 pub use config::lake_path::{LakePath, Prefix};
 pub use config::uploads::UploadSettings;
+pub(crate) use config::user_text;
 pub(crate) use config::variables::Variables;
 pub use config::{Addressing, Backend, Config, ConfigError, Credentials, Overrides, Trust};
 pub use connection::availability::{Availability, AvailableTime, Outage, StoreStalls};

@@ -26,3 +26,10 @@ pub use crate::subscription::SubscriptionOptions as SubscriptionSettings;
 pub mod prometheus {
     pub use crate::queue::prometheus::{Kind, Metric, Page, catalog, with_label};
 }
+
+/// How text from a user is read, and repeated in messages.
+pub mod user_text {
+    pub use crate::storage::user_text::{
+        parse_switch, path_warning, printable, redact_address, redact_url, trim_file_marks,
+    };
+}

@@ -3,6 +3,7 @@
 use url::Url;
 
 use super::aws::AwsSettings;
+use super::user_text::printable;
 use super::{ConfigError, Credentials, Overrides};
 use crate::storage::remedy::Remedy;
 
@@ -83,7 +84,8 @@ fn aws_credentials(variable: impl Fn(&str) -> Option<String>) -> Result<Credenti
 }
 
 pub(super) fn parse_endpoint(text: &str) -> Result<Url, ConfigError> {
-    let refusal = |problem: &str| ConfigError::Endpoint(redact(text), problem.to_owned());
+    let refusal =
+        |problem: &str| ConfigError::Endpoint(printable_endpoint(text), problem.to_owned());
     if !text.contains("://") {
         return Err(refusal("has no scheme"));
     }
@@ -105,16 +107,16 @@ pub(super) fn parse_endpoint(text: &str) -> Result<Url, ConfigError> {
     Ok(url)
 }
 
-/// Removes everything before `@` from an endpoint, except the scheme, in case it contains a
-/// password.
-fn redact(endpoint: &str) -> String {
-    let Some(at) = endpoint.rfind('@') else {
-        return endpoint.to_owned();
+/// A refused endpoint as an error repeats it. Everything between the scheme and the last `@` is
+/// hidden, because a malformed URL doesn't show where its password begins.
+fn printable_endpoint(text: &str) -> String {
+    let Some((_, host)) = text.rsplit_once('@') else {
+        return printable(text);
     };
     let scheme = ["http://", "https://"]
         .into_iter()
-        .find(|scheme| endpoint.starts_with(scheme));
-    format!("{}***{}", scheme.unwrap_or_default(), &endpoint[at..])
+        .find(|scheme| text.starts_with(scheme));
+    printable(&format!("{}***@{host}", scheme.unwrap_or_default()))
 }
 
 /// Checks a bucket's name against S3's rules:
@@ -130,6 +132,6 @@ pub(super) fn validate_bucket(bucket: String) -> Result<String, ConfigError> {
     if is_well_formed {
         Ok(bucket)
     } else {
-        Err(ConfigError::Bucket(bucket))
+        Err(ConfigError::Bucket(printable(&bucket)))
     }
 }

@@ -5,6 +5,8 @@ use std::str::FromStr;
 
 use object_store::path::Path;
 
+use super::user_text::{printable, redact_url};
+
 /// Names of a table's own directories: Delta's log, and what s3mq keeps beside it.
 const RESERVED: [&str; 2] = ["_delta_log", "_s3mq"];
 
@@ -56,6 +58,7 @@ impl FromStr for Prefix {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let shown = printable(text);
         let trimmed = text.strip_suffix('/').unwrap_or(text);
         let trimmed = trimmed.strip_prefix('/').unwrap_or(trimmed);
         if trimmed.is_empty() {
@@ -65,7 +68,8 @@ impl FromStr for Prefix {
         // would use another key.
         if trimmed.contains('%') {
             return Err(format!(
-                "`{text}` has a `%`, which Delta clients decode in different ways; use another path"
+                "`{shown}` has a `%`, which Delta clients decode in different ways; use another \
+                 path"
             ));
         }
         if let Some(reserved) = trimmed
@@ -73,7 +77,7 @@ impl FromStr for Prefix {
             .find(|segment| RESERVED.contains(segment))
         {
             return Err(format!(
-                "`{text}` is within a `{reserved}`, which is reserved; use another path"
+                "`{shown}` is within a `{reserved}`, which is reserved; use another path"
             ));
         }
         match Path::parse(trimmed) {
@@ -81,7 +85,7 @@ impl FromStr for Prefix {
             // slashes for the whole bucket.
             Ok(path) if path.as_ref() == trimmed => Ok(Self(path)),
             _ => Err(format!(
-                "`{text}` has an empty, `.` or `..` segment, or a character that S3 keys \
+                "`{shown}` has an empty, `.` or `..` segment, or a character that S3 keys \
                  should not have"
             )),
         }
@@ -115,9 +119,15 @@ impl FromStr for LakePath {
         };
         let (bucket, path) = rest.split_once('/').unwrap_or((rest, ""));
 
-        let refusal = |problem| format!("`{text}` {problem}; give s3://BUCKET/PATH");
+        let shown = printable(text);
+        let refusal = |problem| format!("`{shown}` {problem}; give s3://BUCKET/PATH");
         if !matches!(scheme, "s3" | "s3a") {
             return Err(refusal("is not an S3 location"));
+        }
+        if redact_url(text) != text {
+            return Err(refusal(
+                "carries credentials, which belong in the access-key variables",
+            ));
         }
         if bucket.is_empty() {
             return Err(refusal("has no bucket"));

@@ -9,6 +9,7 @@ pub(super) mod lake_path;
 mod tests;
 mod trust;
 pub(super) mod uploads;
+pub(crate) mod user_text;
 pub(super) mod variables;
 
 use std::ops::Deref;
@@ -204,13 +205,14 @@ impl Config {
     ///   CA bundle, FIPS and dual-stack settings from the standard `AWS_*` variables or the
     ///   profile.
     ///
-    /// An empty variable counts as not set.
+    /// Line endings and byte order marks around a variable's value are ignored. An empty variable
+    /// counts as not set.
     pub fn resolve(
         backend: Backend,
         overrides: &Overrides,
         environment: impl Fn(&str) -> Option<String>,
     ) -> Result<Self, ConfigError> {
-        let variable = |name: &str| environment(name).filter(|value| !value.is_empty());
+        let variable = |name: &str| variables::value_in(&environment(name)?);
         let mut overrides = overrides.clone();
         if backend == Backend::Minio && overrides.region.is_none() {
             overrides.region = variable("MINIO_S3_REGION");

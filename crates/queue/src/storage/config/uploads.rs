@@ -2,6 +2,7 @@
 
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
 
+use super::user_text::parse_switch;
 use super::variables::Variables;
 
 const ENCRYPTION: &str = "AWS_SERVER_SIDE_ENCRYPTION";
@@ -44,7 +45,7 @@ impl UploadSettings {
         Ok(Self {
             encryption,
             kms_key,
-            bucket_key: read_choice(variables, BUCKET_KEY, &["true", "false"])?,
+            bucket_key: read_switch(variables, BUCKET_KEY)?,
             checksum: read_choice(variables, CHECKSUM, &["SHA256"])?,
         })
     }
@@ -90,6 +91,18 @@ impl UploadSettings {
             builder = builder.with_config(key, value);
         }
         Ok(builder)
+    }
+}
+
+/// Reads a boolean variable, and spells its value as S3's headers do.
+fn read_switch(variables: &Variables, name: &str) -> Result<Option<&'static str>, String> {
+    let Some(given) = variables.get(name) else {
+        return Ok(None);
+    };
+    match parse_switch(&given) {
+        Some(true) => Ok(Some("true")),
+        Some(false) => Ok(Some("false")),
+        None => Err(format!("{name} is {given:?}; set it to true or false")),
     }
 }
 

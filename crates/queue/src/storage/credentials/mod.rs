@@ -24,6 +24,7 @@ use parking_lot::Mutex;
 use self::login::{Login, RenewalLock};
 use super::answers::error_text::chain;
 use super::answers::outcome::one_line;
+use super::config::user_text::trim_file_marks;
 use super::config::variables::Variables;
 use super::config::{Config, Credentials, Settings, login_command};
 use super::error::{Cause, StoreError};
@@ -179,14 +180,17 @@ impl KeySource {
             None => self.provider.provide_credentials().await,
         };
         let given = given.map_err(|error| self.explain(&error))?;
-        check_header_values(&[
-            given.access_key_id(),
-            given.session_token().unwrap_or_default(),
-        ])?;
+
+        // The SDK reads its variables itself, and keeps their line endings.
+        let key_id = trim_file_marks(given.access_key_id());
+        let secret_key = trim_file_marks(given.secret_access_key());
+        let token = given.session_token().map(trim_file_marks);
+        check_header_values(&[key_id, token.unwrap_or_default()])?;
+
         let credential = Arc::new(AwsCredential {
-            key_id: given.access_key_id().to_owned(),
-            secret_key: given.secret_access_key().to_owned(),
-            token: given.session_token().map(str::to_owned),
+            key_id: key_id.to_owned(),
+            secret_key: secret_key.to_owned(),
+            token: token.map(str::to_owned),
         });
         Ok(HeldKeys {
             credential,

@@ -1,0 +1,82 @@
+//! Removes line endings and byte order marks from the ends of flags and variables. A script or a
+//! `.env` file that was saved on Windows leaves them there.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+
+use super::options::name_in;
+use s3mq_queue::command::user_text::trim_file_marks;
+
+/// The beginnings of the names of the variables that configure s3mq.
+const VARIABLE_PREFIXES: [&str; 4] = ["S3MQ_", "MINIO_S3_", "AWS_", "RUST_LOG"];
+
+/// A delimiter is taken as it is, because it may really end with a carriage return.
+const DELIMITER_VARIABLE: &str = "S3MQ_KEY_DELIMITER";
+
+/// The variables that have such marks, with their trimmed names and values. The program sets them
+/// when it starts, because clap and the AWS SDK read the environment themselves.
+pub fn corrected_variables() -> BTreeMap<String, String> {
+    let mut corrected = BTreeMap::new();
+    for (given_name, given_value) in std::env::vars_os() {
+        // A file's byte order mark becomes part of the name of its first variable.
+        let name = trim_file_marks(given_name.to_str().unwrap_or_default());
+        let is_ours = VARIABLE_PREFIXES
+            .iter()
+            .any(|prefix| name.starts_with(prefix));
+        let is_shadowed = name != given_name && std::env::var_os(name).is_some();
+        if !is_ours || is_shadowed {
+            continue;
+        }
+        let Some(mut value) = given_value.to_str() else {
+            continue;
+        };
+        if name != DELIMITER_VARIABLE {
+            value = trim_file_marks(value);
+        }
+        if name != given_name || value != given_value {
+            corrected.insert(name.to_owned(), value.to_owned());
+        }
+    }
+    corrected
+}
+
+/// The command line without such marks, except in the value of `--key-delimiter`.
+pub(super) fn corrected_line(line: &[OsString]) -> Vec<OsString> {
+    let mut corrected = Vec::new();
+    let mut previous = "";
+    for word in line {
+        let text = word.to_str().unwrap_or_default();
+        let is_delimiter = is_delimiter_flag(text) || is_followed_by_delimiter(previous);
+        // A word of nothing but marks stays, so that the error can show it.
+        if is_delimiter || trim_file_marks(text).is_empty() {
+            corrected.push(word.clone());
+        } else {
+            corrected.push(corrected_word(text).into());
+        }
+        previous = text;
+    }
+    corrected
+}
+
+fn corrected_word(word: &str) -> String {
+    match word.split_once('=') {
+        Some((flag, value)) if flag.starts_with("--") => {
+            format!("{flag}={}", trim_file_marks(value))
+        }
+        _ => trim_file_marks(word).to_owned(),
+    }
+}
+
+/// Whether a word is `--key-delimiter` or `-K`, with or without a value.
+fn is_delimiter_flag(word: &str) -> bool {
+    match name_in(word) {
+        Some(name) => name.replace('_', "-") == "key-delimiter",
+        // Short flags can be combined, as in `-fK`.
+        None => word.starts_with('-') && word.contains('K'),
+    }
+}
+
+/// Whether a word is the delimiter's flag without its value.
+fn is_followed_by_delimiter(word: &str) -> bool {
+    is_delimiter_flag(word) && (word.ends_with("delimiter") || word.ends_with('K'))
+}

@@ -1,0 +1,92 @@
+//! How the options of all commands read switches, choices and paths. Numbers are read by
+//! [`crate::model::units`].
+
+use std::any::TypeId;
+use std::path::{Path, PathBuf};
+
+use clap::Arg;
+use clap::builder::{PathBufValueParser, TypedValueParser};
+
+use super::definition::variable_of;
+use super::options::is_switch;
+use super::storage::variable;
+use s3mq_queue::command::user_text;
+use s3mq_queue::storage::{LakePath, Prefix};
+
+/// The options that name a file or a directory to write.
+const OUTPUTS: [&str; 8] = [
+    "data-dir",
+    "hlog-output-path",
+    "output",
+    "output-dir",
+    "output-path",
+    "raw-output-path",
+    "rejected",
+    "save-payloads",
+];
+
+/// Makes an option read its value like all other options of its kind.
+pub(super) fn with_common_parser(mut option: Arg) -> Arg {
+    if is_boolean(&option) {
+        option = option.value_parser(parse_switch);
+    }
+    if is_output(&option) {
+        option = option.value_parser(PathBufValueParser::new().try_map(refuse_dash));
+    }
+    if option.get_action().takes_values() {
+        // Allowing negative numbers makes clap report `-1` as an invalid value, and not as an
+        // unknown option.
+        option = option.allow_negative_numbers(true).ignore_case(true);
+    }
+    option
+}
+
+/// Whether an option is a switch, or takes a boolean as in `--group-commit=false`.
+pub(super) fn is_boolean(option: &Arg) -> bool {
+    has_type::<bool>(option)
+}
+
+/// Whether an option names a place that is created if it doesn't exist, on a disk or in a bucket.
+pub(super) fn is_destination(option: &Arg) -> bool {
+    is_output(option) || has_type::<LakePath>(option) || has_type::<Prefix>(option)
+}
+
+fn is_output(option: &Arg) -> bool {
+    has_type::<PathBuf>(option) && OUTPUTS.contains(&option.get_long().unwrap_or_default())
+}
+
+fn has_type<T: 'static>(option: &Arg) -> bool {
+    option.get_value_parser().type_id() == TypeId::of::<T>()
+}
+
+pub(super) fn parse_switch(text: &str) -> Result<bool, &'static str> {
+    user_text::parse_switch(text).ok_or("must be true or false")
+}
+
+/// Whether an option is a switch that its variable turns off.
+pub(super) fn is_switched_off(option: &Arg) -> bool {
+    if !is_switch(option) {
+        return false;
+    }
+    let name = variable_of(option.get_long().unwrap_or_default());
+    variable(&name).is_some_and(|value| parse_switch(&value) == Ok(false))
+}
+
+/// Refuses `-` as an output. Other programs take it for standard output, where our commands print
+/// their events and answers.
+fn refuse_dash(path: PathBuf) -> Result<PathBuf, &'static str> {
+    if path.as_os_str() == "-" {
+        return Err("`-` doesn't stand for standard output here; give a path");
+    }
+    Ok(path)
+}
+
+/// The name to look up for an option that takes a built-in name or a file. Like any choice, such a
+/// name may have capital letters, unless a file is spelled that way.
+pub(super) fn built_in_name(text: &str) -> String {
+    if Path::new(text).exists() {
+        text.to_owned()
+    } else {
+        text.to_lowercase()
+    }
+}
