@@ -1,14 +1,16 @@
 //! The options that the running command was given: where each came from, and how to type it again.
 
+use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
 use clap::{Arg, ArgMatches, Command};
 
 use super::Cli;
 use super::config_file::{CONFIG, KAFKA_CONFIG, PRINT_CONFIG};
-use super::options::{is_on_command_line, is_switch, name_in, option_named};
+use super::options::{is_given, is_on_command_line, is_switch, name_in};
 use super::secrets::redact_value;
 use crate::model::kafka::Property;
+use crate::output::advice::{self, quoted};
 
 /// The options of the running command. They are kept because `--config` may be a pipe, which can't
 /// be read again.
@@ -23,9 +25,28 @@ pub(super) fn is_from_file(name: &str) -> bool {
     flags.any(|flag| name_in(flag) == Some(name))
 }
 
-/// Keeps the options of the running command for [`typed_options`].
-pub(super) fn remember(matches: &ArgMatches) {
+/// Keeps the options of the running command for [`typed_options`] and for [`advice`].
+pub(super) fn remember(matches: &ArgMatches, definition: &Command) {
     RUNNING.get_or_init(|| matches.clone());
+    if let Some((name, matches)) = matches.subcommand()
+        && let Some(command) = definition.find_subcommand(name)
+    {
+        advice::remember_options(flags_by_option(matches, command));
+    }
+}
+
+/// All options of a command by name, each with the flags that repeat the user's values.
+fn flags_by_option(matches: &ArgMatches, command: &Command) -> BTreeMap<String, Vec<String>> {
+    let mut flags = BTreeMap::new();
+    for name in command.get_arguments().filter_map(Arg::get_long) {
+        flags.insert(name.to_owned(), Vec::new());
+    }
+    for given in option_values(matches, command) {
+        if is_given(matches, given.option) {
+            flags.insert(given.name().to_owned(), given.flags());
+        }
+    }
+    flags
 }
 
 /// Keeps the flags that came from the `--config` file for [`is_from_file`].
@@ -37,6 +58,29 @@ pub(super) fn remember_file_flags(flags: Vec<String>) {
 pub(super) struct OptionValues<'a> {
     pub(super) option: &'a Arg,
     pub(super) values: Vec<String>,
+}
+
+impl OptionValues<'_> {
+    fn name(&self) -> &str {
+        self.option.get_long().unwrap_or_default()
+    }
+
+    /// The flags that give the option these values in a shell.
+    fn flags(&self) -> Vec<String> {
+        let name = self.name();
+        if is_switch(self.option) {
+            return vec![format!("--{name}")];
+        }
+        let mut flags = Vec::new();
+        for value in &self.values {
+            if self.option.is_require_equals_set() {
+                flags.push(format!("--{name}={}", quoted(value)));
+            } else {
+                flags.push(flag(name, value));
+            }
+        }
+        flags
+    }
 }
 
 /// The options that have a value, without secrets, `--config` and `--print-config`.
@@ -92,15 +136,9 @@ pub(super) fn is_typed(is_wanted: impl Fn(&str) -> bool) -> bool {
 /// The wanted options of the command line and the `--config` file, as flags for a shell.
 pub(super) fn given_flags(is_wanted: impl Fn(&str) -> bool) -> Vec<String> {
     let mut flags = Vec::new();
-    for OptionValues { option, values } in typed_options(&Cli::definition()) {
-        let name = option.get_long().unwrap_or_default();
-        if !is_wanted(name) {
-            continue;
-        }
-        if is_switch(option) {
-            flags.push(format!("--{name}"));
-        } else {
-            flags.extend(values.iter().map(|value| flag(name, value)));
+    for typed in typed_options(&Cli::definition()) {
+        if is_wanted(typed.name()) {
+            flags.extend(typed.flags());
         }
     }
     flags
@@ -108,20 +146,14 @@ pub(super) fn given_flags(is_wanted: impl Fn(&str) -> bool) -> Vec<String> {
 
 /// An option with its value, as it is typed in a shell.
 pub(super) fn flag(name: &str, value: &str) -> String {
-    let definition = Cli::definition();
-    let mut options = definition
-        .get_subcommands()
-        .filter_map(|command| option_named(command, name));
-    let needs_equals = value.starts_with('-') || options.any(Arg::is_require_equals_set);
-    // Quoting fails only for a NUL, which no shell can pass on.
-    let value = shlex::try_quote(value).unwrap_or_default();
-    let separator = if needs_equals { '=' } else { ' ' };
-    format!("--{name}{separator}{value}")
+    let separator = if value.starts_with('-') { '=' } else { ' ' };
+    format!("--{name}{separator}{}", quoted(value))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cli::options::option_named;
 
     #[test]
     fn a_printed_flag_parses_to_its_value() {
@@ -132,10 +164,12 @@ mod tests {
             ("tag", "who=it's \"$USER\" *"),
             ("assert", "p99<1s"),
         ] {
-            let words = shlex::split(&format!("s3mq bench {}", flag(name, value))).unwrap();
             let definition = Cli::definition();
-            let matches = definition.clone().try_get_matches_from(words).unwrap();
             let option = option_named(definition.find_subcommand("bench").unwrap(), name).unwrap();
+            let values = vec![value.to_owned()];
+            let flags = OptionValues { option, values }.flags();
+            let words = shlex::split(&format!("s3mq bench {}", flags.join(" "))).unwrap();
+            let matches = definition.clone().try_get_matches_from(words).unwrap();
             let parsed = matches
                 .subcommand()
                 .unwrap()

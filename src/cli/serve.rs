@@ -11,6 +11,7 @@ use super::storage::variable;
 use super::store_model::ModelArgs;
 use crate::exit::Exit;
 use crate::model::units::{mebibytes, parse_address};
+use crate::output::advice::quoted;
 use crate::output::console::{print_faults, print_verbatim};
 use crate::system::signals;
 use crate::transport::delta::fault_counts;
@@ -110,15 +111,12 @@ impl Args {
             print_verbatim(&format!("# faults injected: {faults}"));
         }
 
-        print_verbatim(&format!("export MINIO_S3_ENDPOINT={endpoint}"));
+        print_export("MINIO_S3_ENDPOINT", &endpoint);
         if self.proxy.is_none() {
             let keys = server.credentials();
-            print_verbatim(&format!("export MINIO_S3_BUCKET={bucket}"));
-            print_verbatim(&format!("export MINIO_S3_ACCESS_KEY={}", keys.access_key));
-            print_verbatim(&format!(
-                "export MINIO_S3_SECRET_ACCESS_KEY={}",
-                keys.secret_key
-            ));
+            print_export("MINIO_S3_BUCKET", bucket);
+            print_export("MINIO_S3_ACCESS_KEY", &keys.access_key);
+            print_export("MINIO_S3_SECRET_ACCESS_KEY", &keys.secret_key);
         }
     }
 
@@ -175,6 +173,17 @@ impl Args {
             limits,
             ..Config::in_memory(bucket)
         })
+    }
+}
+
+/// Prints the command that sets a variable in a shell. Programs also split these lines at `=`, so a
+/// value has quotes only if an assignment needs them.
+fn print_export(name: &str, value: &str) {
+    let is_literal = |c: char| c.is_alphanumeric() || "%+,-./:=@[]_".contains(c);
+    if value.chars().all(is_literal) {
+        print_verbatim(&format!("export {name}={value}"));
+    } else {
+        print_verbatim(&format!("export {name}={}", quoted(value)));
     }
 }
 

@@ -8,6 +8,7 @@ use super::given_options::{flag, given_flags};
 use super::storage::StorageArgs;
 use crate::exit::Failure;
 use crate::launch::fleet;
+use crate::output::advice::quoted;
 use crate::transport::delta::connect_store;
 use s3mq_queue::storage::{Config, LakePath, Prefix};
 
@@ -15,11 +16,7 @@ use s3mq_queue::storage::{Config, LakePath, Prefix};
 /// the leader may run in a Pod, whose variables the user's shell lacks.
 pub(super) fn report_command(store: &Config, run: &Prefix) -> String {
     let place = format!("s3://{}/{run}", store.bucket);
-    // Quoting fails only for a NUL, which no path has.
-    let mut words = vec![format!(
-        "s3mq report {}",
-        shlex::try_quote(&place).unwrap_or_default()
-    )];
+    let mut words = vec![format!("s3mq report {}", quoted(&place))];
     if let Some(url) = &store.endpoint {
         words.push(flag("endpoint", url.as_str().trim_end_matches('/')));
     }

@@ -11,6 +11,7 @@ use crate::exit::{Exit, Failure};
 use crate::model::config::{CommitInterval, defaults};
 use crate::model::run::RunSettings;
 use crate::model::units::{Rate, Seconds};
+use crate::output::advice;
 use crate::output::console::print_verbatim;
 
 /// Find the cheapest commit interval that meets an objective at one rate
@@ -138,6 +139,10 @@ fn bench_command(
         words.push(duration::duration_flag(needed));
     }
     words.extend(given_flags(is_passed_to_bench));
+    // Each bench of a fleet needs a new path. A shell joins the suffix to a quoted path too.
+    if let [used_run] = advice::given_flags("run") {
+        words.push(format!("{}-bench", used_run.trim_end_matches('/')));
+    }
 
     words.push("--assert sustained".to_owned());
     for condition in objective {
@@ -166,6 +171,7 @@ fn is_passed_to_bench(name: &str) -> bool {
         "quiet",
         "json",
         "output-dir",
+        "run",
     ];
     !only_for_tuning.contains(&name)
 }

@@ -1,6 +1,7 @@
 //! Exporters: the results of a run as files and tables. A file without `.partial` is always whole
 //! ([`PartialFile`]).
 
+pub(crate) mod advice;
 mod answer;
 mod cells;
 pub(crate) mod console;

@@ -57,6 +57,7 @@ fn send_command(info: &RunInfo, message: &Message, table_flags: &str) -> String 
         Message::Row { key_column } => {
             command += &format!(" --schema {SCHEMA_FILE}");
             if let Some(column) = key_column {
+                let column = shlex::try_quote(column).unwrap_or_default();
                 command += &format!(" --key {column}");
             }
         }

@@ -20,6 +20,7 @@ use super::run::{FLEET, ListedObject, MANIFEST, Run};
 use super::{GRACE, HEARTBEAT, POLL, pause};
 use crate::exit::Failure;
 use crate::model::fleet::Side;
+use crate::output::advice::on_same_store;
 use crate::output::console::eprint_warning;
 
 /// While a run waits, the roll is called again after this many polls.
@@ -226,8 +227,9 @@ impl Claim {
         let outcome = tokio::time::timeout(GRACE, clean_up).await;
         if !matches!(outcome, Ok(Ok(_))) {
             eprint_warning(&format!(
-                "objects of {} may be left; `s3mq clean` removes them",
-                self.run
+                "objects of {} may be left; `{}` removes them",
+                self.run,
+                on_same_store("s3mq clean", &["run"])
             ));
         }
     }
@@ -310,7 +312,8 @@ async fn check_leader(run: &Run, id: Uuid) -> Result<(), Failure> {
         None => "was deleted".to_owned(),
     };
     Err(Failure::runtime(format!(
-        "{run} {problem}; choose another --run, or free this one with `s3mq clean --results --run`"
+        "{run} {problem}; choose another --run, or free this one with `{}`",
+        on_same_store("s3mq clean --results", &["run"])
     )))
 }
 

@@ -22,6 +22,7 @@ use crate::launch::{Launcher, Worker};
 use crate::model::fleet::{FleetArgs, FleetReport, HostReport, Side};
 use crate::model::result::RunInfo;
 use crate::model::role::{Kind, Role};
+use crate::output::advice::{on_same_store, quoted};
 use crate::output::console::print_verbatim;
 use crate::output::partial_name;
 use s3mq_clock::Anchor;
@@ -96,13 +97,15 @@ impl Leader {
         let (Some(place), Some(workers)) = (&args.run, args.workers) else {
             return Err(Failure::usage("--run and --workers go together"));
         };
+        let worker = format!("s3mq worker --run {}", quoted(&place.to_string()));
         let kafka = if has_kafka {
             " --kafka-bootstrap HOST:PORT"
         } else {
             ""
         };
         print_verbatim(&format!(
-            "waiting for {workers} worker(s); start each with: s3mq worker --run {place}{kafka}"
+            "waiting for {workers} worker(s); start each with: {}{kafka}",
+            on_same_store(&worker, &[])
         ));
 
         store.probe_key_lock(&place.prefix);

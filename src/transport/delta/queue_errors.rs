@@ -4,6 +4,7 @@
 use std::io;
 
 use crate::exit::{Exit, Failure};
+use crate::output::advice::{is_given, may_advise, on_same_store};
 use s3mq_queue::Error;
 use s3mq_queue::command::Problem;
 
@@ -39,7 +40,7 @@ pub(crate) fn failure(problem: Problem, text: String) -> Failure {
     };
     Failure {
         exit,
-        message: text + advice(problem),
+        message: text + &advice(problem),
     }
 }
 
@@ -57,21 +58,37 @@ pub(crate) fn consumer_failure(problem: Problem, text: String) -> Failure {
 }
 
 /// The advice that is appended to the library's error message.
-fn advice(problem: Problem) -> &'static str {
-    match problem {
+fn advice(problem: Problem) -> String {
+    let may_append = may_advise("append-to-existing");
+    let advice = match problem {
         Problem::Stalled => " with --stall-timeout-seconds",
-        Problem::ForeignTable => {
+        Problem::ForeignTable if may_append => {
             "; give --append-to-existing to write to it all the same, or another --lake-path"
         }
-        Problem::ForeignObjects => {
-            " with --prefix or --lake-path (a producer also goes on with --append-to-existing)"
-        }
+        Problem::ForeignTable => "; this command changes only tables that s3mq created",
+        Problem::ForeignObjects if may_advise("prefix") => " with --prefix",
+        Problem::ForeignObjects if may_append => " with --lake-path, or give --append-to-existing",
         Problem::CleanedAway => " (s3mq maintain --retention)",
-        Problem::RowsRemoved => {
-            "; --skip-change-commits passes over such versions and any rows that they add; \
-             --ignore-removes delivers those rows, and rewritten rows again; to leave deleted rows \
-             out, use --start snapshot, or `s3mq subscription seek --to snapshot`"
-        }
+        Problem::RowsRemoved => return advice_on_removed_rows(),
         _ => "",
-    }
+    };
+    advice.to_owned()
+}
+
+fn advice_on_removed_rows() -> String {
+    // An existing subscription ignores `--start`.
+    let start_from_snapshot = if is_given("subscription") {
+        let seek = on_same_store(
+            "s3mq subscription seek --to snapshot",
+            &["lake-path", "subscription"],
+        );
+        format!("run `{seek}`")
+    } else {
+        "use --start snapshot".to_owned()
+    };
+    format!(
+        "; --skip-change-commits passes over such versions and any rows that they add; \
+         --ignore-removes delivers those rows, and rewritten rows again; to leave deleted rows \
+         out, {start_from_snapshot}"
+    )
 }

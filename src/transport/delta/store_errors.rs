@@ -2,6 +2,7 @@
 //! helps.
 
 use crate::exit::Failure;
+use crate::output::advice::may_advise;
 use s3mq_queue::storage::{Config, ConfigError, Store};
 use s3mq_queue::{Error, Remedy, command};
 
@@ -14,7 +15,10 @@ pub(crate) async fn connect_store(config: Config) -> Result<Store, Error> {
 fn wording(remedy: Remedy) -> Option<&'static str> {
     Some(match remedy {
         Remedy::Endpoint => "give --endpoint",
-        Remedy::Bucket => "give --bucket (or --lake-path as s3://BUCKET/PATH)",
+        Remedy::Bucket if may_advise("lake-path") => {
+            "give --bucket (or --lake-path as s3://BUCKET/PATH)"
+        }
+        Remedy::Bucket => "give --bucket",
         Remedy::AwsBackend => "use --s3-backend s3 for the AWS default chain",
         Remedy::Region => "give --region",
         Remedy::CreateBucket => "create it, or give --create-bucket",

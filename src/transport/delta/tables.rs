@@ -11,6 +11,7 @@ use crate::model::result::FaultCount;
 use crate::model::run::RunSettings;
 use crate::model::units::Rate;
 use crate::model::workload::own_stamp_us;
+use crate::output::advice::{on_same_store, quoted};
 use crate::transport::Transport;
 use s3mq_queue::storage::{Prefix, Store};
 use s3mq_queue::{Error, ErrorKind, Foreign, Lease, Queue};
@@ -199,8 +200,14 @@ async fn refuse_real_queue(table: &Queue) -> Result<(), Failure> {
     let url = table.url();
     Err(Failure::usage(format!(
         "the bench would empty {url}, which may be a real queue; give another --prefix, or, if \
-         nobody needs that table, run `s3mq clean --lake-path {url}`"
+         nobody needs that table, run `{}`",
+        clean_command(&url)
     )))
+}
+
+/// The command that deletes the table at `url`.
+fn clean_command(url: &str) -> String {
+    on_same_store(&format!("s3mq clean --lake-path {}", quoted(url)), &[])
 }
 
 /// Empties a table that this bench created, unless its log shows that real messages were sent to it
@@ -239,8 +246,9 @@ async fn tidy(table: &Queue, grace: &mut Duration) {
         Err(_) => {
             tracing::warn!(
                 "objects are left below {url}: the store took longer than {} s; \
-                 `s3mq clean --lake-path {url}` removes them",
-                TIDY_GRACE.as_secs()
+                 `{}` removes them",
+                TIDY_GRACE.as_secs(),
+                clean_command(&url)
             );
         }
     }

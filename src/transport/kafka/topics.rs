@@ -25,6 +25,7 @@ use crate::model::result::RunInfo;
 use crate::model::run::RunSettings;
 use crate::model::settings::ReceiverSettings;
 use crate::model::units::Rate;
+use crate::output::advice::repeating;
 use crate::output::console::{eprint_warning, print_verbatim};
 use crate::transport::{Batch, Received, Receiver, Sender, Transport};
 use s3mq_clock::Anchor;
@@ -32,7 +33,6 @@ use s3mq_clock::Anchor;
 const DEFAULT_PARTITIONS: u16 = 6;
 const DEFAULT_REPLICAS: usize = 3;
 const ABANDON_TIMEOUT: Duration = Duration::from_secs(4);
-const CLEAN_ADVICE: &str = "`s3mq clean --transport kafka` removes what is left";
 
 /// What a trial writes between the markers that begin and end its streams.
 pub(super) enum TrialStream {
@@ -345,9 +345,18 @@ impl Transport for Topics {
 async fn with_short_timeout(deletion: impl Future<Output = Result<(), Failure>>) {
     match tokio::time::timeout(ABANDON_TIMEOUT, deletion).await {
         Ok(Ok(())) => {}
-        Ok(Err(failure)) => eprint_warning(&format!("{}; {CLEAN_ADVICE}", failure.message)),
-        Err(_) => eprint_warning(&format!("Kafka doesn't answer; {CLEAN_ADVICE}")),
+        Ok(Err(failure)) => warn_of_leftovers(&failure.message),
+        Err(_) => warn_of_leftovers("Kafka doesn't answer"),
     }
+}
+
+/// Warns that topics or groups could not be deleted because of `problem`.
+fn warn_of_leftovers(problem: &str) {
+    let clean = repeating(
+        "s3mq clean --transport kafka",
+        &["kafka-bootstrap", "kafka-properties", "kafka-config"],
+    );
+    eprint_warning(&format!("{problem}; `{clean}` removes what is left"));
 }
 
 fn cannot_create(topic: &str, refusal: Refusal) -> Failure {

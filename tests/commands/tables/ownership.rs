@@ -252,8 +252,10 @@ async fn a_foreign_table_is_written_to_only_by_its_owners_leave(store: &TestStor
     let producer = format!("producer --rate max --messages 5 --quiet --lake-path {path}");
     let preload = format!("preload --versions 2 --quiet --lake-path {path}");
     let checkpoint = format!("checkpoint --at-version 1 --lake-path {path}");
+    let maintain = format!("maintain --retention 7d --lake-path {path}");
     snapshot_of_every_store!(
-        [&producer, &preload, &checkpoint].map(|command| run(s3mq_on(store, command), 2))
+        [&producer, &preload, &checkpoint, &maintain]
+            .map(|command| run(s3mq_on(store, command), 2))
     );
     assert_eq!(objects(store, &path).await, before);
     for command in [&producer, &preload, &checkpoint] {
