@@ -145,6 +145,9 @@ impl<'a> ConfigFile<'a> {
 
         let resolved_path = resolve_beside_config(self.path, option, value);
         let mut flags = flags_of_value(option, resolved_path.as_ref().unwrap_or(value))?;
+        if self.is_only_for_benches(option, &flags) {
+            return Ok(Vec::new());
+        }
         let values: Vec<&str> = flags
             .iter()
             .filter_map(|flag| flag.split_once('='))
@@ -165,6 +168,21 @@ impl<'a> ConfigFile<'a> {
             used_keys.push(UsedKey { name, option });
         }
         Ok(flags)
+    }
+
+    /// Whether the command is `tune`, and must skip these `flags` of a bench's file. It chooses the
+    /// commit interval itself, and of two transports it runs only Delta.
+    fn is_only_for_benches(&self, option: &Arg, flags: &[String]) -> bool {
+        if self.command.get_name() != "tune" {
+            return false;
+        }
+        match option.get_long() {
+            Some("commit-interval") => true,
+            Some("transport") => flags
+                .iter()
+                .any(|flag| flag.to_lowercase().contains("delta")),
+            _ => false,
+        }
     }
 
     /// Refuses a key unless some command that takes `--config` has such an option. Those commands

@@ -152,3 +152,16 @@ fn a_flag_that_replaces_the_conditions_of_a_file_gets_a_warning() {
         plan.run().exits(0).errors()
     }));
 }
+
+#[test]
+fn tune_takes_the_file_of_a_bench() {
+    let bench =
+        s3mq("bench --rate 200 --commit-interval 500ms --transport delta,kafka --print-config")
+            .run();
+    let tune = s3mq("tune --config topic.toml --print-config");
+    fs::write(tune.path("topic.toml"), &bench.exits(0).stdout).unwrap();
+    let tune = tune.run();
+    let lines = tune.exits(0).stdout.lines();
+    let given: Vec<_> = lines.filter(|line| !line.starts_with('#')).collect();
+    assert_eq!(given, ["rate = 200"]);
+}
