@@ -1,12 +1,12 @@
 //! Reads the rate that an interruption cut short. Its files stay marked as partial, so an answer
 //! includes the rate, but a comparison and `--resume` ignore it.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::ownership::{InvocationKey, RateFile, RunDirectories, entries};
 use super::rate_result::DirectoryResults;
 use super::{Attempt, RateResult, ReadError, Upgrade, rates_in};
+use crate::input;
 use crate::model::json;
 
 impl RateResult {
@@ -23,7 +23,7 @@ impl RateResult {
 
     /// Reads a `{rate}.json.partial`.
     fn read_partial(path: &Path) -> Option<Self> {
-        let bytes = fs::read(path).ok()?;
+        let bytes = input::read_result(path).ok()?;
         let mut rate: Self = json::parse(&bytes).ok()?;
         rate.file = path.with_extension("");
         Some(rate)

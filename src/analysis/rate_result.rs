@@ -1,7 +1,6 @@
 //! Reads the results of a sweep's rates back from their files.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
@@ -11,6 +10,7 @@ use serde_json::Value;
 use super::ownership::{InvocationKey, Origin, RateFile, why_no_results};
 use super::settings::{differing_settings, refit_note};
 use super::{MissingFields, ReadError, RunContext, Settings};
+use crate::input;
 use crate::model::result::{FormatError, RunInfo, StepReport};
 
 /// A function that converts the content of a `{rate}.json` to the current format, or fails if it
@@ -187,7 +187,8 @@ struct ResultJson {
 
 impl ResultJson {
     fn read(path: PathBuf, upgrade: Upgrade) -> Result<Self, ReadError> {
-        let bytes = fs::read(&path).map_err(|error| ReadError::unreadable(&path, error))?;
+        let bytes =
+            input::read_result(&path).map_err(|error| ReadError::unreadable(&path, error))?;
         let mut content: Value =
             serde_json::from_slice(&bytes).map_err(|error| ReadError::unreadable(&path, error))?;
         let missing = upgrade(&mut content).map_err(|error| ReadError::unreadable(&path, error))?;
@@ -221,8 +222,10 @@ impl ResultJson {
 
 /// Reads all rows of a CSV file that has a header.
 pub(super) fn read_csv<Row: DeserializeOwned>(path: &Path) -> Result<Vec<Row>, ReadError> {
-    csv::Reader::from_path(path)
-        .and_then(|reader| reader.into_deserialize().collect())
+    let content = input::read_result(path).map_err(|error| ReadError::unreadable(path, error))?;
+    csv::Reader::from_reader(content.as_slice())
+        .into_deserialize()
+        .collect::<Result<_, _>>()
         .map_err(|error| ReadError::unreadable(path, error))
 }
 

@@ -1,6 +1,5 @@
 //! `s3mq merge`.
 
-use std::fs;
 use std::path::PathBuf;
 
 use clap::Args as ClapArgs;
@@ -8,6 +7,7 @@ use clap::Args as ClapArgs;
 use super::failure::Failure;
 use crate::analysis::interval_in_words;
 use crate::exit::Exit;
+use crate::input;
 use crate::measure::{CONFIDENCE, Latencies};
 use crate::model::units::grouped;
 use crate::output::console::{eprint_warning, print_verbatim};
@@ -30,7 +30,7 @@ pub(super) fn run(args: Args) -> Result<Exit, Failure> {
     let mut sum = HlogSum::default();
     for path in &args.logs {
         let name = path.display().to_string();
-        let log = fs::read(path)
+        let log = input::read_result(path)
             .map_err(|error| Failure::usage(format!("cannot read {name}: {error}")))?;
         sum.add(&name, log).map_err(Failure::usage_from)?;
     }

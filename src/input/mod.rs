@@ -26,6 +26,9 @@ pub(crate) const MAX_MESSAGE_BYTES: usize = 32 << 20;
 /// The largest file of settings.
 const MAX_TEXT_BYTES: u64 = 16 << 20;
 
+/// The largest result file. The limit only keeps an endless pipe from filling the memory.
+const MAX_RESULT_BYTES: u64 = 4 << 30;
+
 /// Reads and decodes a whole file or pipe of at most `max_bytes`.
 pub(crate) fn read(path: &Path, format: PayloadFormat, max_bytes: u64) -> io::Result<Vec<u8>> {
     let file = File::open(path)?;
@@ -59,6 +62,11 @@ pub(crate) fn read_text(path: &Path) -> io::Result<String> {
         let line = line_at(error.as_bytes(), error.utf8_error().valid_up_to());
         invalid(format!("line {line} is not UTF-8; save the file as UTF-8"))
     })
+}
+
+/// Reads a result file, which an editor or a shell may have saved in another encoding.
+pub(crate) fn read_result(path: &Path) -> io::Result<Vec<u8>> {
+    read(path, PayloadFormat::Lines, MAX_RESULT_BYTES)
 }
 
 /// The number of the line that has the byte at `offset`, counted from 1.

@@ -379,3 +379,38 @@ fn released_column_settings_apply_and_a_crashed_subscription_is_taken_over() {
         assert_eq!(received.exits(0).stdout, String::from_iter(rows));
     }
 }
+
+#[test]
+fn results_are_read_however_they_were_saved() {
+    let release = RELEASES.last().unwrap();
+    let output_of = |arguments: &str, encode: fn(String) -> Vec<u8>| {
+        let command = with_results(arguments);
+        for name in files_below(&command.path(release)) {
+            let path = command.path(release).join(name);
+            fs::write(&path, encode(fs::read_to_string(&path).unwrap())).unwrap();
+        }
+        command.run().exits(0).stdout.clone()
+    };
+    for arguments in [
+        format!("report {release}"),
+        format!("merge {release}/100.hlog"),
+    ] {
+        let expected = output_of(&arguments, String::into_bytes);
+        assert_eq!(
+            output_of(&arguments, |text| as_on_windows(&text).into_bytes()),
+            expected
+        );
+        assert_eq!(
+            output_of(&arguments, |text| in_utf16(&as_on_windows(&text))),
+            expected
+        );
+    }
+}
+
+fn as_on_windows(text: &str) -> String {
+    format!("\u{feff}{}", text.replace('\n', "\r\n"))
+}
+
+fn in_utf16(text: &str) -> Vec<u8> {
+    text.encode_utf16().flat_map(u16::to_le_bytes).collect()
+}

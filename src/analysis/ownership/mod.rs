@@ -17,6 +17,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use super::ReadError;
+use crate::input::{self, PayloadFormat};
 use crate::model::result::FORMAT_FIELD;
 use crate::model::units::Rate;
 
@@ -140,8 +141,11 @@ fn file_contains(path: &Path, text: &str, within_bytes: u64) -> bool {
     let Ok(file) = File::open(path) else {
         return false;
     };
+    let Ok(content) = input::decoded(file, PayloadFormat::Lines) else {
+        return false;
+    };
     let mut head = Vec::new();
-    if file.take(within_bytes).read_to_end(&mut head).is_err() {
+    if content.take(within_bytes).read_to_end(&mut head).is_err() {
         return false;
     }
     String::from_utf8_lossy(&head).contains(text)

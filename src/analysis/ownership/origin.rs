@@ -1,11 +1,11 @@
 //! Tells which invocation of s3mq made a result, and which of two invocations came later.
 
-use std::fs;
 use std::path::Path;
 
 use serde::Deserialize;
 
 use super::{RateFile, entries, name_of};
+use crate::input;
 use crate::model::result::{Invocation, RunInfo};
 
 /// A key that is equal for the results of one invocation, and higher for a later invocation.
@@ -40,7 +40,7 @@ impl Origin {
         if !file.is_json || !file.path.is_file() {
             return None;
         }
-        let bytes = fs::read(&file.path).ok()?;
+        let bytes = input::read_result(&file.path).ok()?;
         let stored: Stored = serde_json::from_slice(&bytes).ok()?;
         Some(stored.run)
     }

@@ -3,6 +3,7 @@
 use super::PageError;
 use super::chart::ConfidenceInterval;
 use crate::analysis::{Assertion, RateResult, Sweep};
+use crate::input;
 use crate::measure::{Latencies, Percentiles};
 use crate::model::result::Outcome;
 use crate::model::units::Rate;
@@ -168,6 +169,6 @@ fn read_points(rate: &RateResult, percentiles: &Percentiles) -> Result<Vec<Point
 fn read_log(rate: &RateResult) -> Result<Latencies, PageError> {
     let file = rate.file_with_extension("hlog");
     let name = file.display().to_string();
-    let log = std::fs::read(&file).map_err(|cause| PageError::Io { file, cause })?;
+    let log = input::read_result(&file).map_err(|cause| PageError::Io { file, cause })?;
     Ok(latencies_of_log(&name, &log)?)
 }
