@@ -50,4 +50,4 @@ pub(crate) use rate_result::{Interval, RateResult, Upgrade};
 pub(crate) use read_error::ReadError;
 pub(crate) use result_set::{Completion, Kind, ResultSet, Sweep};
 pub(crate) use search::{Attempt, Found, Search};
-pub(crate) use settings::{MissingFields, Settings};
+pub(crate) use settings::{MissingFields, Settings, option_of_setting};

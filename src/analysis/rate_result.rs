@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::ownership::{InvocationKey, Origin, RateFile, why_no_results};
-use super::settings::{differing_settings, refit_note};
+use super::settings::{differing_settings, quoted_name, refit_note};
 use super::{MissingFields, ReadError, RunContext, Settings};
 use crate::input;
 use crate::model::result::{FormatError, RunInfo, StepReport};
@@ -99,16 +99,20 @@ impl RateResult {
 
         if let Some(setting) = mixed_setting(&results) {
             notes.push(format!(
-                "the rates in {} differ in `{setting}`; the lowest rate's value is shown",
-                directory.display()
+                "the rates in {} differ in {}; the lowest rate's value is shown",
+                directory.display(),
+                quoted_name(&setting)
             ));
         }
         if !sweeps.is_empty() {
             let others: usize = sweeps.values().map(Vec::len).sum();
-            notes.push(format!(
-                "{others} other rates in {} are of earlier benches and left out",
-                directory.display()
-            ));
+            let directory = directory.display();
+            notes.push(match others {
+                1 => format!("1 other rate in {directory} is of an earlier bench and left out"),
+                _ => format!(
+                    "{others} other rates in {directory} are of earlier benches and left out"
+                ),
+            });
         }
         Ok(DirectoryResults {
             rates: results,
@@ -141,7 +145,8 @@ impl RateResult {
     /// two can't belong to one sweep.
     pub(crate) fn differs_from(&self, info: &RunInfo) -> Option<String> {
         let both = [self.settings(), Settings::planned(info)];
-        differing_settings(&both, Settings::retain_sweep_wide).pop_first()
+        let setting = differing_settings(&both, Settings::retain_sweep_wide).pop_first()?;
+        Some(quoted_name(&setting))
     }
 
     /// Returns a note if this result was measured on a store model that has since been refitted,

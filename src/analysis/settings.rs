@@ -240,16 +240,28 @@ pub(super) fn refit_note(runs: &[Settings]) -> Option<String> {
 /// The name of a setting as a user knows it: by its option if that is spelled differently, and
 /// otherwise in words.
 pub(super) fn display_name(name: &str) -> String {
-    match name {
-        "autocommit_duration_ms" => "--commit-interval (ms)".to_owned(),
-        "seconds_to_stream" => "--duration (s)".to_owned(),
-        "until_decided" => "--duration auto".to_owned(),
-        "message_bytes" => "--message-size (bytes)".to_owned(),
-        _ => match name.strip_prefix("kafka.settings.") {
-            Some(property) => format!("--kafka-config {property}"),
-            None => name.replace(['_', '.'], " "),
-        },
+    option_of_setting(name).unwrap_or_else(|| name.replace(['_', '.'], " "))
+}
+
+/// Like [`display_name`], for the middle of a sentence, where a field's name needs quotes.
+pub(super) fn quoted_name(name: &str) -> String {
+    option_of_setting(name).unwrap_or_else(|| format!("`{name}`"))
+}
+
+/// The option behind a field of the results, if the two are spelled differently.
+pub(crate) fn option_of_setting(name: &str) -> Option<String> {
+    if let Some(property) = name.strip_prefix("kafka.settings.") {
+        return Some(format!("--kafka-config {property}"));
     }
+    let option = match name {
+        "autocommit_duration_ms" => "--commit-interval (ms)",
+        "seconds_to_stream" => "--duration (s)",
+        "until_decided" => "--duration auto",
+        "message_bytes" => "--message-size (bytes)",
+        "subscription.more_names" => "--subscription",
+        _ => return None,
+    };
+    Some(option.to_owned())
 }
 
 /// The Kafka client defaults that the builds of some runs had and others lacked, as `KEY=VALUE`.

@@ -90,7 +90,7 @@ fn find_obstacle(finished: &[RateResult], config: &Config) -> Option<Obstacle> {
     }
     let setting = finished.iter().find_map(|rate| rate.differs_from(info))?;
     Some(Obstacle {
-        problem: format!("{directory} was made with another `{setting}`"),
+        problem: format!("{directory} was made with another {setting}"),
         remedy: "give the same options, or another --output-dir",
     })
 }

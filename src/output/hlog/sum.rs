@@ -12,6 +12,7 @@ use super::{
     CONSUMERS_FIELD, E2E_TAG, HistogramLine, ParseError, RunFields, UNIT, parse_run_line,
     read_run_comment, tag_order,
 };
+use crate::analysis::option_of_setting;
 use crate::measure::{Latencies, Pacing, Sections};
 use crate::model::config::CommitInterval;
 use crate::model::result::{FORMAT_FIELD, readable_format};
@@ -119,10 +120,11 @@ impl HlogSum {
                 if let Some(value) = run.get(field)
                     && value != earlier_value
                 {
+                    let setting = option_of_setting(field).unwrap_or_else(|| field.clone());
                     return Err(SumError::DifferentRuns {
                         earlier_log: earlier.name.clone(),
                         log: name.to_owned(),
-                        difference: format!("{field} is {earlier_value} and {value}"),
+                        difference: format!("{setting} is {earlier_value} and {value}"),
                     });
                 }
             }
