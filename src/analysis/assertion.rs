@@ -288,6 +288,18 @@ impl Assertion {
             .filter(|limit| matches!(limit.relation, Relation::Below | Relation::AtMost))
     }
 
+    /// Whether the assertion demands that a figure is worse than its limit, as `p99>1s` does.
+    pub(crate) fn demands_worse(&self) -> bool {
+        let Some(limit) = self.limit() else {
+            return false;
+        };
+        match limit.relation {
+            Relation::Below | Relation::AtMost => limit.figure.is_better_higher(),
+            Relation::Above | Relation::AtLeast => !limit.figure.is_better_higher(),
+            Relation::Equal => false,
+        }
+    }
+
     /// The highest latency that the assertion allows, in seconds.
     pub(crate) fn max_seconds(&self) -> Option<f64> {
         let limit = self.upper_limit()?;

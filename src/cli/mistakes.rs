@@ -11,6 +11,7 @@ use super::given_options::{OptionValues, option_values};
 use super::options::command_in;
 use super::storage;
 use super::values::is_destination;
+use crate::analysis::Assertion;
 use crate::model::units::parse_number;
 use crate::output::console::eprint_warning;
 use s3mq_queue::command::user_text::path_warning;
@@ -126,6 +127,24 @@ pub(super) fn warn_of_odd_paths(matches: &ArgMatches, definition: &Command) {
             && let Some(warning) = values.iter().find_map(|path| path_warning(path))
         {
             eprint_warning(&format!("--{flag}: {warning}"));
+        }
+    }
+}
+
+/// Warns of an `--slo` that says what must not happen, as `--fail-on` does.
+pub(super) fn warn_of_reversed_objectives(matches: &ArgMatches) {
+    let Some((_, matches)) = matches.subcommand() else {
+        return;
+    };
+    let Ok(Some(objectives)) = matches.try_get_many::<Assertion>("slo") else {
+        return;
+    };
+    for objective in objectives {
+        if objective.demands_worse() {
+            eprint_warning(&format!(
+                "--slo '{objective:#}' fails the runs that are better than this limit; turn the \
+                 sign around, or use --assert if you mean it"
+            ));
         }
     }
 }

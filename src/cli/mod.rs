@@ -211,6 +211,7 @@ fn parse_command(typed: &[OsString]) -> Result<Job, Failure> {
 
     mistakes::warn_of_misreadings(typed, &definition);
     mistakes::warn_of_odd_paths(&matches, &definition);
+    mistakes::warn_of_reversed_objectives(&matches);
     given_options::remember(&matches, &definition);
     transport::refuse_unused(&matches, &definition)?;
     if let Some(file) = config_file::printed(&matches, &definition) {

@@ -120,3 +120,17 @@ fn an_objective_that_the_commit_interval_rules_out_is_named_before_the_run() {
     bench.signal(Signal::KILL);
     snapshot!([lines_with(&bench.finish().stderr, "p99 < 500 ms")]);
 }
+
+#[test]
+fn an_objective_with_the_wrong_sign_gets_a_warning() {
+    let objectives = [
+        "--slo p99>1s --slo achieved<5",
+        "--slo p99<5s --slo achieved>5 --slo lost=0 --assert p99>1s",
+    ];
+    snapshot!(objectives.map(|flags| {
+        s3mq(&format!("plan --rate 10 {flags}"))
+            .run()
+            .exits(0)
+            .errors()
+    }));
+}
