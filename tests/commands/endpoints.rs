@@ -412,3 +412,17 @@ fn the_environment_cannot_redirect_requests_or_weaken_commits() {
         );
     }
 }
+
+#[test]
+fn an_endpoint_with_the_bucket_gets_a_hint() {
+    let store = Store::start();
+    let endpoint = format!("{}/s3mq", store.endpoint());
+    for command in [
+        "check",
+        "receive --lake-path orders",
+        "stats --lake-path orders",
+    ] {
+        let failed = store.s3mq(command).args(["--endpoint", &endpoint]).run();
+        failed.exits(1).complains(&["seems to include the bucket"]);
+    }
+}

@@ -271,6 +271,14 @@ impl StoreError {
                 let advice = config.words(Remedy::CreateBucket);
                 Self::with_remedy(Remedy::CreateBucket, format!("no {place}; {advice}"))
             }
+            // With the bucket twice in its URL, a LIST looks like a GET of a missing key.
+            "NoSuchKey" if config.has_bucket_in_endpoint() => {
+                let text = format!(
+                    "{place} answers 404 ({said}); the endpoint seems to include the bucket's \
+                     name, so try it without that name"
+                );
+                Self::with_remedy(Remedy::Endpoint, text)
+            }
             "SecondLevelDomainForbidden" | "VirtualHostDomainRequired" => {
                 let advice = config.words(Remedy::VirtualAddressing);
                 let text =

@@ -319,6 +319,17 @@ impl Config {
         format!("{}/{path}", self.bucket_endpoint().unwrap_or_default())
     }
 
+    /// Whether the endpoint has the bucket's name in its path or its host. This isn't refused,
+    /// because a reverse proxy may have the same name as the bucket.
+    pub(super) fn has_bucket_in_endpoint(&self) -> bool {
+        let Some(url) = &self.endpoint else {
+            return false;
+        };
+        let is_in_path = url.path().split('/').any(|segment| segment == self.bucket);
+        let host = url.host_str().unwrap_or_default();
+        is_in_path || host.starts_with(&format!("{}.", self.bucket))
+    }
+
     /// Whether the bucket belongs to S3 Express One Zone, by its name.
     pub fn is_directory_bucket(&self) -> bool {
         zone_of(&self.bucket).is_some()
