@@ -43,6 +43,7 @@ pub(crate) struct RunSettings {
     pub(crate) commit_interval: CommitInterval,
     /// Whether the producers of a table share their commits.
     #[serde(rename = "group_commit", default, deserialize_with = "null_as_default")]
+    #[schemars(with = "Option<bool>")]
     pub(crate) has_group_commit: bool,
     /// The least number of versions between two checkpoints; 0 for no checkpoints.
     pub(crate) checkpoint_interval: u64,
@@ -70,6 +71,7 @@ pub(crate) struct RunSettings {
     pub(crate) percentiles: Percentiles,
     /// The warm-up, which is not measured. It is rounded up to whole commit intervals.
     #[serde(default, deserialize_with = "null_as_default")]
+    #[schemars(with = "Option<f64>")]
     pub(crate) warmup_seconds: f64,
     /// How long after the warm-up messages are measured: to the end of the last whole commit
     /// interval.
