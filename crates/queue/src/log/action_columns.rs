@@ -38,6 +38,11 @@ impl<'a> ActionColumn<'a> {
         (0..self.0.len()).filter(move |&row| self.0.is_valid(row))
     }
 
+    /// Whether no row holds an action of this kind.
+    pub(crate) fn is_empty(self) -> bool {
+        self.0.null_count() == self.0.len()
+    }
+
     pub(crate) fn field(self, name: &str) -> Option<&'a ArrayRef> {
         self.0.column_by_name(name)
     }

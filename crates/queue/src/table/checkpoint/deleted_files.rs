@@ -28,7 +28,7 @@ pub(super) fn leave_out(
 /// Says for each action whether it stays in the checkpoint; `None` if no action is a `remove`.
 fn kept_rows(actions: &RecordBatch, is_deleted: &IsDeleted) -> Option<BooleanArray> {
     let removes = ActionColumn::find(actions, "remove")?;
-    if removes.rows().count() == 0 {
+    if removes.is_empty() {
         return None;
     }
     let paths = removes.strings("path")?;
