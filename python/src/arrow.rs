@@ -1,4 +1,5 @@
-//! Batches in and out by Arrow's PyCapsule interface, which needs no Arrow library in Python.
+//! Imports and exports batches through Arrow's PyCapsule interface, which needs no Arrow library in
+//! Python.
 
 use std::borrow::Cow;
 use std::sync::{Arc, Weak};
@@ -23,13 +24,13 @@ use crate::errors::InvalidError;
 use crate::frames::{ARRAY, DATA, Frames, KEY, SCHEMA, STREAM, invalid};
 use crate::runtime::runtime;
 
-/// Messages that were received or are to be sent. The types are the large ones, which no batch can
-/// overflow.
+/// The payloads of messages that were received or are to be sent. Bytes use Arrow's large type,
+/// whose 64-bit offsets can't overflow.
 #[derive(Clone)]
 pub(crate) enum Content {
     Bytes(LargeBinaryArray),
-    /// Rows in the form of their table's schema. Rows to send may only have been checked to fit
-    /// that schema.
+    /// Rows that have been converted to their table's schema. A large frame to be sent is only
+    /// validated, and is converted while it is sent.
     Rows(RecordBatch),
 }
 
@@ -111,8 +112,8 @@ fn copy_data(batch: &MessageBatch) -> LargeBinaryArray {
     data.finish()
 }
 
-/// Whether a column is an index of pandas without a name, which a frame exports once it was
-/// filtered or sorted.
+/// Whether a column is an unnamed pandas index, which pandas exports with a filtered or sorted
+/// frame.
 fn is_unnamed_index(name: &str) -> bool {
     let level = name
         .strip_prefix("__index_level_")
@@ -120,7 +121,8 @@ fn is_unnamed_index(name: &str) -> bool {
     level.is_some_and(|level| level.parse::<usize>().is_ok())
 }
 
-/// Refuses columns that a table of bytes has no place for.
+/// Refuses any column other than `data` and `key`, which a table of bytes would drop, and refuses
+/// duplicates.
 fn check_names(fields: &Fields) -> Result<(), String> {
     for (index, field) in fields.iter().enumerate() {
         let name = field.name();
@@ -162,7 +164,8 @@ fn keys(column: &ArrayRef) -> Result<LargeStringArray, String> {
     text.map_err(|error| format!("the column `{KEY}` can't be read: {error}"))
 }
 
-/// The messages of a frame that follows `before` rows.
+/// Extracts the keys and payloads of a frame for a table of bytes. `before` is the number of rows
+/// in earlier frames, for the row numbers in errors.
 fn bytes(frame: &StructArray, before: usize) -> Result<Rows, String> {
     let data = frame
         .column_by_name(DATA)
@@ -187,8 +190,8 @@ fn bytes(frame: &StructArray, before: usize) -> Result<Rows, String> {
     })
 }
 
-/// Converts a frame to the table's schema. A frame that is too large to keep in the table's form is
-/// converted again, part by part, as it is sent.
+/// Converts a frame to the table's schema. If the result would be too large, the frame is only
+/// validated and returned unchanged. It is then converted in chunks while it is sent.
 fn conform(frame: &RecordBatch, schema: &Schema) -> Result<RecordBatch, RowError> {
     schema
         .conform_frame_within(frame, QueueProducer::MAX_SEND_BYTES)
@@ -214,7 +217,8 @@ pub(crate) struct RecordBatches(Mutex<Reading>);
 
 struct Reading {
     frames: Frames,
-    /// The reference is weak, since a traceback may keep the iterator alive.
+    /// The reference is weak, so that a traceback that holds this iterator doesn't keep the
+    /// producer alive.
     producer: Weak<QueueProducer>,
     /// The table's schema; `None` for a table of bytes.
     schema: Option<Schema>,
@@ -239,7 +243,8 @@ impl Reading {
         Ok(Some(messages))
     }
 
-    /// Like [`bytes`] for a table of rows, which may have got more columns than `schema` has.
+    /// Converts a frame for a table of rows. If the frame doesn't fit `schema` and the table has
+    /// gained columns, retries with the table's newer schema.
     fn typed_rows(
         &mut self,
         frame: StructArray,
@@ -281,7 +286,8 @@ impl Reading {
 
     /// The exception for a batch that can't be read. It says how many rows were sent before.
     fn exception(&self, problem: &str) -> PyErr {
-        // Arrow's interface passes on only the text of a Python generator's exception.
+        // Arrow's stream interface reduces a Python generator's exception to text, so Ctrl-C has to
+        // be recognized by the exception's name.
         if problem
             .lines()
             .any(|line| line.ends_with("KeyboardInterrupt"))

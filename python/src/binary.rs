@@ -1,4 +1,4 @@
-//! Converts Arrow's many layouts of bytes and text to one.
+//! Converts any of Arrow's layouts of bytes and text to `LargeBinary`.
 
 use std::sync::Arc;
 
@@ -9,7 +9,8 @@ use arrow_buffer::OffsetBuffer;
 use arrow_cast::cast;
 use arrow_schema::{ArrowError, DataType};
 
-/// Whether a type's values are bytes or text. Arrow would cast numbers too, to what nobody means.
+/// Whether a type's values are bytes or text. This is checked before casting, because Arrow would
+/// also cast numbers to bytes, which no user intends.
 pub(crate) fn has_bytes(kind: &DataType) -> bool {
     use DataType::*;
     match kind {
@@ -24,8 +25,8 @@ pub(crate) fn has_bytes(kind: &DataType) -> bool {
     }
 }
 
-/// Converts a column of bytes or text to `LargeBinary`. The loops over rows are here, since
-/// arrow-cast isn't optimized.
+/// Converts a column of bytes or text to `LargeBinary`. It loops over the rows itself, because
+/// arrow-cast is compiled without optimizations.
 pub(crate) fn large_binary(column: &dyn Array) -> Result<LargeBinaryArray, ArrowError> {
     match column.data_type() {
         // Arrow imports an empty slice with an offset beyond its values, which `try_new` would
@@ -47,7 +48,8 @@ pub(crate) fn large_binary(column: &dyn Array) -> Result<LargeBinaryArray, Arrow
         DataType::Dictionary(..) => {
             let dictionary = column.as_any_dictionary();
             let dictionary = dictionary.with_values(Arc::new(large_binary(dictionary.values())?));
-            // This cast only calls `take` of arrow-select, which is optimized.
+            // This cast is fast, because it only calls `take` of arrow-select, which is compiled
+            // with optimizations.
             Ok(cast(&dictionary, &DataType::LargeBinary)?
                 .as_binary()
                 .clone())

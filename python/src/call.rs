@@ -1,4 +1,4 @@
-//! Work that may have to wait, and the two ways for Python to wait for it.
+//! Asynchronous operations, which Python either blocks on or polls from an event loop.
 
 use std::io::{Read, Write};
 use std::os::fd::{AsRawFd, RawFd};
@@ -27,7 +27,7 @@ const SIGNAL_INTERVAL: Duration = Duration::from_millis(100);
 /// Tracks the tasks that are closing something: each holds a receiver of this channel.
 static CLOSING: LazyLock<watch::Sender<()>> = LazyLock::new(Default::default);
 
-/// What a call can return.
+/// A result of a [`Call`], which can be converted to a Python object.
 pub(crate) trait Value: for<'py> IntoPyObject<'py> + Send + 'static {}
 
 impl<T: for<'py> IntoPyObject<'py> + Send + 'static> Value for T {}
@@ -35,7 +35,7 @@ impl<T: for<'py> IntoPyObject<'py> + Send + 'static> Value for T {}
 /// A result that becomes a Python object once the GIL is held.
 type Outcome = Box<dyn FnOnce(Python<'_>) -> PyResult<Py<PyAny>> + Send>;
 
-/// Work for one caller, who runs it by `wait` or `poll`.
+/// An asynchronous operation. Its one caller drives it with either `wait` or `poll`.
 #[pyclass(frozen, generic, module = "s3mq._native")]
 pub(crate) struct Call(Local<Mutex<Option<Work>>>);
 
@@ -45,7 +45,8 @@ struct Work {
 }
 
 impl Call {
-    /// A call for work that is cancel safe: an attempt may be dropped, and another made.
+    /// Creates a call from a cancel-safe operation. The future that `attempt` returns may be
+    /// dropped at any time, and `attempt` is then called again.
     pub(crate) fn repeatable<T: Value, Attempt>(
         attempt: impl Fn() -> Attempt + Send + 'static,
     ) -> Self
@@ -61,7 +62,8 @@ impl Call {
         }))))
     }
 
-    /// A call for work that isn't cancel safe. The work begins at once, and ends with the call.
+    /// Creates a call from an operation that isn't cancel safe, by spawning it as a task. The task
+    /// starts at once, and is aborted when the call is cancelled or dropped.
     pub(crate) fn spawned<T: Value>(
         work: impl Future<Output = Result<T, s3mq_queue::Error>> + Send + 'static,
     ) -> PyResult<Self> {
@@ -113,8 +115,8 @@ fn call_over_error() -> PyErr {
 
 #[pymethods]
 impl Call {
-    /// Blocks without the GIL. No attempt lives while signal handlers run, so they may use the same
-    /// producer or consumer.
+    /// Blocks without the GIL until the call completes. The pending future is dropped before
+    /// Python's signal handlers run, so a handler may use the same producer or consumer.
     #[pyo3(signature = (seconds = None))]
     fn wait(&self, py: Python<'_>, seconds: Option<&Bound<'_, PyAny>>) -> PyResult<Py<PyAny>> {
         let runtime = runtime()?;
@@ -125,7 +127,7 @@ impl Call {
             let left = deadline.map_or(Duration::MAX, |deadline| {
                 deadline.duration_since(Instant::now())
             });
-            // A signal handler may have forked.
+            // `get` checks for a fork on every iteration, since a signal handler may have forked.
             let attempt = (work.get()?.lock().attempt)();
             let limited = async { timeout(left.min(SIGNAL_INTERVAL), attempt).await };
             match py.detach(|| runtime.block_on(limited)) {
@@ -140,8 +142,8 @@ impl Call {
         }
     }
 
-    /// Returns the result in a tuple, or `None`: then `wakeups` gets `token` when it is worth
-    /// polling again.
+    /// Polls the call once. Returns its result in a 1-tuple, or `None` if it is pending. A pending
+    /// call adds `token` to `wakeups` when it should be polled again.
     fn poll(
         &self,
         py: Python<'_>,
@@ -172,8 +174,7 @@ impl Call {
         }
     }
 
-    /// Drops the attempt that is being polled, with the locks that it holds. The next `poll` makes
-    /// another.
+    /// Drops the pending future, which releases its locks. The next `poll` creates a new future.
     fn pause(&self) -> PyResult<()> {
         if let Some(work) = self.0.get()?.lock().as_mut() {
             work.polled = None;
@@ -181,7 +182,8 @@ impl Call {
         Ok(())
     }
 
-    /// Ends the call now, without waiting for its drop: a traceback may keep the object alive.
+    /// Cancels the call now. Leaving that to garbage collection wouldn't do, since a traceback may
+    /// keep the object alive.
     fn cancel(&self) {
         if let Ok(work) = self.0.get() {
             // The work is dropped after the lock is released.
@@ -191,8 +193,8 @@ impl Call {
     }
 }
 
-/// A call that ends when all closing has finished, and interrupted calls have released their
-/// leases.
+/// Returns a call that completes once all pending `close` calls have finished, and all interrupted
+/// calls have released their leases.
 #[pyfunction]
 pub(crate) fn closed_all() -> Call {
     Call::repeatable(|| {
@@ -203,8 +205,8 @@ pub(crate) fn closed_all() -> Call {
     })
 }
 
-/// The tokens of the calls that an event loop should poll again. Its file is readable while there
-/// are any.
+/// The tokens of the calls that an event loop should poll again. The descriptor from `fileno` is
+/// readable while any token is queued.
 #[pyclass(frozen, module = "s3mq._native")]
 pub(crate) struct Wakeups(Arc<WakeupQueue>);
 
@@ -223,7 +225,7 @@ impl Wake for Wakeup {
     fn wake(self: Arc<Self>) {
         let mut tokens = self.queue.tokens.lock();
         if tokens.is_empty() {
-            // The socket holds at most this byte, and its other end is open.
+            // This write can't block or fail, since the socket is empty and its other end is open.
             let _ = (&self.queue.writer).write_all(&[0]);
         }
         tokens.push(self.token);

@@ -9,8 +9,8 @@ use serde_json::Value as Json;
 
 use crate::errors::InvalidError;
 
-/// Extension types whose stored values mean the same without the type. That doesn't hold for
-/// others: pandas stores January 2026 as 672, and `arrow.bool8` stores true as any number but 0.
+/// The Arrow extension types that can safely be read as their storage types. Others can't: pandas
+/// stores the period January 2026 as 672, and `arrow.bool8` stores true as any number but 0.
 const PLAIN_EXTENSIONS: [&str; 3] = ["arrow.json", "arrow.fixed_shape_tensor", "ogc.wkb"];
 
 /// Why a frame's columns can't be sent, in words for the user.
@@ -51,7 +51,8 @@ impl Exporter {
         Ok(Self::Other)
     }
 
-    /// Checks a column for a table with these columns. Its depth must have been checked.
+    /// Checks that a frame's column can be sent to a table with the column types `table`. This
+    /// recurses, so the caller must have limited the column's nesting depth.
     pub(crate) fn check(
         self,
         name: &str,
@@ -65,11 +66,12 @@ impl Exporter {
         }
     }
 
-    /// Why a column's type is refused, if it is. `target` is the table's type in the same place, if
-    /// it has one.
+    /// Returns why a column's type is refused, or `None` if it is accepted. `target` is the type of
+    /// the corresponding field in the table, if there is such a field.
     fn problem(self, schema: &FFI_ArrowSchema, target: Option<&DataType>) -> Option<String> {
         match metadata(schema, "ARROW:extension:name").as_deref() {
-            // The 16 bytes of some UUIDs would pass for text.
+            // The 16 raw bytes of some UUIDs are valid UTF-8, and would silently be stored as a
+            // string.
             Some("arrow.uuid") if target == Some(&DataType::Utf8) => {
                 return Some(
                     "has UUIDs where the table has strings; convert them with str()".to_owned(),
@@ -82,8 +84,8 @@ impl Exporter {
             _ => {}
         }
         match schema.format() {
-            // polars has no bytes of a fixed size. These are the addresses of the objects, and
-            // nothing marks them as such.
+            // `w:` means fixed-size binary. polars exports that type only for a column of Python
+            // objects, whose values are then memory addresses.
             format if self == Self::Polars && format.starts_with("w:") => Some(
                 "has Python objects (polars's type Object); convert them to strings or bytes"
                     .to_owned(),
@@ -112,8 +114,8 @@ fn not_in_delta(kind: &str) -> String {
     format!("has the type {kind}, which Delta lacks; cast it to another")
 }
 
-/// The type within a table's `parent` that gets the values of `child`. If `parent` is a struct,
-/// `field_types` has its fields.
+/// Finds the type, nested in the table's type `parent`, that corresponds to the frame's field
+/// `child`. If `parent` is a struct, `field_types` has its fields.
 fn within<'a>(
     parent: &'a DataType,
     field_types: &TypesByName<'a>,
@@ -127,13 +129,14 @@ fn within<'a>(
             entry => Some(entry),
         },
         DataType::List(item) => Some(item.data_type()),
-        // The values of a run-end encoded array have their parent's target.
+        // If the table's type isn't nested, `child` may hold the values of a run-end encoded array,
+        // which go to that same type.
         _ => Some(parent),
     }
 }
 
-/// Refuses a named index that pandas doesn't export as a column. That happens if its numbers have
-/// equal steps, even if `set_index` made it from a column.
+/// Refuses a named pandas index that would be lost. pandas exports an index of evenly spaced
+/// integers only as metadata, even if `set_index` made it from a column.
 pub(crate) fn check_index(table: &FFI_ArrowSchema) -> Result<(), UnusableFrame> {
     let described: Json = metadata(table, "pandas")
         .and_then(|json| json.parse().ok())

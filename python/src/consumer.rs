@@ -55,7 +55,7 @@ enum Control {
     Subscription(SubscriptionControl),
 }
 
-/// Whether a consumer is closed. Its messages share it.
+/// A flag that is set when a consumer is closed. The consumer's messages hold clones of it.
 #[derive(Clone, Default)]
 pub(crate) struct Closed(Arc<AtomicBool>);
 
@@ -72,8 +72,8 @@ struct Shared {
     /// The source of messages, which threads and tasks use in turns; `None` once the consumer is
     /// closed.
     source: tokio::sync::Mutex<Option<Source>>,
-    /// The messages that a wait has received. Python fetches them from here, since an exception in
-    /// a signal handler would drop the wait's result.
+    /// The messages that have been received but not yet handed to Python. They aren't returned from
+    /// the waiting call itself, because an exception in a signal handler would drop its result.
     received: Mutex<VecDeque<MessageBatch>>,
     control: Control,
     stopped: SetOnce<()>,
@@ -81,7 +81,7 @@ struct Shared {
 }
 
 impl Shared {
-    /// The next messages that a wait has received, `max` at most.
+    /// Removes up to `max` messages from the buffer `received`.
     fn take(&self, max: usize) -> Option<MessageBatch> {
         let mut received = self.received.lock();
         let mut batch = received.pop_front()?;
@@ -91,7 +91,7 @@ impl Shared {
         Some(batch)
     }
 
-    /// Waits for the source and then for its next batch, which it puts into `received`. Returns
+    /// Locks the source, waits for its next batch, and appends the batch to `received`. Returns
     /// false if the consumer is closed.
     async fn receive_batch(&self, max: usize) -> Result<bool, Error> {
         let mut source = self.source.lock().await;
@@ -109,7 +109,7 @@ async fn wait_until(deadline: Option<Instant>) {
     let Some(deadline) = deadline else {
         return std::future::pending().await;
     };
-    // A timer takes a millisecond even if its time has come.
+    // Skip the timer if the deadline has passed, since tokio would still wait up to a millisecond.
     if Instant::now() < deadline {
         sleep_until(deadline).await;
     }
@@ -155,8 +155,8 @@ impl Consumer {
         }
     }
 
-    /// Receives `max` messages at most. The result is false once the timeout is over or the
-    /// consumer is stopped.
+    /// Returns a call that receives up to `max` messages into the buffer. The call's result says
+    /// whether any arrived; it is false after a timeout, or if the consumer is stopped.
     fn receiving(&self, timeout: Option<&Bound<'_, PyAny>>, max: usize) -> PyResult<Call> {
         let shared = self.open()?.clone();
         let deadline = deadline(timeout)?;
@@ -206,7 +206,8 @@ impl Consumer {
         self.receiving(timeout, 1)
     }
 
-    /// Takes the messages that a wait has received, unless the consumer is stopped.
+    /// Takes the messages that `receive_batch` has buffered; `None` if there are none or the
+    /// consumer is stopped.
     fn take_batch(
         &self,
         py: Python<'_>,
@@ -283,7 +284,7 @@ impl Consumer {
     }
 }
 
-/// Becomes an `s3mq.Statistics`.
+/// A wrapper that converts to Python's `s3mq.Statistics`.
 pub(crate) struct Statistics(pub s3mq_queue::Statistics);
 
 impl<'py> IntoPyObject<'py> for Statistics {

@@ -16,7 +16,8 @@ import_exception!(s3mq._errors, BrokenError);
 import_exception!(s3mq._errors, ClosedError);
 import_exception!(s3mq._errors, ForkError);
 
-/// Converts an error without the GIL: the exception is made when it is raised.
+/// Converts a queue's error to a Python exception. This needs no GIL, because PyO3 creates the
+/// exception object lazily.
 pub(crate) fn exception(error: s3mq_queue::Error) -> PyErr {
     let new: fn(String) -> PyErr = match error.kind() {
         ErrorKind::Invalid => InvalidError::new_err,

@@ -1,7 +1,8 @@
-//! Takes over what an object exports by Arrow's PyCapsule interface: a table, or one column, whole
-//! or in chunks.
+//! Imports a table or a single column from a Python object, through Arrow's PyCapsule interface.
+//! The data may be one array or a stream of chunks.
 //!
-//! Arrow's own reader of streams takes only tables, and drops the nulls of whole rows.
+//! Arrow's stream reader isn't used, because it accepts only tables, and loses the information that
+//! a whole row is null.
 #![allow(unsafe_code, reason = "Arrow's C data interface")]
 
 use std::ffi::{CStr, c_int};
@@ -72,7 +73,8 @@ fn check_rows(
     check_index(frame)
 }
 
-/// Checks the types of a frame for a table of bytes. No other column of the frame is sent.
+/// Checks the types of a frame's columns `data` and `key`, which are all that a table of bytes
+/// stores.
 fn check_bytes(exporter: Exporter, frame: &FFI_ArrowSchema) -> Result<(), UnusableFrame> {
     let table = TypesByName::from([(KEY, &DataType::Utf8)]);
     if frame.format() != STRUCT {
@@ -86,7 +88,7 @@ fn check_bytes(exporter: Exporter, frame: &FFI_ArrowSchema) -> Result<(), Unusab
     Ok(())
 }
 
-/// Limits the nesting of a schema. Arrow would recurse until the stack overflows.
+/// Refuses a schema that is nested too deeply, because importing it would overflow the stack.
 fn check_depth(schema: &FFI_ArrowSchema) -> PyResult<()> {
     fn fits(schema: &FFI_ArrowSchema, levels: usize) -> bool {
         levels > 0
@@ -95,7 +97,8 @@ fn check_depth(schema: &FFI_ArrowSchema) -> PyResult<()> {
                 .chain(schema.dictionary())
                 .all(|child| fits(child, levels - 1))
     }
-    // A map takes two levels. Then there are the table, and a dictionary with its values.
+    // In Arrow, each map takes two levels. The 3 extra levels are the table's struct, and a
+    // dictionary with its values at the leaf.
     if !fits(schema, 2 * MAX_DEPTH + 3) {
         return Err(InvalidError::new_err(format!(
             "a column is nested more than {MAX_DEPTH} levels deep"
@@ -104,11 +107,12 @@ fn check_depth(schema: &FFI_ArrowSchema) -> PyResult<()> {
     Ok(())
 }
 
-/// An iterator over the parts of a table. A row that is null masks whatever its columns have.
+/// An iterator over the chunks of an imported frame, as struct arrays. If a row is null, the values
+/// in its columns must be ignored.
 pub(crate) struct Frames {
     arrays: Box<dyn Iterator<Item = Result<FFI_ArrowArray, ArrowError>> + Send>,
     fields: Fields,
-    /// Whether the arrays are structs, or else the only column.
+    /// Whether each array is a struct of columns. Otherwise it is a single column.
     is_table: bool,
 }
 
@@ -202,7 +206,8 @@ impl Frames {
     }
 }
 
-/// polars gives an array of the type Null a validity buffer, which Arrow refuses.
+/// Hides the buffers of all arrays of the type Null. polars exports a validity buffer for them,
+/// which Arrow refuses to import.
 fn hide_buffers_of_nulls(array: &mut FFI_ArrowArray, kind: &DataType) {
     use DataType::*;
     let children = match kind {
@@ -217,7 +222,8 @@ fn hide_buffers_of_nulls(array: &mut FFI_ArrowArray, kind: &DataType) {
         _ => return,
     };
     for (index, child) in children.iter().enumerate().take(array.num_children()) {
-        // SAFETY: the array owns so many children, and we own the array.
+        // SAFETY: `index` is below the array's number of children, and we own the array with its
+        // children.
         hide_buffers_of_nulls(
             unsafe { &mut **array.children.add(index) },
             child.data_type(),
@@ -225,8 +231,8 @@ fn hide_buffers_of_nulls(array: &mut FFI_ArrowArray, kind: &DataType) {
     }
 }
 
-/// A slice in which the offsets of structs and fixed-size lists have moved to their children. Arrow
-/// would apply them twice to a struct within, and panic.
+/// Slices an array, and pushes the offsets of structs and fixed-size lists down to their children.
+/// Otherwise Arrow would apply an offset twice to a nested struct, and panic.
 fn slice(data: &ArrayData, start: usize, len: usize) -> ArrayData {
     let offset = data.offset() + start;
     let items_a_row = match data.data_type() {
@@ -270,7 +276,7 @@ impl Stream {
         Ok(Some(array))
     }
 
-    /// Calls one of the stream's own functions to fill `value`.
+    /// Calls the stream's C callback `getter`, which fills in `value`.
     fn get<T>(&mut self, getter: Getter<T>, mut value: T) -> Result<T, ArrowError> {
         let (Some(getter), Some(_)) = (getter, self.0.release) else {
             return Err(ArrowError::CDataInterface(

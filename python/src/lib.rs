@@ -1,10 +1,10 @@
 //! `s3mq._native`: the public API of `s3mq-queue` for the Python code in `python/s3mq`, whose
 //! `_native.pyi` describes it.
 //!
-//! The queue runs on threads of its own, which never take the GIL. So leases are renewed and
+//! The queue runs on background threads, which never take the GIL. So leases are renewed and
 //! batches committed whatever Python does, and the interpreter can end at any time. A method that
 //! may have to wait returns a [`call::Call`], which Python drives from a thread or an event loop.
-//! `try_send` and `try_receive` spare most messages even that.
+//! `try_send` and `try_receive` are fast paths, which handle most messages without a `Call`.
 
 mod arrow;
 mod binary;

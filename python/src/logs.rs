@@ -17,15 +17,17 @@ use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 
 use crate::runtime::is_forked;
 
-/// The most records that are kept. Further records are dropped until Python fetches these.
+/// The capacity of the log buffer. When it is full, new records are dropped until Python drains it.
 const MAX_RECORDS: usize = 20_000;
-/// The number of kept records from which only warnings and errors are added, so that other records
-/// can't crowd them out.
+/// Once this many records are buffered, only warnings and errors are added, so that less severe
+/// records can't crowd them out.
 const MAX_MINOR_RECORDS: usize = 10_000;
-/// How soon a change of the logger's level is noticed if no call waits.
+/// How long `wait_for_logs` blocks at most, so that Python can check whether the logger's level has
+/// changed.
 const LEVEL_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Whether Python wants debug records. They are kept until it has said so, lest the first be lost.
+/// Whether Python wants debug records. It starts as true, so that no record is lost before Python
+/// has reported its log level.
 static WANTS_DEBUG: AtomicBool = AtomicBool::new(true);
 
 /// The records, each with its level in Python's `logging`.
@@ -85,7 +87,8 @@ fn format_event(event: &Event<'_>) -> String {
 /// Starts collecting the records of s3mq's crates.
 pub(crate) fn collect() {
     let ours = Targets::new().with_target("s3mq", Level::DEBUG);
-    // The subscriber is set already if the module is imported anew.
+    // This fails harmlessly if the module is imported again, since the subscriber is then already
+    // set.
     let _ = tracing::subscriber::set_global_default(
         tracing_subscriber::registry().with(Collector).with(ours),
     );

@@ -1,4 +1,5 @@
-//! Received messages. Users get these two classes as they are, so their comments are docstrings.
+//! Received messages. `Message` and `Batch` have no Python wrappers, so their doc comments are the
+//! docstrings that users see.
 
 use std::borrow::Cow;
 use std::time::SystemTime;
@@ -16,7 +17,7 @@ use crate::options::Argument;
 use crate::runtime::Local;
 use crate::values::to_python;
 
-/// Becomes an `s3mq.Position`.
+/// A wrapper that converts to Python's `s3mq.Position`.
 pub(crate) struct Position(pub s3mq_queue::Position);
 
 impl<'py> IntoPyObject<'py> for Position {
@@ -34,7 +35,8 @@ impl<'py> IntoPyObject<'py> for Position {
     }
 }
 
-/// The receipt for an `ack` or a `bury`, unless that would have no effect.
+/// Returns `receipt` for an `ack` or a `bury`. Fails if the subscription was closed before the
+/// message was settled, since the call would silently have no effect.
 fn usable_receipt<'a>(receipt: &'a Receipt, closed: &Closed, call: &str) -> PyResult<&'a Receipt> {
     if closed.get() && receipt.is_open() {
         let problem = format!(
@@ -54,8 +56,8 @@ fn nack(receipt: &Receipt, delay: Option<&Bound<'_, PyAny>>) -> PyResult<()> {
     Ok(())
 }
 
-/// The reason for a dead letter. Lone surrogates, as in an error about a file name, are replaced,
-/// since they must not keep the message from being dead-lettered.
+/// Converts the reason for dead-lettering a message. Lone surrogates, which an error about a file
+/// name may contain, are replaced so that they can't make the call fail.
 fn reason_text<'a>(value: &'a Bound<'_, PyAny>) -> PyResult<Cow<'a, str>> {
     let text = value
         .cast::<PyString>()
@@ -226,7 +228,8 @@ pub(crate) struct Batch {
 }
 
 impl Batch {
-    /// Releases `batch`, so that a batch which Python keeps takes no room from later batches.
+    /// Extracts the messages and releases `batch`, so that a batch that Python keeps doesn't count
+    /// against the consumer's memory budget.
     pub(crate) fn new(batch: MessageBatch, closed: Closed) -> Self {
         Self {
             columns: Columns::of(&batch),
@@ -320,7 +323,8 @@ impl Batch {
         py: Python<'py>,
         requested_schema: Option<Bound<'py, PyAny>>,
     ) -> PyResult<(Bound<'py, PyCapsule>, Bound<'py, PyCapsule>)> {
-        // The interface lets the caller cast.
+        // The PyCapsule interface allows ignoring the requested schema. The caller then casts the
+        // data itself.
         drop(requested_schema);
         self.columns.export_array(py)
     }

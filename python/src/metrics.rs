@@ -1,4 +1,4 @@
-//! The figures of producers and consumers, as the classes of `s3mq._metrics`.
+//! Converts the metrics of producers and consumers to the classes of `s3mq._metrics`.
 
 use std::collections::BTreeMap;
 

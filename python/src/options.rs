@@ -1,4 +1,5 @@
-//! Keyword arguments for the queue's builders, which have the defaults and the limits.
+//! Converts Python's keyword arguments to calls on the queue's builders. The builders supply the
+//! defaults, and check that each value is in its allowed range.
 
 use std::time::Duration;
 
@@ -68,7 +69,8 @@ impl<'a, 'py> Argument<'a, 'py> {
             return self.value.call_method0("total_seconds")?.extract();
         }
         if let Ok(text) = self.value.extract::<&str>() {
-            // Parse the text as an age, which has the same syntax as times on the command line.
+            // Reuse the parser of `StartAt::Age`, which has the command line's syntax for
+            // durations.
             let Ok(StartAt::Age(time)) = text.parse() else {
                 return Err(
                     self.invalid("give seconds as a number, or a time like \"500ms\" or \"7d\"")
@@ -105,7 +107,7 @@ impl<'a, 'py> Argument<'a, 'py> {
         schema.map_err(|error| InvalidError::new_err(error.to_string()))
     }
 
-    /// A variant of an enum, by its name in results.
+    /// Parses a string as an enum's variant, by the name that serde gives the variant.
     fn choice<T: DeserializeOwned>(&self) -> PyResult<T> {
         T::deserialize(self.text()?.into_deserializer())
             .map_err(|error: serde::de::value::Error| self.invalid(error))
@@ -164,26 +166,26 @@ impl<'a, 'py> Argument<'a, 'py> {
     }
 }
 
-/// When a timeout ends; `None` for never.
+/// Converts a timeout to a deadline; `None` means no deadline.
 pub(crate) fn deadline(timeout: Option<&Bound<'_, PyAny>>) -> PyResult<Option<Instant>> {
     let Some(timeout) = timeout else {
         return Ok(None);
     };
     let timeout = Argument::new("timeout", timeout);
-    // Timers overflow with far longer timeouts.
+    // Treat more than about 30 years as no timeout, because a huge value would overflow the timer.
     if timeout.seconds()? > 1e9 {
         return Ok(None);
     }
     Ok(Some(Instant::now() + timeout.duration()?))
 }
 
-/// A timeout as a number; `None` for never.
+/// Converts a timeout to seconds; `None` means no timeout.
 #[pyfunction]
 pub(crate) fn seconds(timeout: Option<&Bound<'_, PyAny>>) -> PyResult<Option<f64>> {
     Ok(deadline(timeout)?.map(|deadline| deadline.duration_since(Instant::now()).as_secs_f64()))
 }
 
-/// Sets all arguments that aren't `None`.
+/// Applies each keyword argument that isn't `None` to `builder`, by calling `set`.
 pub(crate) fn apply<Builder>(
     mut builder: Builder,
     arguments: &Bound<'_, PyDict>,

@@ -1,4 +1,4 @@
-//! Sending.
+//! The binding of the queue's producer.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -57,7 +57,7 @@ fn text<'a>(key: &'a Bound<'_, PyAny>) -> PyResult<Cow<'a, str>> {
     }
 }
 
-/// What `send` is given.
+/// The arguments of `send`, converted from Python.
 enum Message<'a> {
     /// A message's bytes or, for a table of rows, a row's JSON.
     Bytes {
@@ -124,7 +124,8 @@ impl<'a> Message<'a> {
     }
 }
 
-/// Rows that are sent in parts. An attempt continues where a dropped attempt has stopped.
+/// The state of sending rows in chunks. It outlives a cancelled future, so that a retry resumes at
+/// the first unsent row.
 struct SendingRows {
     producer: Arc<QueueProducer>,
     rows: Rows,
@@ -185,12 +186,12 @@ impl Producer {
         }))
     }
 
-    /// The parts of a batch, checked for `send_rows`.
+    /// Returns an iterator over the chunks of an Arrow object, each validated for `send_rows`.
     fn split(&self, batch: &Bound<'_, PyAny>) -> PyResult<RecordBatches> {
         RecordBatches::new(batch, self.0.get()?)
     }
 
-    /// Returns the commit of these rows and the `earlier` ones.
+    /// Sends rows. The call's result is a `Commit` that covers both these rows and `earlier`.
     fn send_rows(&self, rows: &Rows, earlier: Option<&Commit>) -> PyResult<Call> {
         let earlier = earlier.map(|commit| commit.0.get().cloned()).transpose()?;
         let sending = Arc::new(SendingRows {
@@ -206,23 +207,25 @@ impl Producer {
 
     fn flush(&self) -> PyResult<Call> {
         let producer = self.0.get()?.clone();
-        // All attempts share one flush, since a second flush would also wait for what other threads
-        // have sent meanwhile. The flush isn't spawned, since it could then report a failure to a
-        // caller that has stopped waiting.
+        // Every retry of this call awaits the same flush, since a new flush would also wait for
+        // messages that other threads have sent meanwhile. The flush isn't spawned, since it could
+        // then report a failure to a caller that has stopped waiting.
         let flush = async move { producer.flush().await }.boxed().shared();
         Ok(Call::repeatable(move || {
             flush.clone().map(|flushed| flushed.map_err(exception))
         }))
     }
 
-    /// `seconds` is how long the caller will wait.
+    /// Closes the producer. `seconds` is the caller's timeout.
     fn close(&self, seconds: Option<f64>) -> PyResult<Call> {
         let producer = self.0.get()?.clone();
-        // Upkeep gets half of the time. The other half is left for releasing its lease.
+        // Give the table's background maintenance half of the timeout to finish, which leaves the
+        // other half for releasing its lease.
         if let Some(Ok(time)) = seconds.map(std::time::Duration::try_from_secs_f64) {
             producer.end_upkeep_within(time / 2);
         }
-        // The first poll of `close` makes the producer refuse messages before this call returns.
+        // Poll `close` once, so that the producer already refuses new messages when this method
+        // returns.
         let _ = producer.close().now_or_never();
         Call::closing(async move { producer.close().await })
     }

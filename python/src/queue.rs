@@ -1,4 +1,4 @@
-//! A queue, and what it opens.
+//! The binding of a queue, which opens producers, consumers and subscriptions.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! The threads that the queue runs on, and what becomes of them in a fork.
+//! The tokio runtime that the queue runs on, and the guards against using it after a fork.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -12,7 +12,7 @@ use crate::errors::{Error, ForkError};
 /// Whether this process was forked from one whose runtime had started.
 static IS_FORKED: AtomicBool = AtomicBool::new(false);
 
-/// Whether s3mq can't be used in this process.
+/// Whether this process was forked after the runtime had started, which makes s3mq unusable in it.
 #[pyfunction]
 pub(crate) fn is_forked() -> bool {
     IS_FORKED.load(Relaxed)
@@ -28,15 +28,16 @@ fn refuse_fork() -> PyResult<()> {
     Ok(())
 }
 
-/// The runtime. It starts with the first call, so that a process may fork after the import. It is
-/// never shut down: that would wait for the network. A forked process can't start another, since
-/// threads that it lacks may hold locks of any library.
+/// Returns the runtime. It starts lazily, so that a process may still fork after `import s3mq`. It
+/// is never shut down, because that would wait for the network. This function fails in a process
+/// that was forked after the start: the parent's threads may have held locks in any library, so
+/// even a new runtime could deadlock.
 pub(crate) fn runtime() -> PyResult<&'static Runtime> {
     static RUNTIME: OnceLock<std::io::Result<Runtime>> = OnceLock::new();
     refuse_fork()?;
     let started = RUNTIME.get_or_init(|| {
         watch_for_forks();
-        // Encoding and decoding have further threads.
+        // A few workers are enough, because encoding and decoding run on separate threads.
         let workers = available_parallelism().map_or(2, usize::from).clamp(2, 4);
         Builder::new_multi_thread()
             .worker_threads(workers)
@@ -61,9 +62,9 @@ fn watch_for_forks() {
     unsafe { libc::pthread_atfork(None, None, Some(in_child)) };
 }
 
-/// A value that belongs to the process that made it. A forked process can't use it and doesn't drop
-/// it: dropping could wait for a lock for ever, or take the parent's sockets out of the poller that
-/// both share.
+/// A value that only the process that created it may use. A forked child leaks the value, because
+/// dropping it could deadlock, or deregister the parent's sockets from the poller that both
+/// processes share.
 pub(crate) struct Local<T>(Option<T>);
 
 impl<T> Local<T> {
@@ -76,7 +77,8 @@ impl<T> Local<T> {
         Ok(self.read())
     }
 
-    /// Gives access to plain data, which a forked process may read too.
+    /// Returns the value without checking for a fork. Use it only to read plain data, which is safe
+    /// in a forked child.
     pub(crate) fn read(&self) -> &T {
         self.0
             .as_ref()

@@ -1,4 +1,4 @@
-//! Proposing a schema.
+//! Infers a schema from a sample of rows.
 
 use pyo3::prelude::*;
 use pyo3::types::PyMapping;
@@ -9,7 +9,8 @@ use crate::options::Argument;
 use crate::producer::content;
 use crate::values::from_python;
 
-/// The schema as Delta's JSON, and the guesses.
+/// Infers a schema from `rows`. Returns it as Delta's JSON, with a remark on each field whose type
+/// is uncertain.
 #[pyfunction]
 pub(crate) fn propose_schema(rows: &Bound<'_, PyAny>) -> PyResult<(String, Vec<String>)> {
     let mut sample = Sample::new();

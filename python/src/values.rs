@@ -1,5 +1,5 @@
-//! Python's objects as the values of rows, and back. Whether a value fits its column is for
-//! `s3mq-rows` to say.
+//! Converts between Python objects and the values of rows. Checking that a value fits its column is
+//! left to `s3mq-rows`.
 
 use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
@@ -15,7 +15,7 @@ use crate::errors::InvalidError;
 const MICROS_PER_DAY: i128 = 86_400_000_000;
 /// `date(1970, 1, 1).toordinal()`
 const EPOCH_ORDINAL: i32 = 719_163;
-/// The days since 1970 of the years 1 to 9999, which Python's dates have.
+/// The range of Python's dates, the years 1 to 9999, in days since 1970.
 const DAYS: std::ops::RangeInclusive<i128> = -719_162..=2_932_896;
 
 fn decimal(py: Python<'_>) -> PyResult<&Bound<'_, PyType>> {
@@ -40,8 +40,8 @@ fn epoch(py: Python<'_>, has_zone: bool) -> PyResult<&Bound<'_, PyDateTime>> {
 
 /// A copy of a row, so that no Python code runs while the producer is locked.
 pub(crate) fn from_python(row: &Bound<'_, PyAny>) -> PyResult<Value<'static>> {
-    // A map as a list of pairs takes two levels. Then there are the row itself, and the values at
-    // the end.
+    // A map that is given as a list of pairs takes two levels. The 2 extra levels are the row
+    // itself and the leaf values.
     value(row, 2 * MAX_DEPTH + 2)
 }
 
@@ -65,8 +65,8 @@ fn value(object: &Bound<'_, PyAny>, levels: usize) -> PyResult<Value<'static>> {
     } else if let Ok(float) = object.cast::<PyFloat>() {
         Value::Double(float.value())
     } else if let Ok(dict) = object.cast_exact::<PyDict>() {
-        // Converting a value may let another thread change the dict, and PyO3's iterator would
-        // panic.
+        // Iterate over a copy. Converting a value may let another thread change the dict, which
+        // would make PyO3's iterator panic.
         let entries = dict.copy()?.iter().map(|pair| entry(pair, levels));
         Value::Map(entries.collect::<PyResult<_>>()?)
     } else if object.is_instance_of::<PyList>() || object.is_instance_of::<PyTuple>() {
@@ -125,14 +125,16 @@ fn is_numeric_class(name: &str) -> bool {
         .any(|prefix| name.starts_with(prefix))
 }
 
-/// Converts an object of NumPy or pandas. Its class is known by name, so neither is imported.
+/// Converts a NumPy or pandas object. Its class is recognized by name, to avoid importing those
+/// libraries.
 fn by_class_name(object: &Bound<'_, PyAny>, levels: usize) -> PyResult<Value<'static>> {
     let class = object.get_type();
     let is_numpy = class.module()? == "numpy";
     Ok(match class.name()?.to_str()? {
         "NAType" => Value::Null,
         "ndarray" if is_numpy && object.len().is_ok() => list(object, levels)?,
-        // The `item()` of a `datetime64` may be a bare number, as for a `timedelta64`.
+        // Convert through text, because `item()` returns a bare integer for some units of
+        // `datetime64`.
         "datetime64" if is_numpy => match object.str()?.to_str()? {
             "NaT" => Value::Null,
             text => Value::Text(text.to_owned().into()),
@@ -144,7 +146,8 @@ fn by_class_name(object: &Bound<'_, PyAny>, levels: usize) -> PyResult<Value<'st
 
 fn time(time: &Bound<'_, PyAny>) -> PyResult<Value<'static>> {
     let py = time.py();
-    // The timestamps of pandas may be `NaT`, and have nanoseconds.
+    // A subclass may be a pandas timestamp, which has nanoseconds, or `NaT`, which isn't equal to
+    // itself.
     let is_plain = time.is_exact_instance_of::<PyDateTime>();
     if !is_plain && time.ne(time)? {
         return Ok(Value::Null);
@@ -177,7 +180,7 @@ fn timedelta(py: Python<'_>, micros: i128) -> PyResult<Bound<'_, PyDelta>> {
     PyDelta::new(py, days, seconds, microseconds, normalize)
 }
 
-/// An object that [`from_python`] takes for the same value.
+/// Converts a value to a Python object. This is the inverse of [`from_python`].
 pub(crate) fn to_python<'py>(py: Python<'py>, value: &Value<'_>) -> PyResult<Bound<'py, PyAny>> {
     match value {
         Value::Null => Ok(py.None().into_bound(py)),
@@ -213,14 +216,14 @@ pub(crate) fn to_python<'py>(py: Python<'py>, value: &Value<'_>) -> PyResult<Bou
             let pair = |(key, value): &(_, _)| Ok((to_python(py, key)?, to_python(py, value)?));
             let pairs = PyList::new(py, entries.iter().map(pair).collect::<PyResult<Vec<_>>>()?)?
                 .into_any();
-            // A dict can't have lists or dicts as keys, nor one key twice, as another writer may
-            // have.
+            // Fall back to a list of pairs if a key is unhashable, or if another Delta writer has
+            // stored a key twice.
             match PyDict::from_sequence(&pairs) {
                 Ok(dict) if dict.len() == entries.len() => Ok(dict.into_any()),
                 _ => Ok(pairs),
             }
         }
-        // Times that Python's classes can't hold, in ISO 8601.
+        // A date or time outside Python's range becomes an ISO 8601 string.
         _ => {
             let mut json = Vec::new();
             value.write_json(&mut json);

@@ -1,4 +1,4 @@
-//! Time, read in one place.
+//! The system's clocks. All other crates read the time through this one.
 //!
 //! Two clocks matter. The *wall clock* (Unix time) is what a message's stamp is made of; it can be
 //! stepped by NTP or by hand. The *monotonic clock* (`CLOCK_MONOTONIC`) never steps and is the same
@@ -7,8 +7,8 @@
 //! turn into latency. `s3mq bench` hands one anchor to both of its roles, which makes their stamps
 //! comparable to the microsecond on one host.
 //!
-//! Across hosts an anchor is of no use (another boot, another monotonic clock):
-//! [`Anchor::is_of_this_boot`] says so, and each role then takes its own.
+//! An anchor is useless on another host, whose monotonic clock has a different origin.
+//! [`Anchor::is_of_this_boot`] detects that case, and each role then takes a new anchor.
 
 // The one place that may read the raw clocks; clippy.toml bans them elsewhere.
 #![allow(clippy::disallowed_methods)]
@@ -25,7 +25,7 @@ use s3mq_system::{BOOT_CLOCK, boot_id};
 
 pub use timer::Timer;
 
-/// Nanoseconds of `CLOCK_MONOTONIC`: since some fixed point of this boot, never stepping back.
+/// Reads `CLOCK_MONOTONIC`, in nanoseconds since a fixed point of this boot. It never steps back.
 pub fn monotonic_ns() -> u64 {
     if let Some(world) = world() {
         let (monotonic_ns, _) = world.now();
@@ -46,8 +46,8 @@ pub fn boottime_ns() -> u64 {
     now.tv_sec as u64 * 1_000_000_000 + now.tv_nsec as u64
 }
 
-/// A reading of the boot-time clock. Use it for the age of what is known about others, who go on
-/// while this machine sleeps.
+/// A reading of the boot-time clock. Use it for the age of information about other machines, which
+/// keep running while this machine is suspended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct BootInstant(u64);
 
@@ -73,8 +73,8 @@ pub fn thread_cpu_us() -> i64 {
     time.tv_sec * 1_000_000 + time.tv_nsec / 1_000
 }
 
-/// The wall clock as Unix time in microseconds. It may step; prefer an [`Anchor`] for anything that
-/// is subtracted.
+/// The wall clock as Unix time in microseconds. It may step, so use an [`Anchor`] to measure
+/// durations.
 pub fn wall_us() -> i64 {
     if let Some(world) = world() {
         let (_, wall_us) = world.now();
@@ -154,8 +154,8 @@ impl Anchor {
         }
     }
 
-    /// The same anchor for dating things instead of measuring them. Its times follow a wall clock
-    /// that has leapt ahead, as it does while the machine sleeps.
+    /// Returns an anchor for timestamps rather than for durations. Its times follow the wall clock
+    /// when that clock jumps ahead, as it does after the machine was suspended.
     #[must_use]
     pub fn following_sleep(self) -> Self {
         Self {
@@ -164,7 +164,8 @@ impl Anchor {
         }
     }
 
-    /// The wall clock that belongs to the anchor's monotonic reading.
+    /// The Unix time of the anchor's monotonic reading. With `follows_sleep`, it is corrected for a
+    /// forward jump of the wall clock.
     fn base_us(&self) -> i64 {
         const MIN_LEAP_US: i64 = 1_000_000;
         if !self.follows_sleep {
@@ -205,8 +206,8 @@ impl Anchor {
         self.wall_us
     }
 
-    /// Microseconds from the anchor to `us`, a time by this anchor. Processes that share an anchor
-    /// share this scale.
+    /// The microseconds from when the anchor was taken until the Unix time `us`. The results are
+    /// comparable between processes that use the same anchor.
     pub fn since_us(&self, us: i64) -> i64 {
         us - self.wall_us
     }

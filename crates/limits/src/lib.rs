@@ -14,14 +14,14 @@ pub fn memory_bytes() -> Option<u64> {
     limits.chain(s3mq_system::memory_bytes()).min()
 }
 
-/// The processor time that a control group may use, and how often it used that up.
+/// The CPU quota of a control group, and how often the group was throttled.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct CpuQuota {
     /// The quota as a number of processors: 0.5 is half the time of one.
     pub processors: f64,
     /// Number of periods in which the group had something to run.
     pub periods: u64,
-    /// Number of these periods in which the group had used up its quota and was throttled.
+    /// Number of scheduling periods in which the group used up its quota and was throttled.
     pub throttled_periods: u64,
 }
 

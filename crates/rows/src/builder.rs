@@ -14,7 +14,7 @@ use crate::room::Room;
 use crate::schema::{Schema, width};
 use crate::value::Value;
 
-/// Collects rows into a batch. A row that is refused leaves no trace.
+/// Collects rows into a batch. A refused row leaves the builder unchanged.
 #[derive(Clone, Debug)]
 pub struct RowBuilder {
     schema: Schema,
@@ -39,7 +39,8 @@ impl RowBuilder {
         self.room = Room::new(bytes);
     }
 
-    /// How many of the bytes of [`set_room`](Self::set_room) are left.
+    /// The bytes that can still be added before the limit of [`set_room`](Self::set_room) is
+    /// reached.
     pub fn room(&self) -> usize {
         self.room.left_bytes()
     }
@@ -88,7 +89,7 @@ impl RowBuilder {
         })
     }
 
-    /// Calls `push`, and removes all that it has added if it fails.
+    /// Calls `push`, and rolls the builder back if `push` fails.
     fn all_or_nothing(
         &mut self,
         push: impl FnOnce(&mut Column, &mut Room) -> Result<(), RowError>,
@@ -100,7 +101,8 @@ impl RowBuilder {
         };
 
         self.rows.truncate(len_before);
-        // Shrinking may copy the remaining rows, so it pays only if more than their size is freed.
+        // Shrinking the buffers may copy the remaining rows, so it is worthwhile only if it frees
+        // more bytes than it copies.
         let refused_bytes = self.room.taken_bytes - room_before.taken_bytes;
         if refused_bytes > self.rows.bytes() {
             self.rows.shrink();
@@ -119,7 +121,7 @@ impl RowBuilder {
         self.len() == 0
     }
 
-    /// The size of the rows in memory, apart from a bit for each value that may be null.
+    /// The size of the rows in memory, excluding the null bitmaps.
     pub fn bytes(&self) -> usize {
         self.rows.bytes()
     }
@@ -143,8 +145,8 @@ impl RowBuilder {
     }
 }
 
-/// The size of some rows of a built or conformed batch, as [`RowBuilder::bytes`] counts it. Takes
-/// the same time for any number of rows. Panics unless the batch has these rows.
+/// The size of a range of rows in a built or conformed batch, as [`RowBuilder::bytes`] counts it.
+/// Takes the same time for any number of rows. Panics if `rows` is out of bounds.
 pub fn bytes(batch: &RecordBatch, rows: Range<usize>) -> usize {
     batch
         .columns()

@@ -112,7 +112,8 @@ impl Display for RowError {
 
 impl std::error::Error for RowError {}
 
-/// The start of a user's text, for an error of one short line.
+/// Truncates a user's text and escapes its control characters, so that an error that quotes it
+/// stays one short line.
 pub(crate) fn excerpt(text: &str) -> String {
     const MAX_CHARS: usize = 80;
     let mut excerpt = String::new();

@@ -1,11 +1,11 @@
-//! Numbers as the integers, decimals and floats of a column. `None` means that a number doesn't
-//! fit.
+//! Converts numbers to the integer, decimal or float type of a column. The conversions return
+//! `None` if a number doesn't fit.
 
 use std::str::FromStr;
 
 use crate::value::Value;
 
-/// The number times 10^`scale`, if that is whole.
+/// Multiplies a number by 10^`scale`; `None` unless the product is an integer that fits `i128`.
 #[inline]
 pub(crate) fn scaled(value: &Value<'_>, scale: u8) -> Option<i128> {
     match value {
@@ -18,14 +18,16 @@ pub(crate) fn scaled(value: &Value<'_>, scale: u8) -> Option<i128> {
         Value::Float(float) if float.fract() == 0.0 && float.abs() <= u64::MAX as f32 => {
             scaled(&Value::Integer(*float as i128), scale)
         }
-        // Use the shortest digits: whoever writes 19.99 doesn't mean 19.98999999999999843...
+        // Use the shortest decimal that round-trips. A user who writes 19.99 doesn't mean
+        // 19.98999999999999843...
         Value::Double(double) => parse_scaled(&format!("{double:e}"), scale),
         Value::Float(float) => parse_scaled(&format!("{float:e}"), scale),
         _ => None,
     }
 }
 
-/// Like `scaled`, for a number in decimal digits, with or without a point and an exponent.
+/// Parses a decimal number, with or without a point and an exponent, and multiplies it by
+/// 10^`scale`; `None` unless the product is an integer that fits `i128`.
 pub(crate) fn parse_scaled(text: &str, scale: u8) -> Option<i128> {
     let unsigned = text.strip_prefix(['-', '+']).unwrap_or(text);
     let (mantissa, exponent) = unsigned.split_once(['e', 'E']).unwrap_or((unsigned, "0"));
@@ -33,8 +35,8 @@ pub(crate) fn parse_scaled(text: &str, scale: u8) -> Option<i128> {
     if whole.is_empty() && fraction.is_empty() {
         return None;
     }
-    // Zeros are only counted until another digit follows them, so that trailing zeros can't
-    // overflow `digits`.
+    // Count a run of zeros in `zeros`, and multiply it into `digits` only when a nonzero digit
+    // follows. Otherwise trailing zeros could overflow `digits`.
     let mut digits = 0u128;
     let mut zeros = 0u32;
     for digit in whole.bytes().chain(fraction.bytes()) {
@@ -65,9 +67,9 @@ pub(crate) fn parse_scaled(text: &str, scale: u8) -> Option<i128> {
     })
 }
 
-/// Converts a number in units of 10^`power` nanoseconds to nanoseconds. If a fraction of a
-/// nanosecond remains, the result is made odd. It then lies in the right microsecond, but never
-/// passes for a whole number of microseconds.
+/// Converts a number in units of 10^`power` nanoseconds to nanoseconds. An inexact result is
+/// rounded to odd. That keeps it within the right microsecond, and lets the caller see that it
+/// isn't a whole number of microseconds.
 pub(crate) fn nanos(value: &Value<'_>, power: u8) -> Option<i128> {
     if let Some(nanos) = scaled(value, power) {
         return Some(nanos);
@@ -89,7 +91,7 @@ pub(crate) fn nanos(value: &Value<'_>, power: u8) -> Option<i128> {
     Some(rounded_down | 1)
 }
 
-/// A finite number of any length, in a form that is the same for equal numbers.
+/// A finite number of arbitrary precision, normalized so that equal numbers compare equal.
 #[derive(PartialEq, Eq)]
 pub(crate) struct Digits {
     is_negative: bool,
@@ -105,7 +107,7 @@ impl Digits {
         let mut json = Vec::new();
         value.write_json(&mut json);
         let text = str::from_utf8(&json).ok()?;
-        // Only a finite number is written as a number of JSON.
+        // This check rejects NaN, the infinities and all values that aren't numbers.
         crate::json::number(text)?;
 
         let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
@@ -122,7 +124,7 @@ impl Digits {
     }
 }
 
-/// The digits of a decimal as a number, with `scale` of them after the point.
+/// Formats a decimal's unscaled value with `scale` digits after the point.
 pub(crate) fn decimal_text(digits: impl ToString, scale: i8) -> String {
     let mut text = digits.to_string();
     if scale == 0 {
@@ -158,7 +160,8 @@ pub(crate) fn double(value: &Value<'_>) -> Option<f64> {
 #[inline]
 pub(crate) fn float(value: &Value<'_>) -> Option<f32> {
     match value {
-        // These are converted directly, because going through a double would round twice.
+        // Convert integers and text directly to `f32`, because going through `f64` would round
+        // twice.
         Value::Integer(integer) => Some(*integer as f32),
         Value::Number(text) => parse_float(text),
         _ => {

@@ -13,13 +13,13 @@ use crate::schema::{Field, Kind};
 use crate::time;
 use crate::value::Value;
 
-/// A column with the same value in all rows.
+/// Builds a partition column by repeating the partition value `text` in every row.
 pub(crate) fn column(
     field: &Arc<Field>,
     text: Option<&str>,
     rows: usize,
 ) -> Result<ArrayRef, RowError> {
-    // The protocol makes the empty string null, in any type.
+    // In the Delta protocol, an empty partition value means null, whatever the type.
     let Some(text) = text.filter(|text| !text.is_empty()) else {
         return Ok(new_null_array(field.arrow.data_type(), rows));
     };
@@ -42,8 +42,9 @@ fn parse(kind: Kind, text: &str) -> Value<'_> {
     parsed.unwrap_or(Value::Text(text.into()))
 }
 
-/// Parses a binary value of delta-rs, which spells each byte as the six characters `\u00XX`.
-/// Returns `None` for any other text. Such a text comes from Spark, and its UTF-8 is the value.
+/// Parses a binary partition value as delta-rs writes it, with each byte escaped as `\u00XX`.
+/// Returns `None` for any other text. Spark doesn't escape the bytes, so the caller then uses the
+/// text's UTF-8.
 fn escaped_bytes(text: &str) -> Option<Vec<u8>> {
     text.as_bytes().chunks(6).map(escaped_byte).collect()
 }

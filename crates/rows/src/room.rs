@@ -1,10 +1,10 @@
-//! A limit on the memory of rows. The size of the input says little about that memory, since `{}`
-//! may stand for thousands of nulls. So a row's memory is counted before the row is accepted.
+//! A memory budget for rows. Limiting the size of the input wouldn't be enough, since `{}` may
+//! expand to thousands of nulls. So a row's memory is counted before the row is accepted.
 
 use crate::error::RowError;
 
-/// How many more bytes rows may take, as [`bytes`](crate::bytes) counts them. They are counted
-/// before they are allocated.
+/// A memory budget for rows, in bytes as [`bytes`](crate::bytes) counts them. Memory is deducted
+/// before it is allocated.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Room {
     max_bytes: usize,

@@ -1,4 +1,5 @@
-//! The statistics of a data file, by which readers skip it (Delta protocol, "Per-file Statistics").
+//! The statistics of a data file, which readers use for data skipping (Delta protocol, "Per-file
+//! Statistics").
 //!
 //! A wrong bound hides rows, and a missing one only costs time. So a column gets bounds only if
 //! every reader orders and parses both of them as we do. Booleans and bytes have only a null count;
@@ -17,7 +18,7 @@ use crate::schema::{Field, Kind, Schema};
 use crate::time::{CivilDate, NANOS_PER_DAY};
 use crate::value::Value;
 
-/// The most characters in the bound of a string column.
+/// The bounds of a string column are truncated to this many characters.
 const MAX_CHARS: usize = 32;
 
 /// The number of rows, and the bounds and null counts of some columns. Each field of a struct is a
@@ -51,7 +52,7 @@ enum Bounds {
 /// A minimum or a maximum. All bounds of a column have the same variant.
 #[derive(Clone, Debug, PartialEq, PartialOrd)]
 enum Bound {
-    /// An integer, the digits of a decimal, or days or microseconds since 1970.
+    /// An integer, a decimal's unscaled value, or days or microseconds since 1970.
     Integer(i128),
     Float(f64),
     Text {
@@ -91,7 +92,8 @@ impl Stats {
         }
     }
 
-    /// Includes the rows of a batch. Panics unless it was built with the schema or conformed to it.
+    /// Updates the statistics with the rows of a batch. Panics unless the batch was built with the
+    /// schema or conformed to it.
     pub fn add(&mut self, batch: &RecordBatch) {
         self.rows += batch.num_rows() as u64;
         add(
@@ -123,7 +125,8 @@ impl Stats {
             .flatten()
             .any(|column| column.bounds.are_wide(column.kind));
         if is_wide {
-            // Without this, a reader may answer `max(column)` with a bound that no row has.
+            // Without this flag, a reader may answer `max(column)` from the statistics, and return
+            // a value that no row has.
             members.push(("tightBounds".into(), Value::Boolean(false)));
         }
 
@@ -157,7 +160,8 @@ fn choose(
     columns
 }
 
-/// Includes the arrays of a struct's fields in `columns`. `parent` has the nulls of the struct.
+/// Updates the statistics in `columns` with the arrays of a struct's fields. `parent` is the
+/// struct's null bitmap.
 fn add(
     fields: &[Arc<Field>],
     arrays: &[ArrayRef],
@@ -187,7 +191,8 @@ fn add(
 /// A function that gives a column's value in one section of the statistics, such as `minValues`.
 type Entry = fn(&ColumnStats) -> Option<Value<'_>>;
 
-/// An object with the `entry` of each field of a struct; `None` if no field has an entry.
+/// Builds one section of the statistics, such as `minValues`, by calling `entry` for each field of
+/// a struct; `None` if the section would be empty.
 fn by_name<'a>(
     fields: &'a [Arc<Field>],
     columns: &mut slice::Iter<'a, Option<ColumnStats>>,
@@ -275,7 +280,7 @@ impl Bounds {
         }
     }
 
-    /// Finds the least and the greatest value, and passes them to `bounds`.
+    /// Finds the array's minimum and maximum, and converts them with the callback `bounds`.
     fn scan<T: PartialOrd + Copy>(
         array: impl ArrayAccessor<Item = T>,
         present: Option<&NullBuffer>,
@@ -291,7 +296,7 @@ impl Bounds {
         let mut max = first;
         for value in values {
             match value.partial_cmp(&min) {
-                // The value is NaN, and readers disagree on where that belongs.
+                // The value is NaN. Readers disagree on how NaN sorts, so no bound is safe.
                 None => return Self::Unknown,
                 Some(std::cmp::Ordering::Less) => min = value,
                 Some(_) if value > max => max = value,
@@ -304,7 +309,8 @@ impl Bounds {
         }
     }
 
-    /// Whether a bound is written as a value that the column may not have.
+    /// Whether a bound is inexact once written: a truncated string, a rounded timestamp, or a zero
+    /// whose sign may have changed.
     fn are_wide(&self, kind: Kind) -> bool {
         let Self::Between(min, max) = self else {
             return false;
@@ -318,7 +324,8 @@ impl Bounds {
         })
     }
 
-    /// The lower and the upper bound, if both can be written.
+    /// The lower and upper bounds as they are written to the log; `None` unless all readers can
+    /// parse both.
     fn spelled(&self, kind: Kind) -> Option<(Value<'_>, Value<'_>)> {
         let Self::Between(min, max) = self else {
             return None;
@@ -331,7 +338,8 @@ impl Bounds {
 }
 
 impl Bound {
-    /// The bound `text`, which stands for a column's least or greatest `value`.
+    /// Creates a string bound. `value` is the exact minimum or maximum, and `text` is its possibly
+    /// truncated form.
     fn of_text(text: String, value: &str) -> Self {
         let is_shortened = text != value;
         Self::Text { text, is_shortened }
@@ -344,7 +352,7 @@ impl Bound {
         let is_usual = |days: i128| (1..=9999).contains(&CivilDate::from_days(days as i64).year);
         match (self, kind) {
             (Self::Text { text, .. }, _) => Some(Value::Text(text.into())),
-            // Some readers sort -0.0 before 0.0.
+            // Some readers sort -0.0 before 0.0, so a bound of zero must include both.
             (Self::Float(0.0), _) => Some(Value::Double(if is_upper { 0.0 } else { -0.0 })),
             (Self::Float(float), _) => float.is_finite().then_some(Value::Double(*float)),
             (Self::Integer(digits), Kind::Decimal { scale, .. }) => {
@@ -371,13 +379,13 @@ impl Bound {
     }
 }
 
-/// A string of at most [`MAX_CHARS`] characters that doesn't sort before `text`.
+/// Returns an upper bound for `text` that has at most [`MAX_CHARS`] characters.
 fn at_least(text: &str) -> Option<String> {
     let Some((end, _)) = text.char_indices().nth(MAX_CHARS) else {
         return Some(text.to_owned());
     };
-    // The last character that has a successor is replaced by it. A range of characters finds that
-    // successor, because it skips the surrogates.
+    // Increment the prefix's last character that isn't `char::MAX`, and drop the rest. Stepping
+    // through a `char` range skips the surrogates.
     for (at, last) in text[..end].char_indices().rev() {
         if let Some(successor) = (last..=char::MAX).nth(1) {
             return Some(format!("{}{successor}", &text[..at]));

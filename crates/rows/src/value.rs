@@ -1,4 +1,4 @@
-//! Single values: what a caller sends, and what an Arrow array has at an index.
+//! Dynamically typed values, which callers send or which are read from an Arrow array.
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -28,8 +28,8 @@ pub enum Value<'a> {
     Double(f64),
     /// A number as JSON spells it, such as `12.50` or `1e40`. Decimals are read as this variant.
     Number(Cow<'a, str>),
-    /// A string. It may also spell a number, `NaN`, `Infinity`, `-Infinity`, or a date or time that
-    /// has only one meaning.
+    /// A string. It also fits other types if it contains a number, `NaN`, `Infinity`, `-Infinity`,
+    /// or an unambiguous date or time.
     Text(Cow<'a, str>),
     /// Bytes.
     Bytes(Cow<'a, [u8]>),
@@ -54,7 +54,7 @@ pub enum Value<'a> {
     Struct(Vec<(Cow<'a, str>, Value<'a>)>),
     /// The keys and values of a map. With names as keys it also fits a row or struct.
     Map(Vec<(Value<'a>, Value<'a>)>),
-    /// A value that fits no column, described for the error, such as `a set`.
+    /// A value that fits no column. The text, such as `a set`, describes it in the error message.
     Unsupported(Cow<'a, str>),
     /// A UUID. A `string` column gets its text with hyphens, and a `binary` column its 16 bytes.
     Uuid(u128),
@@ -217,12 +217,12 @@ pub(crate) fn uuid_text(uuid: u128) -> String {
     .join("-")
 }
 
-/// The items of the list or the bytes of the string at `index`.
+/// The range of items or bytes that belongs to the list or string at `index`.
 pub(crate) fn span<O: ArrowNativeType>(offsets: &[O], index: usize) -> Range<usize> {
     offsets[index].as_usize()..offsets[index + 1].as_usize()
 }
 
-/// An array of any of Arrow's types of lists.
+/// A uniform view of any of Arrow's list arrays.
 pub(crate) struct Lists<'a> {
     /// The items of all lists.
     pub items: &'a dyn Array,

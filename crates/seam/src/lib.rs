@@ -27,7 +27,7 @@ thread_local! {
     static WORLD: Cell<Option<&'static dyn World>> = const { Cell::new(None) };
 }
 
-/// What a simulation provides in the place of the machine.
+/// The clocks, random numbers, threads, network and processes of a simulation.
 pub trait World: Sync {
     /// The monotonic clock in nanoseconds, and the wall clock in Unix microseconds.
     fn now(&self) -> (u64, i64);
@@ -35,20 +35,21 @@ pub trait World: Sync {
     /// For how many nanoseconds the machine was suspended, which the monotonic clock leaves out.
     fn suspended_ns(&self) -> u64;
 
-    /// The next random number of the simulation's seed.
+    /// The next number from the simulation's seeded random generator.
     fn random(&self) -> u64;
 
     /// Turns blocking work into a future. The work may wait only in [`World::block_on`].
     fn unblock(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()>;
 
-    /// Suspends the blocking work that calls it, until the future is ready.
+    /// Suspends the calling blocking work until `future` is ready.
     fn block_on(&self, future: Pin<&mut dyn Future<Output = ()>>);
 
     /// Returns the address of a new server, and the connections that clients open to it.
     fn listen(&self) -> (SocketAddr, mpsc::UnboundedReceiver<DuplexStream>);
 
-    /// Returns an `HttpClient` of `object_store`, which is too large a dependency for the other
-    /// users of this crate. The timeout limits the wait for each piece of an answer.
+    /// Returns an `HttpClient` of `object_store`. The type is erased, so that the other users of
+    /// this crate needn't depend on that large crate. `timeout` is a read timeout, which applies to
+    /// each chunk of a response.
     fn http_client(&self, timeout: Duration) -> Box<dyn Any>;
 
     /// Starts this program as a simulated process, with further environment variables.
@@ -67,7 +68,7 @@ pub struct Started {
     pub stderr: Option<Box<dyn AsyncRead + Send + Unpin>>,
 }
 
-/// A real or simulated process, as its parent sees it. Dropping it kills the process.
+/// A parent's handle to a real or simulated child process. Dropping it kills the process.
 pub trait Child: Send {
     /// Sends SIGTERM.
     fn terminate(&self);
@@ -79,7 +80,8 @@ pub trait Child: Send {
     fn wait(&mut self) -> BoxFuture<'_, io::Result<ExitStatus>>;
 }
 
-/// A simulated process, as it sees itself.
+/// The environment, standard streams and signals of a simulated process, for the code that runs
+/// inside it.
 pub trait Process: Send + Sync {
     /// The value of an environment variable.
     fn variable(&self, name: &str) -> Option<String>;
@@ -96,11 +98,11 @@ pub trait Process: Send + Sync {
     /// Waits for SIGTERM.
     fn terminated(&self) -> BoxFuture<'_, ()>;
 
-    /// Makes the future of a new task a part of this process.
+    /// Wraps a new task's future so that it runs as part of this process.
     fn adopt(self: Arc<Self>, task: BoxFuture<'static, ()>) -> BoxFuture<'static, ()>;
 }
 
-/// Sets the world of this thread. `None` is the real one.
+/// Installs a simulation on this thread. `None` returns the thread to the real machine.
 pub fn install(world: Option<&'static dyn World>) {
     WORLD.set(world);
 }
@@ -130,8 +132,8 @@ pub fn variable(name: &str) -> Option<String> {
     }
 }
 
-/// Wraps the future of a new task that prints, so that a simulation knows which process the output
-/// is from.
+/// Ties a new task to the current simulated process, so that whatever the task prints goes to that
+/// process's output.
 pub fn in_this_process(task: impl Future<Output = ()> + Send + 'static) -> BoxFuture<'static, ()> {
     match process() {
         Some(process) => process.adopt(Box::pin(task)),
@@ -139,8 +141,8 @@ pub fn in_this_process(task: impl Future<Output = ()> + Send + 'static) -> BoxFu
     }
 }
 
-/// Like tokio's `spawn_blocking`. In a simulation, the work takes turns with the tasks instead of
-/// racing with them.
+/// Like tokio's `spawn_blocking`. In a simulation, the work is interleaved deterministically with
+/// the tasks instead of running in parallel.
 pub fn spawn_blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> JoinHandle<T> {
@@ -154,8 +156,8 @@ pub fn spawn_blocking<T: Send + 'static>(
     spawn_simulated(work, result)
 }
 
-/// Runs simulated work as a task. This is a function of its own, so that tokio's task is compiled
-/// for each type of result and not for each closure.
+/// Runs simulated work as a task. This is a separate function so that tokio's task is monomorphized
+/// once per result type instead of once per closure.
 fn spawn_simulated<T: Send + 'static>(
     work: BoxFuture<'static, ()>,
     result: oneshot::Receiver<T>,
@@ -168,7 +170,7 @@ fn spawn_simulated<T: Send + 'static>(
     })
 }
 
-/// Waits for a future in the work of [`spawn_blocking`].
+/// Blocks until `future` is ready. Call it only from a closure given to [`spawn_blocking`].
 pub fn block_on<T>(future: impl Future<Output = T>) -> T {
     let mut output = None;
     block_on_pinned(pin!(async { output = Some(future.await) }));

@@ -12,7 +12,7 @@ pub fn number() -> u64 {
     }
 }
 
-/// A number from 0 to below 1.
+/// A uniform random number in `0.0..1.0`.
 pub fn fraction() -> f64 {
     let mantissa = number() >> (u64::BITS - f64::MANTISSA_DIGITS);
     mantissa as f64 / (1_u64 << f64::MANTISSA_DIGITS) as f64
@@ -20,8 +20,8 @@ pub fn fraction() -> f64 {
 
 /// A random UUID.
 pub fn id() -> Uuid {
-    // Real ids come from the operating system, since a forked process would repeat its parent's
-    // `number`s.
+    // Outside a simulation, use the operating system's randomness. A forked process inherits the
+    // generator behind `number`, and would repeat its parent's ids.
     let Some(world) = world() else {
         return Uuid::new_v4();
     };

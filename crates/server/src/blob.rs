@@ -16,8 +16,8 @@ use super::files::ObjectFile;
 pub(super) struct Object {
     pub(super) info: ObjectInfo,
     pub(super) blob: Blob,
-    /// The reservation for the object's index entry; `None` for an object that existed when the
-    /// server started.
+    /// The memory reservation for the object's index entry; `None` for an object that existed when
+    /// the server started.
     pub(super) _held: Option<Reservation>,
 }
 
@@ -87,7 +87,7 @@ impl Blob {
         }
     }
 
-    /// Deletes the file, if the bytes are in one. Reads that have begun still get all bytes.
+    /// Deletes the object's file, if it has one. Reads that have begun still get all bytes.
     pub(super) fn remove(&self) -> io::Result<()> {
         match self {
             Self::Memory(_) => Ok(()),

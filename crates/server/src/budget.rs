@@ -1,4 +1,4 @@
-//! The memory that a server holds for its clients, and its limit.
+//! Accounts for the memory that a server holds for its clients, and limits it.
 //!
 //! The budget counts bodies being received, parts of unfinished uploads, and objects in memory. For
 //! each object or upload it also counts the key, the headers and a flat [`ENTRY_BYTES`]. Whatever
@@ -73,7 +73,7 @@ impl Drop for Reservation {
     }
 }
 
-/// Bytes with their reservation.
+/// A buffer that counts against the memory budget until its last clone is dropped.
 #[derive(Clone, Debug)]
 pub(super) struct Chunk {
     pub(super) bytes: Bytes,

@@ -1,5 +1,6 @@
-//! Accepts connections, serves HTTP/1.1 on each, and closes all of them in time when the server
-//! stops. A failed accept never ends the server. The connection of an idle client is closed.
+//! Accepts connections and serves HTTP/1.1 on each. When the server stops, all connections are
+//! closed within a grace period. A failed accept never ends the server. The connection of an idle
+//! client is closed.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,8 +42,8 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// The least time between two warnings about failed accepts.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Maximum size of a request's line and headers. S3 allows keys of 1 KiB and 2 KiB of an object's
-/// own headers.
+/// Maximum size of a request's line and headers. S3 allows keys of 1 KiB and 2 KiB of user-defined
+/// metadata.
 const MAX_HEADER_BYTES: usize = 64 << 10;
 
 /// Maximum size of a key, as in S3.
@@ -52,16 +53,17 @@ const MAX_KEY_BYTES: usize = 1024;
 pub(super) type Forward =
     Arc<dyn Fn(Request<Body>) -> BoxFuture<'static, Result<HttpResponse, HttpError>> + Send + Sync>;
 
-/// What answers the requests.
+/// The store that answers the requests.
 #[derive(Clone)]
 pub(super) enum Backend {
-    /// This server's own store.
+    /// The embedded store.
     Own(S3Service),
     /// A proxy to another store.
     Proxy(Forward),
 }
 
-/// What all connections share: the backend, and the model and faults in front of it.
+/// The request handler that all connections share: the backend, with the latency model and the
+/// fault injection in front of it.
 pub(super) struct Handler {
     pub(super) backend: Backend,
     pub(super) model: Option<Arc<LatencyModel>>,
@@ -70,8 +72,8 @@ pub(super) struct Handler {
     pub(super) idle_timeout: Duration,
 }
 
-/// Serves until the sender of `stopped` is dropped or used. No connection outlives the returned
-/// future, not even if it is dropped before it completes.
+/// Serves until `stopped` receives a value or its sender is dropped. All connections end with the
+/// returned future, even if it is cancelled.
 pub(super) async fn serve(
     mut listener: Listener,
     handler: Handler,
@@ -144,8 +146,8 @@ fn connect(
         .serve_connection(TokioIo::new(socket), service)
 }
 
-/// Appends the injected model and faults to the `Server` header, as in
-/// `s3mq/0.1.0 (modelled: s3-express)`. A proxy appends them to the name of the store behind it.
+/// Appends the note `injected` to the `Server` header, as in `s3mq/0.1.0 (modelled: s3-express)`. A
+/// proxy appends it to the upstream store's header.
 fn set_server_header(headers: &mut HeaderMap, injected: &str) {
     let server = headers
         .get(SERVER)
@@ -155,8 +157,9 @@ fn set_server_header(headers: &mut HeaderMap, injected: &str) {
     }
 }
 
-/// Sets an answer's `Date` by the clock that dates objects, unless the store behind a proxy has set
-/// it. Clients compare the two dates, and hyper's own date ignores a simulated clock.
+/// Sets a response's `Date` header, unless a proxy's upstream store has set it. Clients compare it
+/// with the modification times of objects, so both must come from the same clock. The header that
+/// hyper would add ignores a simulated clock.
 fn set_date_header(headers: &mut HeaderMap) {
     if let Ok(now) = HeaderValue::try_from(httpdate::fmt_http_date(crate::blob::now())) {
         headers.entry(DATE).or_insert(now);
@@ -168,7 +171,7 @@ struct ConnectionService {
     handler: Arc<Handler>,
     /// The suffix of the `Server` header.
     injected: Arc<str>,
-    /// The link between the fault rules and the socket; `None` without faults.
+    /// The state that the fault rules share with this connection's socket; `None` without faults.
     link: Option<Arc<Link>>,
 }
 
@@ -206,8 +209,8 @@ fn key_bytes(request: &Request<Body>) -> usize {
     percent_decode_str(below_the_bucket.unwrap_or_default()).count()
 }
 
-/// Refuses a key that is too long, as S3 does. The `s3s` crate would log an error of its own and
-/// leave the body unread.
+/// Refuses a key that is too long, as S3 does. This isn't left to the `s3s` crate, which would log
+/// an error and leave the body unread.
 async fn refuse_key(request: Request<Body>, bytes: usize) -> HttpResponse {
     let method = request.method().clone();
     tracing::warn!(
@@ -223,7 +226,7 @@ async fn refuse_key(request: Request<Body>, bytes: usize) -> HttpResponse {
 }
 
 impl Backend {
-    /// Answers a request without the model and without faults.
+    /// Answers a request, bypassing the latency model and the fault rules.
     async fn answer(&self, request: Request<Body>) -> Result<HttpResponse, HttpError> {
         match self {
             Self::Own(s3) => {
@@ -239,8 +242,8 @@ impl Backend {
 }
 
 impl Handler {
-    /// The injected model and faults, as a suffix of the server's name; empty if nothing is
-    /// injected.
+    /// Describes the latency model and the fault injection, as a suffix for the `Server` header;
+    /// empty if neither is in use.
     fn injected(&self) -> String {
         let mut notes = Vec::new();
         if let Some(model) = &self.model {
@@ -256,7 +259,7 @@ impl Handler {
         }
     }
 
-    /// Answers a request with the model, but without faults.
+    /// Answers a request through the latency model, but bypasses the fault rules.
     async fn answer(&self, request: Request<Body>) -> Result<HttpResponse, HttpError> {
         let answer = |request| self.backend.answer(request);
         match &self.model {

@@ -1,4 +1,5 @@
-//! The keys that a server accepts: one fixed pair, and the keys of its sessions.
+//! The credentials that a server accepts: one fixed key pair, and the temporary keys of S3 Express
+//! sessions.
 
 use std::fmt;
 
@@ -11,9 +12,9 @@ use super::directory::Sessions;
 /// An access key and its secret. `Debug` does not show the secret.
 #[derive(Clone)]
 pub struct Credentials {
-    /// The public half.
+    /// The access key ID, which isn't secret.
     pub access_key: String,
-    /// The secret half.
+    /// The secret key, which signs requests.
     pub secret_key: String,
 }
 
@@ -36,8 +37,8 @@ impl fmt::Debug for Credentials {
     }
 }
 
-/// Looks up the secret key for `s3s`, whose own `SimpleAuth` doesn't answer an unknown access key
-/// as S3 does.
+/// Looks up secret keys for `s3s`. It replaces that crate's `SimpleAuth`, whose error for an
+/// unknown access key differs from S3's.
 pub(super) struct KnownKeys {
     pub(super) credentials: Credentials,
     pub(super) sessions: Sessions,

@@ -17,7 +17,8 @@ use super::blob::now;
 use super::credentials::Credentials;
 
 const SESSION_LIFETIME: Duration = Duration::from_secs(300);
-/// The operations that are signed with the server's own keys.
+/// The operations on a directory bucket that are signed with the server's fixed credentials instead
+/// of a session's.
 const WITHOUT_SESSION: [&str; 5] = [
     "CreateSession",
     "CreateBucket",
@@ -33,7 +34,7 @@ pub(super) fn is_directory(bucket: &str) -> bool {
         .is_some_and(|rest| rest.contains("--"))
 }
 
-/// Refuses what a directory bucket can't list.
+/// Refuses the listing parameters that a directory bucket doesn't support.
 pub(super) fn check_listing(input: &ListObjectsV2Input) -> S3Result<()> {
     if input.start_after.is_some() {
         return Err(s3_error!(
@@ -64,7 +65,8 @@ struct Session {
     ends: Instant,
 }
 
-/// Decides which keys may send which requests.
+/// Authorizes requests, by checking that each is signed with the fixed or session credentials that
+/// its operation needs.
 pub(super) struct SessionCheck {
     pub(super) sessions: Sessions,
     pub(super) server_access_key: String,

@@ -1,4 +1,4 @@
-//! Why a server did not start, for the person who started it.
+//! Errors that keep a server from starting.
 
 use std::io;
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! Objects as files of one directory, so that they outlive the process.
+//! Persists objects as files in a data directory.
 //!
 //! ```text
 //! s3mq.lock                    held while a server runs; a second one is refused
@@ -6,10 +6,11 @@
 //! buckets/{bucket}/{sequence}  one write: a line of JSON (key, ETag, size, ...), then the bytes
 //! ```
 //!
-//! A file is moved into its bucket after its conditions were checked, so that every file in a
-//! bucket is whole. Nothing is fsynced. No key becomes part of a path: `../x`, or `a` beside `a/b`,
-//! are keys like any other. A server that is killed between publishing a file and removing the
-//! previous one leaves two files of one key. The file with the higher number is the newer.
+//! A file is renamed into its bucket once it is written and the request's preconditions hold, so
+//! every file in a bucket is complete. Nothing is fsynced. Keys are never used as paths, so `../x`
+//! is safe, and `a` can exist beside `a/b`. A server that is killed between publishing a file and
+//! removing its predecessor leaves two files for one key. The file with the higher sequence number
+//! is the newer.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -37,8 +38,8 @@ use super::store::{Bucket, Objects, Recovered};
 /// How much of a file is read at once. Larger objects are streamed in chunks of this size.
 const CHUNK_BYTES: u64 = 1 << 20;
 
-/// Maximum length of a file's first line. No server writes a longer one: keys have at most 1 KiB,
-/// and the headers come in one request.
+/// Maximum length of the JSON header in a file's first line. A valid header is shorter, because its
+/// key and metadata had to fit into the headers of one HTTP request.
 const MAX_HEADER_BYTES: u64 = 1 << 20;
 
 /// The version of the files' format.
@@ -95,7 +96,7 @@ impl Files {
         fs::remove_dir(self.buckets.join(bucket))
     }
 
-    /// Writes the concatenated `pieces` to a file that isn't published yet.
+    /// Writes an object's header and its `pieces` to a temporary file.
     pub(super) fn stage(
         &self,
         bucket: &str,
@@ -112,7 +113,7 @@ impl Files {
         let number = self.staged.fetch_add(1, Ordering::Relaxed);
         let path = self.tmp.join(number.to_string());
         let mut file = File::create_new(&path)?;
-        // From here on, an error removes the file.
+        // Create the guard before writing, so that a failed write deletes the file.
         let staged = StagedFile {
             path,
             bucket: self.buckets.join(bucket),
@@ -152,7 +153,7 @@ fn data_dir_error(path: &Path) -> impl FnOnce(io::Error) -> ServerError {
     move |source| ServerError::DataDir(path.to_owned(), source)
 }
 
-/// A file that isn't published. Dropping it deletes the file.
+/// A temporary file that hasn't been moved into its bucket yet. Dropping it deletes the file.
 pub(super) struct StagedFile {
     path: PathBuf,
     bucket: PathBuf,
@@ -174,8 +175,8 @@ impl StagedFile {
 
 impl Drop for StagedFile {
     fn drop(&mut self) {
-        // A published file has been renamed, so there is nothing to remove. If removing fails, the
-        // next start does it.
+        // Errors are ignored. After `publish`, the path no longer exists. Any other leftover is
+        // removed when the server next starts.
         let _ = fs::remove_file(&self.path);
     }
 }
@@ -201,7 +202,8 @@ impl ObjectFile {
         if is_one_chunk {
             return Ok(StreamingBlob::from(Body::from(first)));
         }
-        // The open file stays whole even if the object is removed or replaced meanwhile.
+        // Keep the file open, so that it stays readable even if the object is deleted or replaced
+        // during the download.
         let rest = stream::try_unfold((Arc::new(file), rest), |(file, rest)| async move {
             if rest.is_empty() {
                 return Ok(None);
@@ -227,7 +229,7 @@ async fn blocking<T: Send + 'static>(
         .map_err(io::Error::other)?
 }
 
-/// What is left of a range once [`read_chunk`] has read from it.
+/// Returns `range` without the first chunk, which [`read_chunk`] reads.
 fn after_first_chunk(range: &Range<u64>) -> Range<u64> {
     let start = (range.start + CHUNK_BYTES).min(range.end);
     start..range.end

@@ -8,7 +8,7 @@ use hyper::body::{Body as _, Incoming};
 use s3s::{Body, StdError};
 use tokio::time::timeout;
 
-/// The same body, which fails if no frame arrives for `idle_timeout`.
+/// Wraps a body so that it fails if no frame arrives for `idle_timeout`.
 pub(super) fn limited(body: Incoming, idle_timeout: Duration) -> Body {
     if body.is_end_stream() {
         return Body::empty();

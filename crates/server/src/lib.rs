@@ -50,7 +50,7 @@ use model::LatencyModel;
 use proxy::Forwarder;
 use store::{Recovered, Store};
 
-/// What a server listens on and where it keeps its objects.
+/// The settings of an embedded server or a proxy.
 #[derive(Debug, Clone)]
 pub struct Config {
     /// Address to listen on; port 0 picks any free port.
@@ -59,16 +59,16 @@ pub struct Config {
     pub data_dir: Option<PathBuf>,
     /// Buckets that exist once the server has started.
     pub buckets: Vec<String>,
-    /// The store that a proxy forwards to; `None` for a server with objects of its own. A proxy has
-    /// no objects, buckets or credentials of its own, and should have no `model`.
+    /// If set, the server is a proxy that forwards requests to this store. A proxy keeps no
+    /// objects, buckets or credentials, and should have no `model`.
     pub upstream: Option<Upstream>,
     /// The only key pair that the server accepts; `None` generates a random one.
     pub credentials: Option<Credentials>,
-    /// The latency model: request times of another store.
+    /// A model that imitates the request latencies of another store.
     pub model: Option<Model>,
     /// The faults that are injected.
     pub faults: Option<Faults>,
-    /// Limits for clients.
+    /// Limits on the size of objects, on memory and on idle connections.
     pub limits: Limits,
 }
 
@@ -88,8 +88,8 @@ pub struct Limits {
 }
 
 impl Default for Limits {
-    /// Objects of up to 1 GiB, three quarters of the memory that the process may have, and an idle
-    /// timeout of two minutes, which is longer than clients keep unused connections.
+    /// Allows objects of up to 1 GiB, and three quarters of the process's memory limit. The idle
+    /// timeout is two minutes, which is longer than clients keep idle connections in their pools.
     fn default() -> Self {
         let memory = s3mq_limits::memory_bytes().unwrap_or(u64::MAX);
         Self {
@@ -138,8 +138,8 @@ pub struct Server {
 }
 
 impl Server {
-    /// Starts a server, which accepts connections when this returns. A proxy sends no requests of
-    /// its own to its store.
+    /// Starts a server, which accepts connections when this returns. A proxy doesn't contact its
+    /// upstream store until a client sends a request.
     pub async fn start(config: Config) -> Result<Self, ServerError> {
         let idle_timeout = config.limits.idle_timeout;
         let forward = config
@@ -149,8 +149,8 @@ impl Server {
         Self::start_in_front_of(config, forward).await
     }
 
-    /// Like `start`, but `forward` replaces the upstream. The test kit uses this to put faults and
-    /// models in front of its own store.
+    /// Like `start`, but passes requests to the callback `forward` instead of `config.upstream`.
+    /// The test kit uses this to put faults and latency models in front of its simulated store.
     #[doc(hidden)]
     pub async fn start_in_front_of(
         config: Config,
@@ -203,7 +203,8 @@ impl Server {
 
     /// The URL for a client on this host.
     pub fn endpoint(&self) -> String {
-        // Not every system connects to the unspecified address.
+        // Replace `0.0.0.0` and `::` with the loopback address, because some operating systems
+        // can't connect to them.
         let ip = match self.address.ip() {
             IpAddr::V4(ip) if ip.is_unspecified() => Ipv4Addr::LOCALHOST.into(),
             IpAddr::V6(ip) if ip.is_unspecified() => Ipv6Addr::LOCALHOST.into(),
@@ -212,8 +213,8 @@ impl Server {
         format!("http://{}", SocketAddr::new(ip, self.address.port()))
     }
 
-    /// The key pair that the server accepts. It has no meaning for a proxy: the store behind it has
-    /// its own.
+    /// The key pair that the server accepts. A proxy doesn't use it, since the upstream store
+    /// authenticates the requests.
     pub fn credentials(&self) -> &Credentials {
         &self.credentials
     }

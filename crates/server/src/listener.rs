@@ -1,4 +1,4 @@
-//! Where connections come from: a TCP port, or the network of a simulation.
+//! Accepts connections from a TCP port or from a simulated network.
 
 use std::io;
 use std::net::SocketAddr;

@@ -1,5 +1,5 @@
-//! Pages of a sorted listing. What a page costs depends on its own entries and not on the size of
-//! the bucket: one search skips all keys that the delimiter folds into a common prefix.
+//! Paginates sorted listings. The cost of a page depends on the size of the page and not of the
+//! bucket, because one seek skips all keys that share a common prefix.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -67,7 +67,7 @@ pub(super) fn page(all: &Objects, query: &Query<'_>) -> Page {
     };
     let mut last = None;
     loop {
-        // A common prefix ends the scan, and the next scan starts behind all of its keys.
+        // At a common prefix, stop scanning and seek past all keys that have that prefix.
         let mut resume_at = None;
         let start = from.as_ref().map(String::as_str);
         for (key, object) in all.range::<str, _>((start, Bound::Unbounded)) {
@@ -94,7 +94,7 @@ pub(super) fn page(all: &Objects, query: &Query<'_>) -> Page {
     }
 }
 
-/// Where the page begins; `None` if nothing can follow.
+/// The lower bound of the page's keys; `None` if no key can sort after `query.after`.
 fn begin(query: &Query<'_>) -> Option<Bound<String>> {
     let prefix = query.prefix.to_owned();
     Some(match &query.after {
@@ -104,8 +104,8 @@ fn begin(query: &Query<'_>) -> Option<Bound<String>> {
     })
 }
 
-/// The least string above all strings with this prefix: the prefix with its last character replaced
-/// by the next one. `None` if there is no such string.
+/// The smallest string that sorts after all strings with this prefix, found by incrementing the
+/// last character; `None` if there is no such string.
 fn prefix_successor(prefix: &str) -> Option<String> {
     let mut prefix_successor = prefix.to_owned();
     while let Some(last) = prefix_successor.pop() {

@@ -26,7 +26,8 @@ pub(super) struct Upload {
     pub(super) key: String,
     pub(super) attributes: Attributes,
     pub(super) parts: BTreeMap<i32, Arc<UploadedPart>>,
-    /// The reservation for the upload itself, without its parts.
+    /// The memory reservation for the upload's key and metadata. Each uploaded part has a separate
+    /// reservation.
     pub(super) _held: Reservation,
 }
 

@@ -1,4 +1,5 @@
-//! What the operations on objects share: receiving and reading bodies, conditions of reads, ranges.
+//! Helpers for the operations on objects: receiving bodies, reading byte ranges, and checking the
+//! preconditions of reads.
 
 use std::ops::Range as Span;
 use std::sync::Arc;
@@ -22,7 +23,7 @@ const MAX_RESERVED_BYTES: u64 = 64 << 20;
 /// An object whose bytes are ready to be read.
 pub(super) struct OpenObject {
     pub(super) object: Arc<Stored>,
-    /// Which of the object's bytes `body` has.
+    /// The byte range of the object that `body` contains.
     pub(super) span: Span<u64>,
     pub(super) body: StreamingBlob,
 }
@@ -57,7 +58,7 @@ impl Service {
     }
 }
 
-/// The conditions of a read.
+/// The conditional headers of a read.
 #[derive(Default)]
 pub(super) struct ReadConditions {
     pub(super) if_match: Option<ETagCondition>,
@@ -108,11 +109,11 @@ fn whole_seconds(time: SystemTime) -> SystemTime {
     SystemTime::UNIX_EPOCH + Duration::from_secs(since_epoch.as_secs())
 }
 
-/// The bytes of an object of this size that a request's `range` asks for.
+/// Resolves a request's `Range` header against the object's size.
 fn span(range: Option<Range>, size: u64) -> S3Result<Span<u64>> {
     match range {
         None => Ok(0..size),
-        // For the last bytes of an empty object, `s3s` returns an empty range, but S3 an error.
+        // S3 refuses every range of an empty object, whereas `s3s` would accept a suffix range.
         Some(_) if size == 0 => Err(s3_error!(InvalidRange)),
         Some(range) => Ok(range.check(size)?),
     }
@@ -144,8 +145,9 @@ pub(super) fn unreadable(error: impl std::fmt::Display) -> S3Error {
     s3_error!(InternalError, "The object cannot be read: {error}")
 }
 
-/// Receives a body of at most `max_bytes` into a buffer of exactly its size. The bytes are copied:
-/// what arrives is a slice of the connection's read buffer and would keep all of that alive.
+/// Receives a body of at most `max_bytes` into a buffer of exactly its size. This is deliberately
+/// not zero-copy: each frame is a slice of the connection's read buffer, and would keep that whole
+/// buffer alive.
 pub(super) async fn receive(
     body: Option<StreamingBlob>,
     length: Option<i64>,
@@ -164,7 +166,7 @@ pub(super) async fn receive(
         discard(body).await;
         return Err(too_large());
     }
-    // The announced length is reserved in advance, and bytes beyond it as they arrive.
+    // Reserve memory for the `Content-Length` now. Any further bytes are reserved as they arrive.
     if let Err(error) = held.grow(expected.unwrap_or_default()) {
         let error = failed(error);
         discard(body).await;
@@ -201,10 +203,10 @@ pub(super) async fn receive(
     })
 }
 
-/// How much of a refused body is still read and discarded. A client that goes on sending to a
-/// closed connection may never read why it was refused.
+/// How many bytes of a refused request's body are drained. If the connection closed while the
+/// client was still sending, the client might never read the error response.
 const MAX_DROPPED_BYTES: u64 = 64 << 20;
-/// A refused body is no longer read after a pause of this length.
+/// Draining a refused request's body stops if the client sends nothing for this long.
 const DRAIN_IDLE_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// Reads and discards the body of a refused request.

@@ -90,7 +90,7 @@ enum NoAnswer {
 }
 
 impl NoAnswer {
-    /// What the client gets in place of the store's answer.
+    /// The error response that the proxy sends to its client.
     fn refusal(&self) -> Refusal {
         match self {
             Self::Failed(_) => Refusal {
@@ -127,7 +127,8 @@ impl Forwarder {
         }
     }
 
-    /// The upstream's answer; 502 if it gave none, 504 if it gave none in time.
+    /// Forwards a request, and returns the upstream's response. Returns 502 if the upstream fails
+    /// to respond, and 504 if it times out.
     pub(super) async fn forward(&self, request: Request<Body>) -> HttpResponse {
         let method = request.method().clone();
         match self.send(request).await {
@@ -171,7 +172,8 @@ impl Forwarder {
             let end = *last_progress.lock() + self.idle_timeout;
             match timeout_at(end, &mut answer).await {
                 Ok(answer) => return answer.map_err(|error| NoAnswer::Failed(chain(&error))),
-                // More of the request body was sent meanwhile.
+                // More of the request body was sent during the wait, so wait again until the new
+                // deadline.
                 Err(_) if *last_progress.lock() + self.idle_timeout > end => {}
                 Err(_) => {
                     let seconds = self.idle_timeout.as_secs_f64();
@@ -182,7 +184,7 @@ impl Forwarder {
     }
 }
 
-/// The same body, which sets `last_progress` whenever a frame is taken from it.
+/// Wraps a body so that reading a frame sets `last_progress` to the current time.
 fn track_progress(body: Body, last_progress: Arc<Mutex<Instant>>) -> Body {
     Body::http_body_unsync(body.map_frame(move |frame| {
         *last_progress.lock() = Instant::now();
@@ -204,7 +206,7 @@ fn remove_hop_by_hop(headers: &mut HeaderMap) {
     }
 }
 
-/// An error with its sources, since hyper's own message says little.
+/// Formats an error with its chain of sources, since hyper's top-level message says little.
 fn chain(error: &dyn Error) -> String {
     let errors = successors(Some(error), |error| (*error).source());
     errors

@@ -1,4 +1,4 @@
-//! S3 error answers that are made in front of the store, as by a fault rule or the proxy.
+//! Error responses in S3's format, for code outside the store, such as fault rules and the proxy.
 
 use http::header::CONTENT_TYPE;
 use http::{HeaderValue, Method, StatusCode};

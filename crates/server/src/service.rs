@@ -39,7 +39,7 @@ macro_rules! attributes {
     };
 }
 
-/// The region in answers. Clients read it as "no particular region".
+/// The region that the server reports. Clients treat `us-east-1` as "no particular region".
 const REGION: &str = "us-east-1";
 
 /// The content type of an object that was written without one, as in S3.
@@ -63,8 +63,8 @@ pub(super) struct Service {
 pub(super) fn build(store: Store, credentials: Credentials, max_object_bytes: u64) -> S3Service {
     let mut config = S3Config::default();
     config.xml_max_body_size = MAX_XML_BYTES;
-    // Uploads by HTML forms are not implemented. `s3s` would read the whole file before it looks
-    // for a signature.
+    // Uploads by HTML forms are not implemented. Without these limits, `s3s` would buffer a form's
+    // whole file before it checks the signature.
     config.post_object_max_file_size = 0;
     config.form_max_fields_size = MAX_FORM_BYTES;
     let sessions = Sessions::default();
@@ -89,7 +89,7 @@ pub(super) fn build(store: Store, credentials: Credentials, max_object_bytes: u6
 }
 
 impl Service {
-    /// Runs a change of the store, on a blocking thread if the store writes to a disk.
+    /// Runs a write operation: on a blocking thread if the store is on disk, and inline otherwise.
     pub(super) async fn write<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Store) -> S3Result<T> + Send + 'static,
@@ -122,7 +122,7 @@ impl Service {
         Ok(page(&self.store.bucket(bucket)?.objects.read(), &query))
     }
 
-    /// Runs a change that takes long even in memory, on a blocking thread.
+    /// Runs a write operation on a blocking thread, even if the store is in memory.
     pub(super) async fn write_blocking<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Store) -> S3Result<T> + Send + 'static,
@@ -140,7 +140,7 @@ fn ignores_conditions<T>(request: &S3Request<T>) -> bool {
     request.extensions.get::<IgnoreCondition>().is_some()
 }
 
-/// What became of one key of a request that deletes many.
+/// The result for one key of a `DeleteObjects` request.
 struct Deletion {
     key: String,
     result: S3Result<()>,
@@ -260,7 +260,8 @@ impl S3 for Service {
         )?;
         if is_directory(&input.bucket) {
             directory::check_listing(&input)?;
-            // AWS promises no order, so this exposes a client that relies on one.
+            // AWS doesn't sort the listings of a directory bucket. Reversing the page exposes
+            // clients that rely on sorted keys.
             page.objects.reverse();
         }
         let encoding = NameEncoding::new(input.encoding_type.as_ref());
@@ -289,8 +290,7 @@ impl S3 for Service {
         request: S3Request<ListObjectsInput>,
     ) -> Answer<ListObjectsOutput> {
         let input = request.input;
-        // A marker may be a common prefix from `NextMarker`. The keys below it are not listed
-        // again.
+        // If the marker is a common prefix from the previous page, skip all keys with that prefix.
         let after = match (&input.marker, &input.delimiter) {
             (Some(marker), Some(delimiter))
                 if !delimiter.is_empty() && marker.ends_with(delimiter) =>
@@ -360,7 +360,8 @@ impl S3 for Service {
         if let Some(RacyCondition(gap)) = race
             && is_conditional
         {
-            // The conditions are checked only now, so another write can slip in during the gap.
+            // Inject the race: check the preconditions now and write unconditionally later, so that
+            // another write can slip in between.
             conditions.check(self.store.bucket(&bucket)?.object(&key).as_deref())?;
             conditions = Conditions::default();
             tokio::time::sleep(gap).await;
@@ -665,7 +666,7 @@ impl S3 for Service {
             piece,
         });
         self.uploads.with(id, bucket, key, |upload| {
-            // Other parts may have arrived meanwhile.
+            // Check the total size again, since other parts may have been uploaded concurrently.
             if upload.bytes_without(number) + part.size() > self.max_object_bytes {
                 return Err(too_large());
             }
@@ -690,7 +691,7 @@ impl S3 for Service {
             self.uploads
                 .with(&input.upload_id, &input.bucket, &input.key, |upload| {
                     let later = upload.parts.iter().filter(|(number, _)| **number > after);
-                    // One part more than asked for shows whether the listing is truncated.
+                    // Fetch one extra entry to learn whether the listing is truncated.
                     later
                         .take(count + 1)
                         .map(|(number, part)| part.describe(*number))
@@ -738,7 +739,7 @@ impl S3 for Service {
         };
         let bucket = input.bucket.clone();
         let key = input.key.clone();
-        // Joining the parts takes long in memory, too.
+        // Concatenating the parts is slow even in memory, so it always runs on a blocking thread.
         let info = self
             .write_blocking(move |store| store.put(&bucket, &key, &conditions, attributes, pieces))
             .await?;

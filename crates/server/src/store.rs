@@ -1,4 +1,4 @@
-//! The index of all objects, and the only place that decides whether a write happens.
+//! The index of all objects. Conditional writes are checked and applied here, atomically.
 //!
 //! A writer first stages its bytes and then takes the lock of its key. Under the lock it checks the
 //! conditions, publishes the bytes and changes the index, so that a condition can't become untrue
@@ -31,7 +31,7 @@ pub(super) struct Store {
     buckets: RwLock<BTreeMap<String, Arc<Bucket>>>,
     stripes: [Mutex<()>; STRIPES],
     hasher: RandomState,
-    /// The number of the latest write.
+    /// The sequence number of the latest write.
     sequence: AtomicU64,
     pub(super) budget: Arc<Budget>,
     /// The files with the objects' bytes; `None` if the bytes are in memory.
@@ -43,20 +43,20 @@ pub(super) struct Bucket {
     pub(super) objects: RwLock<Objects>,
 }
 
-/// What a store finds on disk when it starts.
+/// The state that a store recovers from its data directory when it starts.
 #[derive(Default)]
 pub(super) struct Recovered {
     pub(super) buckets: BTreeMap<String, Arc<Bucket>>,
     pub(super) last_sequence: u64,
 }
 
-/// The bytes of a write before the final check of its conditions.
+/// The bytes of a pending write, which readers can't see yet.
 enum Staged {
     Memory(Chunk),
     File(StagedFile),
 }
 
-/// The conditions of a write on the current object of its key.
+/// The preconditions of a write, which the key's current object must meet.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Conditions {
     pub(super) if_match: Option<ETagCondition>,
@@ -122,8 +122,8 @@ impl Store {
     }
 
     pub(super) fn delete_bucket(&self, name: &str) -> S3Result<()> {
-        // While all stripes are locked, nobody writes into the bucket. This can't deadlock, since a
-        // writer locks only one.
+        // Lock all stripes to keep writers out of the bucket. This can't deadlock, since a writer
+        // locks only one stripe.
         let _no_writers: Vec<MutexGuard<'_, ()>> = self.stripes.iter().map(Mutex::lock).collect();
         if !self.bucket(name)?.objects.read().is_empty() {
             return Err(s3_error!(BucketNotEmpty, "The bucket is not empty."));
@@ -250,7 +250,8 @@ pub(super) fn precondition_failed() -> S3Error {
     )
 }
 
-/// The S3 error for a disk that failed, or for memory or a disk that is full.
+/// Converts an I/O error to an S3 error: `InsufficientStorage` if the memory budget or the disk is
+/// full, and otherwise `InternalError`.
 pub(super) fn failed(error: io::Error) -> S3Error {
     tracing::warn!("refused a request: {error}");
     if !matches!(
@@ -260,7 +261,8 @@ pub(super) fn failed(error: io::Error) -> S3Error {
         return s3_error!(InternalError, "The server's disk failed: {error}");
     }
     let mut full = S3Error::new(S3ErrorCode::Custom("InsufficientStorage".into()));
-    // The status isn't 507, because clients retry after a 5xx, and there won't be more room.
+    // Answer 400 instead of 507, because clients retry after a 5xx, and the store would still be
+    // full.
     full.set_status_code(StatusCode::BAD_REQUEST);
     full.set_message(format!("The server has no more room: {error}"));
     full

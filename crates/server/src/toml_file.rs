@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 /// Says on one line what is wrong and at which line of the file.
 pub fn read_toml<T: DeserializeOwned>(text: &str) -> Result<T, String> {
     toml::from_str(text).map_err(|mut error| {
-        // Without the text, the error names the key instead of quoting the line.
+        // Detach the input, so that the error's message names the key instead of quoting the line.
         error.set_input(None);
         let offset = error.span().map_or(0, |span| span.start);
         at_line(&one_line(&error), text, offset)

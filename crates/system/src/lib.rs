@@ -1,7 +1,8 @@
-//! What differs between operating systems.
+//! Platform-specific code.
 //!
-//! `linux` and `portable` have the same functions. The second needs only POSIX and sysinfo, and
-//! serves macOS; on Linux the tests run against both. What the system doesn't report is `None`.
+//! The modules `linux` and `portable` have the same functions. `portable` needs only POSIX and
+//! sysinfo, and serves macOS; on Linux the tests run against both. A function returns `None` for a
+//! value that the system doesn't report.
 
 #[cfg(all(target_os = "linux", not(feature = "portable")))]
 mod linux;
@@ -37,7 +38,8 @@ pub fn host_name() -> Option<String> {
 
 /// The name and version of the operating system.
 pub fn os() -> Option<String> {
-    // Results are compared by this text, so it must stay the same as in earlier results.
+    // Result files record this text, and are compared by it. So a system must keep the name that it
+    // has in existing results.
     let release = std::fs::read_to_string("/etc/os-release").unwrap_or_default();
     let name = release
         .lines()
@@ -62,7 +64,7 @@ pub fn cpu_model() -> Option<String> {
     Some(model.to_owned())
 }
 
-/// Measures how busy the processors of the machine are, whatever a control group allows.
+/// Measures the CPU utilization of the whole machine, regardless of cgroup limits.
 #[derive(Debug)]
 pub struct CpuMeter(System);
 
@@ -74,8 +76,7 @@ impl CpuMeter {
         Self(system)
     }
 
-    /// The number of processors, and the share of their time since the start in which they were
-    /// busy.
+    /// Returns the number of processors, and their mean utilization since `start`, from 0 to 1.
     pub fn stop(mut self) -> (usize, f64) {
         self.0.refresh_cpu_usage();
         let busy_share = f64::from(self.0.global_cpu_usage()) / 100.0;
@@ -83,7 +84,7 @@ impl CpuMeter {
     }
 }
 
-/// The memory of the machine, whatever a control group allows.
+/// The machine's total memory, regardless of cgroup limits.
 pub fn memory_bytes() -> Option<u64> {
     let mut system = System::new();
     system.refresh_memory();
@@ -94,7 +95,8 @@ pub fn memory_bytes() -> Option<u64> {
 /// Raises the soft limit of open files as far as possible. Each connection needs a file, and shells
 /// set a low soft limit.
 pub fn raise_file_limit() {
-    /// macOS reports no hard limit, yet may refuse more than this.
+    /// The fallback for macOS, which reports no hard limit but may refuse a higher soft limit than
+    /// this.
     const OPEN_MAX: u64 = 10_240;
     let limit = getrlimit(Resource::Nofile);
     let raise_to = |current| setrlimit(Resource::Nofile, Rlimit { current, ..limit });
@@ -103,7 +105,8 @@ pub fn raise_file_limit() {
     }
 }
 
-/// Whether SIGHUP is ignored, as under `nohup`: watching for the signal would undo that.
+/// Whether SIGHUP is ignored, as under `nohup`. If so, the caller shouldn't install a handler,
+/// which would defeat `nohup`.
 #[allow(unsafe_code, reason = "rustix has no sigaction")]
 pub fn hangup_is_ignored() -> bool {
     // SAFETY: zeroes are a valid `sigaction`, and without a new action the call only fills in the
@@ -125,16 +128,18 @@ pub fn hangup_is_ignored() -> bool {
 pub fn reuse_memory() {
     #[cfg(target_env = "gnu")]
     unsafe {
-        // Older versions of glibc refuse this threshold. Setting any other option would then make
-        // them map smaller allocations again each time, too.
+        // Older versions of glibc refuse so high an mmap threshold. In that case, don't set the
+        // trim threshold either: setting it turns off glibc's dynamic mmap threshold, so smaller
+        // allocations would be mapped anew each time, too.
         if libc::mallopt(libc::M_MMAP_THRESHOLD, 1 << 30) == 1 {
             libc::mallopt(libc::M_TRIM_THRESHOLD, 256 << 20);
         }
     }
 }
 
-/// Makes all threads allocate from one heap; call it before any thread is started. With a heap for
-/// each thread, glibc keeps the peak of each, so memory grows with the number of processors.
+/// Makes all threads allocate from one malloc arena; call it before any thread is started. By
+/// default, glibc has several arenas that each stay at their peak size, so memory grows with the
+/// number of processors.
 #[allow(unsafe_code, reason = "sets a number of the allocator")]
 pub fn share_one_heap() {
     #[cfg(target_env = "gnu")]

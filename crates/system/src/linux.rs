@@ -12,7 +12,7 @@ use crate::portable;
 /// A monotonic clock that goes on while the machine is suspended.
 pub const BOOT_CLOCK: ClockId = ClockId::Boottime;
 
-/// Tells this boot of this host from any other.
+/// An identifier that is unique to this boot of this host.
 pub fn boot_id() -> String {
     match fs::read_to_string("/proc/sys/kernel/random/boot_id") {
         Ok(id) => id.trim().to_owned(),
@@ -20,25 +20,25 @@ pub fn boot_id() -> String {
     }
 }
 
-/// The executable of this process, even if another build has replaced the file since: results of
-/// two builds must not be mixed.
+/// A path to the running executable, which stays valid if another build replaces the file. Children
+/// are started from it, so that a run never mixes two builds.
 pub fn this_program() -> io::Result<PathBuf> {
     Ok("/proc/self/exe".into())
 }
 
-/// Names this process in lists of processes, where one started from [`this_program`] would be
-/// called `exe`.
+/// Sets the name that `ps` shows. A process started from [`this_program`] would otherwise be called
+/// `exe`.
 pub fn name_process(name: &str) {
     let _ = fs::write("/proc/self/comm", name);
 }
 
-/// Resident memory of this process, from the same counters as its peak.
+/// Resident memory of this process, from the same kernel counters as [`peak_rss_bytes`].
 pub fn rss_bytes() -> Option<u64> {
     status_bytes("VmRSS:")
 }
 
-/// Peak resident memory of this process. sysinfo reports no peak, and the peak of `getrusage`
-/// survives `exec`: a role would report the memory of the bench that started it.
+/// Peak resident memory of this process. It is read from `/proc`, because sysinfo reports no peak,
+/// and the peak of `getrusage` survives `exec`, so a child would report its parent's memory.
 pub fn peak_rss_bytes() -> Option<u64> {
     status_bytes("VmHWM:")
 }
@@ -55,13 +55,14 @@ pub fn set_thread_nice(nice: i32) -> io::Result<()> {
     Ok(setpriority_process(None, nice)?)
 }
 
-/// Has the kernel send SIGCONT when the parent ends. The signal also comes if only the parent's
-/// *thread* that started this process ends, but it does nothing to a running process.
+/// Asks the kernel to send SIGCONT when the parent exits, which wakes this process if it is
+/// stopped. The signal also comes if only the parent's spawning *thread* exits, but it is harmless
+/// to a running process.
 pub fn continue_when_parent_ends() -> io::Result<()> {
     Ok(set_parent_process_death_signal(Some(Signal::CONT))?)
 }
 
-/// A path by which an open file can be opened again, with other rights.
+/// A path through which an open file can be reopened in another access mode.
 pub fn path_of(file: &fs::File) -> io::Result<PathBuf> {
     Ok(format!("/proc/self/fd/{}", file.as_raw_fd()).into())
 }

@@ -11,8 +11,8 @@ use sysinfo::{ProcessRefreshKind, ProcessesToUpdate, System};
 /// A monotonic clock. On macOS it goes on while the machine is suspended.
 pub const BOOT_CLOCK: ClockId = ClockId::Monotonic;
 
-/// Tells this boot of this host from any other. A step of the wall clock may look like another
-/// boot.
+/// An identifier that is unique to this boot of this host. It contains the boot time, so it may
+/// change if the wall clock is stepped.
 pub fn boot_id() -> String {
     format!(
         "{}@{}",
@@ -28,7 +28,8 @@ pub fn this_program() -> io::Result<PathBuf> {
     unchanged(std::env::current_exe()?, &MODIFIED)
 }
 
-/// Returns `program` if it still has the time of modification that the first call has noted.
+/// Returns `program` if its modification time is unchanged. The first call caches that time in
+/// `first_modified`.
 pub(crate) fn unchanged(
     program: PathBuf,
     first_modified: &OnceLock<SystemTime>,
@@ -85,8 +86,8 @@ pub fn continue_when_parent_ends() -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())
 }
 
-/// A path by which an open file can be opened again, with other rights. On macOS, `/dev/fd` gives
-/// only the same rights.
+/// A path through which an open file can be reopened in another access mode. macOS needs the real
+/// path, because its `/dev/fd` keeps the original mode.
 pub fn path_of(file: &std::fs::File) -> io::Result<PathBuf> {
     #[cfg(target_vendor = "apple")]
     let path = rustix::fs::getpath(file)?

@@ -1,4 +1,4 @@
-//! Standard input and output as other programs hand them over: closed, or in non-blocking mode.
+//! Handles a standard input or output that the parent process has left closed or non-blocking.
 
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -8,8 +8,8 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 /// Whether the descriptors 0 and 1 were closed when the process started.
 static WAS_CLOSED: [AtomicBool; 2] = [const { AtomicBool::new(false) }; 2];
 
-/// Runs before `main`: Rust's runtime opens /dev/null in place of a closed descriptor, and nothing
-/// tells that from a /dev/null that was given on purpose.
+/// Runs `note_closed` before `main`. Later would be too late, because Rust's runtime replaces a
+/// closed descriptor with /dev/null, which looks like a deliberate redirection.
 #[used]
 #[allow(unsafe_code, reason = "the function needs nothing of Rust's runtime")]
 #[cfg_attr(
@@ -59,7 +59,7 @@ impl Stream {
         metadata.is_file().then_some(&self.0)
     }
 
-    /// Repeats a read or write until it neither is interrupted nor would block.
+    /// Retries a read or write after `EINTR`, and after `EAGAIN` once `poll` reports `events`.
     #[allow(unsafe_code, reason = "rustix is built without poll")]
     fn when_ready(
         &self,

@@ -1,9 +1,9 @@
 //! Runs blocking work, such as delta-rs's kernel or a pacer, as a coroutine on the simulation's
 //! thread.
 //!
-//! A real thread would race with the tasks, and tokio's paused clock stands still while a blocking
-//! task lives. A coroutine takes turns like any task, so it can wait for a slow request or a full
-//! channel.
+//! A real thread would race with the tasks, and tokio's paused clock doesn't advance while a
+//! blocking task runs. A coroutine is scheduled like any task, so simulated time passes while it
+//! waits for a slow request or a full channel.
 
 use std::cell::Cell;
 use std::future::poll_fn;
@@ -30,7 +30,8 @@ thread_local! {
     static RUNNING: Cell<Option<Running>> = const { Cell::new(None) };
 }
 
-/// Starts the work as a task. If the world ends first, the coroutine's stack is unwound.
+/// Runs blocking work in a coroutine, which a new task drives. If the simulation ends before the
+/// work does, the coroutine's stack is unwound.
 pub(crate) fn unblock(work: Box<dyn FnOnce() + Send>) -> impl Future<Output = ()> + Send {
     let stack = DefaultStack::new(STACK_BYTES).unwrap();
     let mut coroutine = Coroutine::with_stack(stack, |yielder, waker| {

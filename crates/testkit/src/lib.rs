@@ -11,9 +11,9 @@
 //! | objects that the test changes, and clients that freeze | [`bucket`], alone or behind an [`S3`] |
 //! | whole commands and their children | [`process`] |
 //!
-//! The product reaches this world through `s3mq_seam`. A socket, a signal handler or a real child
-//! process of tokio panics here. An unbiased `select!` and the order of a `HashMap` don't follow
-//! the seed.
+//! The code under test uses the simulation through `s3mq_seam`. Tokio's real sockets, signal
+//! handlers and child processes panic in a simulation. The seed doesn't control an unbiased
+//! `select!` or the iteration order of a `HashMap`.
 
 #![allow(
     clippy::unwrap_used,
@@ -37,8 +37,8 @@ pub use s3::{ACCESS_KEY, BUCKET, S3, SECRET_KEY};
 pub use s3mq_testkit_macros::test;
 pub use world::{elapsed, run, run_seeded, suspend};
 
-/// The seeds that `S3MQ_SIMULATION_SEEDS=FIRST..END` names, or else the default. The name of a test
-/// that draws its cases from them begins with `seeds_`, so that one filter selects all such tests.
+/// Returns the seeds in `S3MQ_SIMULATION_SEEDS=FIRST..END`, or `default` if that variable isn't
+/// set. Name a test that calls this `seeds_...`, so that one filter selects all such tests.
 pub fn seeds(default: Range<u64>) -> Range<u64> {
     let Ok(seeds) = std::env::var("S3MQ_SIMULATION_SEEDS") else {
         return default;

@@ -26,7 +26,7 @@ use tokio::time::{sleep, timeout};
 use crate::world::state;
 
 const FIRST_PORT: u16 = 10_000;
-/// What a connection buffers in each direction before its writer has to wait.
+/// How many bytes a connection buffers in each direction before it applies backpressure.
 const BUFFER_BYTES: usize = 64 << 10;
 
 pub(crate) struct Network {
@@ -38,7 +38,8 @@ pub(crate) struct Network {
 
 impl Default for Network {
     fn default() -> Self {
-        // Without any delay, a client that asks in a loop would keep the clock from moving.
+        // The round trip isn't zero, because a client that polls in a loop would then keep the
+        // paused clock from advancing.
         Self {
             servers: RefCell::default(),
             listeners: RefCell::default(),
@@ -47,12 +48,12 @@ impl Default for Network {
     }
 }
 
-/// Sets the time that the network adds to each request from now on. It is a millisecond at first.
+/// Sets the network's round-trip time for all later requests. The default is one millisecond.
 pub fn set_round_trip(time: Duration) {
     state().network.round_trip.set(time);
 }
 
-/// Gives a service an address.
+/// Registers a service on the next free simulated port, and returns its address.
 pub(crate) fn serve(service: Arc<dyn HttpService>) -> SocketAddr {
     let state = state();
     let mut servers = state.network.servers.borrow_mut();
@@ -82,7 +83,8 @@ pub fn connect(address: SocketAddr) -> Option<DuplexStream> {
     Some(client_end)
 }
 
-/// An HTTP client of this network. The timeout limits the wait for each piece of an answer.
+/// An HTTP client for the simulated network. `timeout` is a read timeout, which applies to a
+/// response's headers and to each frame of its body.
 pub fn client(timeout: Duration) -> HttpClient {
     HttpClient::new(Client { timeout })
 }
@@ -136,7 +138,8 @@ fn refused() -> HttpError {
     )
 }
 
-/// The extension by which the queue watches the body of a request.
+/// A request extension: the callback with which the queue wraps a request's body to track the
+/// upload's progress.
 type WatchBody = Arc<dyn Fn(HttpRequestBody) -> HttpResponseBody + Send + Sync>;
 
 /// Sends requests to a server that has called [`listen`], each through a new connection.

@@ -1,9 +1,9 @@
 //! Simulated processes. Each is a task with its own arguments, variables, standard streams and
 //! SIGTERM.
 //!
-//! The processes of a world share the working directory and all statics. Tokio doesn't say who
-//! spawned a task, so the output of a process's other tasks goes to the oldest running process,
-//! unless they use `s3mq_seam::in_this_process`. A kill drops only the main task.
+//! All simulated processes share the working directory and all statics. Tokio doesn't track which
+//! task spawned another. So a spawned task's output goes to the oldest running process, unless the
+//! task is wrapped in `s3mq_seam::in_this_process`. Killing a process drops only its main task.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -125,7 +125,8 @@ fn pipe() -> (mpsc::UnboundedSender<String>, DuplexStream) {
     (sender, reader)
 }
 
-/// A process as its own code sees it.
+/// The environment, standard streams and SIGTERM of a simulated process, for the code that runs
+/// inside it.
 struct Inside {
     environment: BTreeMap<String, String>,
     stdin: Mutex<BufReader<DuplexStream>>,
@@ -175,7 +176,7 @@ impl Process for Inside {
     }
 }
 
-/// A process as its parent sees it. Dropping this kills the process.
+/// A parent's handle to a simulated process. Dropping it kills the process.
 struct Outside {
     terminated: CancellationToken,
     abort: AbortHandle,

@@ -14,8 +14,8 @@ pub const ACCESS_KEY: &str = "simulated-access-key";
 /// The secret key of every simulated store.
 pub const SECRET_KEY: &str = "simulated-secret-key";
 
-/// Describes a store. By default it has no faults, and a request takes only the network's round
-/// trip.
+/// A builder for a simulated store. By default the store has no faults, and a request takes only
+/// the network's round trip.
 #[derive(Clone, Debug, Default)]
 pub struct S3 {
     model: Option<Model>,
@@ -23,7 +23,7 @@ pub struct S3 {
 }
 
 impl S3 {
-    /// Gives requests the times of a built-in store model, such as `s3-standard`.
+    /// Gives requests the latencies of a built-in store model, such as `s3-standard`.
     #[must_use]
     pub fn model(self, name: &str) -> Self {
         Self {
@@ -32,8 +32,8 @@ impl S3 {
         }
     }
 
-    /// Adds a fault rule, written as the keys of a `[[rule]]` in crates/server/reference.md. Its
-    /// times count from the start of the store.
+    /// Adds a fault rule, written as the keys of a `[[rule]]` in crates/server/reference.md. The
+    /// rule's `after` and `until` count from the start of the store.
     #[must_use]
     pub fn rule(mut self, rule: &str) -> Self {
         self.rules += &format!("[[rule]]\n{rule}\n");
@@ -56,8 +56,8 @@ impl S3 {
         Server::start(self.config()).await.unwrap()
     }
 
-    /// Like `start`, but the objects are those of a [`Bucket`](crate::bucket::Bucket), reached
-    /// through this connection.
+    /// Like `start`, but the server forwards requests through `connection` to a
+    /// [`Bucket`](crate::bucket::Bucket), instead of storing objects itself.
     pub async fn start_in_front_of(&self, connection: Arc<impl HttpService>) -> Server {
         let answer = move |request| Box::pin(forward(connection.clone(), request)) as _;
         Server::start_in_front_of(self.config(), Some(Arc::new(answer)))

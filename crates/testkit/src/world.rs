@@ -1,4 +1,4 @@
-//! The state of one simulation, and its side of the seam.
+//! The state of one simulation, and its implementation of [`World`].
 
 use std::any::Any;
 use std::cell::{Cell, RefCell};
@@ -20,16 +20,17 @@ use crate::blocking;
 use crate::network::{self, Network};
 use crate::process::{self, Processes};
 
-/// A world begins in the year 2100. delta-rs's kernel reads the real clock, and must not take any
-/// simulated file for expired.
+/// Simulated time starts in the year 2100. delta-rs's kernel reads the real clock, and could treat
+/// simulated files as expired if they were dated in the past.
 const WALL_START_US: i64 = 4_102_444_800_000_000;
 const MONOTONIC_START_NS: u64 = 1_000_000_000_000;
-/// If all tasks wait for each other, the clock jumps this far and the test fails.
+/// A test's timeout, in simulated time. In a deadlock, the paused clock jumps straight to it and
+/// the test fails.
 const DEADLOCK: Duration = Duration::from_secs(365 * 86_400);
 
 pub(crate) struct State {
     start: Instant,
-    /// How long the machine has slept in all.
+    /// The cumulative time for which the simulated machine was suspended.
     suspended: Cell<Duration>,
     random: RefCell<SmallRng>,
     pub(crate) network: Network,
@@ -46,8 +47,8 @@ pub(crate) fn state() -> Rc<State> {
         .expect("call this within `s3mq_testkit::run`")
 }
 
-/// Lets the machine sleep: the wall clock and the boot-time clock go on, but the monotonic clock
-/// and timers don't.
+/// Simulates suspending the machine for `time`. The wall clock and the boot-time clock advance, but
+/// the monotonic clock and timers don't.
 pub fn suspend(time: Duration) {
     state().suspended.update(|before| before + time);
 }
@@ -67,7 +68,8 @@ pub fn run_seeded<T>(seed: u64, test: impl Future<Output = T>) -> T {
 /// Runs a test in a new world. This function isn't generic, so that tokio's scheduler is compiled
 /// once, and is optimized even if the test isn't.
 fn run_boxed(seed: u64, test: Pin<Box<dyn Future<Output = ()> + '_>>) {
-    // The world outlives the runtime, since tasks use it while they are dropped.
+    // Create this guard before the runtime, so that it is dropped last. Tasks still use the
+    // simulation while they are dropped.
     let _uninstall = Uninstall;
     let runtime = Builder::new_current_thread()
         .enable_time()
@@ -78,8 +80,8 @@ fn run_boxed(seed: u64, test: Pin<Box<dyn Future<Output = ()> + '_>>) {
         STATE.set(Some(Rc::new(State {
             start: Instant::now(),
             suspended: Default::default(),
-            // The seed is inverted, so that a test's own generator with the same seed draws other
-            // numbers.
+            // Invert the seed, so that a test that seeds another generator with it gets a different
+            // sequence.
             random: SmallRng::seed_from_u64(!seed).into(),
             network: Network::default(),
             processes: Processes::default(),

@@ -1,4 +1,4 @@
-//! Compares what went in with what came out, and prints it.
+//! Checks that each event came through exactly once, and prints a report.
 
 use std::fs::File;
 use std::io::{self, BufReader, Write};
@@ -11,7 +11,8 @@ use crate::event::Source;
 use crate::stages::Summary;
 use crate::tables::{PRODUCER_TXNS, REJECTED, Tables, TransactionalTable};
 
-/// How often each event came out, and how many rows are events that nobody sent.
+/// How often each event appears in the output, and how many output rows match no event that was
+/// sent.
 struct Seen {
     sources: Vec<SourceCounts>,
     unknown: u64,
@@ -24,7 +25,8 @@ struct SourceCounts {
 }
 
 impl Seen {
-    /// Counts an event by its message, which is the source and a number.
+    /// Counts one occurrence of the event with this message, such as `paris 17`. Returns the counts
+    /// of the event's source, or `None` if no such event was sent.
     fn count(&mut self, message: &str) -> Option<&mut SourceCounts> {
         let (name, number) = message.rsplit_once(' ')?;
         let counts = self
@@ -37,7 +39,8 @@ impl Seen {
     }
 }
 
-/// Whether each event that was sent is in the file or the rejected table, exactly once.
+/// Prints a report, and returns whether each event that was sent appears exactly once, in either
+/// the output file or the table of rejected events.
 pub(crate) async fn run(
     tables: &Tables,
     args: &Args,
@@ -126,8 +129,9 @@ fn latency_table(args: &Args, stages: &[Summary]) -> String {
     text
 }
 
-/// The latency without any store: an event is emitted after the next commit with an event that is
-/// newer by the allowed lateness. The wait for that commit is distributed evenly over an interval.
+/// The end-to-end latency at `quantile` if the store took no time. An event first waits out the
+/// allowed lateness. It then waits for its source's next commit, for a time that is uniformly
+/// distributed over the commit interval.
 fn floor_ms(args: &Args, quantile: f64) -> f64 {
     f64::from(args.allowed_lateness) + quantile * args.commit_interval_ms as f64
 }

@@ -10,12 +10,12 @@ use crate::tables::START_ANEW;
 /// The names and types of a table's columns.
 pub(crate) type Columns = &'static [(&'static str, DataType)];
 
-/// A source's [`LocalEvent`](crate::event::LocalEvent). Its date is text, since a timestamp would
-/// lose the offset.
+/// The columns of a source's table, which holds [`LocalEvent`](crate::event::LocalEvent)s. The date
+/// is text, since a timestamp would lose the UTC offset.
 pub(crate) const OF_SOURCE: Columns = &[("date", Utf8), ("message", Utf8)];
-/// An [`Event`](crate::event::Event).
+/// The columns of the output table, which holds [`Event`](crate::event::Event)s.
 pub(crate) const OF_UTC: Columns = &[("timestamp", Int64), ("message", Utf8)];
-/// A source's event that can't be converted.
+/// The columns of the table of events that can't be converted to UTC.
 pub(crate) const OF_REJECTED: Columns = &[
     ("source", Utf8),
     ("date", Utf8),

@@ -50,8 +50,9 @@ pub(crate) struct Event {
 }
 
 impl Event {
-    /// Rejects an event from the future. One clock that is a year ahead would make all other events
-    /// late. `sent_ms` is when it was committed, if the table says so.
+    /// Rejects an event that is dated well after its commit. Otherwise one clock that is a year
+    /// ahead would advance the watermark, and make all other events late. `sent_ms` is the time of
+    /// the commit, if the table's log has it.
     pub(crate) fn not_after(self, sent_ms: Option<i64>) -> Result<Self, String> {
         match sent_ms {
             Some(sent_ms) if self.timestamp > sent_ms + MAX_CLOCK_ERROR_MS => Err(format!(
@@ -65,9 +66,9 @@ impl Event {
 
 /// Converts an event to UTC, or says why that is impossible.
 ///
-/// The offset has to be the one that the time zone has at that moment. So it tells the two hours
-/// apart that have the same local time in autumn. Times that are skipped in spring are rejected,
-/// and so are offsets of other zones.
+/// The date's UTC offset must match the offset of `zone` at that instant. The offset disambiguates
+/// the hour that repeats when daylight saving time ends. A local time that is skipped in spring is
+/// rejected, and so is the offset of another zone.
 pub(crate) fn to_utc(date: Option<&str>, message: Option<&str>, zone: Tz) -> Result<Event, String> {
     let (Some(date), Some(message)) = (date, message) else {
         return Err("its date or its message is null".to_owned());

@@ -22,7 +22,7 @@ use tokio_util::sync::CancellationToken;
 
 use event::Source;
 
-/// The error of any part.
+/// The error type of the whole program.
 type AnyError = Box<dyn std::error::Error + Send + Sync>;
 
 /// Bring events with the local times of New York and Paris together in one Delta table, in UTC, and
@@ -112,7 +112,8 @@ async fn main() {
         eprintln!("error: {error}");
         1
     });
-    // Doesn't wait for tasks. Parts end when their standard input is closed.
+    // Exit without waiting for tasks. Exiting closes the standard input of any child process that
+    // is left, which makes that child exit too.
     std::process::exit(code);
 }
 
@@ -132,8 +133,9 @@ async fn run(args: Args) -> Result<i32, AnyError> {
     Ok(0)
 }
 
-/// Cancelled when a line is read. Stops the process at once when its standard input is closed: the
-/// supervisor was killed.
+/// Returns a token that is cancelled when the supervisor asks for a graceful shutdown, by writing a
+/// line to standard input. If standard input closes, the supervisor has died, and this process
+/// exits at once.
 fn when_told_to_end() -> CancellationToken {
     let stop = CancellationToken::new();
     let told = stop.clone();

@@ -1,25 +1,24 @@
-//! Merges the events of two inputs in the order of their times. Nothing here uses a store or a
-//! clock.
+//! Merges the events of two inputs by event time. Nothing here uses a store or a clock.
 //!
-//! The watermark is the time of the newest event of the input that is behind, minus the allowed
-//! lateness. Events up to the watermark are emitted. The state is small: how far each input was
-//! read, where the oldest event begins that still waits, and the time up to which events were
-//! emitted. Of what was read, exactly those up to that time were emitted. So a restart can read the
-//! inputs again from there and skip them.
+//! The watermark is the newest event time of the slower input, minus the allowed lateness. Events
+//! are buffered until the watermark reaches them. A checkpoint contains no events. It records how
+//! far each input was read, the version of each input's oldest buffered event, and the event time
+//! up to which events were emitted. After a restart, the inputs are replayed from those versions.
+//! An event is skipped if it was read before and its time was already emitted.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use crate::event::Event;
 
-/// A message of a table: its version, and its number within that version.
+/// A message's position in a table: its version, and its index within that version.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Offset {
     pub(crate) version: u64,
     pub(crate) message: u64,
 }
 
-/// What has to be saved to continue.
+/// The state from which a merge resumes after a restart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Checkpoint {
     /// All events that were read and are no later than this time have been emitted. In Unix
@@ -28,7 +27,7 @@ pub(crate) struct Checkpoint {
     pub(crate) inputs: [InputCheckpoint; 2],
 }
 
-/// What has to be saved to continue one input.
+/// The state from which one input resumes after a restart.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct InputCheckpoint {
     /// The oldest version with an event that isn't emitted.
@@ -46,7 +45,8 @@ impl Default for Checkpoint {
     }
 }
 
-/// An event that isn't emitted yet. Events are emitted in this order.
+/// A buffered event that waits for the watermark. The derived `Ord` is the order in which events
+/// are emitted.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Waiting {
     time_ms: i64,
@@ -75,7 +75,7 @@ pub(crate) struct Merge {
     emitted_until_ms: i64,
     inputs: [Input; 2],
     waiting: BinaryHeap<Reverse<Waiting>>,
-    /// Events that were emitted out of order.
+    /// The number of events that arrived too late to be sorted.
     pub(crate) late: u64,
 }
 
@@ -86,14 +86,14 @@ struct Input {
     is_idle: bool,
 }
 
-/// How many events may wait, besides the events within the allowed lateness. Beyond this limit,
-/// only the input that is behind is read.
+/// The threshold for backpressure. With this many buffered events, an input is no longer read if it
+/// is ahead of the other by more than the allowed lateness.
 const MAX_WAITING: usize = 500_000;
 
 impl Merge {
     pub(crate) fn new(restored: Checkpoint, allowed_lateness_ms: u32) -> Self {
         let input = |checkpoint: InputCheckpoint| Input {
-            // All before that version was emitted.
+            // All events before the version `replay_from` have been emitted.
             read_until: Offset {
                 version: checkpoint.replay_from,
                 message: 0,
@@ -111,7 +111,8 @@ impl Merge {
         }
     }
 
-    /// The offset of the next message of an input, which is in this version.
+    /// Returns the offset of an input's next message, given the `version` that contains the
+    /// message.
     pub(crate) fn next_offset(&self, input: usize, version: u64) -> Offset {
         let read_until = self.inputs[input].read_until;
         if read_until.version == version {
@@ -124,7 +125,8 @@ impl Merge {
         }
     }
 
-    /// Takes the next message of an input; `event` is `None` if it was rejected.
+    /// Advances an input by one message, and buffers the event unless it was emitted before a
+    /// restart. `event` is `None` if the message was rejected.
     pub(crate) fn take(&mut self, input: usize, offset: Offset, event: Option<Event>, now_us: i64) {
         let state = &mut self.inputs[input];
         state.read_until = Offset {
@@ -174,7 +176,7 @@ impl Merge {
         self.inputs[input].read_until < self.restored.inputs[input].read_until
     }
 
-    /// An input has no events for now: the watermark doesn't wait for it.
+    /// Marks an input as idle, so that it doesn't hold back the watermark.
     pub(crate) fn set_idle(&mut self, input: usize) {
         self.inputs[input].is_idle = true;
     }
@@ -189,8 +191,9 @@ impl Merge {
         Some(behind.newest_ms? - self.allowed_lateness_ms)
     }
 
-    /// Takes the events up to the watermark, about `max_events` at most. Nothing is emitted while
-    /// an input is replayed, because a new checkpoint must cover all that the restored one covers.
+    /// Removes and returns the events up to the watermark, at most about `max_events`. Nothing is
+    /// emitted while an input is being replayed, because the next checkpoint would then be behind
+    /// the restored checkpoint.
     pub(crate) fn emit(&mut self, max_events: usize) -> Vec<Waiting> {
         if self.is_replaying(0) || self.is_replaying(1) {
             return Vec::new();
@@ -200,7 +203,8 @@ impl Merge {
         let before_ms = self.emitted_until_ms;
         while let Some(Reverse(next)) = self.waiting.peek()
             && (Some(next.time_ms) <= watermark_ms || next.time_ms <= before_ms)
-            // Events of the same time are emitted together.
+            // Exceed `max_events` rather than split events with the same time, which a checkpoint
+            // can't tell apart.
             && (emitted.len() < max_events || next.time_ms <= self.emitted_until_ms)
         {
             if next.time_ms < before_ms {

@@ -1,4 +1,5 @@
-//! Follows the tables of both sources, and writes their events to one table, in UTC and in order.
+//! Follows the tables of both sources, and writes their events to one table, converted to UTC and
+//! sorted by time.
 
 use std::time::Duration;
 
@@ -14,7 +15,8 @@ use crate::merge::{Checkpoint, InputCheckpoint, Merge, Offset};
 use crate::stages::{Stage, now_us};
 use crate::tables::{REJECTED, Tables, TransactionalTable, UTC, Variables, resume};
 
-/// The transaction identifiers of the output table, which are the checkpoint.
+/// The Delta transaction identifiers under which the output table stores the merge's checkpoint,
+/// one for each field.
 const CHECKPOINT: [&str; 7] = [
     "timezones/emitted-until-ms",
     "timezones/new-york/replay-from",
@@ -33,7 +35,7 @@ const CHECKED_UNTIL: [&str; 4] = [
     "timezones/paris/message",
 ];
 
-/// Events in one commit, at most.
+/// The maximum number of events in one commit.
 const MAX_EVENTS: usize = 200_000;
 /// How long a frozen or killed pipeline keeps others from taking over.
 const LEASE: Duration = Duration::from_secs(3);
@@ -41,8 +43,8 @@ const LEASE: Duration = Duration::from_secs(3);
 /// Runs until it is told to stop and has emitted all events that the tables have.
 pub(crate) async fn run(args: &Args, stop: CancellationToken) -> Result<(), AnyError> {
     let tables = Tables::connect(args, &Variables::new()).await?;
-    // The lease only saves work: without it, two pipelines would refuse each other's commits, and
-    // still emit each event once.
+    // The lease is only an optimization. Without it, the commits of two pipelines would conflict,
+    // but each event would still be emitted once.
     let lease = lease(&tables, args).await?;
     let ended = tokio::select! {
         ended = async { Pipeline::open(&tables, args).await?.run(args, stop).await } => ended,
@@ -52,7 +54,7 @@ pub(crate) async fn run(args: &Args, stop: CancellationToken) -> Result<(), AnyE
     ended
 }
 
-/// Waits until no other pipeline runs.
+/// Acquires the pipeline's lease, and waits for as long as another process holds it.
 async fn lease(tables: &Tables, args: &Args) -> Result<Lease, LeaseError> {
     // The lease is kept outside the tables' directories, since `s3mq clean` would leave it behind
     // there.
@@ -71,7 +73,7 @@ struct Pipeline {
     merge: Merge,
     output: TransactionalTable<7>,
     rejected: TransactionalTable<4>,
-    /// How far the messages of each source were checked, according to `rejected`.
+    /// For each source, the offset up to which rejected events have been committed to `rejected`.
     checked_until: [Offset; 2],
     /// Rejected events that aren't committed yet.
     to_reject: Batch,
@@ -83,7 +85,7 @@ struct Input {
     consumer: Consumer,
     /// When the input's last message arrived.
     last_received: Instant,
-    /// Whether the consumer was asked since then if there is anything more.
+    /// Whether [`Consumer::ask`] has been called since the last message arrived.
     is_asked: bool,
 }
 
@@ -96,7 +98,8 @@ impl Input {
         }
     }
 
-    /// Asks the consumer once whether there is more, if no message has come for `idle_timeout`.
+    /// If no message has come for `idle_timeout`, asks the consumer to report when it has caught up
+    /// with the table. Asks only once for each quiet period.
     fn ask_if_quiet(&mut self, idle_timeout: Duration) {
         if !self.is_asked && self.last_received.elapsed() > idle_timeout {
             self.is_asked = true;
@@ -113,7 +116,8 @@ fn start_of(checkpoint: Option<Checkpoint>, input: usize) -> Start {
     }
 }
 
-/// The first "nothing more" may answer a question from before the stop. The second one doesn't.
+/// During shutdown, an input is drained once its consumer has reported "nothing more" this many
+/// times. One report isn't enough, since it may answer an `ask` from before the shutdown.
 const LAST_ANSWER: u32 = 2;
 
 impl Pipeline {
@@ -209,8 +213,8 @@ impl Pipeline {
         self.inputs[input].is_asked = false;
         let source = Source::ALL[input];
         let now_us = now_us();
-        // The time comes from the log, so that a message gets the same verdict when it is read
-        // again.
+        // Validate events against the commit time in the log, not the current time, so that a
+        // replay rejects the same events.
         let sent_ms = batch
             .stamps
             .as_ref()
@@ -239,18 +243,20 @@ impl Pipeline {
         Ok(())
     }
 
-    /// Commits the events up to the watermark. Returns whether there may be more.
+    /// Commits one batch of the events up to the watermark. Returns whether the batch was full, in
+    /// which case more events may be ready.
     async fn commit(&mut self) -> Result<bool, AnyError> {
         let events = self.merge.emit(MAX_EVENTS);
         if events.is_empty() && self.to_reject.is_empty() {
             return Ok(false);
         }
         let checkpoint = self.merge.checkpoint();
-        // Rejected events come first: if the pipeline crashes between the two commits, none is left
-        // out.
+        // Commit the rejected events before the checkpoint moves past them. Otherwise a crash
+        // between the two commits would lose them.
         if !self.to_reject.is_empty() {
             for (checked_until, input) in self.checked_until.iter_mut().zip(checkpoint.inputs) {
-                // After a restart, messages are read again that were checked before.
+                // During a replay, `read_until` may be behind the saved offset, which must not move
+                // back.
                 *checked_until = input.read_until.max(*checked_until);
             }
             let [first, second] = self.checked_until.map(txns_of);

@@ -18,11 +18,11 @@ use crate::tables::{PRODUCER_TXNS, Tables, TransactionalTable, Variables};
 const MAX_DELAY_MS: i64 = 20;
 /// One event in this many gets a wrong offset.
 const REJECTED_ONE_IN: u32 = 1_000;
-/// Events in one commit, at most. After an outage, many are due.
+/// The maximum number of events in one commit. It splits up the backlog after an outage.
 const MAX_EVENTS: usize = 200_000;
 
-/// Sends events until it is told to stop. The table has the number of events and the time of the
-/// next one, so a restart continues without a gap.
+/// Sends events until `stop` is cancelled. Each commit records the number of events so far and when
+/// the next is due, so a restart continues without a gap.
 pub(crate) async fn run(
     args: &Args,
     source: Source,
@@ -33,7 +33,7 @@ pub(crate) async fn run(
         .of_source(source)?;
     let mut output = TransactionalTable::open(&table, OF_SOURCE, PRODUCER_TXNS).await?;
     let [mut events, next_due_ns] = output.txns.unwrap_or_default();
-    // Don't catch up on the time between two runs.
+    // Skip the events that would have been due between the previous run and this one.
     let mut next_due_ns = next_due_ns.max(args.started_ms * 1_000_000);
     let period_ns = 1_000_000_000 / i64::from(args.rate);
     let mut ticks = interval(Duration::from_millis(args.commit_interval_ms));
@@ -60,7 +60,7 @@ pub(crate) async fn run(
     }
 }
 
-/// The event with this number, which is due at this time. The same on every call.
+/// Generates the event with this number and due time. The result is deterministic for a given seed.
 fn draw(source: Source, seed: u64, number: i64, due_ms: i64) -> LocalEvent {
     let mut random =
         StdRng::seed_from_u64(seed.rotate_left(40) ^ (source as u64) << 39 ^ number as u64);
@@ -70,7 +70,7 @@ fn draw(source: Source, seed: u64, number: i64, due_ms: i64) -> LocalEvent {
         .with_timezone(&source.time_zone());
     let mut date = local.to_rfc3339_opts(SecondsFormat::Millis, false);
     if random.random_ratio(1, REJECTED_ONE_IN) {
-        // An offset that neither zone has.
+        // Make the event invalid, with a UTC offset that neither zone has.
         date.replace_range(date.len() - 6.., "+05:45");
     }
     LocalEvent {

@@ -21,7 +21,8 @@ pub(crate) async fn run(args: &Args, stop: CancellationToken) -> Result<(), AnyE
     let table = Tables::connect(args, &Variables::new()).await?.table(UTC)?;
     let (mut file, start) = reopen(&args.output)
         .map_err(|error| format!("{} can't be written: {error}", args.output.display()))?;
-    // A file beside the output names the table that the output's versions belong to.
+    // A sidecar file stores the table's id, since the versions in the output file are valid only
+    // for that table.
     let beside = args.output.with_added_extension("table");
     let mut saved = std::fs::read_to_string(&beside)
         .ok()
@@ -70,8 +71,8 @@ pub(crate) async fn run(args: &Args, stop: CancellationToken) -> Result<(), AnyE
     whole.print()
 }
 
-/// Checks that the file can be written, and empties it if its events aren't those of the table. As
-/// long as the returned file is open, no other run writes to it.
+/// Checks that the output file can be written, and empties it if its events came from another
+/// table. The returned file holds a lock that keeps other runs from writing to it.
 pub(crate) async fn prepare(table: &Lake, path: &Path) -> Result<File, AnyError> {
     let cannot = |problem: &str| format!("{} can't be written: {problem}", path.display());
     let file = open(path).map_err(|error| cannot(&error.to_string()))?;
@@ -94,7 +95,8 @@ pub(crate) async fn prepare(table: &Lake, path: &Path) -> Result<File, AnyError>
         .and_then(Result::ok);
     let mut consumer = Consumer::open(table, ConsumerOptions::default()).await?;
     if consumer.missing_history().is_some() {
-        // The log was cleaned, and its first events may be gone.
+        // The table's first event may have been cleaned from the log, so it can't be compared. Keep
+        // the file as it is.
         return Ok(file);
     }
     let in_table = first_event(&mut consumer).await?;
@@ -130,8 +132,8 @@ fn open(path: &Path) -> io::Result<File> {
         .open(path)
 }
 
-/// Opens the file to continue it. Cuts off the last version, which may be incomplete, and returns
-/// its number.
+/// Opens the output file for appending. The rows of its last table version may be incomplete, so
+/// they are truncated, and the returned [`Start`] reads that version again.
 fn reopen(path: &Path) -> io::Result<(Writer<BufWriter<File>>, Start)> {
     let mut file = open(path)?;
     let (length, version) = whole_versions(&file)?;
@@ -156,7 +158,8 @@ struct RowStart {
     version: Option<u64>,
 }
 
-/// Where the events of the last version begin, and its number.
+/// Returns the byte offset at which the rows of the file's last table version begin, and that
+/// version.
 fn whole_versions(file: impl Read) -> io::Result<(u64, Option<u64>)> {
     let mut rows = ReaderBuilder::new()
         .has_headers(false)

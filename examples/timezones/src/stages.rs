@@ -19,7 +19,8 @@ pub(crate) struct Stage {
     latencies_us: Histogram<u64>,
 }
 
-/// The result of a stage, which a part prints as a line of JSON.
+/// The latency percentiles of a stage, which a child process reports to the supervisor as a line of
+/// JSON.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Summary {
     pub(crate) stage: String,
@@ -36,8 +37,8 @@ impl Stage {
         })
     }
 
-    /// Records an event by two Unix times in microseconds. The clock may have been set back between
-    /// them.
+    /// Records the latency between two Unix times in microseconds. A negative latency, from a clock
+    /// that was set back, counts as 0.
     pub(crate) fn record(&mut self, from_us: i64, until_us: i64) {
         if from_us < self.since_us {
             return;

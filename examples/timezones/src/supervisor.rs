@@ -1,4 +1,4 @@
-//! Starts the parts as processes, restarts them after a crash, and ends them in order.
+//! Runs each [`Part`] as a child process, restarts it after a crash, and shuts it down gracefully.
 
 use std::net::{Ipv4Addr, TcpListener};
 use std::process::Stdio;
@@ -20,11 +20,10 @@ use crate::tables::{Tables, UTC, Variables};
 use crate::{check, reader};
 
 const BUCKET: &str = "timezones";
-/// A part that fails this often in a row, each time within `SOON` of its start or after it was told
-/// to end, is not restarted.
+/// A child process is not restarted after this many consecutive failures.
 const MAX_FAILURES: u32 = 5;
 const SOON: Duration = Duration::from_secs(2);
-/// After this time, the supervisor prints which parts haven't ended yet.
+/// During shutdown, the supervisor prints at this interval which children it is waiting for.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// Ctrl-C and SIGTERM.
@@ -42,7 +41,8 @@ impl Signals {
     }
 }
 
-/// Runs everything. Returns 0 if each event came through once, else 3.
+/// Runs the whole example. Returns the exit code: 0 if each event came through exactly once, and
+/// otherwise 3.
 pub(crate) async fn run(args: &Args) -> Result<i32, AnyError> {
     let mut signals = Signals {
         interrupt: signal(SignalKind::interrupt())?,
@@ -69,7 +69,8 @@ pub(crate) async fn run(args: &Args) -> Result<i32, AnyError> {
     Ok(if is_whole { 0 } else { 3 })
 }
 
-/// Runs all parts but the store, and ends them in order. Returns whether each event came once.
+/// Runs the producers, the pipelines and the reader, and then shuts them down gracefully. Returns
+/// whether each event came through exactly once.
 async fn run_parts(
     args: &Args,
     variables: &Variables,
@@ -107,10 +108,10 @@ async fn run_parts(
         error = pipelines.failure() => return Err(error),
         error = reader.failure() => return Err(error),
     }
-    // A part is told to end when its inputs are complete.
+    // Shut down from upstream to downstream, so that each process can drain its input.
     let ended = async {
         let mut stages = producers.end(2).await?;
-        // Only the pipeline that works ends by itself. Standbys are killed.
+        // Wait only for the active pipeline. The standbys are killed when the group is dropped.
         stages.extend(pipelines.end(1).await?);
         stages.extend(reader.end(1).await?);
         check::run(&tables, args, &stages).await
@@ -121,15 +122,14 @@ async fn run_parts(
     }
 }
 
-/// What becomes of a part whose process has crashed.
+/// The restart policy of a child process.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum OnCrash {
     Restart,
     Fail,
 }
 
-/// Parts that are kept running until they are told to end. Dropping the group kills their
-/// processes.
+/// A set of supervised child processes. Dropping the group kills them.
 struct Group {
     parts: Vec<Part>,
     stop: CancellationToken,
@@ -157,7 +157,7 @@ impl Group {
         }
     }
 
-    /// Waits until a part can't be restarted.
+    /// Waits until a child has ended and won't be restarted, and returns the reason.
     async fn failure(&mut self) -> AnyError {
         match self.running.join_next().await {
             Some(Ok(Err(error))) => error,
@@ -166,7 +166,8 @@ impl Group {
         }
     }
 
-    /// Tells all parts to end, waits for `count` of them, and returns their stages.
+    /// Asks all children to shut down, waits for `count` of them, and returns the latencies that
+    /// those children report.
     async fn end(mut self, count: usize) -> Result<Vec<Summary>, AnyError> {
         self.stop.cancel();
         let mut stages = Vec::new();
@@ -185,7 +186,8 @@ impl Group {
     }
 }
 
-/// Runs this program as a part, and restarts it until it ends in order.
+/// Runs `part` as a child process until it exits successfully, and returns the latencies that it
+/// reports. After a crash, the child is restarted with backoff if `on_crash` allows that.
 async fn keep_running(
     part: Part,
     variables: Variables,
@@ -210,7 +212,8 @@ async fn keep_running(
             .envs(variables.iter().map(|(name, value)| (name, value)))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
-            // Keeps Ctrl-C from the part: the supervisor ends it in order.
+            // A separate process group doesn't get the terminal's Ctrl-C, which lets the supervisor
+            // shut the child down gracefully.
             .process_group(0)
             .kill_on_drop(true)
             .spawn()?;
@@ -220,7 +223,8 @@ async fn keep_running(
             output = &mut ended => output?,
             () = stop.cancelled() => {
                 if let Some(stdin) = &mut stdin {
-                    // The part may have ended just now.
+                    // A line asks the child to shut down. The write fails harmlessly if the child
+                    // has just exited.
                     let _ = stdin.write_all(b"\n").await;
                 }
                 ended.await?
@@ -238,7 +242,8 @@ async fn keep_running(
         let is_soon = started.elapsed() < SOON;
         let has_failed = output.status.code().is_some() && (is_soon || stop.is_cancelled());
         failures = if has_failed { failures + 1 } else { 0 };
-        // Wrong options make a part fail at its first start. It has printed the reason.
+        // An immediate failure of the first start usually means wrong options, so a retry wouldn't
+        // help. The child has printed the reason.
         let cannot_start = has_failed && is_soon && is_first;
         if on_crash == OnCrash::Fail || failures == MAX_FAILURES || cannot_start {
             return Err(problem.into());
@@ -249,8 +254,8 @@ async fn keep_running(
     }
 }
 
-/// The variables that name a server of its own, on a free port. A restarted server uses the same
-/// one.
+/// Picks a free port and credentials for the embedded server, and returns them as environment
+/// variables. The server keeps the same port and credentials when it is restarted.
 fn own_store_variables() -> Result<Variables, AnyError> {
     let address = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?;
     let Credentials {
@@ -285,7 +290,8 @@ async fn start_store(args: &Args, variables: &Variables) -> Result<Group, AnyErr
     Ok(store)
 }
 
-/// Runs the server that the environment names, until it is told to end.
+/// Runs the embedded server until `stop` is cancelled. Its address, bucket and credentials come
+/// from the environment.
 pub(crate) async fn serve(args: &Args, stop: CancellationToken) -> Result<(), AnyError> {
     let variable = |name: &str| std::env::var(name).map_err(|error| format!("{name}: {error}"));
     let credentials = Credentials {

@@ -22,8 +22,8 @@ pub(crate) const REJECTED: &str = "rejected";
 /// is due.
 pub(crate) const PRODUCER_TXNS: [&str; 2] = ["timezones/events", "timezones/next-due-ns"];
 
-/// What to do about tables that can't be continued. With new tables, the old output would be
-/// emptied.
+/// The advice in errors about tables that can't be resumed. It includes `--output`, because a run
+/// on new tables would empty the old output file.
 pub(crate) const START_ANEW: &str = "give a new --lake-path and --output";
 
 /// Variables that name the store. They override those of the environment.
@@ -85,8 +85,8 @@ fn consumer_options(args: &Args, start: Start) -> ConsumerOptions {
     }
 }
 
-/// A table's id as a transaction identifier can hold it: its first 15 digits. `None` before the
-/// table was opened.
+/// The first 15 hexadecimal digits of a table's id, as a number that fits the version of a
+/// transaction identifier; `None` before the table was opened.
 pub(crate) fn numeric_table_id(table: &Lake) -> Option<i64> {
     let digits = table
         .table_id()?
@@ -99,8 +99,9 @@ pub(crate) fn numeric_table_id(table: &Lake) -> Option<i64> {
     )
 }
 
-/// Follows a table from a saved position. Fails if that is beyond the log, or was saved with
-/// another table's number.
+/// Opens a consumer at the saved position `start`. `saved` is the [`numeric_table_id`] that was
+/// saved with the position. Fails if that id is another table's, or if the position is beyond the
+/// end of the log.
 pub(crate) async fn resume(
     args: &Args,
     table: &Lake,
@@ -124,10 +125,12 @@ pub(crate) async fn resume(
     Ok(consumer)
 }
 
-/// The transaction identifiers that say which tables the positions of the two sources are in.
+/// The transaction identifiers that store the [`numeric_table_id`] of each source table, so that a
+/// replaced table is detected.
 const SOURCE_TABLES: [&str; 2] = ["timezones/first-table", "timezones/second-table"];
 
-/// A table whose commits set transaction identifiers.
+/// A table whose writer saves `N` numbers atomically with each commit, as the versions of Delta
+/// transaction identifiers.
 #[derive(Debug)]
 pub(crate) struct TransactionalTable<const N: usize> {
     producer: TransactionalProducer,
@@ -135,7 +138,7 @@ pub(crate) struct TransactionalTable<const N: usize> {
     names: [&'static str; N],
     /// The current versions of the identifiers; `None` before the first commit.
     pub(crate) txns: Option<[i64; N]>,
-    /// The tables that the identifiers are positions in, if any.
+    /// The input tables, if any, whose ids are saved with each commit.
     sources: Vec<Lake>,
 }
 
@@ -163,7 +166,7 @@ impl<const N: usize> TransactionalTable<N> {
             opened => opened?,
         };
         let last = producer.last_txns(names).await?;
-        // Each commit sets all of them.
+        // Each commit sets all identifiers, so either all are present or none is.
         let txns = last
             .iter()
             .all(Option::is_some)
@@ -182,7 +185,8 @@ impl<const N: usize> TransactionalTable<N> {
         Batch::with_schema(&self.schema)
     }
 
-    /// Has each commit name these tables. Returns those that the last commit named.
+    /// Registers the input tables, so that each later commit saves their ids. Returns the ids that
+    /// the last commit saved.
     pub(crate) async fn read_from(
         &mut self,
         sources: &[Lake; 2],
@@ -191,7 +195,8 @@ impl<const N: usize> TransactionalTable<N> {
         self.producer.last_txns(SOURCE_TABLES).await
     }
 
-    /// Commits rows together with new versions. Fails if another process has committed since.
+    /// Commits rows, and atomically sets the transaction identifiers to `txns`. Fails if another
+    /// process has changed the identifiers in the meantime.
     pub(crate) async fn append(&mut self, batch: Batch, txns: [i64; N]) -> Result<(), QueueError> {
         let transactions = std::array::from_fn::<_, N, _>(|number| Transaction {
             app_id: self.names[number],

@@ -31,8 +31,8 @@ use crate::{number, time};
 #[derive(Debug)]
 pub(crate) struct Column {
     pub field: Arc<Field>,
-    /// The column's settings. They are `None` if the values come from a table's files or log,
-    /// because no other [`spellings`] are accepted there.
+    /// The column's settings, or `None` if the values come from a table's files or log. `None`
+    /// turns off the alternative [`spellings`], which only a user's input may have.
     settings: Option<Settings>,
     /// Which values are null. The length of this buffer is also the number of values.
     nulls: NullBufferBuilder,
@@ -86,7 +86,8 @@ impl Column {
         }
     }
 
-    /// A column for values that a table has stored.
+    /// Creates a column for values from a table's files or log. It accepts only the standard form
+    /// of each type.
     pub(crate) fn of_stored(field: &Arc<Field>) -> Self {
         Self {
             settings: None,
@@ -130,7 +131,8 @@ impl Column {
         }
     }
 
-    /// Adds a value. The caller has taken the field's `fixed_bytes` from `room`.
+    /// Adds a value. The caller has already deducted the field's `fixed_bytes` from the memory
+    /// budget `room`.
     pub(crate) fn push(&mut self, value: &Value<'_>, room: &mut Room) -> Result<(), RowError> {
         let fits = match (self.field.kind, value) {
             (_, Value::Null) if self.field.is_nullable() => {
@@ -173,7 +175,8 @@ impl Column {
         }
     }
 
-    /// Adds a null even if the column isn't nullable, as is needed within a struct that is null.
+    /// Adds a null without checking that the column is nullable. A null struct needs a placeholder
+    /// in each of its fields.
     pub(crate) fn push_null(&mut self) {
         self.nulls.append_null();
         self.values.extend_zeros(self.width);
@@ -334,7 +337,7 @@ impl Column {
         })
     }
 
-    /// The items that were pushed for the open list or map.
+    /// The indexes of the items that have been pushed so far for the unfinished list or map.
     fn open_items(&self) -> Range<usize> {
         self.offsets[self.len()].as_usize()..self.children[0].len()
     }
@@ -360,8 +363,8 @@ impl Column {
         Ok(())
     }
 
-    /// Checks that these values can be the keys of one map: Spark and DuckDB fail on a key that is
-    /// there twice.
+    /// Checks that the values in the range `keys` are distinct. Spark and DuckDB fail on a map with
+    /// duplicate keys.
     pub(crate) fn check_keys(&self, keys: Range<usize>) -> Result<(), RowError> {
         if keys.len() > 1 && self.has_duplicates(keys) {
             Err(RowError::new("the map has a key twice"))
@@ -393,7 +396,8 @@ impl Column {
         identities.windows(2).any(|pair| pair[0] == pair[1])
     }
 
-    /// Writes bytes that are the same for two values if and only if SQL finds the values equal.
+    /// Writes a canonical encoding of the value at `index`. Two values have the same encoding if
+    /// and only if they are equal in SQL.
     fn write_identity(&self, index: usize, out: &mut Vec<u8>) {
         let range = if self.offsets.is_empty() {
             index..index + 1
@@ -552,7 +556,7 @@ impl Column {
     }
 }
 
-/// The bytes of a float, which are the same for all NaNs and for both zeros.
+/// Encodes a float so that all NaNs are equal, and 0.0 equals -0.0.
 fn float_identity(float: f64) -> [u8; 8] {
     if float.is_nan() {
         return f64::NAN.to_le_bytes();
@@ -561,7 +565,7 @@ fn float_identity(float: f64) -> [u8; 8] {
     (float + 0.0).to_le_bytes()
 }
 
-/// An array of structs or, with offsets, of lists or maps.
+/// Builds an array of structs, lists or maps from its children. Lists and maps need `offsets`.
 pub(crate) fn nested(
     data_type: &DataType,
     offsets: Option<OffsetBuffer<i32>>,

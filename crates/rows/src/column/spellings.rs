@@ -1,7 +1,7 @@
-//! Values that fit a column although they aren't in the standard form of its type: numbers in
-//! quotes, other spellings of times, and what the column's [`Settings`] allow. These spellings are
-//! tried only after the standard form has failed, so they don't slow down the usual case. They
-//! never apply to data files.
+//! Accepts values that aren't in the standard form of their column's type: numbers in quotes, other
+//! formats of dates and times, and the conversions that the column's [`Settings`] enable. These
+//! spellings are tried only after the standard form has failed, so they don't slow down the usual
+//! case. They never apply to data files.
 
 use super::{Column, describe};
 use crate::error::RowError;

@@ -1,7 +1,7 @@
 //! Converts whole arrays, for the types that are most common in pandas, polars and data files.
 //!
-//! These functions are shortcuts, and never refuse a value. If one returns `None`, the caller
-//! converts the array value by value, which decides what fits.
+//! These functions are fast paths, and never refuse a value. If a function returns `None`, the
+//! caller falls back to converting value by value, and reports any value that doesn't fit.
 
 use std::sync::Arc;
 
@@ -18,8 +18,9 @@ use super::Source;
 use crate::builder::array_bytes;
 use crate::schema::{Field, Kind};
 
-/// Converts an array if there is a shortcut for its type. Returns `None` if more than `max_bytes`
-/// would be copied, because views and dictionaries may repeat a long value any number of times.
+/// Converts an array if there is a fast path for its type, and otherwise returns `None`. Also gives
+/// up if more than `max_bytes` would be copied, because views and dictionaries may repeat a long
+/// value any number of times.
 pub(super) fn convert(
     source: Source,
     field: &Field,
@@ -31,7 +32,7 @@ pub(super) fn convert(
     if array.is_empty() || field.kind.is_nested() {
         return None;
     }
-    // The values of a frame have to be checked or written as JSON one by one.
+    // For a JSON column, each of the frame's values has to be validated or serialized separately.
     if source == Source::Frame && field.settings.is_json {
         return None;
     }
@@ -76,7 +77,7 @@ pub(super) fn convert(
     }
 }
 
-/// Converts the values of a dictionary, and copies one of them for each key.
+/// Converts the values of a dictionary array, and expands it into a plain array.
 fn from_dictionary(
     source: Source,
     field: &Field,
@@ -84,7 +85,8 @@ fn from_dictionary(
     max_bytes: usize,
 ) -> Option<ArrayRef> {
     let dictionary = array.as_any_dictionary();
-    // A short slice keeps the whole dictionary, so it is cheaper to convert by value.
+    // A slice keeps its whole dictionary. If the dictionary is longer than the slice, it is cheaper
+    // to convert the slice value by value.
     if dictionary.values().len() > array.len() {
         return None;
     }
@@ -106,7 +108,7 @@ fn spanned(array: &GenericByteArray<impl ByteArrayType>) -> Buffer {
     array.values().slice_with_length(start, end - start)
 }
 
-/// An array that shares the bytes of `array`, with offsets of 32 bits that start at 0.
+/// Rebuilds `array` with 32-bit offsets that start at 0, without copying its bytes.
 fn with_new_offsets<T: ByteArrayType<Offset = i32>>(
     array: &GenericByteArray<impl ByteArrayType>,
 ) -> Option<ArrayRef> {

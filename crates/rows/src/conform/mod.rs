@@ -1,8 +1,8 @@
 //! Converts users' frames and the batches of data files to the columns and types of a schema.
 //!
-//! Structs and lists are converted child by child. Any other array is shared or converted [at
-//! once](at_once) if possible, and otherwise value by value, by the rules of [`Column`]. Arrow may
-//! keep arbitrary values beneath a null struct or list, so those values never cause an error.
+//! Structs and lists are converted child by child. Any other array takes a [fast path](at_once) if
+//! possible, and is otherwise converted value by value, by the rules of [`Column`]. Arrow may keep
+//! arbitrary values beneath a null struct or list, so those values never cause an error.
 
 mod at_once;
 mod matching;
@@ -139,8 +139,8 @@ impl Schema {
 }
 
 impl Source {
-    /// Conforms the fields of a struct. `present` has a null where the struct, or a struct around
-    /// it, is null.
+    /// Converts the fields of a struct to the schema's types. `present` has a null where the
+    /// struct, or an enclosing struct, is null.
     fn children(
         self,
         field: &Field,
@@ -160,8 +160,8 @@ impl Source {
             .collect()
     }
 
-    /// Conforms the column of `parent` at `index` to a field. Without an index, the column is
-    /// missing, and becomes null if the field allows that.
+    /// Converts the column of `parent` at `index` to the type of `field`. `None` means that
+    /// `parent` lacks the column, which is then filled with nulls if the field allows that.
     fn child(
         self,
         field: &Arc<Field>,
@@ -180,8 +180,8 @@ impl Source {
         child.map_err(|error| error.in_field(field.name()))
     }
 
-    /// Conforms an array to its field. An error's row is an index of `array`. The caller has taken
-    /// the `fixed_bytes` of each value from `room`.
+    /// Converts an array to the type of `field`. An error's row is an index into `array`. The
+    /// caller has already deducted the `fixed_bytes` of each value from the memory budget `room`.
     fn conform(
         self,
         field: &Arc<Field>,
@@ -228,8 +228,8 @@ impl Source {
         }
     }
 
-    /// Conforms lists or maps. The names of their elements, keys and values are ignored, because
-    /// each writer chooses its own.
+    /// Converts lists or maps to the type of `field`. The field names of their elements, keys and
+    /// values are ignored, because they differ from writer to writer.
     fn lists(
         self,
         field: &Field,
@@ -311,7 +311,7 @@ impl Source {
     }
 }
 
-/// The text that an `add` action has for a partition column.
+/// Looks up a partition column in the partition values of an `add` action.
 fn partition_value<'a>(field: &Field, values: &'a [(String, Option<String>)]) -> Option<&'a str> {
     let names = values.iter().map(|(name, _)| name.as_str());
     let index = NameIndex::new(names).position(&field.physical_name)?;
@@ -319,7 +319,8 @@ fn partition_value<'a>(field: &Field, values: &'a [(String, Option<String>)]) ->
     text.as_deref()
 }
 
-/// Turns an error's index among the items of all lists into a row and an index within its list.
+/// Translates an error's position from an index into the flattened items to a row and an index
+/// within that row's list.
 fn locate_in_lists(error: RowError, offsets: &[i32]) -> RowError {
     let Some(item) = error.row() else {
         return error;

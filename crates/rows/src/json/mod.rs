@@ -1,4 +1,4 @@
-//! Rows as JSON lines. What is written is read back as the same row.
+//! Reads and writes rows as JSON lines. Every row survives a round trip.
 //!
 //! The reader knows only the syntax of JSON. It hands each value to its column, which decides
 //! whether the value fits. Splitting the input into lines is left to the caller.

@@ -1,4 +1,4 @@
-//! Values as JSON. Writing to a `Vec` can't fail, so those results are ignored.
+//! Writes values as JSON. Writing to a `Vec` can't fail, so the results of writes are ignored.
 
 use arrow_array::builder::StringBuilder;
 use arrow_array::cast::AsArray;
@@ -24,9 +24,10 @@ pub fn write_json(batch: &RecordBatch, row: usize, out: &mut Vec<u8>) {
     Value::from_row(batch, row).write_json(out);
 }
 
-/// The values of a key column as text: strings as they are, others as JSON spells them, without
-/// quotes.
-// Subscriptions keep positions by the hash of this text, so it must never change.
+/// Converts the values of a key column to text. Strings stay unchanged, and other values become
+/// their JSON without quotes.
+// The stored positions of subscriptions depend on the hash of a key's text, so this format must
+// never change.
 pub fn keys(column: &dyn Array) -> StringArray {
     if let Some(strings) = column.as_string_opt() {
         return strings.clone();

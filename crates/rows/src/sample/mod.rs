@@ -1,4 +1,4 @@
-//! Proposing a schema from a sample of rows.
+//! Infers a schema from a sample of rows.
 //!
 //! Each row is reduced to its [`Shape`], which is merged into the shape of the rows before it. No
 //! value is kept. A `void` column is never proposed, since not all readers know that type.
@@ -19,7 +19,7 @@ use crate::schema::settings::JSON;
 use crate::schema::{MAX_DEPTH, Schema, join};
 use crate::value::Value;
 
-/// Proposes a schema that all rows of a sample fit. Its memory grows with the schema, not with the
+/// Infers a schema that fits all rows of a sample. Memory use grows with the schema, not with the
 /// number of rows.
 ///
 /// ```
@@ -35,7 +35,7 @@ pub struct Sample {
     rows: Shape,
 }
 
-/// What [`Sample::propose`] returns.
+/// The schema that [`Sample::propose`] has inferred, and the fields that a person should check.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Proposal {
@@ -43,7 +43,7 @@ pub struct Proposal {
     pub schema: Schema,
     /// The schema in Delta's JSON form with a field on each line, for a person to edit.
     pub json: String,
-    /// The fields whose type the sample leaves in doubt.
+    /// The fields whose inferred type is uncertain.
     pub guesses: Vec<Guess>,
 }
 
@@ -63,8 +63,8 @@ impl Display for Guess {
 }
 
 impl Sample {
-    /// The most fields in a proposal, counted at all depths. Beyond that, the largest objects
-    /// become maps.
+    /// The maximum number of fields in an inferred schema, counted at all depths. To stay within
+    /// it, the largest structs are turned into maps.
     pub const MAX_FIELDS: usize = 10_000;
 
     /// A sample without rows.
@@ -72,14 +72,15 @@ impl Sample {
         Self::default()
     }
 
-    /// Adds a row as [`RowBuilder::push_json`](crate::RowBuilder::push_json) takes it. A row that
-    /// is refused leaves no trace.
+    /// Adds a JSON row, in the format of [`RowBuilder::push_json`](crate::RowBuilder::push_json). A
+    /// refused row leaves the sample unchanged.
     pub fn push_json(&mut self, line: &[u8]) -> Result<(), RowError> {
         self.push(&json::read_untyped(line, MAX_DEPTH + 1)?)
     }
 
-    /// Adds a row as [`RowBuilder::push`](crate::RowBuilder::push) takes it. Give an object that
-    /// may become a map as a [`Value::Map`], since a map refuses the nulls of a [`Value::Struct`].
+    /// Adds a row, in the format of [`RowBuilder::push`](crate::RowBuilder::push). If an object may
+    /// be inferred as a map, pass it as a [`Value::Map`], because a map column refuses a
+    /// [`Value::Struct`] that has a null field.
     pub fn push(&mut self, row: &Value<'_>) -> Result<(), RowError> {
         let columns =
             shape::named(row).ok_or_else(|| RowError::new("a row has its columns by name"))?;
@@ -104,7 +105,8 @@ impl Sample {
         Ok(())
     }
 
-    /// Fails if no new table can hold the rows, as when a column has a name that Spark refuses.
+    /// Infers the schema. Fails if no new table can hold the rows, as when a column has a name that
+    /// Spark refuses.
     pub fn propose(self) -> Result<Proposal, SchemaError> {
         if self.rows.size == 0 {
             return Err(SchemaError("the sample has no row with a field".to_owned()));
@@ -121,12 +123,12 @@ impl Sample {
     }
 }
 
-/// Writes shapes as Delta's types.
+/// Writes the inferred types in Delta's JSON form, and collects remarks on the uncertain ones.
 #[derive(Default)]
 struct Writer {
     guesses: Vec<Guess>,
-    /// The setting that the most recently written type needs. `struct_type` moves it into the
-    /// metadata of the enclosing field.
+    /// The metadata key, such as `s3mq.json`, that the most recently written type needs.
+    /// `struct_type` moves the key into the metadata of the enclosing field.
     setting: Option<&'static str>,
 }
 
@@ -138,8 +140,8 @@ impl Writer {
         });
     }
 
-    /// The JSON of the type for a shape. `indent` counts the structs around it, so it is 0 for the
-    /// row itself.
+    /// Chooses a Delta type for `shape`, and returns its JSON. `indent` is the number of enclosing
+    /// structs, so it is 0 for the row itself.
     fn data_type(
         &mut self,
         mut shape: Shape,

@@ -16,29 +16,32 @@ const BINARY: u16 = 1 << 5;
 const LONG: u16 = 1 << 6;
 const DOUBLE: u16 = 1 << 7;
 const DECIMAL: u16 = 1 << 8;
-/// Any number, even if no type holds it.
+/// This bit is set for every number, even if no Delta type can hold the number exactly.
 const NUMBER: u16 = 1 << 9;
 
 const MAX_PRECISION: u8 = 38;
-/// The seconds since 1970 of the years 2000 to 2099.
+/// The years 2000 to 2099, in Unix seconds. A number in this range may be a timestamp.
 const LIKELY_SECONDS: std::ops::Range<f64> = 946_684_800.0..4_102_444_800.0;
 
 #[derive(Debug, Default)]
 pub(super) struct Scalars {
-    /// A bit for each type that holds all values.
+    /// A bit set of the types that can hold every value seen so far.
     types: u16,
     /// The most digits of a number before its point, and after it.
     whole_digits: i64,
     scale: i64,
-    /// The index in [`UNITS`] of the unit in which all values would be likely times.
+    /// If all values look like Unix timestamps in the same unit, the index of that unit in
+    /// [`UNITS`].
     unit: Option<usize>,
-    /// Whether a value has digits finer than a microsecond. A number is judged as a time in `unit`.
+    /// Whether any value is more precise than a microsecond. Numbers count as timestamps in `unit`.
     has_finer_digits: bool,
-    /// Whether a text that would fit as a time may be meant as something else.
+    /// Whether any text parses as a timestamp, but has such an unusual format that it may mean
+    /// something else.
     has_unusual_time: bool,
 }
 
-/// A proposed type, with the setting that it needs and what the user should check about it.
+/// An inferred type, with the metadata key that it needs and a remark on what the user should
+/// check.
 pub(super) struct Choice {
     pub kind: Kind,
     pub setting: Option<&'static str>,
@@ -195,7 +198,7 @@ impl Scalars {
         Ok(choice)
     }
 
-    /// Whether one of these types holds all values.
+    /// Whether any type in the bit set `types` can hold all values.
     fn fits(&self, types: u16) -> bool {
         self.types & types != 0
     }
@@ -236,8 +239,8 @@ impl Scalars {
         Err(NoCommonType { cause: MIXED })
     }
 
-    /// The type for values that all read as times. Texts stay strings if converting them might lose
-    /// something.
+    /// Chooses a type for values that all parse as timestamps. Texts stay strings if converting
+    /// them might lose information.
     fn type_for_times(&self) -> Choice {
         let time = if self.fits(TIMESTAMP_NTZ) {
             Kind::TimestampNtz

@@ -1,4 +1,4 @@
-//! What the values in one place of a sample's rows have in common.
+//! The shape of a field: a summary of its sampled values, from which its type is inferred.
 
 use std::collections::{BTreeMap, BinaryHeap, HashSet};
 use std::mem;
@@ -8,8 +8,8 @@ use crate::schema::{MAX_DEPTH, refused_char};
 use crate::value::Value;
 
 pub(super) const MIXED: &str = "has values of mixed types";
-/// Objects that together have at least this many different keys become a map, if the average key
-/// occurs in at most a tenth of the objects.
+/// The threshold for inferring a map from sparse keys. The sampled objects must have at least this
+/// many distinct keys, and the average key must occur in at most a tenth of the objects.
 const MANY_KEYS: usize = 50;
 
 pub(super) type Fields = BTreeMap<String, FieldShape>;
@@ -46,10 +46,11 @@ pub(super) enum Form {
     Any(&'static str),
 }
 
-/// An object has this name twice.
+/// The error for an object with a duplicate key.
 pub(super) struct RepeatedName<'a>(pub &'a str);
 
-/// The fields of an object whose keys are strings.
+/// Returns the names and values of a struct, or of a map with string keys; `None` for any other
+/// value.
 pub(super) fn named<'a>(value: &'a Value<'a>) -> Option<Vec<(&'a str, &'a Value<'a>)>> {
     match value {
         Value::Struct(fields) => Some(
@@ -210,9 +211,8 @@ impl Shape {
         }
     }
 
-    /// Reduces the number of fields by turning one struct into a map. If one child holds more than
-    /// half of this shape's fields, that struct is sought within the child. Otherwise it is this
-    /// shape itself.
+    /// Reduces the number of fields by turning one struct into a map. Recurses into a child that
+    /// holds more than half of the fields. If there is no such child, this shape becomes the map.
     fn shrink(&mut self) {
         if let Some(child) = self.form.largest_child()
             && 2 * child.size > self.size
@@ -280,7 +280,7 @@ impl Shape {
 }
 
 impl Form {
-    /// The shape directly within this form that has the most fields.
+    /// Returns the child with the most fields.
     fn largest_child(&mut self) -> Option<&mut Shape> {
         match self {
             Self::List(child) | Self::Map(child, _) => Some(child),

@@ -46,8 +46,8 @@ pub(crate) fn width(data_type: &DataType) -> usize {
     }
 }
 
-/// Whether a column has the row numbers that pandas exports with a frame that was filtered or
-/// sorted. An unnamed index that isn't an integer holds the user's data, and doesn't count.
+/// Whether a column is the index of row numbers that pandas adds when it exports a filtered or
+/// sorted frame. An unnamed index that isn't an integer holds the user's data, and doesn't count.
 pub(crate) fn is_pandas_index(field: &arrow_schema::Field) -> bool {
     field.name() == "__index_level_0__" && field.data_type().is_integer()
 }

@@ -6,7 +6,8 @@ use super::{Field, Kind, Schema, join};
 /// allowed.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Given {
-    /// A producer's own schema. Its rows are checked against the table's schema.
+    /// A producer's schema. `NOT NULL` may differ, because each row is checked against the table's
+    /// schema.
     Columns,
     /// The schema of data files, which must not have a null where the table allows none.
     Files,

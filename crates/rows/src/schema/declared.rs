@@ -1,12 +1,12 @@
-//! The one parser of Delta's JSON form of a schema (Delta protocol, "Schema Serialization Format").
+//! Parses Delta's JSON form of a schema (Delta protocol, "Schema Serialization Format").
 
 use serde_json::Value as Json;
 
 use super::{ColumnMapping, Kind, NameIndex, delta};
 use crate::error::SchemaError;
 
-/// A field as a schema declares it, or the struct of all columns. Nothing in it is checked yet, so
-/// that a reader of bytes doesn't fail on a column that it never uses.
+/// A parsed but unvalidated field, or the struct of all columns. Validation comes later, so that a
+/// consumer of byte messages doesn't fail on a column that it never uses.
 #[doc(hidden)]
 #[derive(Debug, Default)]
 #[non_exhaustive]
@@ -15,7 +15,7 @@ pub struct Declared {
     pub name: String,
     /// The name of the type, such as `long` or `struct`; empty if it is missing.
     pub type_name: String,
-    /// Whether the field may be null; `None` if the schema's value for this is not a boolean.
+    /// Whether the field may be null; `None` if the schema gives something other than a boolean.
     pub is_nullable: Option<bool>,
     pub metadata: Json,
     /// The fields of a struct, the element of an array, or the key and the value of a map.
@@ -23,7 +23,7 @@ pub struct Declared {
 }
 
 impl Declared {
-    /// The columns in a table's `schemaString`.
+    /// Parses the columns of a table's `schemaString`.
     pub fn parse(schema_string: &str) -> Result<Self, SchemaError> {
         let json = delta::parse(schema_string.as_bytes())?;
         if !json["fields"].is_array() {
@@ -96,8 +96,8 @@ impl Declared {
         self.fields.get(NameIndex::new(names).position(name)?)
     }
 
-    /// The primitive type of a field for a writer. The name must be exact: readers other than Spark
-    /// look for it in the files as the schema spells it.
+    /// Looks up a field's primitive type, for a writer. The name is case-sensitive, because readers
+    /// other than Spark expect data files to spell it exactly as the schema does.
     pub fn type_of(&self, name: &str) -> Option<&str> {
         self.fields
             .iter()

@@ -83,9 +83,9 @@ pub(super) fn root(json: &Json, purpose: Purpose) -> Result<Field, SchemaError> 
     Ok(Field::new("", Kind::Struct, is_nullable, columns))
 }
 
-/// Recognizes the kinds of schema that users may give in place of Delta's.
+/// Detects an Avro schema or a JSON Schema, which users may give in place of a Delta schema.
 fn other_language(json: &Json) -> Option<&'static str> {
-    // A schema registry answers with the schema in a string.
+    // A schema registry's response wraps the schema in a JSON string.
     if let Some(inner) = json["schema"].as_str().and_then(|text| text.parse().ok()) {
         return other_language(&inner);
     }
@@ -109,11 +109,11 @@ pub(super) fn too_deep(path: &str) -> SchemaError {
     SchemaError::column(path, format!("is nested more than {MAX_DEPTH} levels deep"))
 }
 
-/// Where in a schema a type is read.
+/// The position in a schema that is being validated.
 struct Place {
     purpose: Purpose,
     path: String,
-    /// How many structs, lists and maps are around this place.
+    /// The number of enclosing structs, lists and maps.
     depth: usize,
 }
 
@@ -131,7 +131,7 @@ impl Place {
         Err(SchemaError::column(&self.path, problem))
     }
 
-    /// Checks and builds a field that is a child of this place.
+    /// Validates and builds one child of the struct, list or map at this position.
     fn field(&self, declared: &Declared, settings: Settings) -> Result<Field, SchemaError> {
         let name = &declared.name;
         let place = self.child(name);

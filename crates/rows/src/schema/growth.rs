@@ -29,9 +29,9 @@ impl Schema {
         Ok((grown != table).then(|| json.to_string()))
     }
 
-    /// A copy of this schema in which some columns have the table's definition. These are the
-    /// columns that may differ from the table only because they were proposed from a small sample.
-    /// For example, a sample of a column of doubles may have only whole numbers or nulls.
+    /// Returns a copy of this schema that adopts the table's definition of each column that may
+    /// have been inferred wrongly from a small sample. For example, a column of doubles is inferred
+    /// as `long` if the sample has only whole numbers.
     #[doc(hidden)]
     pub fn deferring_to(&self, table: &Self) -> Result<Self, SchemaError> {
         let mut json = delta::type_json(&self.root);
@@ -39,7 +39,8 @@ impl Schema {
         Self::new(&json, delta::Purpose::Append, &[])
     }
 
-    /// Why other clients may fail once this schema's new fields are added to the table.
+    /// Returns warnings about other Delta clients that may fail once this schema's new fields are
+    /// added to the table.
     #[doc(hidden)]
     pub fn warnings_for(&self, table: &Self) -> Vec<String> {
         let mut warnings = Vec::new();
@@ -61,8 +62,8 @@ impl Schema {
     }
 }
 
-/// Replaces each field of `json` with the table's field if [`is_sample_of`] holds for the two.
-/// `json` is the type of `given`, in Delta's form.
+/// Overwrites each field that may have been inferred wrongly with the table's definition of that
+/// field. The edits go to `json`, which starts as the type of `given` in Delta's JSON form.
 fn defer(json: &mut Json, table: &Field, given: &Field) {
     if table.kind != given.kind {
         return;
@@ -81,19 +82,20 @@ fn defer(json: &mut Json, table: &Field, given: &Field) {
     }
 }
 
-/// Whether a sample of the values in the table's field could have led to the proposal `given`,
-/// although the two fields differ.
+/// Whether schema inference explains a difference between the two fields, that is, whether a sample
+/// of values that fit `table` could have been inferred as `given`.
 fn is_sample_of(table: &Field, given: &Field) -> bool {
-    // A proposal never has `epoch` or `NOT NULL`, so the user has edited such a field.
+    // Inference never sets `epoch` or `NOT NULL`, so the user has edited this field.
     if given.settings.epoch.is_some() || !given.is_nullable() {
         return false;
     }
-    // A sample of nulls is proposed as JSON, and a column of JSON may hold values of any type.
+    // Any column is inferred as JSON if its sample has only nulls. Conversely, a sample of a JSON
+    // column may be inferred as any type.
     if given.settings.is_json || table.settings.is_json {
         return true;
     }
-    // `truncates` is proposed only for typed timestamps with nanoseconds, and never for text. None
-    // of the table's types below holds such timestamps.
+    // Inference sets `truncates` only if the sampled values were timestamps rather than strings. So
+    // the rule below for strings that were mistaken for timestamps must not apply.
     if given.settings.truncates {
         return false;
     }
@@ -101,7 +103,7 @@ fn is_sample_of(table: &Field, given: &Field) -> bool {
     // The last child is the element of a list, or the value of a map.
     let given_values = given.children.last();
     match (table.kind, given.kind) {
-        // A sample of empty objects is proposed as a map of JSON.
+        // A struct is inferred as a map of JSON if its sample has only empty objects.
         (Kind::Struct, Kind::Map) => given_values.is_some_and(|values| values.settings.is_json),
         (Kind::List, Kind::List) | (Kind::Map, Kind::Map) => {
             match (table.children.last(), given_values) {
@@ -131,7 +133,8 @@ fn added_within_map(path: &str, table: &Field, given: &Field, is_in_map: bool) -
     })
 }
 
-/// Adds the missing fields to `json`. `json` is the type that `table` was read from.
+/// Adds the fields that `given` has and `table` lacks to `json`, which is the type of `table` in
+/// Delta's JSON form.
 fn add(
     path: &str,
     json: &mut Json,
@@ -181,7 +184,8 @@ fn check_added(path: &str, added: &Field, allows_ntz: bool) -> Result<(), Schema
         field.check_new(&path)?;
         let problem = match field.kind {
             Kind::Void => "has the type void, which not all readers know; give it another",
-            // A newer protocol would lock out some of the table's readers.
+            // s3mq doesn't enable the feature itself, because upgrading the protocol would lock out
+            // some of the table's readers.
             Kind::TimestampNtz if !allows_ntz => {
                 "needs the table feature timestampNtz; use timestamp, or add the feature with \
                  another Delta client"

@@ -33,7 +33,7 @@ use crate::error::{SchemaError, excerpt};
 /// most 64 levels, and a map takes two of those levels.
 pub const MAX_DEPTH: usize = 24;
 
-/// The most columns of a new table, including the fields nested in them. Each column takes memory
+/// The maximum number of columns in a new table, including nested fields. Each column takes memory
 /// in every producer and space in every data file, even if it has no values.
 const MAX_NEW_COLUMNS: usize = 50_000;
 
@@ -48,7 +48,7 @@ pub enum ColumnMapping {
     Id,
 }
 
-/// A type of Delta, without the types within it.
+/// A Delta data type. The child types of a struct, list or map are kept in [`Field`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     Void,
@@ -244,9 +244,8 @@ impl Field {
         self.kind == Kind::Void || self.children.iter().any(|child| child.has_void())
     }
 
-    /// The field without its children of the type `void`. Such children are kept if the field would
-    /// otherwise be empty, since Parquet can't store an array, a map or a struct with nothing in
-    /// it.
+    /// Returns a copy of the field without its `void` children. They are kept if no other child
+    /// would remain, since Parquet can't store an array, a map or a struct without a child type.
     fn without_void(&self) -> Arc<Self> {
         let keeps_all =
             self.kind != Kind::Struct || self.children.iter().all(|child| child.kind == Kind::Void);
@@ -263,7 +262,7 @@ impl Field {
         ))
     }
 
-    /// The fields within this field at any depth, each before its children, with their paths.
+    /// Lists all nested fields with their paths, in pre-order.
     fn descendants(&self, path: &str) -> Vec<(String, &Field)> {
         let mut all = Vec::new();
         for child in &self.children {
@@ -301,7 +300,7 @@ impl Field {
     }
 }
 
-/// A place in which Spark can't cope with `NOT NULL`.
+/// A kind of container in which Spark can't cope with a `NOT NULL` field.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Within {
     NullableStruct,
@@ -309,7 +308,7 @@ enum Within {
 }
 
 impl Within {
-    /// The warning about a field that is `NOT NULL` in this place.
+    /// The warning about the `NOT NULL` field at `path` within this kind of container.
     fn warning(self, path: &str) -> String {
         let problem = match self {
             Self::NullableStruct => {
@@ -325,7 +324,7 @@ impl Within {
     }
 }
 
-/// A character of a field's name that Spark refuses in a table without column mapping.
+/// Finds the first character in `name` that Spark forbids in a table without column mapping.
 pub(crate) fn refused_char(name: &str) -> Option<char> {
     name.chars().find(|char| " ,;{}()=\n\t".contains(*char))
 }
@@ -359,9 +358,9 @@ pub struct Schema {
 }
 
 impl Schema {
-    /// A schema to write rows with, from Delta's JSON form: a user's file or a table's
-    /// `schemaString`. Refuses what a writer would have to compute or check, such as generated
-    /// columns and invariants.
+    /// Parses a schema for writing rows from Delta's JSON form: a user's file or a table's
+    /// `schemaString`. Refuses features that a writer would have to compute or enforce, such as
+    /// generated columns and invariants.
     pub fn from_json(json: impl AsRef<[u8]>) -> Result<Self, SchemaError> {
         Self::new(&delta::parse(json.as_ref())?, Purpose::Write, &[])
     }
@@ -466,8 +465,8 @@ impl Schema {
         Ok(())
     }
 
-    /// What Spark would refuse to do with a table of this schema, because of `NOT NULL` within a
-    /// column. Each warning names the first field that causes it.
+    /// Returns warnings about Spark operations that would fail because a nested field is `NOT
+    /// NULL`. Each warning names the first field that causes it.
     pub fn warnings(&self) -> Vec<String> {
         let mut found = BTreeMap::new();
         self.root.find_nested_not_null("", None, &mut found);

@@ -1,4 +1,4 @@
-//! Finds columns by name, in a time that doesn't grow with their number.
+//! Finds columns by name in constant time.
 
 use std::cell::OnceCell;
 use std::collections::HashMap;

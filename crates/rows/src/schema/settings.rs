@@ -1,5 +1,4 @@
-//! What a column declares in the `s3mq.` keys of its metadata. Only producers follow these
-//! settings.
+//! A column's settings, which are the `s3mq.` keys of its metadata. They affect only producers.
 
 use serde_json::Value as Json;
 
@@ -43,9 +42,9 @@ pub(crate) const UNITS: [Unit; 4] = [
 pub(crate) struct Settings {
     /// If numbers are read as times since 1970, this is the [`Unit::power`] of their unit.
     pub epoch: Option<u8>,
-    /// Whether any value is stored as its JSON.
+    /// Whether the column accepts values of any type, and stores them as JSON text.
     pub is_json: bool,
-    /// Whether the digits after a time's microseconds are cut off.
+    /// Whether timestamps are truncated to microseconds.
     pub truncates: bool,
 }
 
@@ -73,7 +72,7 @@ impl Settings {
     pub(super) fn read(metadata: &Json) -> Result<Self, SettingError> {
         let mut settings = Self::default();
         for (key, value) in metadata.as_object().into_iter().flatten() {
-            // Arrow's metadata has only strings.
+            // Accept `"true"` as well as `true`, because Arrow's metadata has only strings.
             let text = match value.as_str() {
                 Some(text) => text.to_ascii_lowercase(),
                 None => value.to_string(),
@@ -103,8 +102,9 @@ impl Settings {
         Ok(settings)
     }
 
-    /// The settings of a field of this type. A list or a map has none, because it passes them on to
-    /// its values. Fails if a setting makes no sense for the type.
+    /// Returns the settings that apply to a field of type `kind`. A list or a map gets the
+    /// defaults, because the settings apply to its values instead. Fails if a setting makes no
+    /// sense for the type.
     pub(super) fn of(self, kind: Kind) -> Result<Self, SettingError> {
         let is_time = matches!(kind, Kind::Timestamp | Kind::TimestampNtz);
         let (key, needed) = match kind {

@@ -45,7 +45,8 @@ impl CivilDate {
         }
     }
 
-    /// The days since 1970-01-01. A date that doesn't exist gives the days of another date.
+    /// Converts the date to days since 1970-01-01. It doesn't check that the date exists, so
+    /// February 30 becomes a day in March.
     fn to_days(self) -> i64 {
         let year = self.year - i64::from(self.month <= 2);
         let era = year.div_euclid(400);
@@ -63,7 +64,7 @@ struct Scanner<'a> {
 }
 
 impl<'a> Scanner<'a> {
-    /// Takes the next byte if it is one of these.
+    /// Consumes and returns the next byte if `any` contains it.
     fn take(&mut self, any: &[u8]) -> Option<u8> {
         let (first, rest) = self.unread.split_first()?;
         any.iter().find(|byte| *byte == first)?;
@@ -111,7 +112,8 @@ impl<'a> Scanner<'a> {
 
         let date = CivilDate { year, month, day };
         let days = date.to_days();
-        // Every month has 28 days, so most dates need no conversion back to check them.
+        // Validate the date by a round trip. Days 1 to 28 exist in every month, so they skip that
+        // check.
         let surely_exists = month > 0 && (1..=28).contains(&day);
         let exists = surely_exists || CivilDate::from_days(days) == date;
         exists.then_some(days)
@@ -130,8 +132,9 @@ impl<'a> Scanner<'a> {
         Some(((hour * 60 + minute) * 60 + second) * NANOS_PER_SECOND as i64 + nanos)
     }
 
-    /// Reads the fraction of a second, if any, as nanoseconds. Finer digits make the result odd, so
-    /// that it never passes for whole microseconds.
+    /// Reads the fraction of a second, if any, as nanoseconds. A fraction with nonzero digits
+    /// beyond the ninth is rounded to odd, so that it can't be mistaken for an exact number of
+    /// microseconds.
     #[inline(always)]
     fn fraction(&mut self) -> Option<i64> {
         if self.take(b".,").is_none() {
@@ -191,7 +194,8 @@ pub(crate) fn parse(text: &str) -> Option<Value<'static>> {
     text.unread.is_empty().then_some(Value::Timestamp { nanos })
 }
 
-/// The days since 1970 of a date, or of a midnight without a zone, which is how pandas keeps dates.
+/// Converts a date to days since 1970. Also accepts a midnight without a zone, which is how pandas
+/// stores dates.
 pub(crate) fn days(value: &Value<'_>) -> Option<i32> {
     match value {
         Value::Date { days } => Some(*days),
@@ -210,7 +214,8 @@ pub(crate) enum Zone {
     Required,
 }
 
-/// The microseconds since 1970 of a time, if they are a whole number.
+/// Converts a time to microseconds since 1970; `None` if that would lose precision, overflow, or
+/// violate `zone`.
 pub(crate) fn micros(value: &Value<'_>, zone: Zone) -> Option<i64> {
     let has_zone = zone == Zone::Required;
     let nanos = match value {
@@ -220,7 +225,8 @@ pub(crate) fn micros(value: &Value<'_>, zone: Zone) -> Option<i64> {
         Value::Text(text) => return micros(&parse(text)?, zone),
         _ => return None,
     };
-    // Dividing 128 bits is slow, and needed only centuries from now.
+    // Use 64-bit division if possible. 128-bit division is slow, and needed only for times that are
+    // centuries away.
     let micros = match i64::try_from(nanos) {
         Ok(nanos) => nanos / 1000,
         Err(_) => i64::try_from(nanos / 1000).ok()?,

@@ -1,13 +1,13 @@
-//! Dates and times as databases, mail, logs and the default formats of languages spell them. The
-//! month is a name or follows the year, and the zone is UTC or an offset, so each spelling has one
-//! meaning.
+//! Parses the date and time formats of databases, e-mail, logs and programming languages. Only
+//! unambiguous formats are accepted: the month must be a name or follow the year, and the zone must
+//! be UTC or an offset.
 
 use super::{CivilDate, NANOS_PER_DAY, NANOS_PER_SECOND, Scanner, number};
 use crate::value::Value;
 
 const MONTHS: &str =
     "january february march april may june july august september october november december";
-/// 1970-01-01 was a Thursday.
+/// The list begins with Thursday, the weekday of 1970-01-01.
 const WEEKDAYS: &str = "thursday friday saturday sunday monday tuesday wednesday";
 
 /// Why a value can't be read as a date or time.
@@ -72,8 +72,8 @@ impl<'a> Scanner<'a> {
         word
     }
 
-    /// Takes one of the words in `names`, or at least three letters of its start, and returns its
-    /// index.
+    /// Consumes a word from the space-separated list `names`, and returns its index. The word may
+    /// be abbreviated to three or more letters.
     fn name(&mut self, names: &str) -> Option<i64> {
         self.attempt(|rest| {
             let word = rest.word();
@@ -257,8 +257,8 @@ impl<'a> Scanner<'a> {
         self.skip(b" ").year()
     }
 
-    /// Looks for a year after the name of a zone. Both stay unread, so that [`parse`] can report
-    /// the name as ambiguous.
+    /// Looks ahead for a zone's name and a year, as in `CST 2026`. Consumes nothing, so that
+    /// [`parse`] can report the name as ambiguous.
     fn peek_year_after_zone_name(&self) -> Option<i64> {
         let mut rest = Self {
             unread: self.unread,

@@ -1,4 +1,4 @@
-//! Bodies that are slow, corrupt or break off.
+//! Wraps HTTP bodies to throttle, corrupt or truncate them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use s3s::{Body, HttpResponse, StdError};
 use super::Link;
 use s3mq_clock::monotonic_ns;
 
-/// A limit in bytes per second that everything sent through it shares.
+/// A bandwidth limit that several bodies share.
 #[derive(Debug)]
 pub(super) struct Bandwidth {
     bytes_per_second: u64,
@@ -22,7 +22,7 @@ pub(super) struct Bandwidth {
     free_ns: Mutex<u64>,
 }
 
-/// Maximum size of a piece.
+/// Maximum size of the chunks in which a throttled body is sent.
 const MAX_PIECE_BYTES: u64 = 64 << 10;
 
 impl Bandwidth {
@@ -33,8 +33,8 @@ impl Bandwidth {
         }
     }
 
-    /// The size of a piece: what is sent in 50 ms, so that a slow body arrives steadily and not in
-    /// bursts.
+    /// The chunk size of a throttled body. A chunk takes about 50 ms to send, so that the body
+    /// arrives steadily and not in bursts.
     fn piece_bytes(&self) -> usize {
         (self.bytes_per_second / 20).clamp(1, MAX_PIECE_BYTES) as usize
     }
@@ -51,10 +51,11 @@ impl Bandwidth {
     }
 }
 
-/// The same body at the speed of `bandwidth`.
+/// Throttles a body to `bandwidth`.
 pub(super) fn paced(body: Body, bandwidth: Arc<Bandwidth>) -> Body {
     if body.is_end_stream() {
-        // A request without a body must not get one.
+        // Leave an empty body unwrapped, because a stream would make the request appear to have a
+        // body.
         return body;
     }
     let paced = PacedBody {
@@ -92,7 +93,7 @@ impl PacedBody {
     }
 }
 
-/// The first `bytes` of a body, after which the connection breaks.
+/// Truncates a body to its first `bytes`, and then breaks the connection.
 pub(super) fn cut(body: Body, bytes: u64, link: Arc<Link>) -> Body {
     let cut = CutBody {
         body,
@@ -124,7 +125,7 @@ impl CutBody {
             }
             return Ok(frame);
         }
-        // Bytes that aren't flushed yet would be discarded with the connection.
+        // Wait for the socket to flush, because breaking the connection discards buffered bytes.
         self.link.flushed.notified().await;
         Err(StdError::from("a fault rule breaks off"))
     }

@@ -24,7 +24,7 @@ const MATCHER_KEYS: [&str; 9] = [
     "times",
 ];
 
-/// A year, which is as good as unlimited.
+/// The longest duration that a rule may give: one year.
 const MAX_SECONDS: f64 = 31_536_000.0;
 
 /// What is wrong with a fault file, naming the rule and the key.
@@ -129,7 +129,7 @@ impl Faults {
         })
     }
 
-    /// The seed of the draws for `probability`.
+    /// The random seed for rules that have a `probability`.
     pub fn seed(&self) -> u64 {
         self.seed
     }
@@ -194,7 +194,7 @@ impl Matcher {
         Ok(Some(methods.clone()))
     }
 
-    /// On which matches a rule with the action `kind` fires.
+    /// Builds the trigger, which decides on which of the matching requests the rule fires.
     fn trigger(&self, kind: ActionKind) -> Result<Trigger, RuleError> {
         check_range("probability", self.probability, 0.0..=1.0)?;
         let counts_matches = self.nth.is_some() || self.every.is_some() || self.above.is_some();
@@ -328,12 +328,12 @@ fn json(value: impl Serialize) -> serde_json::Value {
     serde_json::to_value(value).unwrap_or_default()
 }
 
-/// Which requests a rule matches, as text, with the keys in a fixed order.
+/// Formats the keys of a rule that select requests, in the order of [`MATCHER_KEYS`].
 fn written_matcher(table: &Table) -> String {
     let mut given = Vec::new();
     for key in MATCHER_KEYS {
         if let Some(value) = table.get(key) {
-            // The values of these keys are written alike in JSON and in TOML.
+            // For these keys, a value's JSON is also valid TOML.
             given.push(format!("{key} = {}", json(value)));
         }
     }

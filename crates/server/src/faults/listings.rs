@@ -19,8 +19,8 @@ use crate::listing::NameEncoding;
 pub(super) struct Writes(Mutex<HashMap<String, bool>>);
 
 impl Writes {
-    /// Whether a PUT with these headers replaces an object if it succeeds; `None` if it has no
-    /// condition that tells.
+    /// Infers from a PUT's conditional headers whether it overwrites an object if it succeeds;
+    /// `None` for an unconditional PUT.
     pub(super) fn replaces(headers: &HeaderMap) -> Option<bool> {
         if headers.contains_key(IF_MATCH) {
             Some(true)
@@ -31,7 +31,7 @@ impl Writes {
         }
     }
 
-    /// Notes a successful PUT. Without a condition, it replaced an object if the key was written
+    /// Records a successful PUT. An unconditional PUT counts as an overwrite if the key was written
     /// before.
     pub(super) fn note(&self, key: &str, replaces: Option<bool>) {
         let mut keys = self.0.lock();
@@ -45,8 +45,8 @@ impl Writes {
 }
 
 impl Omission {
-    /// Removes the keys to omit from the answer to the rule's `nth` match. Also returns whether any
-    /// was removed.
+    /// Removes entries from a listing's response, and returns the new response and whether any
+    /// entry was removed. `nth` counts the requests that the rule has matched.
     pub(super) async fn apply(
         &self,
         answer: HttpResponse,
@@ -96,7 +96,7 @@ impl Omission {
             return None;
         }
 
-        // Each match begins at the next candidate, so that all of them are omitted in turn.
+        // Start one candidate later for each listing, so that all candidates are omitted in turn.
         let first = (nth - 1) % omitted.len() as u64;
         omitted.rotate_left(first as usize);
         if let Some(max_keys) = self.keys {

@@ -1,12 +1,12 @@
-//! Injected faults: failures of a store or the network, by the rules of a file
-//! (`docs/simulating.md`). [`Faults`] is the file, checked before the server starts. [`Plan`]
-//! decides which rules fire on a request, counts them, and applies them before and after the
-//! request is served.
+//! Injects failures of a store or the network, as the rules in a fault file say
+//! (`docs/simulating.md`). [`Faults`] is the parsed file, which is validated before the server
+//! starts. [`Plan`] decides which rules fire on a request, counts them, and applies them before and
+//! after the request is served.
 //!
-//! Delays and bandwidth limits of several rules combine. Of all other actions, only that of the
-//! first rule that fires is applied. A rule that finds nothing to change in an answer doesn't count
-//! as fired. Weakening a condition is left to the service, and resetting a connection to its
-//! socket: this module only marks the request or its [`Link`].
+//! Delays and bandwidth limits of several rules combine. Among the rules with other actions, only
+//! the first that fires is applied. A rule that finds nothing to change in a response doesn't count
+//! as fired. Two faults are carried out elsewhere: the service weakens preconditions, and the
+//! socket resets the connection. This module only sets a flag on the request or its [`Link`].
 
 mod bodies;
 mod file;
@@ -40,15 +40,17 @@ use plan::{Hit, RequestSummary};
 use rules::Action;
 use s3mq_clock::{Timer, monotonic_ns};
 
-/// Marks a request whose conditions are ignored.
+/// A request extension that makes the store ignore `If-Match` and `If-None-Match`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct IgnoreCondition;
 
-/// Marks a PUT whose conditions are checked this long before it takes effect, and not again.
+/// A request extension that makes a conditional PUT non-atomic. The store checks the precondition,
+/// waits this long, and then writes without checking again.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RacyCondition(pub(super) Duration);
 
-/// Connects the fault rules with the socket of a request.
+/// State shared with a connection's socket, through which a fault rule resets the connection or
+/// waits for a flush.
 #[derive(Debug, Default)]
 pub(super) struct Link {
     reset: AtomicBool,
@@ -60,7 +62,7 @@ impl Link {
         self.reset.load(Ordering::Relaxed)
     }
 
-    /// Notes that everything written so far was passed to the operating system.
+    /// Wakes the tasks that wait for the socket to be flushed.
     pub(super) fn note_flushed(&self) {
         self.flushed.notify_waiters();
     }
@@ -72,7 +74,7 @@ impl Link {
 }
 
 impl Plan {
-    /// Runs `work` for a request and applies the rules that fire on it.
+    /// Serves a request with the handler `work`, and applies the fault rules that fire on it.
     pub(super) async fn intercept<F>(
         &self,
         mut request: Request<Body>,
@@ -84,8 +86,8 @@ impl Plan {
     {
         let summary = RequestSummary::new(&request);
         let decision = self.decide(&summary);
-        // A delay acts like a slow network. A write takes effect late. A read returns what is there
-        // now, but its answer is late.
+        // Imitate a slow network: delay a write before it takes effect, but delay a read after it
+        // has been served, so that its response may be stale.
         let is_write = [Method::PUT, Method::POST, Method::DELETE].contains(request.method());
         if is_write {
             pause(decision.delay).await;
@@ -110,7 +112,8 @@ impl Plan {
         Ok(answer)
     }
 
-    /// Runs `work`, and notes a successful PUT if a rule needs to know which keys were overwritten.
+    /// Serves a request with the handler `work`. Records a successful PUT if an `omit` rule needs
+    /// to know which keys were overwritten.
     async fn noting_writes<F>(
         &self,
         key: &str,
@@ -132,7 +135,8 @@ impl Plan {
         Ok(answer)
     }
 
-    /// Applies the action of `hit`, which decides whether and when `work` runs.
+    /// Applies the action of the rule that fired. The action decides whether and when the request
+    /// reaches the handler `work`.
     async fn inject<F>(
         &self,
         hit: Hit<'_>,
@@ -146,7 +150,7 @@ impl Plan {
     {
         let method = request.method().clone();
         match &hit.rule.action {
-            // These two combine with other actions and are never a hit.
+            // These two actions never get here, because `intercept` applies them itself.
             Action::Delay { .. } | Action::Bandwidth { .. } => work(request).await,
             Action::Status(refusal) => {
                 // Closing a connection with an unread body would reset it before the client has
@@ -164,8 +168,8 @@ impl Plan {
                 Ok(refusal.answer(&method))
             }
             Action::Stall { seconds: None } if hit.rule.until == Duration::MAX => {
-                // The server notices that a client has disconnected only after it has read the
-                // whole request.
+                // Read the body before stalling for ever. Otherwise the server would never notice
+                // that the client has disconnected.
                 drain(request.into_body()).await;
                 std::future::pending().await
             }
@@ -248,7 +252,7 @@ fn no_such_key() -> Refusal {
 }
 
 impl RequestSummary {
-    /// Expects a path-style request, whose path is the bucket and the key.
+    /// Extracts the method and the key from a path-style request (`/BUCKET/KEY`).
     fn new(request: &Request<Body>) -> Self {
         let path = request.uri().path();
         let path = path.strip_prefix('/').unwrap_or(path);

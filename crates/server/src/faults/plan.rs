@@ -1,7 +1,7 @@
-//! Decides which rules fire on a request, by counts and random draws that all connections share.
-//! Every rule counts each request that it matches, whether or not any rule fires, and draws once
-//! for each match, from a generator of its own. So the nth match of a rule is the same request
-//! whatever the other rules do.
+//! Decides which fault rules fire on a request. The counters and random generators are shared by
+//! all connections. The rules are independent: each counts every request that it matches, even if
+//! no rule fires, and each draws once per match from a separate generator. So a rule's nth match is
+//! the same request whatever the other rules do.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use s3mq_clock::monotonic_ns;
 pub struct FaultCount {
     /// Position of the rule in the file, counted from 1.
     pub position: usize,
-    /// Name of the rule; `rule 2` if the second one has none.
+    /// The rule's name. An unnamed rule is called after its position, such as `rule 2`.
     pub rule: String,
     /// Which requests the rule matches, as written in the file.
     pub matcher: String,
@@ -34,7 +34,7 @@ pub struct FaultCount {
     pub fired: u64,
 }
 
-/// What rules look at in a request.
+/// The attributes of a request that fault rules match on.
 pub(super) struct RequestSummary {
     /// The HTTP method, or `LIST` for a GET of a bucket.
     pub(super) method: String,
@@ -57,9 +57,9 @@ struct RuleState {
     matched: u64,
     fired: u64,
     random: SmallRng,
-    /// For `above`, a token bucket: how many more requests may come at once.
+    /// The tokens left in the token bucket that implements the trigger `above`.
     tokens: f64,
-    /// When `tokens` was computed, counted from the start.
+    /// When the token bucket was last refilled, as the time since the server started.
     refilled_at: Duration,
     /// For `hide`: how many reads of each key were answered as if the object didn't exist.
     hidden: HashMap<String, u64>,
@@ -67,12 +67,12 @@ struct RuleState {
     bandwidth: Option<Arc<Bandwidth>>,
 }
 
-/// What the rules do to one request.
+/// The faults to apply to one request.
 #[derive(Default)]
 pub(super) struct Decision<'a> {
     pub(super) delay: Duration,
     pub(super) bandwidths: Vec<Arc<Bandwidth>>,
-    /// The first rule that fired and whose action doesn't combine with others.
+    /// The first rule that fired, not counting `delay` and `bandwidth` rules.
     pub(super) hit: Option<Hit<'a>>,
 }
 
@@ -81,7 +81,7 @@ pub(super) struct Decision<'a> {
 pub(super) struct Hit<'a> {
     /// The rule's index in the plan.
     index: usize,
-    /// Which of the rule's matches this is, counted from 1.
+    /// The number of requests that the rule has matched, including this request.
     pub(super) nth: u64,
     pub(super) rule: &'a Rule,
 }
@@ -140,8 +140,8 @@ impl Plan {
             if let Action::Hide { .. } = rule.action {
                 *state.hidden.entry(summary.key.clone()).or_default() += 1;
             }
-            // An action that changes the answer is logged later, since the answer may have nothing
-            // to change.
+            // An action that modifies the response may turn out to have no effect, so `inject` logs
+            // it once the response is known.
             if !rule.action.changes_answer() {
                 self.log(hit, summary);
             }
@@ -149,8 +149,8 @@ impl Plan {
         decision
     }
 
-    /// Takes back the count of a rule that had no effect on a request: there was nothing to hide,
-    /// omit, slow down or cut.
+    /// Reverts the counters of a rule that fired without effect, because the response had nothing
+    /// to hide, omit, slow down or cut.
     pub(super) fn undo_hit(&self, hit: Hit<'_>, summary: &RequestSummary) {
         let state = &mut self.states.lock()[hit.index];
         state.fired -= 1;

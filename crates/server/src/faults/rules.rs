@@ -20,11 +20,11 @@ pub(super) struct Rule {
     /// The methods that the rule matches; `None` if any method matches.
     pub(super) methods: Option<Vec<String>>,
     pub(super) key: Option<Pattern>,
-    /// The rule applies from `after` on and before `until`, counted from the server's start.
+    /// The rule is active during `after..until`, measured from the server's start.
     pub(super) after: Duration,
     pub(super) until: Duration,
     pub(super) when: Trigger,
-    /// How often the rule fires at most.
+    /// The maximum number of requests on which the rule fires.
     pub(super) times: u64,
     pub(super) action: Action,
 }
@@ -49,7 +49,7 @@ impl Rule {
     }
 }
 
-/// On which of its matches a rule fires.
+/// Selects the matching requests on which a rule fires.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Trigger {
     Always,
@@ -57,11 +57,11 @@ pub(super) enum Trigger {
     Nth(Vec<Count>),
     Every(Count),
     Probability(f64),
-    /// On matches beyond this many per second.
+    /// On the matches that exceed this rate limit, in requests per second.
     Above(Count),
 }
 
-/// What happens to a request. The names and fields are those of the file.
+/// The fault that a rule injects. The variants and fields are named as in the fault file.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub(super) enum Action {
@@ -100,7 +100,8 @@ pub(super) enum Action {
 }
 
 impl Action {
-    /// Whether the action changes the store's answer, and so may find nothing to change.
+    /// Whether the action modifies the store's response. Such an action has no effect on some
+    /// responses, such as a body that is too short to truncate.
     pub(super) fn changes_answer(&self) -> bool {
         matches!(
             self,
@@ -122,11 +123,11 @@ pub(super) struct Omission {
     /// Whether to leave out only keys whose last PUT replaced an object.
     #[serde(default)]
     pub(super) overwritten: bool,
-    /// The most keys to leave out.
+    /// The maximum number of keys to omit from one listing.
     pub(super) keys: Option<Bounded<1, 1_000>>,
 }
 
-/// A whole number within limits.
+/// An integer in `MIN..=MAX`, which is checked when it is deserialized.
 #[derive(Clone, Copy, Debug, PartialEq, Deserialize)]
 #[serde(try_from = "u64")]
 pub(super) struct Bounded<const MIN: u64, const MAX: u64>(pub(super) u64);

@@ -1,5 +1,5 @@
-//! MinIO's lock of a key. Reads share it and a write has it alone. A request that finds it taken
-//! isn't queued: it sleeps for a random time and tries again.
+//! Imitates MinIO's read-write lock for each key. A request that finds the lock taken isn't queued,
+//! but retries after a random sleep.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};

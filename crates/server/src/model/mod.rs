@@ -1,10 +1,11 @@
 //! A latency model: every request takes as long as it would on a store whose figures are published
 //! (`docs/simulating.md`). This server's own work happens within that time, and isn't added to it.
 //!
-//! A write takes effect once its body has arrived and half of its time has passed. A read looks for
-//! its object after half of its time and sends the body after all of it. A GET can't know in
-//! advance whether its object exists. So one random draw gives the times of both cases, and the GET
-//! looks after half of the shorter time.
+//! A write takes effect once its body has arrived and half of its latency has passed. A read looks
+//! its object up after half of its latency, and responds after the full latency. The latency of a
+//! GET depends on whether the object exists, which is unknown until the lookup. So one random draw
+//! gives the latencies of both a hit and a miss, and the lookup happens after half of the shorter
+//! latency.
 
 mod key_lock;
 mod notifications;
@@ -82,7 +83,8 @@ pub struct Model {
     operations: Operations,
 }
 
-/// A model's file. `T` holds the operations, either as written or as checked.
+/// A model's TOML file. It is parsed twice, with `T` as the validated operations and as their raw
+/// numbers.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct File<T> {
@@ -140,7 +142,7 @@ impl Model {
             .transpose()
     }
 
-    /// Parses a user's own file. `crates/server/reference.md` describes the format.
+    /// Parses a custom model's file. `crates/server/reference.md` describes the format.
     ///
     /// # Errors
     /// Says on one line what is wrong and with which key.
@@ -232,7 +234,7 @@ fn is_valid_name(name: &str) -> bool {
     (1..=64).contains(&name.len()) && name.chars().all(is_plain)
 }
 
-/// Makes requests take the time that a model gives them.
+/// Delays each request by a latency that is drawn from a [`Model`].
 #[derive(Debug)]
 pub(super) struct LatencyModel {
     model: Model,
@@ -262,7 +264,8 @@ impl LatencyModel {
         &self.model.name
     }
 
-    /// Runs `work` for a request as the modelled store would.
+    /// Serves a request with the handler `work`, and adds the modelled store's key locks, latency
+    /// and notifications.
     pub(super) async fn intercept<F>(
         &self,
         request: Request<Body>,
@@ -288,7 +291,8 @@ impl LatencyModel {
             if is_put && answer.status().is_success() {
                 self.notifications.written(&uri, bytes);
             } else if answer.status() == StatusCode::NOT_IMPLEMENTED {
-                // `Listen` gives this answer to a request for notifications.
+                // The route `Listen` answers 501 once it has authenticated a request for
+                // notifications. Replace that placeholder with the event stream.
                 return Ok(self.notifications.stream(&uri).unwrap_or(answer));
             }
         }
@@ -302,7 +306,8 @@ impl LatencyModel {
         self.locks.take(path.to_owned(), access, pause).await
     }
 
-    /// Runs `work` for a request so that its answer takes the time that the model gives it.
+    /// Serves a request with the handler `work`, and waits before and after it so that the request
+    /// has the modelled latency.
     async fn paced<F>(
         &self,
         request: Request<Body>,
@@ -337,7 +342,7 @@ impl LatencyModel {
         timer.until_ns(begun_ns + time_ns.min(absent_ns) / 2).await;
         let answer = work(request).await?;
 
-        // The answer to a HEAD has the length of the body, but not the body.
+        // The response to a HEAD has a `Content-Length`, but transfers no body.
         let received = if operation == Operation::Head {
             0
         } else {

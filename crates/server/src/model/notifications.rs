@@ -14,9 +14,9 @@ use serde_json::json;
 use tokio::sync::broadcast;
 use tokio::time::{Instant, timeout_at};
 
-/// The stream of a listener ends if it is this many events behind.
+/// A subscriber is disconnected if it falls this many events behind.
 const MAX_UNSENT: usize = 1024;
-/// An empty line is sent after this long without an event.
+/// An empty line is sent as a keep-alive after this long without an event.
 const PING: Duration = Duration::from_secs(10);
 
 /// An object that a PUT has written.
@@ -45,8 +45,8 @@ fn parameter(uri: &Uri, name: &str) -> Option<String> {
         .map(|(_, value)| value.into_owned())
 }
 
-/// A route that checks the signature of a request for notifications, and answers 501. A model with
-/// notifications replaces that answer.
+/// A route that authenticates a request for notifications, and answers 501 (Not Implemented). If
+/// the latency model offers notifications, it replaces that response with the event stream.
 pub(crate) struct Listen;
 
 #[async_trait::async_trait]
@@ -76,7 +76,8 @@ impl Notifications {
         let _ = self.0.send(Written { path, size });
     }
 
-    /// The stream that a GET of a bucket asks for; `None` if it is a listing.
+    /// Subscribes to a bucket's events, and returns the streaming response; `None` if `uri` doesn't
+    /// ask for events.
     pub(super) fn stream(&self, uri: &Uri) -> Option<HttpResponse> {
         parameter(uri, "events")?;
         let subscriber = Subscriber {

@@ -1,5 +1,5 @@
-//! Checks that the models of S3 agree with published measurements, and that `reference.md` shows
-//! both correctly.
+//! Checks that the models of S3 agree with published measurements, and that the table in
+//! `reference.md` is up to date.
 
 use std::fmt::Write;
 
@@ -13,17 +13,17 @@ const KIB: u64 = 1 << 10;
 const MIB: u64 = 1 << 20;
 const STANDARD: &str = "s3-standard";
 const EXPRESS: &str = "s3-express";
-/// A model may miss a published time by this share of it.
+/// The relative error that a modelled latency may have against a published latency.
 const TOLERANCE: f64 = 0.2;
 
-/// A request, and what its sources have measured. Times are in milliseconds.
+/// The published latencies of one kind of request, in milliseconds.
 struct Published {
     model: &'static str,
     operation: Operation,
     bytes: u64,
     request: &'static str,
     sources: &'static str,
-    /// One time for each source that has this percentile.
+    /// The median latency from each source that reports it.
     p50: &'static [f64],
     p99: &'static [f64],
 }
@@ -61,8 +61,8 @@ const REQUESTS: [Published; 12] = [
         sources: "Skyrise", p50: &[4.8], p99: &[6.9] },
 ];
 
-/// How long a write to SlateDB's log takes until it is durable, in the slowest and the fastest of
-/// six runs. The model wasn't fitted to these times, so they check it.
+/// The latency until a write to SlateDB's log is durable, in the slowest and the fastest of six
+/// runs. The model wasn't fitted to these latencies, so they are an independent check.
 #[rustfmt::skip]
 const LOGS: [Published; 2] = [
     Published { model: STANDARD, operation: Operation::PutConditional, bytes: 16_000,
@@ -73,7 +73,7 @@ const LOGS: [Published; 2] = [
         sources: "SlateDB", p50: &[114.0, 117.0], p99: &[215.0, 221.0] },
 ];
 
-/// The times that a model gives, in milliseconds.
+/// Modelled latencies, in milliseconds.
 struct Percentiles {
     p50: f64,
     p99: f64,
@@ -89,7 +89,8 @@ impl Published {
         (times.at_ns(deviate) + times.transfer_ns(self.bytes, deviate)) as f64 / 1e6
     }
 
-    /// The p50 and p99 of the writes to a log that makes one such request at a time, every 100 ms.
+    /// Simulates a log that is flushed with this request every 100 ms, one flush at a time. Returns
+    /// the p50 and p99 of the time from a write until it is durable.
     fn modelled_log_ms(&self, model: &Model) -> Percentiles {
         const INTERVAL_MS: f64 = 100.0;
         let mut random = SmallRng::seed_from_u64(1);

@@ -1,9 +1,10 @@
-//! The distribution of the time that one operation takes, given by some of its percentiles.
+//! The latency distribution of one operation, defined by some of its percentiles.
 //!
-//! A request draws a *deviate*: a number from the standard normal distribution, where 0 stands for
-//! the median. Between two given percentiles, the logarithm of the time is linear in the deviate;
+//! Each request draws a z-score from the standard normal distribution, where 0 stands for the
+//! median. Between two given percentiles, the logarithm of the latency is linear in the z-score;
 //! the first and the last segment are extrapolated. So two percentiles make a log-normal
-//! distribution, and every given percentile is met exactly. The time for the body comes on top.
+//! distribution, and every given percentile is met exactly. The time to transfer the body is added
+//! to this latency.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +13,7 @@ use serde::Deserialize;
 
 use super::transfer::{self, Transfer, TransferError};
 
-/// The percentiles that a model can give, by their key, with their standard normal deviates.
+/// The percentiles that a model's file can give, each with its key and its z-score.
 const PERCENTILES: [(&str, f64); 11] = [
     ("p1_ms", -2.326_348),
     ("p5_ms", -1.644_854),
@@ -27,37 +28,38 @@ const PERCENTILES: [(&str, f64); 11] = [
     ("p9999_ms", MAX_DEVIATE),
 ];
 
-/// The largest deviate. Draws are kept between the percentiles 0.01 and 99.99, since nothing is
-/// known of rarer times.
+/// The z-score of the 99.99th percentile. Draws are clamped to this distance from the median, since
+/// nothing is known about rarer latencies.
 const MAX_DEVIATE: f64 = 3.719_016;
 
-/// The standard normal deviate of the 99th percentile.
+/// The z-score of the 99th percentile.
 pub(super) const P99: f64 = 2.326_348;
 
-/// The range of plausible times, for given percentiles and for draws.
+/// The range of plausible latencies. A percentile outside it is refused, and a drawn latency is
+/// clamped to it.
 const MIN_MS: f64 = 0.001;
 const MAX_MS: f64 = 60_000.0;
 
-/// The distribution of the time that one operation takes.
+/// The latency distribution of one operation.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(try_from = "BTreeMap<String, f64>")]
 pub(super) struct Times {
     /// The given percentiles in ascending order. There are at least two.
     points: Vec<Point>,
-    /// The time that a body adds; `None` if it adds none.
+    /// The transfer speeds of bodies; `None` if the size of a body doesn't affect the latency.
     transfer: Option<Transfer>,
 }
 
-/// A given percentile.
+/// One percentile from the model's file.
 #[derive(Clone, Copy, Debug, PartialEq)]
 struct Point {
-    /// The percentile's standard normal deviate.
+    /// The percentile's z-score.
     deviate: f64,
-    /// The logarithm of its time in nanoseconds.
+    /// The natural logarithm of the percentile's latency in nanoseconds.
     ln_ns: f64,
 }
 
-/// What is wrong with an operation's table.
+/// An error in an operation's section of a model's file.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum TimesError {
     #[error("there is no key `{}`; there are {}", .0.escape_debug(), known_keys().join(", "))]
@@ -120,7 +122,7 @@ impl TryFrom<BTreeMap<String, f64>> for Times {
 }
 
 impl Times {
-    /// The time at a standard normal deviate, in nanoseconds.
+    /// Interpolates the latency for a z-score, in nanoseconds. A z-score of 0 gives the median.
     pub(super) fn at_ns(&self, deviate: f64) -> u64 {
         let deviate = deviate.clamp(-MAX_DEVIATE, MAX_DEVIATE);
         let above = self.points.partition_point(|point| point.deviate < deviate);
@@ -133,7 +135,8 @@ impl Times {
         ln_ns.exp().clamp(MIN_MS * 1e6, MAX_MS * 1e6).round() as u64
     }
 
-    /// The additional time for a body, in nanoseconds, at the deviate that its request has drawn.
+    /// The nanoseconds that transferring `bytes` adds to a request. Pass the same z-score as to
+    /// [`Self::at_ns`].
     pub(super) fn transfer_ns(&self, bytes: u64, deviate: f64) -> u64 {
         let Some(transfer) = &self.transfer else {
             return 0;
@@ -143,7 +146,7 @@ impl Times {
     }
 }
 
-/// Draws a standard normal deviate.
+/// Draws a z-score from the standard normal distribution.
 pub(super) fn draw(random: &mut impl Rng) -> f64 {
     random.sample(rand_distr::StandardNormal)
 }

@@ -1,7 +1,7 @@
-//! The time that the body of a request or of an answer takes.
+//! Models how long it takes to transfer the body of a request or a response.
 //!
-//! One speed doesn't describe S3: the first bytes of a body take several times as long as later
-//! ones, and large bodies vary more than small ones.
+//! A constant speed doesn't describe S3. The start of a body is transferred several times more
+//! slowly than the rest, and the latency varies more for large bodies than for small ones.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ const P99_FACTOR: &str = "transfer_p99_factor";
 /// The keys of an operation's table that describe its transfer.
 pub(super) const KEYS: [&str; 4] = [SPEED, FIRST_BYTES, FIRST_SPEED, P99_FACTOR];
 
-/// The highest value of a key, and how an error shows it.
+/// The maximum that a setting may have, as a number and as text for the error message.
 #[derive(Clone, Copy)]
 struct Max {
     value: f64,
@@ -48,7 +48,7 @@ pub(super) enum TransferError {
 /// The speeds at which a body is transferred.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Transfer {
-    /// How many bytes at the start of a body have a speed of their own.
+    /// How many bytes at the start of a body are transferred at `first_bytes_per_second`.
     first_bytes: f64,
     first_bytes_per_second: f64,
     /// The speed of the rest of the body.
@@ -58,7 +58,7 @@ pub(super) struct Transfer {
 }
 
 impl Transfer {
-    /// Reads the transfer from an operation's table; `None` if a body takes no time.
+    /// Reads the transfer speeds from an operation's TOML table; `None` if it gives no speed.
     pub(super) fn read(table: &BTreeMap<String, f64>) -> Result<Option<Self>, TransferError> {
         for (key, needed) in [
             (FIRST_BYTES, FIRST_SPEED),
@@ -82,7 +82,8 @@ impl Transfer {
         }))
     }
 
-    /// The time for a body, in seconds, at a standard normal deviate.
+    /// Returns how many seconds it takes to transfer `bytes`. The duration is log-normal: a z-score
+    /// of 0 gives the median, and [`P99`] gives the median multiplied by `p99_factor`.
     pub(super) fn seconds(&self, bytes: u64, deviate: f64) -> f64 {
         let first = self.first_bytes.min(bytes as f64);
         let rest = bytes as f64 - first;

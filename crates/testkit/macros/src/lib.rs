@@ -1,4 +1,4 @@
-//! The test kit's attribute, which has to be a crate of its own.
+//! The attribute `#[s3mq_testkit::test]`. Procedural macros need a separate crate.
 
 #![allow(clippy::unwrap_used, reason = "the code that is parsed is constant")]
 

@@ -16,7 +16,8 @@ use twox_hash::XxHash64;
 use super::{Bucket, Ledger, date, refusal};
 use crate::network;
 
-/// The point at which a process freezes. Its requests then wait until it is set to `No` again.
+/// The point at which a simulated process freezes. Its requests then hang until the test calls
+/// `freeze(Frozen::No)`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Frozen {
     No,
@@ -29,15 +30,17 @@ pub enum Frozen {
     Now,
 }
 
-/// One process's way to a bucket, which a test can slow down, freeze or cut off.
+/// One simulated process's connection to a bucket. A test can slow it down, freeze it or cut it
+/// off.
 #[derive(Debug)]
 pub struct Connection<L = ()> {
     /// The number of the process in [`Bucket::requests`].
     number: usize,
-    /// What this process's distance from the store adds to each request.
+    /// The network's round-trip time, which is added to each request.
     round_trip: Mutex<Duration>,
     frozen: Mutex<Frozen>,
-    /// How many more requests get through; `None` for all. A gateway answers the others with 504.
+    /// How many more requests reach the store; `None` means no limit. Further requests get a 504,
+    /// as if from a gateway.
     requests_left: Mutex<Option<u32>>,
     frozen_changed: Notify,
     bucket: Arc<Mutex<Bucket<L>>>,
@@ -110,13 +113,14 @@ impl<L: Ledger> Connection<L> {
         })
     }
 
-    /// Returns an endpoint whose requests take this connection. The endpoint accepts any
-    /// credentials.
+    /// Returns the URL of an S3 endpoint that sends its requests through this connection. The
+    /// endpoint accepts any credentials.
     pub fn serve(self: &Arc<Self>) -> String {
         format!("http://{}", network::serve(self.clone()))
     }
 
-    /// Adds this time to each request: half before the store sees it, and half afterwards.
+    /// Sets the round-trip time. Half of it passes before the store sees a request, and half
+    /// afterwards.
     pub fn set_round_trip(&self, time: Duration) {
         *self.round_trip.lock() = time;
     }

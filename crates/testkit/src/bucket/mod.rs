@@ -26,14 +26,15 @@ use s3mq_seam::random;
 pub use connection::{Connection, Frozen};
 pub use notifications::{Notifications, Stream};
 
-/// A test's own record of what happens to the objects.
+/// Callbacks through which a test observes the bucket's writes and deletions, and alters its
+/// responses.
 pub trait Ledger: Debug + Send + 'static {
     /// Called before `key` is added to `objects`.
     fn written(&mut self, _objects: &Objects, _key: &str, _body: &[u8], _now_ms: i64) {}
 
     fn deleted(&mut self, _key: &str, _age_ms: i64) {}
 
-    /// An object as the store returns it.
+    /// Returns the body that a read of `key` gets. Override it to alter the stored body.
     fn as_read(&self, _key: &str, body: &Bytes) -> Bytes {
         body.clone()
     }
@@ -67,41 +68,43 @@ pub struct Bucket<L = ()> {
     pub objects: Objects,
     pub ledger: L,
     pub notifications: Notifications,
-    /// How much longer than a round trip a PUT takes.
+    /// The latency of a PUT, in addition to the round-trip time.
     pub put_delay: Duration,
-    /// How much longer than a round trip any other request takes.
+    /// The latency of any request other than a PUT, in addition to the round-trip time.
     pub other_delay: Duration,
-    /// How far the store's clock is ahead of the hosts'.
+    /// The store's clock offset: how far its clock is ahead of the clients' clocks.
     pub ahead_ms: i64,
-    /// How far the clock of the node that dates leases is behind the clock of the node that
-    /// answers.
+    /// Backdates the `Last-Modified` header of leases by this much, to imitate a clock offset
+    /// between a cluster's nodes.
     pub written_behind_ms: i64,
-    /// The status and code of an outage, and the requests that it affects. Without a code, a
-    /// gateway answers in the store's place.
+    /// An outage: its HTTP status, its S3 error code, and the requests that it affects. An empty
+    /// code gives a response without a body, as from a gateway.
     pub outage: Option<(u16, &'static str, Of)>,
-    /// Whether keys that were just overwritten are left out of some listings, and now and then not
-    /// found.
+    /// Whether to imitate a MinIO cluster, whose listings and GETs sometimes miss a key that was
+    /// just overwritten.
     pub is_a_cluster: bool,
-    /// A text and a count: the next `count` listings that should have keys with the text lack those
-    /// keys.
+    /// `(text, count)`: keys that contain `text` are omitted from the next `count` listings that
+    /// should include them.
     pub unlisted: (&'static str, u32),
-    /// A text and a count: the next `count` GETs of keys with the text get a 404.
+    /// `(text, count)`: the next `count` GETs of keys that contain `text` get a 404.
     pub not_found: (&'static str, u32),
     /// Whether a PUT is applied a while after its condition was checked.
     pub is_racy: bool,
     /// Requests whose address contains this text are denied.
     pub denied: Option<&'static str>,
-    /// A suffix and objects: the next request for a key with the suffix first replaces all objects
-    /// of the bucket with these.
+    /// `(suffix, objects)`: the bucket's content is replaced by `objects` just before the next
+    /// request for a key that ends in `suffix`.
     pub replaced: Option<(&'static str, Objects)>,
-    /// A function that changes one answer: the next read of a log entry that adds a file.
+    /// A callback that rewrites the response to the next read of a log entry with an `add` action.
+    /// The stored entry stays unchanged.
     pub changed_entry: Option<fn(&str) -> String>,
     /// One line for each request so far, as `TIME ms, process NUMBER: METHOD TARGET BODY`.
     pub requests: Vec<String>,
-    /// The PUTs of processes that were cut off. They may still be applied.
+    /// The PUTs that got a 504 because their connection was cut off. A test can deliver them later
+    /// with `apply_late_put`.
     pub late_puts: Vec<(Parts, Bytes)>,
     connections: usize,
-    /// When a GET last missed a key at random.
+    /// When a GET last got a random 404 for a key that exists.
     last_not_found_ms: i64,
     /// The store's time at the latest request.
     now_ms: i64,
@@ -239,7 +242,8 @@ impl<L: Ledger> Bucket<L> {
         expected_tag.is_some_and(|tag| *tag != existing.e_tag)
     }
 
-    /// Draws whether a cluster misses an object, which it does only just after an overwrite.
+    /// Decides at random whether a simulated cluster overlooks an object. That happens only just
+    /// after the object was overwritten.
     fn seems_missing(&self, object: &Object) -> bool {
         let was_just_overwritten = object.is_overwritten && self.now_ms - object.written_ms < 300;
         self.is_a_cluster && was_just_overwritten && random::fraction() < 0.3
@@ -323,7 +327,8 @@ impl<L: Ledger> Bucket<L> {
             .unwrap()
     }
 
-    /// An object's body, after `changed_entry` or else the ledger has had the chance to change it.
+    /// The body that a read returns, after the callback `changed_entry` or [`Ledger::as_read`] has
+    /// been applied.
     fn body_as_read(&mut self, key: &str) -> Bytes {
         let body = &self.objects[key].body;
         if let Ok(text) = str::from_utf8(body)

@@ -9,7 +9,7 @@ use hyper::body::Frame;
 use object_store::client::{HttpResponse, HttpResponseBody};
 use serde_json::json;
 
-/// What the store does with a request for notifications.
+/// How the store responds to a request for notifications.
 #[derive(Clone, Copy, Debug, Default)]
 pub enum Stream {
     #[default]

@@ -53,7 +53,7 @@ fn read_line<'a, T>(
     Ok(row)
 }
 
-/// What a JSON string stands for in a column.
+/// Interprets a JSON string for a column of type `kind`. For a binary column, it decodes base64.
 #[inline]
 fn from_string(kind: Kind, text: Cow<'_, str>) -> Value<'_> {
     match kind {
@@ -106,14 +106,14 @@ impl<'a> Parser<'a, '_> {
         }
     }
 
-    /// Skips white space, and returns the next byte without taking it.
+    /// Skips white space, and returns the next byte without consuming it.
     #[inline]
     fn peek(&mut self) -> Option<u8> {
         self.skip_white_space();
         self.byte()
     }
 
-    /// Takes `byte` if it is the next after white space.
+    /// Skips white space, consumes `byte` if it comes next, and returns whether it did.
     #[inline]
     fn take(&mut self, byte: u8) -> bool {
         let is_next = self.peek() == Some(byte);
@@ -121,7 +121,7 @@ impl<'a> Parser<'a, '_> {
         is_next
     }
 
-    /// Takes `text` if it comes next. White space is not skipped.
+    /// Consumes `text` if it comes next, and returns whether it did. White space is not skipped.
     fn take_text(&mut self, text: &str) -> bool {
         let is_next = self.text.as_bytes()[self.at..].starts_with(text.as_bytes());
         if is_next {
@@ -148,7 +148,7 @@ impl<'a> Parser<'a, '_> {
             _ if self.take_text("null") => Value::Null,
             _ if self.take_text("true") => Value::Boolean(true),
             _ if self.take_text("false") => Value::Boolean(false),
-            // Python's `json` writes these.
+            // These three words aren't valid JSON, but Python's `json` module writes them.
             _ if self.take_text("NaN") => Value::Double(f64::NAN),
             _ if self.take_text("Infinity") => Value::Double(f64::INFINITY),
             _ if self.take_text("-Infinity") => Value::Double(f64::NEG_INFINITY),
@@ -185,7 +185,8 @@ impl<'a> Parser<'a, '_> {
         match column.field.kind {
             Kind::Struct => self.items(b'}', |parser| {
                 parser.skip_white_space();
-                // Fields mostly come in the schema's order, which saves parsing their names.
+                // Fields mostly come in the schema's order, so first try the expected name, which
+                // needs no parsing.
                 let index = match column.children.get(next_field) {
                     Some(next) if parser.take_text(&next.field.json_name) => next_field,
                     _ => column.find_field(&parser.name()?, next_field)?,
@@ -270,14 +271,16 @@ impl<'a> Parser<'a, '_> {
         Ok(text)
     }
 
-    /// The text up to a quote, a backslash or a control character. Looks at eight bytes at a time.
+    /// Consumes the text up to a quote, a backslash or a control character. Scans eight bytes at a
+    /// time.
     #[inline]
     fn unescaped(&mut self) -> &'a str {
         const ONES: u64 = u64::MAX / 255;
         let start = self.at;
         while let Some(chunk) = self.text.as_bytes()[self.at..].first_chunk() {
             let word = u64::from_le_bytes(*chunk);
-            // The first byte below `limit` is the first whose high bit is set in the result.
+            // `below` compares all eight bytes at once. The lowest set bit of its result is in the
+            // first byte that is less than `limit`.
             let below =
                 |word: u64, limit: u64| word.wrapping_sub(ONES * limit) & !word & (ONES << 7);
             let equal = |byte: u8| below(word ^ (ONES * u64::from(byte)), 1);
@@ -365,8 +368,8 @@ impl<'a> Parser<'a, '_> {
             self.digits()?;
         }
 
-        // A number stays text if it has a fraction or an exponent, if it may exceed the 19 digits
-        // that always fit 64 bits, or if it is -0, whose sign a float keeps.
+        // Keep the number as text unless it is a plain integer. More than 19 digits may have
+        // overflowed 64 bits, and -0 would lose the sign that a float keeps.
         if self.at > whole_end || self.at - start > 19 || (is_negative && whole == 0) {
             return Ok(Value::Number(self.text[start..self.at].into()));
         }

@@ -24,8 +24,8 @@ pub(crate) fn is_valid(text: &str) -> bool {
     serde_json::from_str::<&RawValue>(text).is_ok()
 }
 
-/// Reads the row in a line to a depth of `levels`. An empty list stands for each deeper object or
-/// array.
+/// Parses a JSON line without a schema. Objects and arrays that are nested deeper than `levels` are
+/// replaced by empty lists.
 pub(crate) fn read_untyped(line: &[u8], levels: usize) -> Result<Value<'_>, RowError> {
     read_line(line, &mut Room::unlimited(), |parser| parser.tree(levels))
 }
