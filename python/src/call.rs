@@ -40,8 +40,10 @@ type Outcome = Box<dyn FnOnce(Python<'_>) -> PyResult<Py<PyAny>> + Send>;
 pub(crate) struct Call(Local<Mutex<Option<Work>>>);
 
 struct Work {
+    /// Creates a new future for the operation.
     attempt: Box<dyn Fn() -> BoxFuture<'static, Outcome> + Send>,
-    polled: Option<BoxFuture<'static, Outcome>>,
+    /// The future that `poll` has started and not yet completed.
+    pending: Option<BoxFuture<'static, Outcome>>,
 }
 
 impl Call {
@@ -58,7 +60,7 @@ impl Call {
         let attempt = Box::new(move || attempt().map(outcome).boxed());
         Self(Local::new(Mutex::new(Some(Work {
             attempt,
-            polled: None,
+            pending: None,
         }))))
     }
 
@@ -159,8 +161,8 @@ impl Call {
         let polled = py.detach(|| {
             let _entered = runtime.enter();
             let mut work = work.lock();
-            let Work { attempt, polled } = work.as_mut().ok_or_else(call_over_error)?;
-            let polled = polled
+            let Work { attempt, pending } = work.as_mut().ok_or_else(call_over_error)?;
+            let polled = pending
                 .get_or_insert_with(attempt)
                 .poll_unpin(&mut Context::from_waker(&waker));
             if polled.is_ready() {
@@ -177,7 +179,7 @@ impl Call {
     /// Drops the pending future, which releases its locks. The next `poll` creates a new future.
     fn pause(&self) -> PyResult<()> {
         if let Some(work) = self.0.get()?.lock().as_mut() {
-            work.polled = None;
+            work.pending = None;
         }
         Ok(())
     }

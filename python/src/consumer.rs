@@ -139,7 +139,7 @@ impl Consumer {
         })))
     }
 
-    fn open(&self) -> PyResult<&Arc<Shared>> {
+    fn shared_if_open(&self) -> PyResult<&Arc<Shared>> {
         let shared = self.0.get()?;
         if shared.closed.get() {
             Err(ClosedError::new_err("the consumer is closed"))
@@ -149,7 +149,7 @@ impl Consumer {
     }
 
     fn control(&self) -> PyResult<SubscriptionControl> {
-        match &self.open()?.control {
+        match &self.shared_if_open()?.control {
             Control::All(_) => Err(InvalidError::new_err("the consumer has no subscription")),
             Control::Subscription(control) => Ok(control.clone()),
         }
@@ -158,7 +158,7 @@ impl Consumer {
     /// Returns a call that receives up to `max` messages into the buffer. The call's result says
     /// whether any arrived; it is false after a timeout, or if the consumer is stopped.
     fn receiving(&self, timeout: Option<&Bound<'_, PyAny>>, max: usize) -> PyResult<Call> {
-        let shared = self.open()?.clone();
+        let shared = self.shared_if_open()?.clone();
         let deadline = deadline(timeout)?;
         Ok(Call::repeatable(move || {
             let shared = shared.clone();
@@ -178,7 +178,7 @@ impl Consumer {
 impl Consumer {
     /// The next message; `None` if none is ready or the consumer is stopped.
     fn try_receive(&self) -> PyResult<Option<Message>> {
-        let shared = self.open()?;
+        let shared = self.shared_if_open()?;
         if shared.stopped.initialized() {
             return Ok(None);
         }
@@ -213,7 +213,7 @@ impl Consumer {
         py: Python<'_>,
         max_messages: &Bound<'_, PyAny>,
     ) -> PyResult<Option<Batch>> {
-        let shared = self.open()?;
+        let shared = self.shared_if_open()?;
         let max = parse_max_messages(max_messages)?;
         if shared.stopped.initialized() {
             return Ok(None);

@@ -235,18 +235,18 @@ fn hide_buffers_of_nulls(array: &mut FFI_ArrowArray, kind: &DataType) {
 /// Otherwise Arrow would apply an offset twice to a nested struct, and panic.
 fn slice(data: &ArrayData, start: usize, len: usize) -> ArrayData {
     let offset = data.offset() + start;
-    let items_a_row = match data.data_type() {
+    let items_per_row = match data.data_type() {
         DataType::Struct(_) => Some(1),
         DataType::FixedSizeList(_, size) => Some(*size as usize),
         _ => None,
     };
-    let children = data.child_data().iter().map(|child| match items_a_row {
+    let children = data.child_data().iter().map(|child| match items_per_row {
         Some(items) => slice(child, offset * items, len * items),
         None => slice(child, 0, child.len()),
     });
     let sliced = ArrayData::builder(data.data_type().clone())
         .len(len)
-        .offset(if items_a_row.is_some() { 0 } else { offset })
+        .offset(if items_per_row.is_some() { 0 } else { offset })
         .nulls(data.nulls().map(|nulls| nulls.slice(start, len)))
         .buffers(data.buffers().to_vec())
         .child_data(children.collect());

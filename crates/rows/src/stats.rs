@@ -114,17 +114,17 @@ impl Stats {
         let mut members = vec![("numRecords".into(), Value::Integer(self.rows.into()))];
         for (name, entry) in sections {
             let mut columns = self.columns.iter();
-            if let Some(section) = by_name(&self.schema.root.children, &mut columns, entry) {
+            if let Some(section) = build_section(&self.schema.root.children, &mut columns, entry) {
                 members.push((name.into(), section));
             }
         }
 
-        let is_wide = self
+        let has_inexact_bounds = self
             .columns
             .iter()
             .flatten()
-            .any(|column| column.bounds.are_wide(column.kind));
-        if is_wide {
+            .any(|column| column.bounds.are_inexact(column.kind));
+        if has_inexact_bounds {
             // Without this flag, a reader may answer `max(column)` from the statistics, and return
             // a value that no row has.
             members.push(("tightBounds".into(), Value::Boolean(false)));
@@ -193,7 +193,7 @@ type Entry = fn(&ColumnStats) -> Option<Value<'_>>;
 
 /// Builds one section of the statistics, such as `minValues`, by calling `entry` for each field of
 /// a struct; `None` if the section would be empty.
-fn by_name<'a>(
+fn build_section<'a>(
     fields: &'a [Arc<Field>],
     columns: &mut slice::Iter<'a, Option<ColumnStats>>,
     entry: Entry,
@@ -201,7 +201,7 @@ fn by_name<'a>(
     let mut entries = Vec::new();
     for field in fields {
         let value = match field.kind {
-            Kind::Struct => by_name(&field.children, columns, entry),
+            Kind::Struct => build_section(&field.children, columns, entry),
             _ => columns.next().and_then(Option::as_ref).and_then(entry),
         };
         if let Some(value) = value {
@@ -273,7 +273,7 @@ impl Bounds {
             Kind::Double => floats::<Float64Type>(array, present),
             Kind::String => Self::scan(array.as_string::<i32>(), present, |min, max| {
                 let lower = Bound::of_text(min.chars().take(MAX_CHARS).collect(), min);
-                let upper = Bound::of_text(at_least(max)?, max);
+                let upper = Bound::of_text(truncated_upper_bound(max)?, max);
                 Some((lower, upper))
             }),
             _ => Self::Unknown,
@@ -311,7 +311,7 @@ impl Bounds {
 
     /// Whether a bound is inexact once written: a truncated string, a rounded timestamp, or a zero
     /// whose sign may have changed.
-    fn are_wide(&self, kind: Kind) -> bool {
+    fn are_inexact(&self, kind: Kind) -> bool {
         let Self::Between(min, max) = self else {
             return false;
         };
@@ -380,7 +380,7 @@ impl Bound {
 }
 
 /// Returns an upper bound for `text` that has at most [`MAX_CHARS`] characters.
-fn at_least(text: &str) -> Option<String> {
+fn truncated_upper_bound(text: &str) -> Option<String> {
     let Some((end, _)) = text.char_indices().nth(MAX_CHARS) else {
         return Some(text.to_owned());
     };

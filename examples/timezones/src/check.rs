@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::{self, BufReader, Write};
+use std::path::Path;
 
 use s3mq_queue::{Consumer, ConsumerOptions, Received};
 
@@ -20,11 +21,65 @@ struct Seen {
 
 struct SourceCounts {
     source: Source,
-    times: Vec<u8>,
+    /// How often each event was seen, indexed by the event's number.
+    occurrences: Vec<u8>,
     rejected: u64,
 }
 
 impl Seen {
+    /// Reads how many events each source has sent, and gives each event a count of 0.
+    async fn new(tables: &Tables) -> Result<Self, AnyError> {
+        let mut seen = Self {
+            sources: Vec::new(),
+            unknown: 0,
+        };
+        for source in Source::ALL {
+            let table =
+                TransactionalTable::open(&tables.of_source(source)?, OF_SOURCE, PRODUCER_TXNS)
+                    .await?;
+            let [events, _] = table.txns.unwrap_or_default();
+            seen.sources.push(SourceCounts {
+                source,
+                occurrences: vec![0; events as usize],
+                rejected: 0,
+            });
+        }
+        Ok(seen)
+    }
+
+    /// Counts the events in the table of rejected events.
+    async fn count_rejected(&mut self, tables: &Tables) -> Result<(), AnyError> {
+        let mut rejected =
+            Consumer::open(&tables.table(REJECTED)?, ConsumerOptions::default()).await?;
+        rejected.ask();
+        while let Some(received) = rejected.next_or_nothing().await? {
+            let Received::Batch(batch) = received else {
+                continue;
+            };
+            for message in &strings(&batch, "message")? {
+                match self.count(message.unwrap_or_default()) {
+                    Some(counts) => counts.rejected += 1,
+                    None => self.unknown += 1,
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Counts the events in the output file, and returns its number of rows.
+    fn count_output(&mut self, path: &Path) -> Result<u64, AnyError> {
+        let mut rows = 0u64;
+        for row in csv::Reader::from_reader(BufReader::new(File::open(path)?)).records() {
+            let row = row?;
+            let message = row.get(1).unwrap_or_default();
+            if self.count(message).is_none() {
+                self.unknown += 1;
+            }
+            rows += 1;
+        }
+        Ok(rows)
+    }
+
     /// Counts one occurrence of the event with this message, such as `paris 17`. Returns the counts
     /// of the event's source, or `None` if no such event was sent.
     fn count(&mut self, message: &str) -> Option<&mut SourceCounts> {
@@ -33,8 +88,8 @@ impl Seen {
             .sources
             .iter_mut()
             .find(|counts| counts.source.name() == name)?;
-        let times = counts.times.get_mut(number.parse::<usize>().ok()?)?;
-        *times = times.saturating_add(1);
+        let count = counts.occurrences.get_mut(number.parse::<usize>().ok()?)?;
+        *count = count.saturating_add(1);
         Some(counts)
     }
 }
@@ -46,57 +101,15 @@ pub(crate) async fn run(
     args: &Args,
     stages: &[Summary],
 ) -> Result<bool, AnyError> {
-    let mut seen = Seen {
-        sources: Vec::new(),
-        unknown: 0,
-    };
-    for source in Source::ALL {
-        let table =
-            TransactionalTable::open(&tables.of_source(source)?, OF_SOURCE, PRODUCER_TXNS).await?;
-        let [events, _] = table.txns.unwrap_or_default();
-        seen.sources.push(SourceCounts {
-            source,
-            times: vec![0; events as usize],
-            rejected: 0,
-        });
-    }
-    let mut rejected = Consumer::open(&tables.table(REJECTED)?, ConsumerOptions::default()).await?;
-    rejected.ask();
-    while let Some(received) = rejected.next_or_nothing().await? {
-        let Received::Batch(batch) = received else {
-            continue;
-        };
-        for message in &strings(&batch, "message")? {
-            match seen.count(message.unwrap_or_default()) {
-                Some(counts) => counts.rejected += 1,
-                None => seen.unknown += 1,
-            }
-        }
-    }
-    let mut rows = 0u64;
-    for row in csv::Reader::from_reader(BufReader::new(File::open(&args.output)?)).records() {
-        let row = row?;
-        let message = row.get(1).unwrap_or_default();
-        if seen.count(message).is_none() {
-            seen.unknown += 1;
-        }
-        rows += 1;
-    }
-    let times = || seen.sources.iter().flat_map(|counts| &counts.times);
-    let lost = times().filter(|times| **times == 0).count();
-    let doubled = times().filter(|times| **times > 1).count();
-    let mut text = format!(
-        "{:<16}{:>12}{:>28}\n",
-        "", "events", "that can't be converted"
-    );
-    for SourceCounts {
-        source,
-        times,
-        rejected,
-    } in &seen.sources
-    {
-        text += &format!("{:<16}{:>12}{:>28}\n", source.name(), times.len(), rejected);
-    }
+    let mut seen = Seen::new(tables).await?;
+    seen.count_rejected(tables).await?;
+    let rows = seen.count_output(&args.output)?;
+
+    let occurrences = || seen.sources.iter().flat_map(|counts| &counts.occurrences);
+    let lost = occurrences().filter(|count| **count == 0).count();
+    let doubled = occurrences().filter(|count| **count > 1).count();
+
+    let mut text = source_table(&seen.sources);
     let file = args.output.display();
     let unknown = seen.unknown;
     text += &format!(
@@ -108,6 +121,28 @@ pub(crate) async fn run(
     // A closed pipe (`| head`) is no failure.
     let _ = io::stdout().write_all(text.as_bytes());
     Ok(lost == 0 && doubled == 0 && seen.unknown == 0)
+}
+
+/// Formats how many events each source has sent, and how many of them were rejected.
+fn source_table(sources: &[SourceCounts]) -> String {
+    let mut text = format!(
+        "{:<16}{:>12}{:>28}\n",
+        "", "events", "that can't be converted"
+    );
+    for SourceCounts {
+        source,
+        occurrences,
+        rejected,
+    } in sources
+    {
+        text += &format!(
+            "{:<16}{:>12}{:>28}\n",
+            source.name(),
+            occurrences.len(),
+            rejected
+        );
+    }
+    text
 }
 
 /// The latencies of the stages, followed by their lower bound.

@@ -392,16 +392,16 @@ mod tests {
             merge.emit(100).iter().map(|event| event.time_ms).collect()
         }
         let mut merge = Merge::new(Checkpoint::default(), LATENESS_MS);
-        [10, 7, 12]
-            .into_iter()
-            .for_each(|time| take(&mut merge, 0, time));
+        for time in [10, 7, 12] {
+            take(&mut merge, 0, time);
+        }
         assert!(
             times(&mut merge).is_empty(),
             "the other input may have older ones"
         );
-        [8, 16]
-            .into_iter()
-            .for_each(|time| take(&mut merge, 1, time));
+        for time in [8, 16] {
+            take(&mut merge, 1, time);
+        }
         assert_eq!(times(&mut merge), [7]);
         take(&mut merge, 0, 17);
         assert_eq!(times(&mut merge), [8, 10]);

@@ -118,7 +118,7 @@ fn start_of(checkpoint: Option<Checkpoint>, input: usize) -> Start {
 
 /// During shutdown, an input is drained once its consumer has reported "nothing more" this many
 /// times. One report isn't enough, since it may answer an `ask` from before the shutdown.
-const LAST_ANSWER: u32 = 2;
+const REPORTS_TO_DRAIN: u32 = 2;
 
 impl Pipeline {
     async fn open(tables: &Tables, args: &Args) -> Result<Self, AnyError> {
@@ -129,8 +129,8 @@ impl Pipeline {
             tables.of_source(Source::ALL[0])?,
             tables.of_source(Source::ALL[1])?,
         ];
-        let saved_in_output = output.read_from(&sources).await?;
-        let saved_in_rejected = rejected.read_from(&sources).await?;
+        let saved_in_output = output.track_sources(&sources).await?;
+        let saved_in_rejected = rejected.track_sources(&sources).await?;
         let checkpoint = output.txns.map(checkpoint_of);
         let input = async |number: usize| {
             let start = start_of(checkpoint, number);
@@ -157,14 +157,18 @@ impl Pipeline {
         let mut ticks = interval(commit_interval);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let mut is_stopping = false;
-        let mut answers = [0; 2];
-        while answers.into_iter().any(|count| count < LAST_ANSWER) {
-            let reads =
-                [0, 1].map(|input| answers[input] < LAST_ANSWER && self.merge.should_read(input));
+        let mut idle_reports = [0; 2];
+        while idle_reports
+            .into_iter()
+            .any(|count| count < REPORTS_TO_DRAIN)
+        {
+            let may_read = [0, 1].map(|input| {
+                idle_reports[input] < REPORTS_TO_DRAIN && self.merge.should_read(input)
+            });
             let [first, second] = &mut self.inputs;
             let (input, received) = tokio::select! {
-                received = first.consumer.next_or_nothing(), if reads[0] => (0, received?),
-                received = second.consumer.next_or_nothing(), if reads[1] => (1, received?),
+                received = first.consumer.next_or_nothing(), if may_read[0] => (0, received?),
+                received = second.consumer.next_or_nothing(), if may_read[1] => (1, received?),
                 _ = ticks.tick() => {
                     for input in &mut self.inputs {
                         input.ask_if_quiet(idle_timeout);
@@ -185,7 +189,7 @@ impl Pipeline {
                 Some(Received::Lost(file)) => return Err(format!("events are lost: {file}").into()),
                 Some(Received::End(_)) => {}
                 None if is_stopping => {
-                    answers[input] += 1;
+                    idle_reports[input] += 1;
                     self.merge.set_idle(input);
                     self.inputs[input].consumer.ask();
                 }

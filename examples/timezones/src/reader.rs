@@ -23,8 +23,8 @@ pub(crate) async fn run(args: &Args, stop: CancellationToken) -> Result<(), AnyE
         .map_err(|error| format!("{} can't be written: {error}", args.output.display()))?;
     // A sidecar file stores the table's id, since the versions in the output file are valid only
     // for that table.
-    let beside = args.output.with_added_extension("table");
-    let mut saved = std::fs::read_to_string(&beside)
+    let table_id_path = args.output.with_added_extension("table");
+    let mut saved = std::fs::read_to_string(&table_id_path)
         .ok()
         .and_then(|number| number.parse().ok());
     if start == Start::Earliest {
@@ -32,7 +32,7 @@ pub(crate) async fn run(args: &Args, stop: CancellationToken) -> Result<(), AnyE
     }
     let mut consumer = resume(args, &table, start, saved).await?;
     let mut writing = Stage::new("pipeline to file", args)?;
-    let mut whole = Stage::new("end to end", args)?;
+    let mut end_to_end = Stage::new("end to end", args)?;
     let mut is_stopping = false;
     loop {
         let received = tokio::select! {
@@ -47,14 +47,15 @@ pub(crate) async fn run(args: &Args, stop: CancellationToken) -> Result<(), AnyE
             Some(Received::Batch(batch)) => {
                 if let (None, Some(number)) = (saved, numeric_table_id(&table)) {
                     saved = Some(number);
-                    std::fs::write(&beside, number.to_string())?;
+                    std::fs::write(&table_id_path, number.to_string())?;
                 }
                 let now_us = now_us();
                 let timestamps = longs(&batch, "timestamp")?;
                 let messages = strings(&batch, "message")?;
                 for (timestamp, message) in timestamps.values().iter().zip(&messages) {
+                    // The column `time` has the version. `diff` is always 1, for an insertion.
                     file.serialize((timestamp, message, batch.version, 1))?;
-                    whole.record(timestamp * 1_000, now_us);
+                    end_to_end.record(timestamp * 1_000, now_us);
                     if let Some(stamps) = &batch.stamps {
                         writing.record(stamps.producer.sealed_us, now_us);
                     }
@@ -68,7 +69,7 @@ pub(crate) async fn run(args: &Args, stop: CancellationToken) -> Result<(), AnyE
         }
     }
     writing.print()?;
-    whole.print()
+    end_to_end.print()
 }
 
 /// Checks that the output file can be written, and empties it if its events came from another
@@ -136,7 +137,7 @@ fn open(path: &Path) -> io::Result<File> {
 /// they are truncated, and the returned [`Start`] reads that version again.
 fn reopen(path: &Path) -> io::Result<(Writer<BufWriter<File>>, Start)> {
     let mut file = open(path)?;
-    let (length, version) = whole_versions(&file)?;
+    let (length, version) = find_last_version(&file)?;
     file.set_len(length)?;
     file.seek(SeekFrom::End(0))?;
     let mut file = BufWriter::new(file);
@@ -160,7 +161,7 @@ struct RowStart {
 
 /// Returns the byte offset at which the rows of the file's last table version begin, and that
 /// version.
-fn whole_versions(file: impl Read) -> io::Result<(u64, Option<u64>)> {
+fn find_last_version(file: impl Read) -> io::Result<(u64, Option<u64>)> {
     let mut rows = ReaderBuilder::new()
         .has_headers(false)
         .flexible(true)
@@ -190,7 +191,7 @@ mod tests {
 
     fn kept(rows: &str) -> (String, Option<u64>) {
         let whole = format!("{HEADER}{rows}");
-        let (length, version) = whole_versions(whole.as_bytes()).unwrap();
+        let (length, version) = find_last_version(whole.as_bytes()).unwrap();
         (
             whole[..length as usize]
                 .trim_start_matches(HEADER)
@@ -218,7 +219,7 @@ mod tests {
             kept("1,a,4,1\n2,b,12,1\n3,\"c\n"),
             ("1,a,4,1\n".to_owned(), Some(12))
         );
-        assert_eq!(whole_versions("timest".as_bytes()).unwrap(), (0, None));
-        assert_eq!(whole_versions("".as_bytes()).unwrap(), (0, None));
+        assert_eq!(find_last_version("timest".as_bytes()).unwrap(), (0, None));
+        assert_eq!(find_last_version("".as_bytes()).unwrap(), (0, None));
     }
 }

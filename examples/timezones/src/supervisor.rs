@@ -1,7 +1,7 @@
 //! Runs each [`Part`] as a child process, restarts it after a crash, and shuts it down gracefully.
 
 use std::net::{Ipv4Addr, TcpListener};
-use std::process::Stdio;
+use std::process::{Output, Stdio};
 use std::time::Duration;
 
 use clap::ValueEnum;
@@ -22,9 +22,12 @@ use crate::{check, reader};
 const BUCKET: &str = "timezones";
 /// A child process is not restarted after this many consecutive failures.
 const MAX_FAILURES: u32 = 5;
-const SOON: Duration = Duration::from_secs(2);
+/// A child that exits with an error within this time has failed to start.
+const STARTUP_PERIOD: Duration = Duration::from_secs(2);
+/// The delay before a restart. Each consecutive failure adds the same amount again.
+const RESTART_DELAY: Duration = Duration::from_millis(100);
 /// During shutdown, the supervisor prints at this interval which children it is waiting for.
-const PATIENCE: Duration = Duration::from_secs(10);
+const SHUTDOWN_NOTICE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Ctrl-C and SIGTERM.
 struct Signals {
@@ -48,25 +51,25 @@ pub(crate) async fn run(args: &Args) -> Result<i32, AnyError> {
         interrupt: signal(SignalKind::interrupt())?,
         terminate: signal(SignalKind::terminate())?,
     };
-    let is_named = ["MINIO_S3_ENDPOINT", "AWS_S3_BUCKET"]
+    let has_external_store = ["MINIO_S3_ENDPOINT", "AWS_S3_BUCKET"]
         .iter()
         .any(|name| std::env::var_os(name).is_some());
     let mut variables = Variables::new();
     let mut store = None;
-    if !is_named || args.data_dir.is_some() {
-        variables = own_store_variables()?;
+    if !has_external_store || args.data_dir.is_some() {
+        variables = embedded_server_variables()?;
         store = Some(start_store(args, &variables).await?);
     }
 
     let run = run_parts(args, &variables, &mut signals);
-    let is_whole = match &mut store {
+    let is_exactly_once = match &mut store {
         None => run.await?,
         Some(store) => tokio::select! {
-            is_whole = run => is_whole?,
+            is_exactly_once = run => is_exactly_once?,
             error = store.failure() => return Err(error),
         },
     };
-    Ok(if is_whole { 0 } else { 3 })
+    Ok(if is_exactly_once { 0 } else { 3 })
 }
 
 /// Runs the producers, the pipelines and the reader, and then shuts them down gracefully. Returns
@@ -117,7 +120,7 @@ async fn run_parts(
         check::run(&tables, args, &stages).await
     };
     tokio::select! {
-        is_whole = ended => is_whole,
+        is_exactly_once = ended => is_exactly_once,
         () = signals.next() => Err("interrupted before all events were through".into()),
     }
 }
@@ -142,7 +145,7 @@ impl Group {
         let started_ms = now_us() / 1_000;
         let mut running = JoinSet::new();
         for &part in parts {
-            running.spawn(keep_running(
+            running.spawn(supervise(
                 part,
                 variables.clone(),
                 started_ms,
@@ -173,7 +176,7 @@ impl Group {
         let mut stages = Vec::new();
         let mut ended = 0;
         while ended < count {
-            match timeout(PATIENCE, self.running.join_next()).await {
+            match timeout(SHUTDOWN_NOTICE_INTERVAL, self.running.join_next()).await {
                 Ok(part) => {
                     let joined = part.ok_or("no part is left")?;
                     stages.extend(joined??);
@@ -188,7 +191,7 @@ impl Group {
 
 /// Runs `part` as a child process until it exits successfully, and returns the latencies that it
 /// reports. After a crash, the child is restarted with backoff if `on_crash` allows that.
-async fn keep_running(
+async fn supervise(
     part: Part,
     variables: Variables,
     started_ms: i64,
@@ -199,64 +202,85 @@ async fn keep_running(
         .to_possible_value()
         .map(|value| value.get_name().to_owned())
         .unwrap_or_default();
-    let mut is_first = true;
+    let mut is_first_start = true;
     let mut failures = 0;
     loop {
         let started = Instant::now();
-        let mut process = Command::new(std::env::current_exe()?)
-            .args(std::env::args_os().skip(1))
-            .args([
-                format!("--part={name}"),
-                format!("--started-ms={started_ms}"),
-            ])
-            .envs(variables.iter().map(|(name, value)| (name, value)))
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            // A separate process group doesn't get the terminal's Ctrl-C, which lets the supervisor
-            // shut the child down gracefully.
-            .process_group(0)
-            .kill_on_drop(true)
-            .spawn()?;
-        let mut stdin = process.stdin.take();
-        let mut ended = std::pin::pin!(process.wait_with_output());
-        let output = tokio::select! {
-            output = &mut ended => output?,
-            () = stop.cancelled() => {
-                if let Some(stdin) = &mut stdin {
-                    // A line asks the child to shut down. The write fails harmlessly if the child
-                    // has just exited.
-                    let _ = stdin.write_all(b"\n").await;
-                }
-                ended.await?
-            }
-        };
+        let output = run_child(&name, &variables, started_ms, &stop).await?;
         if output.status.success() {
-            let said = String::from_utf8(output.stdout)?;
-            return Ok(said
-                .lines()
-                .map(serde_json::from_str)
-                .collect::<Result<_, _>>()?);
+            return parse_summaries(output.stdout);
         }
-        let problem = format!("{name} has ended ({})", output.status);
-        // Being killed doesn't count as a failure.
-        let is_soon = started.elapsed() < SOON;
-        let has_failed = output.status.code().is_some() && (is_soon || stop.is_cancelled());
+
+        // An error counts as a failure only during startup or shutdown. A kill never counts.
+        let was_killed = output.status.code().is_none();
+        let was_starting = started.elapsed() < STARTUP_PERIOD;
+        let has_failed = !was_killed && (was_starting || stop.is_cancelled());
         failures = if has_failed { failures + 1 } else { 0 };
+
         // An immediate failure of the first start usually means wrong options, so a retry wouldn't
         // help. The child has printed the reason.
-        let cannot_start = has_failed && is_soon && is_first;
+        let cannot_start = has_failed && was_starting && is_first_start;
+        let problem = format!("{name} has ended ({})", output.status);
         if on_crash == OnCrash::Fail || failures == MAX_FAILURES || cannot_start {
             return Err(problem.into());
         }
-        is_first = false;
+
+        is_first_start = false;
         eprintln!("{problem}; it is started again");
-        sleep(Duration::from_millis(100) * (failures + 1)).await;
+        sleep(RESTART_DELAY * (failures + 1)).await;
     }
+}
+
+/// Runs this program with `--part=NAME` until it exits. Shuts it down once `stop` is cancelled.
+async fn run_child(
+    name: &str,
+    variables: &Variables,
+    started_ms: i64,
+    stop: &CancellationToken,
+) -> Result<Output, AnyError> {
+    let mut process = Command::new(std::env::current_exe()?)
+        .args(std::env::args_os().skip(1))
+        .args([
+            format!("--part={name}"),
+            format!("--started-ms={started_ms}"),
+        ])
+        .envs(variables.iter().map(|(name, value)| (name, value)))
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        // A separate process group doesn't get the terminal's Ctrl-C, which lets the supervisor
+        // shut the child down gracefully.
+        .process_group(0)
+        .kill_on_drop(true)
+        .spawn()?;
+
+    let mut stdin = process.stdin.take();
+    let mut ended = std::pin::pin!(process.wait_with_output());
+    let output = tokio::select! {
+        output = &mut ended => output?,
+        () = stop.cancelled() => {
+            if let Some(stdin) = &mut stdin {
+                // A line asks the child to shut down. The write fails harmlessly if the child
+                // has just exited.
+                let _ = stdin.write_all(b"\n").await;
+            }
+            ended.await?
+        }
+    };
+    Ok(output)
+}
+
+/// Parses the latencies that a child has printed, with one JSON object on each line.
+fn parse_summaries(stdout: Vec<u8>) -> Result<Vec<Summary>, AnyError> {
+    let mut summaries = Vec::new();
+    for line in String::from_utf8(stdout)?.lines() {
+        summaries.push(serde_json::from_str(line)?);
+    }
+    Ok(summaries)
 }
 
 /// Picks a free port and credentials for the embedded server, and returns them as environment
 /// variables. The server keeps the same port and credentials when it is restarted.
-fn own_store_variables() -> Result<Variables, AnyError> {
+fn embedded_server_variables() -> Result<Variables, AnyError> {
     let address = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?;
     let Credentials {
         access_key,

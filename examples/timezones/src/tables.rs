@@ -187,7 +187,7 @@ impl<const N: usize> TransactionalTable<N> {
 
     /// Registers the input tables, so that each later commit saves their ids. Returns the ids that
     /// the last commit saved.
-    pub(crate) async fn read_from(
+    pub(crate) async fn track_sources(
         &mut self,
         sources: &[Lake; 2],
     ) -> Result<[Option<i64>; 2], QueueError> {
@@ -294,7 +294,7 @@ mod tests {
         let go_on = async |version| {
             let mut output = open(UTC).await;
             let sources = ["a", "b"].map(|name| tables.table(name).unwrap());
-            let [saved, _] = output.read_from(&sources).await?;
+            let [saved, _] = output.track_sources(&sources).await?;
             resume(&args, &sources[0], Start::Version(version), saved).await?;
             Ok::<_, AnyError>(output.append(Batch::default(), [1]).await?)
         };

@@ -38,7 +38,8 @@ impl Column {
             }
             (kind, Value::Text(text)) if kind.is_integer_or_float() => match json::number(text) {
                 Some(number) => self.push(&number, room).map_err(|_| self.misfit(value)),
-                None if number::parse_scaled(text, 9).is_some() => Err(self.misfit_since(
+                // The text looks numeric but isn't a JSON number, such as `007` or `+49`.
+                None if number::parse_scaled(text, 9).is_some() => Err(self.misfit_because(
                     value,
                     "JSON spells no number like that, so it may be an identifier",
                 )),
@@ -48,54 +49,61 @@ impl Column {
         }
     }
 
+    /// Adds a date or timestamp that isn't in the standard form, such as a Unix time or
+    /// `March 14, 2026`.
     fn push_time(&mut self, value: &Value<'_>, settings: Settings) -> Result<(), RowError> {
         let kind = self.field.kind;
-        let number = match value {
-            Value::Text(text) => json::number(text),
-            Value::Integer(_) | Value::Float(_) | Value::Double(_) | Value::Number(_) => {
-                Some(value.clone())
-            }
-            _ => None,
-        };
-        let time = match (&number, settings.epoch, value) {
-            (Some(number), Some(power), _) => time_since_1970(number, power, kind),
-            (_, _, Value::Text(text)) => parse_any_spelling(text),
-            _ => Ok(value.clone()),
+        let time = match read_time(value, kind, settings) {
+            Ok(time) => time,
+            Err(TimeError::Ambiguous(cause)) => return Err(self.misfit_because(value, cause)),
+            Err(TimeError::Invalid) => return Err(self.invalid_time(value, settings)),
         };
 
         let fits = match (kind, time) {
-            (_, Err(TimeError::Ambiguous(cause))) => return Err(self.misfit_since(value, cause)),
-            (Kind::Date, Ok(time)) => self.push_fixed(time::days(&time)),
-            (Kind::Timestamp, Ok(Value::Timestamp { nanos }))
-            | (Kind::TimestampNtz, Ok(Value::TimestampNtz { nanos })) => {
+            (Kind::Date, time) => self.push_fixed(time::days(&time)),
+            (Kind::Timestamp, Value::Timestamp { nanos })
+            | (Kind::TimestampNtz, Value::TimestampNtz { nanos }) => {
                 if !settings.truncates && nanos % 1000 != 0 {
-                    let cause = format!(
-                        "Delta stores microseconds; to cut off finer digits, give the column the \
-                         metadata \"{TRUNCATE}\": true"
-                    );
-                    return Err(self.misfit_since(value, &cause));
+                    return Err(self.too_precise(value));
                 }
                 self.push_fixed(i64::try_from(nanos.div_euclid(1000)).ok())
             }
-            (Kind::Timestamp, Ok(Value::TimestampNtz { .. })) => {
-                let cause =
-                    "it has no zone; add one, such as Z or +01:00, or use the type timestamp_ntz";
-                return Err(self.misfit_since(value, cause));
-            }
-            (Kind::TimestampNtz, Ok(date)) => {
+            (Kind::Timestamp, Value::TimestampNtz { .. }) => return Err(self.missing_zone(value)),
+            // A date without a time is stored as its midnight.
+            (Kind::TimestampNtz, date) => {
                 self.push_fixed(time::micros(&date, time::Zone::Forbidden))
             }
             _ => false,
         };
         if fits {
-            return Ok(());
+            Ok(())
+        } else {
+            Err(self.invalid_time(value, settings))
         }
+    }
 
-        let Some(number) = number else {
-            return Err(self.misfit(value));
+    /// The error for a value that isn't a date or timestamp of the column's type.
+    fn invalid_time(&self, value: &Value<'_>, settings: Settings) -> RowError {
+        let Some(number) = as_number(value) else {
+            return self.misfit(value);
         };
-        let cause = why_number_is_no_time(&number, kind, settings);
-        Err(self.misfit_since(value, &cause))
+        let cause = why_number_is_no_time(&number, self.field.kind, settings);
+        self.misfit_because(value, &cause)
+    }
+
+    /// The error for a timestamp that is more precise than a microsecond.
+    fn too_precise(&self, value: &Value<'_>) -> RowError {
+        let cause = format!(
+            "Delta stores microseconds; to cut off finer digits, give the column the \
+             metadata \"{TRUNCATE}\": true"
+        );
+        self.misfit_because(value, &cause)
+    }
+
+    /// The error for a timestamp without a zone, in a column that needs a zone.
+    fn missing_zone(&self, value: &Value<'_>) -> RowError {
+        let cause = "it has no zone; add one, such as Z or +01:00, or use the type timestamp_ntz";
+        self.misfit_because(value, cause)
     }
 
     fn push_as_json(&mut self, value: &Value<'_>, room: &mut Room) -> Result<(), RowError> {
@@ -133,12 +141,41 @@ impl Column {
         )))
     }
 
-    fn misfit_since(&self, value: &Value<'_>, cause: &str) -> RowError {
+    fn misfit_because(&self, value: &Value<'_>, cause: &str) -> RowError {
         RowError::new(format!(
             "{} doesn't fit the type {}: {cause}",
             describe(value),
             self.field.kind
         ))
+    }
+}
+
+/// Converts text to a date or timestamp, and a number too if the column has `s3mq.epoch`. Returns
+/// any other value unchanged.
+fn read_time<'a>(
+    value: &Value<'a>,
+    kind: Kind,
+    settings: Settings,
+) -> Result<Value<'a>, TimeError> {
+    if let Some(power) = settings.epoch
+        && let Some(number) = as_number(value)
+    {
+        return time_since_1970(&number, power, kind);
+    }
+    match value {
+        Value::Text(text) => parse_any_spelling(text),
+        _ => Ok(value.clone()),
+    }
+}
+
+/// Returns the number in a value, which may be in quotes; `None` if the value isn't a number.
+fn as_number<'a>(value: &'a Value<'a>) -> Option<Value<'a>> {
+    match value {
+        Value::Text(text) => json::number(text),
+        Value::Integer(_) | Value::Float(_) | Value::Double(_) | Value::Number(_) => {
+            Some(value.clone())
+        }
+        _ => None,
     }
 }
 

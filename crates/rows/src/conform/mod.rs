@@ -58,6 +58,9 @@ impl Schema {
         part_bytes: usize,
         max_bytes: usize,
     ) -> Result<RecordBatch, RowError> {
+        /// Each round converts at most this many times as many rows as the round before.
+        const MAX_GROWTH: usize = 64;
+
         // The size of rows is known only after their conversion, so start with a few.
         let mut first =
             self.conform_frame_within(&frame.slice(0, frame.num_rows().min(1)), max_bytes)?;
@@ -65,7 +68,7 @@ impl Schema {
         loop {
             let rows = first.num_rows();
             let bytes = crate::bytes(&first, 0..rows).max(1);
-            let growth = (part_bytes / bytes).min(64);
+            let growth = (part_bytes / bytes).min(MAX_GROWTH);
             let next_rows = max_rows.min(rows * growth);
             if next_rows <= rows {
                 return Ok(first);

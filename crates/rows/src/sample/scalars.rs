@@ -27,8 +27,9 @@ const LIKELY_SECONDS: std::ops::Range<f64> = 946_684_800.0..4_102_444_800.0;
 pub(super) struct Scalars {
     /// A bit set of the types that can hold every value seen so far.
     types: u16,
-    /// The most digits of a number before its point, and after it.
+    /// The most digits that any number has before its decimal point.
     whole_digits: i64,
+    /// The most digits that any number has after its decimal point.
     scale: i64,
     /// If all values look like Unix timestamps in the same unit, the index of that unit in
     /// [`UNITS`].
@@ -162,6 +163,7 @@ impl Scalars {
             scale: scale.max(written as i64),
             unit,
             has_unusual_time: false,
+            // The last digit is worth 10^(power - scale) ns, and a microsecond is 10^3 ns.
             has_finer_digits: unit.is_some_and(|unit| scale + 3 > UNITS[unit].power.into()),
         }
     }

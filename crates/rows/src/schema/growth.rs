@@ -35,7 +35,7 @@ impl Schema {
     #[doc(hidden)]
     pub fn deferring_to(&self, table: &Self) -> Result<Self, SchemaError> {
         let mut json = delta::type_json(&self.root);
-        defer(&mut json, &table.root, &self.root);
+        adopt_table_types(&mut json, &table.root, &self.root);
         Self::new(&json, delta::Purpose::Append, &[])
     }
 
@@ -64,7 +64,7 @@ impl Schema {
 
 /// Overwrites each field that may have been inferred wrongly with the table's definition of that
 /// field. The edits go to `json`, which starts as the type of `given` in Delta's JSON form.
-fn defer(json: &mut Json, table: &Field, given: &Field) {
+fn adopt_table_types(json: &mut Json, table: &Field, given: &Field) {
     if table.kind != given.kind {
         return;
     }
@@ -73,18 +73,18 @@ fn defer(json: &mut Json, table: &Field, given: &Field) {
             continue;
         };
         match given.kind {
-            Kind::Struct if is_sample_of(known, child) => {
+            Kind::Struct if may_be_inferred_as(known, child) => {
                 json["fields"][index] = delta::field_json(known)
             }
-            Kind::Struct => defer(&mut json["fields"][index]["type"], known, child),
-            _ => defer(&mut json[format!("{}Type", child.name())], known, child),
+            Kind::Struct => adopt_table_types(&mut json["fields"][index]["type"], known, child),
+            _ => adopt_table_types(&mut json[format!("{}Type", child.name())], known, child),
         }
     }
 }
 
 /// Whether schema inference explains a difference between the two fields, that is, whether a sample
 /// of values that fit `table` could have been inferred as `given`.
-fn is_sample_of(table: &Field, given: &Field) -> bool {
+fn may_be_inferred_as(table: &Field, given: &Field) -> bool {
     // Inference never sets `epoch` or `NOT NULL`, so the user has edited this field.
     if given.settings.epoch.is_some() || !given.is_nullable() {
         return false;
@@ -107,14 +107,18 @@ fn is_sample_of(table: &Field, given: &Field) -> bool {
         (Kind::Struct, Kind::Map) => given_values.is_some_and(|values| values.settings.is_json),
         (Kind::List, Kind::List) | (Kind::Map, Kind::Map) => {
             match (table.children.last(), given_values) {
-                (Some(table), Some(given)) => is_sample_of(table, given),
+                (Some(table), Some(given)) => may_be_inferred_as(table, given),
                 _ => false,
             }
         }
+        // The sampled numbers happened to be whole, or to fit a double.
         (Kind::Double | Kind::Decimal { .. }, Kind::Long)
-        | (Kind::Decimal { .. }, Kind::Double)
-        | (Kind::String, Kind::Date | Kind::Timestamp | Kind::TimestampNtz)
-        | (Kind::Map, Kind::Struct) => true,
+        | (Kind::Decimal { .. }, Kind::Double) => true,
+        // The sampled strings happened to look like dates or timestamps.
+        (Kind::String, Kind::Date | Kind::Timestamp | Kind::TimestampNtz) => true,
+        // The sampled keys of a map looked like the names of fields.
+        (Kind::Map, Kind::Struct) => true,
+        // A column with `s3mq.epoch` takes its timestamps as numbers.
         (_, Kind::Long | Kind::Double) => table.settings.epoch.is_some(),
         _ => false,
     }

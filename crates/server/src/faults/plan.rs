@@ -122,7 +122,7 @@ impl Plan {
             }
             state.matched += 1;
             let is_due = state.is_due(&rule.when, since_start) && state.fired < rule.times;
-            if !is_due || !state.still_hides(&rule.action, &summary.key) {
+            if !is_due || state.has_hidden_enough(&rule.action, &summary.key) {
                 continue;
             }
             let hit = Hit {
@@ -233,13 +233,13 @@ impl RuleState {
         true
     }
 
-    /// Whether a `hide` rule has reads of `key` left to hide. True for any other action.
-    fn still_hides(&self, action: &Action, key: &str) -> bool {
+    /// Whether a `hide` rule has used up its `reads` for `key`; false for any other action.
+    fn has_hidden_enough(&self, action: &Action, key: &str) -> bool {
         match action {
             Action::Hide {
                 reads: Bounded(reads),
-            } => self.hidden.get(key).is_none_or(|hidden| hidden < reads),
-            _ => true,
+            } => self.hidden.get(key).is_some_and(|hidden| hidden >= reads),
+            _ => false,
         }
     }
 }

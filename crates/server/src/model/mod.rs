@@ -319,14 +319,14 @@ impl LatencyModel {
         let mut timer = Timer::new();
         let begun_ns = monotonic_ns();
         let operation = Operation::classify(&request);
-        let deviate = draw(&mut *self.random.lock());
+        let z_score = draw(&mut *self.random.lock());
         let times = self.model.times(operation);
-        let time_ns = times.at_ns(deviate);
+        let time_ns = times.at_ns(z_score);
         if matches!(
             operation,
             Operation::Put | Operation::PutConditional | Operation::Delete
         ) {
-            let arrived_ns = begun_ns + times.transfer_ns(sent_bytes(&request), deviate);
+            let arrived_ns = begun_ns + times.transfer_ns(sent_bytes(&request), z_score);
             timer.until_ns(arrived_ns + time_ns / 2).await;
             let answer = work(request).await?;
             timer.until_ns(arrived_ns + time_ns).await;
@@ -335,7 +335,7 @@ impl LatencyModel {
 
         let absent = self.model.times(Operation::GetAbsent);
         let absent_ns = if operation == Operation::Get {
-            absent.at_ns(deviate)
+            absent.at_ns(z_score)
         } else {
             time_ns
         };
@@ -350,9 +350,9 @@ impl LatencyModel {
         };
         let is_absent = operation == Operation::Get && answer.status() == StatusCode::NOT_FOUND;
         let total_ns = if is_absent {
-            absent_ns + absent.transfer_ns(received, deviate)
+            absent_ns + absent.transfer_ns(received, z_score)
         } else {
-            time_ns + times.transfer_ns(received, deviate)
+            time_ns + times.transfer_ns(received, z_score)
         };
         timer.until_ns(begun_ns + total_ns).await;
         Ok(answer)

@@ -6,7 +6,7 @@ use std::fmt::Write;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
 
-use super::times::{P99, draw};
+use super::times::{P99_Z_SCORE, draw};
 use super::{Model, Operation};
 
 const KIB: u64 = 1 << 10;
@@ -84,9 +84,9 @@ impl Published {
         Model::built_in(self.model).unwrap().unwrap()
     }
 
-    fn modelled_ms(&self, model: &Model, deviate: f64) -> f64 {
+    fn modelled_ms(&self, model: &Model, z_score: f64) -> f64 {
         let times = model.times(self.operation);
-        (times.at_ns(deviate) + times.transfer_ns(self.bytes, deviate)) as f64 / 1e6
+        (times.at_ns(z_score) + times.transfer_ns(self.bytes, z_score)) as f64 / 1e6
     }
 
     /// Simulates a log that is flushed with this request every 100 ms, one flush at a time. Returns
@@ -151,7 +151,7 @@ fn the_models_meet_the_published_times_as_the_documentation_says() {
         let model = request.load_model();
         let percentiles = Percentiles {
             p50: request.modelled_ms(&model, 0.0),
-            p99: request.modelled_ms(&model, P99),
+            p99: request.modelled_ms(&model, P99_Z_SCORE),
         };
         table += &request.checked_row(percentiles);
     }

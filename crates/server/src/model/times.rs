@@ -23,17 +23,17 @@ const PERCENTILES: [(&str, f64); 11] = [
     ("p75_ms", 0.674_490),
     ("p90_ms", 1.281_552),
     ("p95_ms", 1.644_854),
-    ("p99_ms", P99),
+    ("p99_ms", P99_Z_SCORE),
     ("p999_ms", 3.090_232),
-    ("p9999_ms", MAX_DEVIATE),
+    ("p9999_ms", MAX_Z_SCORE),
 ];
 
 /// The z-score of the 99.99th percentile. Draws are clamped to this distance from the median, since
 /// nothing is known about rarer latencies.
-const MAX_DEVIATE: f64 = 3.719_016;
+const MAX_Z_SCORE: f64 = 3.719_016;
 
 /// The z-score of the 99th percentile.
-pub(super) const P99: f64 = 2.326_348;
+pub(super) const P99_Z_SCORE: f64 = 2.326_348;
 
 /// The range of plausible latencies. A percentile outside it is refused, and a drawn latency is
 /// clamped to it.
@@ -54,7 +54,7 @@ pub(super) struct Times {
 #[derive(Clone, Copy, Debug, PartialEq)]
 struct Point {
     /// The percentile's z-score.
-    deviate: f64,
+    z_score: f64,
     /// The natural logarithm of the percentile's latency in nanoseconds.
     ln_ns: f64,
 }
@@ -96,7 +96,7 @@ impl TryFrom<BTreeMap<String, f64>> for Times {
         let mut points = Vec::new();
         let mut previous_key = "";
         let mut previous_ms = MIN_MS;
-        for (key, deviate) in PERCENTILES {
+        for (key, z_score) in PERCENTILES {
             let Some(&ms) = table.get(key) else { continue };
             if !(MIN_MS..=MAX_MS).contains(&ms) {
                 return Err(TimesError::OutOfRange(key));
@@ -107,7 +107,7 @@ impl TryFrom<BTreeMap<String, f64>> for Times {
             previous_key = key;
             previous_ms = ms;
             points.push(Point {
-                deviate,
+                z_score,
                 ln_ns: (ms * 1e6).ln(),
             });
         }
@@ -123,25 +123,25 @@ impl TryFrom<BTreeMap<String, f64>> for Times {
 
 impl Times {
     /// Interpolates the latency for a z-score, in nanoseconds. A z-score of 0 gives the median.
-    pub(super) fn at_ns(&self, deviate: f64) -> u64 {
-        let deviate = deviate.clamp(-MAX_DEVIATE, MAX_DEVIATE);
-        let above = self.points.partition_point(|point| point.deviate < deviate);
+    pub(super) fn at_ns(&self, z_score: f64) -> u64 {
+        let z_score = z_score.clamp(-MAX_Z_SCORE, MAX_Z_SCORE);
+        let above = self.points.partition_point(|point| point.z_score < z_score);
         let upper = above.clamp(1, self.points.len() - 1);
         let left = self.points[upper - 1];
         let right = self.points[upper];
         let rise = right.ln_ns - left.ln_ns;
-        let width = right.deviate - left.deviate;
-        let ln_ns = left.ln_ns + rise * (deviate - left.deviate) / width;
+        let width = right.z_score - left.z_score;
+        let ln_ns = left.ln_ns + rise * (z_score - left.z_score) / width;
         ln_ns.exp().clamp(MIN_MS * 1e6, MAX_MS * 1e6).round() as u64
     }
 
     /// The nanoseconds that transferring `bytes` adds to a request. Pass the same z-score as to
     /// [`Self::at_ns`].
-    pub(super) fn transfer_ns(&self, bytes: u64, deviate: f64) -> u64 {
+    pub(super) fn transfer_ns(&self, bytes: u64, z_score: f64) -> u64 {
         let Some(transfer) = &self.transfer else {
             return 0;
         };
-        let seconds = transfer.seconds(bytes, deviate.clamp(-MAX_DEVIATE, MAX_DEVIATE));
+        let seconds = transfer.seconds(bytes, z_score.clamp(-MAX_Z_SCORE, MAX_Z_SCORE));
         (seconds * 1e9) as u64
     }
 }
@@ -218,14 +218,14 @@ mod tests {
         ];
         let times = Times::try_from(table(&given)).unwrap();
         for (key, ms) in given {
-            let (_, deviate) = PERCENTILES
+            let (_, z_score) = PERCENTILES
                 .into_iter()
                 .find(|(name, _)| *name == key)
                 .unwrap();
-            assert_eq!(times.at_ns(deviate), (ms * 1e6) as u64, "{key}");
+            assert_eq!(times.at_ns(z_score), (ms * 1e6) as u64, "{key}");
         }
-        assert_eq!(times.at_ns(9.0), times.at_ns(MAX_DEVIATE));
-        assert_eq!(times.at_ns(-9.0), times.at_ns(-MAX_DEVIATE));
+        assert_eq!(times.at_ns(9.0), times.at_ns(MAX_Z_SCORE));
+        assert_eq!(times.at_ns(-9.0), times.at_ns(-MAX_Z_SCORE));
         let factor = |from: f64, to: f64| times.at_ns(to) as f64 / times.at_ns(from) as f64;
         assert!((factor(1.5, 2.0) - factor(3.0, 3.5)).abs() < 1e-6);
         assert!((factor(-1.0, -0.5) - factor(-3.0, -2.5)).abs() < 1e-6);
@@ -238,8 +238,8 @@ mod tests {
         assert_eq!(times.transfer_ns(1 << 30, 0.0), 0);
         entries.push(("bytes_per_second", 1e6));
         let times = Times::try_from(table(&entries)).unwrap();
-        for deviate in [-P99, 0.0, P99] {
-            assert_eq!(times.transfer_ns(2_500, deviate), 2_500_000);
+        for z_score in [-P99_Z_SCORE, 0.0, P99_Z_SCORE] {
+            assert_eq!(times.transfer_ns(2_500, z_score), 2_500_000);
         }
     }
 }

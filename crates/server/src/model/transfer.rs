@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use super::times::P99;
+use super::times::P99_Z_SCORE;
 
 const SPEED: &str = "bytes_per_second";
 const FIRST_BYTES: &str = "first_bytes";
@@ -83,12 +83,12 @@ impl Transfer {
     }
 
     /// Returns how many seconds it takes to transfer `bytes`. The duration is log-normal: a z-score
-    /// of 0 gives the median, and [`P99`] gives the median multiplied by `p99_factor`.
-    pub(super) fn seconds(&self, bytes: u64, deviate: f64) -> f64 {
+    /// of 0 gives the median, and [`P99_Z_SCORE`] gives the median multiplied by `p99_factor`.
+    pub(super) fn seconds(&self, bytes: u64, z_score: f64) -> f64 {
         let first = self.first_bytes.min(bytes as f64);
         let rest = bytes as f64 - first;
         let median = first / self.first_bytes_per_second + rest / self.bytes_per_second;
-        median * self.p99_factor.powf(deviate / P99)
+        median * self.p99_factor.powf(z_score / P99_Z_SCORE)
     }
 }
 
