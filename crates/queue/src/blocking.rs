@@ -1,4 +1,4 @@
-//! Work that would hold up the runtime: encoding and decoding of large batches.
+//! Moves CPU-bound work, such as encoding and decoding large batches, off the async runtime.
 
 use s3mq_seam::spawn_blocking;
 

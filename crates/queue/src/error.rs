@@ -49,13 +49,13 @@ pub enum ErrorKind {
     Broken,
     /// The producer or subscription was closed.
     Closed,
-    /// Anything else, such as a request that the store refused. Such errors may get a kind of their
-    /// own.
+    /// Anything else, such as a request that the store refused. A later release may give some of
+    /// these errors a more specific kind.
     Other,
 }
 
-/// A failure of the queue, with all that is known of it. Its text is one line. The `Queue` API and
-/// `compat` derive their errors from this type. `compat` documents the variants that were released.
+/// The crate's internal error, with all details. Its text is one line. The `Queue` API and `compat`
+/// derive their errors from this type. `compat` documents the variants that were released.
 #[derive(Clone, Debug, thiserror::Error)]
 pub(crate) enum CoreError {
     #[error(transparent)]
@@ -389,7 +389,7 @@ impl CoreError {
     }
 }
 
-/// Objects that s3mq doesn't know to be its own.
+/// A summary of the objects that s3mq doesn't recognize as its own.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Foreign {
     /// The key of the first object.
@@ -409,7 +409,7 @@ impl Foreign {
         }
     }
 
-    /// Adds up two findings, and keeps the key that sorts first.
+    /// Merges two summaries: adds their counts, and keeps the key that sorts first.
     pub(crate) fn and(self, other: Self) -> Self {
         Self {
             first: self.first.min(other.first),
@@ -435,7 +435,8 @@ impl fmt::Display for Foreign {
     }
 }
 
-/// Text from outside for use in a message: on one line, and cut off after about 300 bytes.
+/// Prepares untrusted text for an error message: escapes control characters, and truncates the text
+/// after about 300 bytes.
 pub(crate) fn shortened(text: &str) -> String {
     const MAX_BYTES: usize = 300;
     let mut escaped = String::new();

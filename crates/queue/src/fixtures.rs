@@ -1,6 +1,6 @@
 //! Sample errors for the tests of other crates, which can't construct the private error.
 //!
-//! This module has no feature of its own, since Cargo would then compile the crate a second time
+//! This module isn't behind a Cargo feature, since Cargo would then compile the crate a second time
 //! for the tests.
 
 use object_store::path::Path;

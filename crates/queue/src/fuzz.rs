@@ -92,7 +92,7 @@ impl LogEntry {
         let by = adds.first()?.origin?.by;
         let mut files = Vec::new();
         for add in adds {
-            // The names of s3mq's data files need no percent-encoding, and its writer does none.
+            // s3mq never writes a percent-encoded path, since its file names need no encoding.
             if add.path.contains('%') {
                 return None;
             }

@@ -97,8 +97,8 @@ pub use {arrow_array, arrow_schema};
 
 /// The frozen low-level API. New programs begin with [`Queue`] instead.
 ///
-/// This API offers whole batches without a copy, transactions, checkpoints, retention, and the
-/// deletion of tables. All of its names also work at the root of the crate.
+/// This API offers zero-copy batches, transactions, checkpoints, retention, and the deletion of
+/// tables. All of its names are also exported at the root of the crate.
 pub mod low_level {
     pub use crate::compat::{
         CheckpointAnswer, CheckpointBy, Consumer, ConsumerOptions, Dispatcher, Lake, LeaseError,

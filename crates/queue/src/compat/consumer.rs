@@ -13,22 +13,22 @@ use crate::consume::options::Start;
 use crate::consume::received::Received;
 use crate::table::reading::Reading;
 
-/// How a consumer works.
+/// The options of a [`Consumer`].
 #[derive(Clone, Debug)]
 pub struct ConsumerOptions {
     /// Where to begin.
     pub start: Start,
-    /// When to ask for new versions.
+    /// When to poll the log for new versions.
     pub poll: Poll,
-    /// The most messages that may be fetched and not delivered yet. A file with more messages is
-    /// fetched alone.
+    /// The limit on messages that are prefetched and not yet delivered. A file with more messages
+    /// is fetched alone.
     pub max_inflight_messages: usize,
-    /// The same limit in bytes, for data files and also for what they decode to. A file that
-    /// decodes to more is delivered in parts.
+    /// The prefetch limit in bytes. It applies both to the data files and to their decoded size. A
+    /// file whose decoded size exceeds the limit is delivered in parts.
     pub max_inflight_bytes: usize,
     /// Continue after a version that removes rows, instead of stopping with an error.
     pub ignore_removes: bool,
-    /// The clock of the stamps.
+    /// The clock that timestamps the stages of each batch.
     pub anchor: Anchor,
 }
 
@@ -59,9 +59,9 @@ impl From<(ConsumerOptions, &Lake)> for options::ConsumerOptions {
 pub struct Consumer(consumer::Consumer);
 
 impl Consumer {
-    /// Opens the queue. The table need not exist yet: its first message is then waited for. Fails
-    /// if the store fails, the table is one that s3mq can't read, or the log no longer has the
-    /// requested version.
+    /// Opens a consumer. If the table doesn't exist yet, receiving waits for its first message.
+    /// Fails if the store fails, s3mq can't read the table, or the log no longer has the requested
+    /// version.
     pub async fn open(lake: &Lake, options: ConsumerOptions) -> Result<Self, QueueError> {
         let inner = consumer::Consumer::open(&lake.inner, (options, lake).into()).await?;
         Ok(Self(inner))
@@ -72,10 +72,10 @@ impl Consumer {
         self.0.first_version()
     }
 
-    /// The version whose snapshot delivery began with, if any. All rows that the table had then
-    /// come as batches of this version, without [`crate::Origin`], followed by the ends of stream
-    /// up to it. [`Start::Version`] never delivers a snapshot, so it can resume only after a
-    /// snapshot; a [`crate::Subscription`] can also resume within a snapshot.
+    /// If the consumer began with a snapshot of the table, returns the snapshot's version. The
+    /// snapshot's rows arrive as batches of that version, without a [`crate::Origin`]. The
+    /// end-of-stream markers up to that version follow them. [`Start::Version`] can't resume in the
+    /// middle of a snapshot, since it never delivers one. A [`crate::Subscription`] can.
     pub fn snapshot(&self) -> Option<u64> {
         self.0.snapshot()
     }
@@ -99,15 +99,14 @@ impl Consumer {
     /// Returns the next item in the order of the log; waits until there is one. An error stops the
     /// queue: nothing comes after it. Cancel safe: no item is lost if the call is dropped.
     ///
-    /// Drop a batch before you wait for the next: it counts towards the in-flight limits until
-    /// then, and a file that needs all of a limit waits for it.
+    /// Drop each batch before you wait for the next. A batch counts towards the in-flight limits
+    /// until it is dropped, and can block the fetch of a file that needs a whole limit.
     pub async fn next(&mut self) -> Result<Received, QueueError> {
         Ok(self.0.next().await?)
     }
 
-    /// Checks the log at once for a missing version, or for having been replaced by another log.
-    /// Otherwise this is done after some idle seconds. [`Consumer::next_or_nothing`] returns the
-    /// result.
+    /// Checks at once whether the log lacks a version or was replaced. Otherwise this check runs
+    /// after some idle seconds. [`Consumer::next_or_nothing`] returns the result.
     pub fn ask(&self) {
         self.0.ask();
     }

@@ -1,4 +1,4 @@
-//! The released errors, and how the private ones become them.
+//! The error types of the low-level API, and the conversions from the private errors.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -37,9 +37,9 @@ pub enum QueueError {
     /// A request about the log or a data file failed after its retries.
     #[error("{what} failed: {detail}")]
     Request {
-        /// What was asked for, such as `GET of version 7`.
+        /// The request, such as `GET of version 7`.
         what: String,
-        /// What the store said.
+        /// The store's response.
         detail: String,
     },
     /// The store has not answered anything for the stall timeout.
@@ -49,7 +49,7 @@ pub enum QueueError {
         place: String,
         /// What the store did, such as `has not answered`.
         answer: String,
-        /// For how long, in seconds.
+        /// The length of the outage, in seconds.
         seconds: f64,
         /// The request, and how it failed.
         detail: String,
@@ -92,7 +92,7 @@ pub enum QueueError {
     /// The table wasn't created by s3mq, and writing to it wasn't allowed explicitly.
     #[error("the table at {0} was not created by s3mq")]
     ForeignTable(String),
-    /// There are objects that s3mq didn't make in a place where it would write and delete its own.
+    /// A path at which s3mq would write and delete objects contains objects that s3mq didn't make.
     #[error("{place} has {foreign}; use another place")]
     Foreign {
         /// Which prefix.
@@ -111,7 +111,7 @@ pub enum QueueError {
         /// The first version after them.
         next: u64,
     },
-    /// Versions that were still to be read have been cleaned away.
+    /// Log cleanup has deleted versions that were still to be read.
     #[error(
         "{} gone, the oldest that is left is {oldest}; start at `earliest`, and use a longer \
          retention",
@@ -142,7 +142,7 @@ pub enum QueueError {
         /// A version that the table had.
         known: u64,
     },
-    /// Another writer has set the version of the same application.
+    /// Another writer has concurrently committed a transaction identifier with the same `app_id`.
     #[error(
         "another writer has set the version of the application `{app_id}` in {place} meanwhile"
     )]
@@ -218,9 +218,10 @@ impl QueueError {
         )
     }
 
-    /// What stands in the way, where the variant alone doesn't tell.
+    /// The specific obstacle behind this error, if the caller can avoid it with other options.
     pub fn obstacle(&self) -> Option<Obstacle> {
-        // These two variants can't gain a field, so only their text names the obstacle.
+        // Infer the obstacle from the error's text, since a new field in these two released
+        // variants would be a breaking change.
         let (Self::Unsupported { reason: text, .. } | Self::Storage(StorageError::Other(text))) =
             self
         else {
@@ -248,7 +249,7 @@ pub enum LeaseError {
     Held {
         /// The lease's object.
         key: Path,
-        /// The holder, in its own words.
+        /// The holder's description of itself.
         holder: String,
     },
     /// Another process has taken the lease over. The previous holder must stop.
@@ -258,7 +259,7 @@ pub enum LeaseError {
         key: Path,
         /// The generation that was taken over.
         generation: u64,
-        /// The new holder, in its own words.
+        /// The new holder's description of itself.
         holder: String,
     },
     /// Another program's object has the key of the lease.

@@ -1,4 +1,4 @@
-//! The place of a table.
+//! The location of a table.
 
 use super::QueueError;
 use crate::consume::start_at::{ResolvedStart, StartAt};
@@ -6,7 +6,7 @@ use crate::log::lake::{self, Discovery};
 use crate::queue::Queue;
 use crate::storage::{Prefix, Store};
 
-/// The place of a table: a store and a prefix. The table need not exist yet. Cheap to clone.
+/// The location of a table: a store and a prefix. The table need not exist yet. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Lake {
     pub(super) inner: lake::Lake,
@@ -30,9 +30,9 @@ impl Lake {
         }
     }
 
-    /// The same place, bound to the first table that is opened with the returned value or its
-    /// clones. Opening another table with them fails with [`QueueError::MadeAnew`]. If this value
-    /// is bound already, both share the table.
+    /// Returns a handle that binds itself to the first table that it or its clones open. If that
+    /// table is replaced, opening the new table fails with [`QueueError::MadeAnew`]. If `self` is
+    /// already bound, both handles share the binding.
     #[must_use]
     pub fn bound(&self) -> Self {
         Self {
@@ -41,13 +41,14 @@ impl Lake {
         }
     }
 
-    /// The id of the table that this value is [bound](Lake::bound) to, once one was opened. Store
-    /// it with any position in the table.
+    /// The id of the table that this handle is [bound](Lake::bound) to; `None` until a table was
+    /// opened. Store the id with any position, since a new table may reuse the path.
     pub fn table_id(&self) -> Option<&str> {
         self.inner.table_id()
     }
 
-    /// The same table, for consumers and producers that poll even if the store has notifications.
+    /// Returns a handle whose consumers and producers poll the log, even if the store has
+    /// notifications.
     #[must_use]
     pub fn without_notifications(&self) -> Self {
         Self {
@@ -56,7 +57,7 @@ impl Lake {
         }
     }
 
-    /// The same table, for consumers and subscriptions that also read the keys of messages, which
+    /// Returns a handle whose consumers and subscriptions also read the keys of messages, which
     /// takes longer.
     #[must_use]
     pub fn with_keys(&self) -> Self {
@@ -66,7 +67,7 @@ impl Lake {
         }
     }
 
-    /// The same table, for consumers and subscriptions that also accept a table whose messages are
+    /// Returns a handle whose consumers and subscriptions also accept a table whose messages are
     /// [rows](crate::BatchPart::record_batch).
     #[must_use]
     pub fn with_rows(&self) -> Self {
@@ -76,8 +77,8 @@ impl Lake {
         }
     }
 
-    /// How the consumers that were opened with this value or its clones have found their versions
-    /// so far.
+    /// Statistics on how new versions were discovered, over all consumers of this handle and its
+    /// clones.
     pub fn discovery(&self) -> Discovery {
         self.inner.discovery()
     }

@@ -7,7 +7,7 @@
 //! The rest of the crate depends on this module in two places:
 //!
 //! - The source of an `Error` is the released error.
-//! - A connection that has no wording of its own uses the wording from [`Remedy::set_wording`].
+//! - A connection without a custom wording of remedies uses the one from [`Remedy::set_wording`].
 
 /// Builds `Self` from the fields of the same names in another struct.
 ///
@@ -45,13 +45,14 @@ use crate::storage::remedy::{Remedy, Wording};
 static WORDING: OnceLock<Wording> = OnceLock::new();
 
 impl Remedy {
-    /// Makes the errors of this process name the program's own settings, such as its command-line
-    /// options. An error is worded when it arises, so call this first. Only the first call counts.
+    /// Sets how this process's error messages phrase remedies, so that they can name the program's
+    /// settings, such as its command-line options. Call it at startup, since an error's text is
+    /// fixed when the error occurs. Only the first call counts.
     pub fn set_wording(wording: fn(Remedy) -> Option<&'static str>) {
         let _ = WORDING.set(wording);
     }
 
-    /// The remedy's wording for a connection that has no wording of its own.
+    /// The remedy's text for a connection without a custom wording.
     pub(crate) fn default_words(self) -> &'static str {
         WORDING
             .get()

@@ -29,7 +29,7 @@ use crate::queue::ProducerBuilder;
 use crate::storage::Requests;
 use crate::table::checkpoint::CheckpointOptions;
 
-/// How a producer works.
+/// The options of a [`Producer`].
 #[derive(Clone, Debug)]
 pub struct ProducerOptions {
     /// The producer's id; its rows carry it.
@@ -41,11 +41,11 @@ pub struct ProducerOptions {
     /// How many batches may be encoding, uploading or waiting for their commit.
     /// [`Producer::append`] waits if there are more.
     pub max_inflight_batches: usize,
-    /// The clock of the stamps.
+    /// The clock that timestamps the stages of each batch.
     pub anchor: Anchor,
-    /// The least number of versions from one checkpoint to the next; in an old table it is a
-    /// twentieth of its versions. With 0, none are made. The producer that commits such a version
-    /// makes the checkpoint.
+    /// The minimum number of versions between two checkpoints; 0 disables checkpoints. In a table
+    /// with a long history, the interval grows to a twentieth of the number of versions. A
+    /// checkpoint is made by the producer that commits its version.
     pub checkpoint_interval: u64,
     /// Where checkpoints are made.
     pub checkpoint_by: CheckpointBy,
@@ -54,10 +54,10 @@ pub struct ProducerOptions {
     /// append about once per interval, best when Unix time is a multiple of the interval. After a
     /// producer has failed or was killed, another producer may still commit its stored data files.
     pub group_commit: Option<Duration>,
-    /// Whether to write to a table that s3mq didn't create, and to create a table where there are
-    /// files of others.
+    /// Whether to allow writing to a table that s3mq didn't create, and creating a table at a path
+    /// that has other programs' files.
     pub append_to_existing: bool,
-    /// Where each commit and each checkpoint is reported.
+    /// A channel that receives a notice of each commit and each checkpoint.
     pub notices: Option<mpsc::UnboundedSender<Notice>>,
 }
 
@@ -96,11 +96,11 @@ impl ProducerOptions {
 /// Where a producer's checkpoints are made.
 #[derive(Clone, Default)]
 pub enum CheckpointBy {
-    /// On a thread of this process, whose memory use grows by what that takes.
+    /// On a thread of this process. The checkpoint's memory adds to that of the process.
     #[default]
     Thread,
-    /// By this function, which does the same as [`make_checkpoint`](crate::make_checkpoint), in a
-    /// process of its own for example. Its future may be dropped before it is finished.
+    /// By this callback, which must do the work of [`make_checkpoint`](crate::make_checkpoint), for
+    /// example in a child process. Its future may be cancelled.
     Other(
         Arc<dyn Fn(u64, CheckpointOptions) -> BoxFuture<'static, CheckpointAnswer> + Send + Sync>,
     ),
@@ -128,7 +128,7 @@ fn with_core_error((requests, made): CheckpointAnswer) -> (Requests, Result<(), 
 }
 
 impl ProducerBuilder {
-    /// Sets where checkpoints are made. The `s3mq` command makes them in processes of their own.
+    /// Sets where checkpoints are made. The `s3mq` command makes them in child processes.
     #[doc(hidden)]
     pub fn checkpoint_by(mut self, by: CheckpointBy) -> Self {
         self.options.checkpoint_hook = by.into_hook();
@@ -137,8 +137,8 @@ impl ProducerBuilder {
 }
 
 /// Appends messages to a queue, as one epoch. Call [`Producer::finish`] at the end. If the producer
-/// is dropped instead, it commits the rest and the end of the stream in the background: errors go
-/// unnoticed, and the end of the runtime cuts it off.
+/// is dropped instead, it commits its remaining batches and the end of the stream in the
+/// background. Errors then go unnoticed, and batches are lost if the runtime shuts down first.
 #[derive(Debug)]
 pub struct Producer(producer::Producer);
 
@@ -175,8 +175,9 @@ impl Producer {
     }
 
     /// How many of the producer's batches are committed or being committed; with group commit, how
-    /// many are stored. Append a batch once all earlier ones are counted here. Otherwise it only
-    /// waits for them, while messages that it could have included wait for the next batch.
+    /// many are stored. Append the next batch once all earlier batches are counted here. A batch
+    /// that is appended sooner only queues behind them, and misses the messages that arrive
+    /// meanwhile.
     pub fn committing(&self) -> watch::Receiver<u64> {
         self.0.committing()
     }
@@ -186,8 +187,8 @@ impl Producer {
         self.0.committed()
     }
 
-    /// Hands a batch over, which becomes one data file. Returns once the pipeline has taken it,
-    /// before it is committed. If an earlier batch failed, returns the error that ended the
+    /// Submits a batch, which becomes one data file. Returns once the pipeline has accepted the
+    /// batch, before its commit. If an earlier batch failed, returns the error that ended the
     /// pipeline. Cancel safe: a call that is dropped appends nothing.
     pub async fn append(&mut self, batch: Batch) -> Result<(), QueueError> {
         Ok(self.0.append(batch).await?)
@@ -202,8 +203,8 @@ impl Producer {
 }
 
 impl Cadence {
-    /// How many of a producer's batches are near enough to their commit for the next batch to be
-    /// closed.
+    /// The number of a producer's batches that are far enough through the pipeline not to delay the
+    /// next batch. Close a batch once all earlier batches are counted here.
     pub fn far_enough(
         producer: &Producer,
         interval: Duration,
@@ -216,8 +217,8 @@ impl Cadence {
 /// Appends batches one after the other, each with transaction identifiers.
 ///
 /// If two programs use the same `app_id`, the second to commit gets [`QueueError::TxnConflict`] and
-/// adds nothing to the table. So a program that was frozen while another took its work over does no
-/// harm.
+/// adds nothing to the table. This fences a program that was frozen while another took over its
+/// work.
 #[derive(Debug)]
 pub struct TransactionalProducer(transactional_producer::TransactionalProducer);
 
@@ -251,8 +252,8 @@ impl TransactionalProducer {
         Ok(Self(inner))
     }
 
-    /// The current versions of these transaction identifiers; `None` for one that was never set.
-    /// Reads the log, unless they are known.
+    /// The current version of each transaction identifier, or `None` if it was never set. Reads the
+    /// log, unless the versions are cached.
     ///
     /// # Errors
     /// When the store fails.
@@ -287,10 +288,10 @@ impl TransactionalProducer {
     }
 }
 
-/// Adds versions to a table, which is created if it doesn't exist. `message` returns the message of
-/// each version, or `None` to end early; versions in flight are finished then. `report` gets the
-/// number of versions added so far. Fails if the store fails, we may not write to the table,
-/// another writer does, or a checkpoint can't be made.
+/// Adds versions to a table, which is created if it doesn't exist. The callback `message` supplies
+/// each version's message. If it returns `None`, the preload finishes the versions in flight and
+/// stops. The callback `report` gets the number of versions added so far. Fails if the store fails,
+/// the table isn't writable, another writer commits meanwhile, or a checkpoint can't be made.
 pub async fn preload(
     lake: &Lake,
     options: PreloadOptions,
@@ -304,7 +305,7 @@ pub async fn preload(
     preload_as(lake, options, writers, message, report).await
 }
 
-/// Like [`preload`], but leaves the files and entries that these writers would write.
+/// Like [`preload`], but imitates the data files and log entries that `writers` would write.
 pub async fn preload_as(
     lake: &Lake,
     options: PreloadOptions,

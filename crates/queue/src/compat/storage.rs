@@ -1,4 +1,4 @@
-//! The calls of `storage` that can fail.
+//! Wrappers that give the fallible functions of `storage` their released error types.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +18,8 @@ impl Store {
         Self::connect_with_wording(config, |_| None).await
     }
 
-    /// Connects with this wording of errors, for the `s3mq` command, whose errors name its flags.
+    /// Like `connect`, with a custom wording of remedies. The `s3mq` command uses it to name its
+    /// flags in errors.
     #[doc(hidden)]
     pub async fn connect_with_wording(
         config: Config,
@@ -43,8 +44,9 @@ impl Admin {
 }
 
 impl Lease {
-    /// Takes the lease at `key` for `duration`; `holder` is shown to others. If another process
-    /// holds it, waits for it to run out, and fails if that process renews it.
+    /// Takes the lease at `key` for `duration`. `holder` describes this process to other processes.
+    /// If another process holds the lease, waits for it to expire, and fails if that process renews
+    /// it.
     ///
     /// # Errors
     /// See [`LeaseError`]; never [`LeaseError::Superseded`].
@@ -58,9 +60,9 @@ impl Lease {
     }
 }
 
-/// Checks with objects below `prefix` that the store does what the queue depends on. Reports each
-/// check that succeeds, and fails at the first one that doesn't. Returns whether the bucket is
-/// versioned: deleted objects then stay as old versions behind delete markers.
+/// Checks that the store has the features that the queue needs, using test objects below `prefix`.
+/// Calls `report` for each check that passes, and stops at the first failure. Returns whether the
+/// bucket is versioned: deleted objects then stay as old versions behind delete markers.
 pub async fn preflight(
     store: &Store,
     prefix: &Prefix,
@@ -69,7 +71,7 @@ pub async fn preflight(
     preflight_for(Needs::Delete, store, prefix, report).await
 }
 
-/// Like [`preflight`], but it is no failure if the store denies what isn't needed.
+/// Like [`preflight`], but requires only the permissions in `needs`.
 pub async fn preflight_for(
     needs: Needs,
     store: &Store,
@@ -79,17 +81,17 @@ pub async fn preflight_for(
     Ok(check_reporting(needs, store, prefix, report).await?)
 }
 
-/// Whether a PUT with `If-Match` creates an object that isn't there, as on MinIO before
-/// September 2025. Deleting an object then doesn't keep its last writer from writing it again.
-/// Fails if the object can't be deleted again.
+/// Whether a PUT with `If-Match` creates a missing object, as on MinIO before September 2025. On
+/// such a store, deleting an object doesn't fence its last writer. Fails if the test object can't
+/// be deleted afterwards.
 pub async fn if_match_creates(store: &Store, prefix: &Prefix) -> Result<bool, StorageError> {
     Ok(storage::if_match_creates_objects(store, prefix).await?)
 }
 
-/// Measures `count` round trips of each request the queue makes, one after the other over warm
-/// connections, with bodies of `body_bytes` (the conditional PUT's is a single byte). Returns
-/// `None` if `stop` completes first. Deletes what it wrote. Fails if the store refuses any of the
-/// requests.
+/// Measures the latency of each kind of request that the queue sends, `count` times in sequence
+/// over warm connections. Bodies have `body_bytes`, except that the conditional PUT sends one byte.
+/// Deletes its test objects afterwards. Returns `None` if `stop` completes first. Fails if the
+/// store refuses any of the requests.
 pub async fn round_trips(
     store: &Store,
     prefix: &Prefix,
@@ -107,7 +109,7 @@ pub async fn round_trips(
     round_trips_of(&trips, store, prefix, count, body_bytes, stop).await
 }
 
-/// Like [`round_trips`], for these trips.
+/// Like [`round_trips`], but measures only the kinds of request in `trips`.
 pub async fn round_trips_of(
     trips: &[Trip],
     store: &Store,

@@ -21,15 +21,15 @@ pub struct SubscriptionOptions {
     pub lease: Duration,
     /// The longest time between two saves of acknowledgements; never more than a third of `lease`.
     pub ack_interval: Duration,
-    /// When refused messages are delivered again.
+    /// The delay before refused messages are redelivered.
     pub nack_delay: Duration,
-    /// How long a handler may keep a message before it is delivered again; `None` is until another
-    /// consumer takes over.
+    /// How long a handler may keep a message before it is redelivered. With `None`, the message is
+    /// redelivered only when another consumer takes over.
     pub ack_timeout: Option<Duration>,
-    /// How often a message is delivered again before it goes to the table `{table}-dead-letter`;
-    /// `None` is for ever.
+    /// How often a message is redelivered before it goes to the table `{table}-dead-letter`; `None`
+    /// means unlimited.
     pub max_redeliveries: Option<u32>,
-    /// With more gaps than this between acknowledged messages, no new ones are delivered.
+    /// The limit on gaps between acknowledged messages. Above it, no new messages are delivered.
     pub max_ack_holes: usize,
     /// Messages in one delivery, at most.
     pub max_entries: usize,
@@ -49,8 +49,8 @@ impl Default for SubscriptionOptions {
 }
 
 impl SubscriptionOptions {
-    /// PUTs, GETs and LISTs a second for the state of a subscription with this many consumers,
-    /// while messages come. They don't depend on the number of messages.
+    /// The PUTs, GETs and LISTs a second that this many consumers send to maintain a subscription's
+    /// state, while messages are flowing. These rates don't depend on the number of messages.
     pub fn requests_a_second(&self, consumers: u16) -> [f64; 3] {
         let options = subscription::SubscriptionOptions {
             subscription_type: self.subscription_type,
@@ -73,8 +73,8 @@ impl From<(SubscriptionOptions, &Lake)> for subscription::SubscriptionOptions {
     }
 }
 
-/// A consumer of a subscription. [`Subscription::close`] gives the subscription back; dropping it
-/// is like a crash: others take over when its lease has ended.
+/// A consumer of a subscription. Call [`Subscription::close`] to release the subscription. Dropping
+/// the consumer is like a crash: others take over only when its lease has expired.
 #[derive(Debug)]
 pub struct Subscription(subscription::Subscription);
 
@@ -87,9 +87,10 @@ impl Deref for Subscription {
 }
 
 impl Subscription {
-    /// Consumes a subscription, and creates it if there is none of this name. If another consumer
-    /// has it, an `exclusive` consumer is refused as soon as the holder renews its lease, and a
-    /// `failover` consumer waits. With `shared` and `key_shared`, it joins the others.
+    /// Opens a consumer, and creates the subscription if it doesn't exist. If another consumer
+    /// holds the subscription, an `exclusive` consumer is refused as soon as the holder renews its
+    /// lease, and a `failover` consumer waits. A `shared` or `key_shared` consumer joins the
+    /// others.
     ///
     /// # Errors
     /// See [`SubscriptionError`].
@@ -103,13 +104,14 @@ impl Subscription {
         Ok(Self(inner))
     }
 
-    /// What the handlers share. It stays usable after [`Subscription::dispatch`].
+    /// Returns the handle that this consumer shares with its handlers. It stays usable after
+    /// [`Subscription::dispatch`].
     pub fn handle(&self) -> Arc<SubscriptionHandle> {
         self.0.handle()
     }
 
-    /// Waits for the next messages, and returns at most `max`. Redeliveries come before new
-    /// messages, and take turns with them after a second. Cancel safe.
+    /// Waits for the next messages, and returns at most `max`. Redeliveries have priority. After a
+    /// second of continuous redeliveries, they alternate with new messages. Cancel safe.
     ///
     /// # Errors
     /// When the queue fails, or another consumer has taken over. Nothing is delivered after that.
@@ -125,8 +127,8 @@ impl Subscription {
         (Dispatcher(dispatcher), receivers)
     }
 
-    /// Saves all acknowledgements, whatever has failed before, and gives the subscription back.
-    /// Other consumers get what isn't acknowledged.
+    /// Saves all acknowledgements, even after an earlier error, and releases the subscription.
+    /// Other consumers then get the unacknowledged messages.
     ///
     /// # Errors
     /// As [`SubscriptionHandle::flush`], and if dead letters can't be added.
@@ -134,8 +136,8 @@ impl Subscription {
         Ok(self.0.close().await?)
     }
 
-    /// Like [`Subscription::close`], for a consumer that has seen all streams end: the next one
-    /// counts ends from 0.
+    /// Like [`Subscription::close`], but also resets the count of ended streams for the next
+    /// consumer. Call it once all producers have ended their streams.
     ///
     /// # Errors
     /// As [`SubscriptionHandle::flush`].
@@ -162,7 +164,8 @@ impl SubscriptionHandle {
         Ok(self.save().await?)
     }
 
-    /// The position before which all consumers have acknowledged everything, as they have saved it.
+    /// The position before which all consumers have acknowledged everything, according to their
+    /// saved cursors.
     ///
     /// # Errors
     /// When the store fails, or the subscription was deleted.
@@ -217,14 +220,14 @@ impl Receiver {
         Ok(self.0.receive(max).await?)
     }
 
-    /// Free places in the receiver's queue that it has granted to the dispatcher.
+    /// The number of further messages that the dispatcher may send to this receiver.
     pub fn permits(&self) -> usize {
         self.0.permits()
     }
 }
 
-/// Follows the state of a subscription. It remembers what it has counted, and reads only what has
-/// changed since.
+/// Reads a subscription's statistics repeatedly. It caches its counts, so each call reads only the
+/// changes since the last.
 #[derive(Debug)]
 pub struct SubscriptionMonitor(subscription::SubscriptionMonitor);
 
@@ -243,7 +246,7 @@ impl SubscriptionMonitor {
     }
 }
 
-/// The state of a subscription. To ask again and again, use a [`SubscriptionMonitor`].
+/// Reads a subscription's statistics. For repeated calls, use a [`SubscriptionMonitor`].
 ///
 /// # Errors
 /// When there is no such subscription, or the store fails.

@@ -11,8 +11,8 @@ use crate::table::{bench_lock, clean, marker, ownership};
 /// The result of making a checkpoint: the requests that were sent, and the error if it failed.
 pub type CheckpointAnswer = (Requests, Result<(), QueueError>);
 
-/// Makes the checkpoint of an existing version, on a thread, a runtime and connections of its own,
-/// which end with it. The table must be one that a producer would write to.
+/// Makes the checkpoint of an existing version. It uses a dedicated thread, runtime and
+/// connections, which are shut down afterwards. The table must be writable by a producer.
 pub async fn make_checkpoint(
     lake: &Lake,
     version: u64,
@@ -32,16 +32,16 @@ pub async fn maintain(lake: &Lake, options: &RetentionOptions) -> Result<Maintai
     Ok(retention::maintain(&lake.inner, options).await?)
 }
 
-/// Deletes what s3mq made in the directory of `lake`, which nobody may be using, and returns the
-/// other objects there, which it leaves. If s3mq didn't make the directory, fails with
+/// Deletes s3mq's objects in the directory of `lake`, which must not be in use. Any other objects
+/// are kept and reported in the result. If s3mq didn't make the directory, fails with
 /// [`QueueError::Foreign`] and deletes nothing.
 pub async fn empty_directory(lake: &Lake) -> Result<Option<Foreign>, QueueError> {
     Ok(clean::empty_directory(&lake.inner).await?)
 }
 
-/// Like [`empty_directory`] for tables that producers and consumers may still be using. They notice
-/// within seconds and stop; this also deletes what they write until then. Fails if one of them
-/// doesn't stop.
+/// Like [`empty_directory`], for tables that may still be in use. Producers and consumers notice
+/// the deletion within seconds and stop. The objects that they write meanwhile are deleted too.
+/// Fails if a producer or consumer doesn't stop.
 pub async fn delete_tables(tables: &[Lake]) -> Result<(), QueueError> {
     let tables: Vec<_> = tables.iter().map(|lake| lake.inner.clone()).collect();
     Ok(clean::delete_tables(&tables).await?)
@@ -53,14 +53,14 @@ pub async fn mark_directory(lake: &Lake) -> Result<(), QueueError> {
     Ok(marker::mark_directory(&lake.inner).await?)
 }
 
-/// Checks that everything below the prefix of `lake` was made by s3mq, and that the `directories`
-/// in it, which will be emptied, have no tables of ours below or around them, except at the prefix
-/// itself. Fails with [`QueueError::Foreign`] otherwise.
+/// Checks that the `directories` below the prefix of `lake` are safe to empty. Everything below the
+/// prefix must have been made by s3mq. And no s3mq table may be nested in one of the directories or
+/// enclose it, except a table at the prefix itself. Fails with [`QueueError::Foreign`] otherwise.
 pub async fn refuse_foreign(lake: &Lake, directories: &[String]) -> Result<(), QueueError> {
     Ok(ownership::refuse_foreign(&lake.inner, directories).await?)
 }
 
-/// What s3mq made below a prefix.
+/// The objects below a prefix, divided into s3mq's tables and all others.
 #[derive(Clone, Debug, Default)]
 pub struct Owned {
     /// Each directory that has a table or the remains of one, and the number of objects in it.
@@ -82,22 +82,22 @@ pub async fn find_owned(lake: &Lake, nested: bool) -> Result<Owned, QueueError> 
     })
 }
 
-/// Returns a sentence that says how many objects are left in the directory of `lake`, without the
-/// number if the store doesn't list them soon.
+/// Returns a sentence that says how many objects are left in the directory of `lake`. The sentence
+/// omits the number if the listing is slow.
 pub async fn what_is_left(lake: &Lake) -> String {
     storage::what_is_left(lake.store(), lake.inner.prefix()).await
 }
 
-/// Keeps other benches from using the prefix of `lake` until the lease is released; `holder` is
-/// shown to them. If another bench holds the lease, waits for it to run out, and fails if that
-/// bench renews it.
+/// Locks the prefix of `lake` against other benches, until the lease is released. `holder`
+/// describes this process to them. If another bench holds the lease, waits for it to expire, and
+/// fails if that bench renews it.
 pub async fn lock_prefix(lake: &Lake, holder: &str) -> Result<Lease, QueueError> {
     Ok(bench_lock::lock_prefix(&lake.inner, holder).await?)
 }
 
-/// Keeps benches from using anything below the prefix of `lake`. Takes every lock that exists on a
-/// prefix above or below it and, if `whole`, the lock of the prefix itself in any case. Waits until
-/// the locks of killed benches run out. Fails if a running bench holds one.
+/// Keeps benches from using anything below the prefix of `lake`. Takes every existing lock on an
+/// enclosing or nested prefix. With `whole`, also locks the prefix itself, even if it has no lock
+/// yet. Waits until the locks of killed benches expire. Fails if a running bench holds a lock.
 pub async fn lock_out_benches(
     lake: &Lake,
     whole: bool,

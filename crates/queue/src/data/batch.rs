@@ -1,5 +1,5 @@
-//! Messages to append: one buffer and the offsets into it, which Arrow and Parquet take over
-//! without a copy.
+//! A batch of messages to append. It is one buffer with offsets, so that its conversion to Arrow is
+//! zero-copy.
 
 use std::fmt::{Display, Write};
 
@@ -13,8 +13,8 @@ pub struct Batch {
     pub(crate) keys: Option<Keys>,
     /// When each message was due, in Unix microseconds; empty if the batch has no column `due_us`.
     pub(crate) due_us: Vec<i64>,
-    /// Pairs of a message's index and the time, in Unix microseconds, at which the messages from
-    /// that index on were handed over.
+    /// When the messages were handed to the producer, run-length encoded. Each pair has the index
+    /// of a run's first message, and the time in Unix microseconds.
     pub(crate) handed_over: Vec<(u64, i64)>,
     pub(crate) sealed_us: Option<i64>,
 }
@@ -29,13 +29,13 @@ pub(crate) enum Content {
     },
     Rows {
         rows: Box<RowBuilder>,
-        /// How many messages of bytes were pushed by mistake. `push` can't fail, so the producer
-        /// refuses the batch.
+        /// How many messages of bytes were pushed into this batch of rows by mistake. `push` can't
+        /// return an error, so the producer rejects the batch later.
         misplaced: usize,
     },
 }
 
-/// The messages' keys, in one buffer too.
+/// The keys of a batch's messages, concatenated in one buffer.
 #[derive(Clone, Debug)]
 pub(crate) struct Keys {
     pub text: String,
@@ -57,8 +57,8 @@ impl Keys {
 }
 
 impl Batch {
-    /// The most payload bytes of one batch: within the limit of a single PUT on every store, and of
-    /// Arrow's 32-bit offsets.
+    /// The maximum payload of one batch, in bytes. It fits into a single PUT on every store, and
+    /// into Arrow's 32-bit offsets.
     pub const MAX_BYTES: usize = 512 << 20;
 
     /// An empty batch with capacity for `messages` messages of `bytes` bytes in total.
@@ -81,7 +81,7 @@ impl Batch {
         }
     }
 
-    /// An empty batch for rows of this schema, or else for bytes.
+    /// An empty batch for rows of this schema, or for messages of bytes if `schema` is `None`.
     pub(crate) fn new(schema: Option<&Schema>) -> Self {
         match schema {
             Some(schema) => Self::with_schema(schema),
@@ -188,14 +188,15 @@ impl Batch {
         }
     }
 
-    /// Sets when the message that was pushed last was due, in Unix microseconds, for consumers that
+    /// Sets the due time of the last pushed message, in Unix microseconds, for consumers that
     /// measure latency. As with keys, either all messages of a batch have a due time, or none. The
     /// producer must be opened with [`OptionalColumn::DueUs`](crate::OptionalColumn::DueUs).
     pub fn push_due_us(&mut self, us: i64) {
         self.due_us.push(us);
     }
 
-    /// Notes that the messages pushed from now on were handed over at `us`, in Unix microseconds.
+    /// Records that the messages pushed from now on were handed to the producer at `us`, in Unix
+    /// microseconds.
     pub fn handed_over_at(&mut self, us: i64) {
         let from = self.len() as u64;
         match self.handed_over.last_mut() {
@@ -204,14 +205,14 @@ impl Batch {
         }
     }
 
-    /// Notes that the batch was closed at `us`, in Unix microseconds; by default when it is
-    /// appended.
+    /// Records that the batch was closed at `us`, in Unix microseconds. The default is the time at
+    /// which the batch is appended.
     pub fn sealed_at(&mut self, us: i64) {
         self.sealed_us = Some(us);
     }
 
-    /// The bytes of the message at `index`. Panics unless `index` is below [`Batch::len`], and for
-    /// a batch of rows.
+    /// The bytes of the message at `index`. Panics if `index` isn't below [`Batch::len`], or if
+    /// this is a batch of rows.
     pub fn message(&self, index: usize) -> &[u8] {
         let (values, offsets): (&[u8], &[i32]) = match &self.content {
             Content::Bytes { values, offsets } => (values, offsets),

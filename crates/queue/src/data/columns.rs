@@ -1,4 +1,4 @@
-//! The columns of a message, and where data files have them.
+//! The columns of a message, and how to find them in a data file.
 
 use std::borrow::Cow;
 
@@ -15,10 +15,10 @@ pub(crate) const SEQ: &str = "seq";
 pub(crate) const KEY: &str = "key";
 /// When the message was due, in Unix microseconds.
 pub(crate) const DUE_US: &str = "due_us";
-/// Pathway's change column: rows below 0 are retractions.
+/// Pathway's change column. A row with a negative value is a retraction.
 pub(crate) const DIFF: &str = "diff";
 
-/// What a table of dead letters says about each message: the names and types of these columns.
+/// The names and types of the extra columns of a dead-letter table.
 pub(crate) const DEAD_LETTER: [(&str, &str); 6] = [
     ("subscription", "string"),
     ("origin_version", "long"),
@@ -50,7 +50,7 @@ impl OptionalColumn {
     }
 }
 
-/// Where a table's data files have the messages.
+/// How the columns of a table's data files map to messages.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Layout {
     Bytes(ByteLayout),
@@ -67,7 +67,7 @@ pub(crate) struct ByteLayout {
     pub diff: Option<Physical>,
     /// Whether the table has the columns of [`DEAD_LETTER`].
     pub has_dead_letters: bool,
-    /// The names of the table's columns that a message of bytes doesn't have.
+    /// The names of the table's other columns, which aren't delivered with a message of bytes.
     pub left_out: Vec<String>,
 }
 
@@ -79,8 +79,7 @@ pub(crate) struct RowLayout {
     pub key: Option<usize>,
 }
 
-/// The values that all rows of a data file have in the columns that partition its table, by their
-/// physical names.
+/// A data file's partition values, by the physical name of each partition column.
 pub(crate) type PartitionValues = Vec<(String, Option<String>)>;
 
 impl From<RowLayout> for Layout {
@@ -149,7 +148,7 @@ impl Physical {
     }
 }
 
-/// Finds a column by its name in any letter case, as Spark does. An exact match goes first.
+/// Finds a column by its name, ignoring case as Spark does. An exact match takes precedence.
 fn position_of<'a>(name: &str, mut names: impl Iterator<Item = &'a str> + Clone) -> Option<usize> {
     names
         .clone()

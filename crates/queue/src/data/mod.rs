@@ -1,8 +1,9 @@
 //! Messages in memory and as Parquet files. Nothing here sends requests.
 //!
-//! Bytes and rows take one path. A [`batch::Batch`] and a decoded [`parquet_file::Chunk`] hold
-//! either, so positions, cursors and acknowledgements count both alike. Whether a table has bytes
-//! or rows is decided in `table`, and what fits a column is decided by the crate `s3mq_rows`.
+//! Messages of bytes and typed rows share one code path. A [`batch::Batch`] and a decoded
+//! [`parquet_file::Chunk`] hold either, so positions, cursors and acknowledgements count both
+//! alike. The module `table` decides whether a table has bytes or rows, and the crate `s3mq_rows`
+//! decides which values fit a column.
 //!
 //! A batch becomes one data file, with one schema. [`stats_columns`] says which columns have
 //! statistics. That choice is applied when a file is encoded, and again when it is committed,

@@ -1,4 +1,4 @@
-//! The messages of a table with typed columns. Where bytes are wanted, a row is its JSON.
+//! The messages of a table with typed columns. A caller that asks for bytes gets each row as JSON.
 
 use std::ops::Range;
 use std::panic::{RefUnwindSafe, UnwindSafe};
@@ -22,7 +22,7 @@ impl UnwindSafe for Rows {}
 impl RefUnwindSafe for Rows {}
 
 impl Rows {
-    /// Copies these rows into buffers of their own.
+    /// Makes a deep copy of these rows, which doesn't keep the original buffers alive.
     pub(crate) fn copy(&self, rows: Range<usize>) -> Self {
         let indexes = UInt32Array::from_iter_values(rows.start as u32..rows.end as u32);
         // This can't fail, since a subset of the rows can't overflow an array.
@@ -51,7 +51,7 @@ impl Rows {
     }
 }
 
-/// How many columns a Parquet file has for a type.
+/// The number of Parquet leaf columns that store a value of this type.
 pub(crate) fn leaves(data_type: &DataType) -> usize {
     match data_type {
         DataType::Struct(fields) => fields.iter().map(|field| leaves(field.data_type())).sum(),

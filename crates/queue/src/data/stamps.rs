@@ -1,14 +1,14 @@
-//! When each stage of a batch ended at the producer. The `commitInfo` of its commit has this as
-//! `SEALED QUEUED ENCODED STORED [INDEX:HANDED_OVER,…]`, the first in Unix microseconds, the others
-//! in microseconds after it.
+//! The timestamps at which the producer finished each stage of a batch. They are stored in the
+//! commit's `commitInfo` as `SEALED QUEUED ENCODED STORED [INDEX:HANDED_OVER,…]`. `SEALED` is in
+//! Unix microseconds, and the other times are in microseconds after `SEALED`.
 
 use std::fmt::Write;
 
 /// The producer's stamps of one data file, in Unix microseconds of its clock.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProducerStamps {
-    /// Runs of messages that were handed over at the same time: the index of a run's first message
-    /// in the file, ascending from 0, and the time.
+    /// When the messages were handed to the producer, run-length encoded. Each pair has the index
+    /// of a run's first message in the file, and the time. The indexes ascend from 0.
     pub handed_over: Vec<(u64, i64)>,
     /// When the batch was closed.
     pub sealed_us: i64,
@@ -17,7 +17,8 @@ pub struct ProducerStamps {
     pub queued_us: i64,
     /// When the file was encoded.
     pub encoded_us: i64,
-    /// When the store had acknowledged the file.
+    /// When the encoding of the file began, after any wait caused by backpressure, or for a thread
+    /// or the processor.
     pub stored_us: i64,
 }
 
@@ -28,9 +29,9 @@ pub struct Stamps {
     pub producer: ProducerStamps,
     /// When the commit's first PUT was sent.
     pub commit_sent_us: i64,
-    /// When the consumer had the log entry.
+    /// When the consumer received the log entry.
     pub discovered_us: i64,
-    /// When the consumer had the data file.
+    /// When the consumer had downloaded the data file.
     pub fetched_us: i64,
     /// When the file, or this part of it, was decoded. Waiting for a thread or the processor isn't
     /// included.
@@ -94,7 +95,7 @@ pub(crate) fn write_runs(runs: &[(u64, i64)], sealed_us: i64, text: &mut String)
     }
 }
 
-/// Reads what [`write_runs`] wrote.
+/// Parses the output of [`write_runs`].
 pub(crate) fn parse_runs(text: &str, sealed_us: i64) -> Option<Vec<(u64, i64)>> {
     let mut runs: Vec<(u64, i64)> = Vec::new();
     for run in text.split(',') {

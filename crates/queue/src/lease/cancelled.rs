@@ -11,10 +11,11 @@ use tokio::runtime::{Handle, Id};
 use tokio::sync::watch::Sender;
 use tokio::time::timeout;
 
-/// How long an ending process waits for releases. A lease that isn't released runs out.
+/// How long an exiting process waits for its leases to be released. A lease that isn't released in
+/// time expires.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A release that runs in a task.
+/// A background task that is releasing a lease.
 #[derive(Clone)]
 struct Release {
     runtime: Id,
@@ -56,7 +57,7 @@ pub async fn leases_released() {
     join_all(releases.iter().map(|release| release.ended.closed())).await;
 }
 
-/// Holds something that has a lease, and releases it in a task if the guard is dropped.
+/// A drop guard that releases the lease of `held` in a background task.
 #[derive(Debug)]
 pub(crate) struct ReleaseGuard<T> {
     /// Taking the value out disarms the guard.

@@ -17,8 +17,8 @@ use super::{DELETER, LeaseObject, LeaseState, RENEWALS, Record, Watch, WriteOutc
 use crate::error::CoreError;
 use crate::storage::{MAX_BACKOFF, Store};
 
-/// The extra time for a holder's last writes. It covers the longest pause before a retry, and the
-/// writes after that pause.
+/// The grace period for a closing holder's final writes, after a renewal has failed. It covers the
+/// longest retry backoff, and the writes after that backoff.
 const LAST_TRY: Duration = Duration::from_secs(2);
 
 impl<T: LeaseState> Taken<T> {
@@ -94,7 +94,7 @@ impl<T: LeaseState> Renewer<T> {
                 return;
             }
 
-            // All requests that are waiting share one write.
+            // Coalesce all pending requests into one write.
             let mut answers = Vec::new();
             let mut is_released = false;
             while let Some(Request { kind, answer }) = request {
@@ -152,8 +152,8 @@ impl<T: LeaseState> Renewer<T> {
         let sent_ns = boottime_ns();
         let unanswered = object.store.availability().unanswered();
 
-        // Once the lease has run out, the object may have been deleted, and some stores would
-        // let the PUT bring it back.
+        // If the lease has expired, check that its object still exists. It may have been deleted,
+        // and on some stores the conditional PUT would recreate it.
         let has_run_out = sent_ns >= status.ends_ns.load(SeqCst);
         let is_gone = has_run_out && matches!(object.read().await, Ok(None));
         let outcome = if is_gone {
@@ -177,8 +177,8 @@ impl<T: LeaseState> Renewer<T> {
                 if status.failure.borrow().is_none() {
                     tracing::warn!("{} could not be renewed: {error}", object.key);
                 }
-                // The PUT may have been applied. The next write gets a higher number, so that it
-                // can't mistake this PUT's record for its own.
+                // The failed PUT may still have been applied. Give the next write a higher renewal
+                // number, so that the two records can be told apart.
                 self.record.renewal = next.renewal;
                 Err(error)
             }
@@ -190,7 +190,7 @@ impl<T: LeaseState> Renewer<T> {
 enum WriteKind {
     /// Saves the state and keeps the lease.
     Renewal,
-    /// Saves the state and gives the lease back.
+    /// Saves the state and releases the lease.
     Release,
 }
 
@@ -201,7 +201,8 @@ struct Request {
     answer: oneshot::Sender<Result<(), CoreError>>,
 }
 
-/// A lease that is renewed. [`Lease::release`] gives it back; if it is dropped, it runs out.
+/// A lease that a background task keeps renewing. [`Lease::release`] releases it. If it is dropped
+/// instead, it expires.
 #[derive(Debug)]
 pub struct Lease {
     key: Path,
@@ -227,12 +228,12 @@ impl Drop for Lease {
     }
 }
 
-/// What the renewing task shares with the [`Lease`].
+/// The state that the renewing task shares with the [`Lease`].
 #[derive(Debug)]
 struct LeaseStatus {
     /// When the lease runs out, on the boot-time clock.
     ends_ns: AtomicU64,
-    /// Whether `over` is set: a copy that each delivery can read without a lock.
+    /// Mirrors whether `over` is set, so that each delivery can check this without a lock.
     has_ended: AtomicBool,
     /// Why the lease ended.
     over: Sender<Option<CoreError>>,
@@ -249,8 +250,8 @@ impl LeaseStatus {
         let old_end_ns = self.ends_ns.swap(ends_ns, SeqCst);
         self.writes.fetch_add(1, SeqCst);
 
-        // A holder pauses while its lease has run out, so a late renewal explains a delay. It is
-        // logged last, because a slow log would prolong that pause.
+        // Log a late renewal, since the holder has paused while its lease was expired. Do so only
+        // after extending the lease, because slow logging would prolong the pause.
         if let Some(late_ns) = boottime_ns().checked_sub(old_end_ns) {
             tracing::debug!(%key, late_ms = late_ns / 1_000_000, "renewed a lease late");
         }
@@ -275,11 +276,12 @@ impl LeaseStatus {
 }
 
 impl Lease {
-    /// The shortest lease that makes sense. A lease that is shorter than a request runs out before
+    /// The shortest useful lease. A lease that is shorter than the store's latency expires before
     /// its renewal is answered.
     pub(crate) const MIN_DURATION: Duration = Duration::from_millis(100);
 
-    /// Warns of a lease that is too short, for the released entry points that accept any duration.
+    /// Warns if a lease is too short. This can't be an error, since the released API accepts any
+    /// duration.
     pub(crate) fn warn_if_short(given: Duration) {
         let least = Self::MIN_DURATION;
         if given < least {
@@ -289,7 +291,7 @@ impl Lease {
         }
     }
 
-    /// Takes the lease at `key` for `duration`; `holder` is shown to others.
+    /// Takes the lease at `key` for `duration`. `holder` describes this process to other processes.
     pub(crate) fn take<'a>(
         store: &'a Store,
         key: Path,
@@ -314,8 +316,8 @@ impl Lease {
         self
     }
 
-    /// A number that grows with each holder. Of two processes that believe they hold the lease, the
-    /// one with the lower generation is wrong.
+    /// A fencing token, which grows with each holder. Of two processes that believe they hold the
+    /// lease, the one with the lower generation is wrong.
     pub fn generation(&self) -> u64 {
         self.generation
     }
@@ -335,8 +337,9 @@ impl Lease {
         self.status.failure.borrow().clone()
     }
 
-    /// Runs the last writes of a holder. Once a renewal has failed after all its retries, the
-    /// writes get only [`LAST_TRY`] more, so that the holder doesn't wait for the store twice.
+    /// Runs the final writes of a closing holder. If a renewal has already exhausted its retries,
+    /// the writes time out after [`LAST_TRY`], so that the holder doesn't wait for the same outage
+    /// twice.
     pub(crate) async fn last_writes(
         &self,
         writes: impl Future<Output = Result<(), CoreError>>,
@@ -348,7 +351,8 @@ impl Lease {
         }
     }
 
-    /// Waits until a write has failed and the lease still has a failure [`LAST_TRY`] later.
+    /// Waits until a write has failed, and returns the error if writes are still failing
+    /// [`LAST_TRY`] later.
     async fn lasting_failure(&self) -> CoreError {
         let mut failures = self.status.failure.subscribe();
         loop {
@@ -370,7 +374,7 @@ impl Lease {
         self.write(WriteKind::Renewal).await
     }
 
-    /// Saves the state and gives the lease back.
+    /// Saves the state and releases the lease.
     pub(crate) async fn end(&self) -> Result<(), CoreError> {
         self.write(WriteKind::Release).await
     }
@@ -392,7 +396,7 @@ impl Lease {
         self.stop(CoreError::LeaseEnded(self.key.clone()));
     }
 
-    /// Stops renewing the lease, because what it protects was deleted.
+    /// Stops renewing the lease, because the resource that it protects was deleted.
     pub(crate) fn deleted(&self) {
         self.stop(CoreError::Superseded {
             key: self.key.clone(),

@@ -1,14 +1,15 @@
-//! Leases: an object says who may do something, and its holder renews it.
+//! Leases: locks that are stored as objects, and that expire unless their holder renews them.
 //!
-//! A lease is taken, renewed, taken over and given back by conditional PUTs only. The clocks of two
-//! hosts are never compared. The holder counts from the moment before it sent the last successful
-//! renewal, on a clock that goes on while the machine sleeps. A waiting process counts for how long
-//! the object has stayed the same. For the time before its first read, it uses the store's dates.
+//! A lease is taken, renewed, taken over and released by conditional PUTs only. The clocks of two
+//! hosts are never compared. The holder measures the lease from just before it sent the last
+//! successful renewal, on a clock that keeps running while the machine sleeps. A waiting process
+//! measures how long the object has been unchanged. For the time before its first read, it uses the
+//! store's timestamps.
 //!
-//! A frozen process may still believe that it holds a lease that another has taken over. So the
-//! lease alone decides nothing that must happen once. That is decided by the commit that the lease
-//! protects, by the lease's generation, or by the state in its own object, which only the holder
-//! can write.
+//! A frozen process may still believe that it holds a lease that another has taken over. So holding
+//! the lease doesn't guarantee that an action happens only once. That guarantee must come from the
+//! commit that the lease protects, from the lease's generation, or from the state in the lease's
+//! object, which only the holder can write.
 //!
 //! A store may wrongly say that an object is missing, and some stores let a conditional PUT bring a
 //! deleted object back. So a holder is fenced by overwriting its lease, never by deleting it.
@@ -43,14 +44,14 @@ pub(super) use watch::Watch;
 
 /// A lease is renewed this many times in its duration.
 pub(super) const RENEWALS: u32 = 3;
-/// The longest pause of a process that waits for another to give something up. The pause has a cap
-/// so that a long lease slows down only the recovery from a crash, and no orderly hand-over.
+/// The longest polling interval of a process that waits for a lease or a slot. With this cap, a
+/// long lease slows down the recovery from a crash, but not an orderly hand-over.
 pub(super) const POLL: Duration = Duration::from_secs(1);
-/// The number of PUTs after which it is clear that the store ignores conditions, or refuses all of
-/// them.
+/// The limit on attempts at a conditional PUT. Beyond it, the store's support for conditions is
+/// considered broken.
 const MAX_TRIES: u32 = 5;
 
-/// What errors name as the new holder of a lease whose object was deleted.
+/// The name that error messages give as the new holder, if a lease's object was deleted.
 const DELETER: &str = "a process that deleted it";
 
 /// State that the holder saves in the lease's object.
@@ -67,11 +68,11 @@ impl<T: Clone + Default + PartialEq + Serialize + DeserializeOwned + Send + Sync
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Record<T> {
-    /// Grows with each holder.
+    /// A fencing token, which grows with each holder.
     generation: u64,
     /// `None` if nobody holds the lease.
     pub holder: Option<String>,
-    /// Random for each holder. Tells whether a PUT without an answer was applied.
+    /// A random id for each holder. After a lost response, it shows whether the PUT was applied.
     id: Uuid,
     /// Grows with each renewal, so that the ETag changes even if it is a hash of the body.
     renewal: u64,
@@ -109,7 +110,7 @@ impl<T> Record<T> {
 pub(super) struct Version {
     /// The condition of a PUT that replaces this version.
     pub tag: UpdateVersion,
-    /// How long ago this version was written, by the store's dates; zero if the store gives none.
+    /// The age of this version, by the store's timestamps; zero if the store gives none.
     pub age: Duration,
 }
 
@@ -117,7 +118,7 @@ pub(super) struct Version {
 enum WriteOutcome<T> {
     /// The record is stored, as this version.
     Written(UpdateVersion),
-    /// Another writer has put this record there.
+    /// Another writer came first, and has stored this record.
     Superseded(Record<T>),
 }
 
@@ -131,7 +132,7 @@ impl<T: Clone> WriteOutcome<T> {
     }
 }
 
-/// A lease's object.
+/// Reads and writes the object in which a lease is stored.
 #[derive(Clone, Debug)]
 pub(super) struct LeaseObject<T> {
     store: Store,
@@ -157,7 +158,8 @@ impl<T: LeaseState> LeaseObject<T> {
         }
     }
 
-    /// The record and its version; `None` if the store says twice that there is no object.
+    /// Reads the record and its version. A 404 may be wrong, so this returns `None` only after two
+    /// in a row.
     pub(super) async fn read(&self) -> Result<Option<(Record<T>, Version)>, CoreError> {
         match self.read_once().await? {
             None => self.read_once().await,
@@ -165,9 +167,9 @@ impl<T: LeaseState> LeaseObject<T> {
         }
     }
 
-    /// The record and its version. If the object seems to be missing, creates it with this state
-    /// and without a holder. Only that write proves that the object was missing, and it makes later
-    /// writes of a former holder fail.
+    /// Reads the record and its version. If the object seems to be missing, creates it with `state`
+    /// and without a holder. Only that write proves that the object was missing. It also fences any
+    /// former holder.
     pub(super) async fn read_or_fence(&self, state: T) -> Result<(Record<T>, Version), CoreError> {
         let ended = Record::unheld(state);
         for _ in 0..MAX_TRIES {
@@ -190,14 +192,15 @@ impl<T: LeaseState> LeaseObject<T> {
         })
     }
 
-    /// Overwrites an object that nobody ever holds, so that its ETag changes. Returns the new
-    /// version.
+    /// Overwrites a marker object unconditionally, so that its ETag changes. Returns the new
+    /// version. Don't use it on a lease that may have a holder.
     pub(super) async fn touch(&self) -> object_store::Result<UpdateVersion> {
         self.put(&Record::unheld(T::default()), PutMode::Overwrite)
             .await
     }
 
-    /// The record and its version. `None` doesn't prove that there is no object.
+    /// Reads the record and its version. `None` doesn't prove that the object is missing, since a
+    /// 404 may be wrong.
     pub(super) async fn read_once(&self) -> Result<Option<(Record<T>, Version)>, CoreError> {
         // Hedge the GET: the holder may be writing the object, and MinIO delays a GET that meets a
         // PUT.
@@ -257,7 +260,7 @@ impl<T: LeaseState> LeaseObject<T> {
                 return Ok(WriteOutcome::Superseded(current));
             }
 
-            // An earlier PUT of ours was applied: try again on top of it.
+            // An earlier PUT of this holder was applied, so retry with that PUT's ETag.
             debug_assert_eq!(
                 current.generation, record.generation,
                 "a holder keeps its generation"
@@ -285,8 +288,9 @@ impl<T: LeaseState> LeaseObject<T> {
         Ok(matches!(outcome, WriteOutcome::Written(_)))
     }
 
-    /// Names the process that has ended our lease by writing `current`. Adds how long the store's
-    /// outages have lasted since their total was `unanswered`, as they may be the reason.
+    /// Describes the process that has ended our lease by writing `current`. Also mentions any
+    /// outage of the store, which may be the cause. `unanswered` is the store's cumulative outage
+    /// before the write began.
     fn describe_successor(&self, current: &Record<T>, unanswered: Duration) -> String {
         let holder = current
             .holder

@@ -14,13 +14,13 @@ use super::watch::Watch;
 use super::{LeaseObject, LeaseState, MAX_TRIES, POLL, Record, WriteOutcome, is_refused};
 use crate::error::CoreError;
 
-/// How often a waiting process reads a lease in its duration.
+/// How many times a waiting process polls a lease in each lease duration.
 const POLLS_PER_LEASE: u32 = 30;
 
 impl<T: LeaseState> LeaseObject<T> {
-    /// Takes the lease for `duration`; `holder` is shown to others. If another process holds it,
-    /// waits for it to run out, and fails if that process renews it. `watch` knows for how long the
-    /// object has stayed the same. `next` returns the new state, given the old record.
+    /// Takes the lease for `duration`. If another process holds the lease, waits for it to expire,
+    /// and fails if that process renews it. `holder` describes this process to others, `watch`
+    /// detects the expiry, and `next` derives the new state from the old record.
     pub(crate) async fn take(
         self,
         watch: &mut Watch,
@@ -41,7 +41,7 @@ impl<T: LeaseState> LeaseObject<T> {
         let (record, version) = loop {
             let (before, mode) = match self.read().await? {
                 None => (None, PutMode::Create),
-                // A PUT whose answer was lost has taken the lease.
+                // Our earlier PUT has taken the lease, although its response was lost.
                 Some((record, version)) if record.id == id => break (record, version.tag),
                 Some((record, version)) => {
                     guard.held = None;
@@ -82,8 +82,9 @@ impl<T: LeaseState> LeaseObject<T> {
                 state: next(before.as_ref())?,
             };
             was_left = before.is_some_and(|before| before.holder.is_some());
-            // If this call is cancelled, the guard releases the lease. It doesn't after a takeover,
-            // because the release would hide the previous holder's crash from the next holder.
+            // Arm the guard, so that the lease is released if this call is cancelled. After a
+            // takeover, leave it unarmed, because a release would hide the previous holder's crash
+            // from the next holder.
             guard.held = if was_left {
                 None
             } else {
@@ -178,8 +179,8 @@ impl<T: LeaseState> Taken<T> {
         self.record.generation
     }
 
-    /// Checks that the store respects conditions. The lease is renewed once, and then the store has
-    /// to refuse a PUT with the ETag from before that renewal.
+    /// Checks that the store enforces conditional PUTs. This renews the lease once, and expects the
+    /// store to refuse a further PUT with the outdated ETag.
     pub(crate) async fn with_conditions(mut self) -> Result<Self, CoreError> {
         let Self {
             object,

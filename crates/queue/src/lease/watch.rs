@@ -5,9 +5,9 @@
 //! After the store has answered the probe, the holder gets a grace period in which to renew. The
 //! holder gets another grace period if the store has failed meanwhile.
 //!
-//! A process that lives for less than a lease would never see a lease run out. So the time before
-//! its first look counts too, as far as the store's dates show it beyond doubt. A wrong date can
-//! end a living holder's lease, but can't give the lease two holders.
+//! A process that lives for less than a lease duration would never see a lease expire. So the
+//! lease's age at the first read counts too, as far as the store's timestamps prove it. A wrong
+//! timestamp can end a live holder's lease, but can't give the lease two holders.
 
 use std::time::Duration;
 
@@ -18,14 +18,14 @@ use super::{LeaseObject, LeaseState, RENEWALS, Record, Version, is_refused};
 use crate::error::CoreError;
 use crate::storage::{MAX_BACKOFF, counting_attempts};
 
-/// How much of a lease's age is disregarded: dates have whole seconds, and the clocks of the
-/// store's nodes may disagree.
+/// A safety margin that is subtracted from a lease's age. The store's timestamps have whole
+/// seconds, and the clocks of its nodes may disagree.
 const DATE_TOLERANCE: Duration = Duration::from_secs(10);
-/// The time that a living holder needs to renew after an outage, since it may be in a pause between
-/// two attempts.
+/// The grace period in which a live holder can renew after an outage. The holder may be in a retry
+/// backoff when the outage ends.
 const LAST_CHANCE: Duration = MAX_BACKOFF.saturating_mul(2);
 
-/// What one process has seen of a lease's object, on its own clock.
+/// Detects the expiry of another process's lease, by timing how long its object stays unchanged.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Watch(Option<Seen>);
 
@@ -35,13 +35,13 @@ struct Seen {
     e_tag: Option<String>,
     /// When this version was first seen, on the boot-time clock.
     since_ns: u64,
-    /// How long the object had been unchanged at `since_ns`, by the store's dates.
+    /// How long the object had been unchanged at `since_ns`, by the store's timestamps.
     age: Duration,
     /// Whether `age` was longer than the lease.
     was_expired: bool,
     /// How long after `since_ns` the lease runs out; `None` until the store has answered a probe.
     lasts: Option<Duration>,
-    /// The total length of the store's outages when it answered the last probe.
+    /// The store's cumulative outage at the time of the last probe.
     unanswered: Duration,
 }
 
@@ -61,21 +61,21 @@ impl Seen {
 }
 
 impl Watch {
-    /// A watch for a lease that nobody holds now. Whoever is found to hold it next is alive, and
-    /// isn't waited for.
+    /// A watch for a lease that nobody holds now. The next holder that it sees must have just taken
+    /// the lease, and so counts as alive at once.
     pub(crate) fn from_free_lease() -> Self {
         Self(Some(Seen::now(None)))
     }
 
-    /// Whether the lease had run out at the first look, by the store's dates, and wasn't renewed
-    /// since. If the store works, it is then renewed or can be taken over within
+    /// Whether the lease had expired at the first read, by the store's timestamps, and wasn't
+    /// renewed since. If the store works, such a lease is renewed or can be taken over within
     /// [`DATE_TOLERANCE`].
     pub(crate) fn seems_expired(&self) -> bool {
         self.0.as_ref().is_some_and(|seen| seen.was_expired)
     }
 
-    /// How long the holder of `record`, which was just read, still has to renew it; `None` if it
-    /// has just done so.
+    /// Returns the time until the lease expires, given its freshly read `record`. Returns `None` if
+    /// the lease was renewed since the previous call.
     pub(crate) async fn time_left<T: LeaseState>(
         &mut self,
         object: &LeaseObject<T>,
@@ -93,7 +93,7 @@ impl Watch {
             return Ok(None);
         }
 
-        // This much of the lease had certainly passed before the first look.
+        // This much of the lease had certainly passed before the first read.
         let passed = seen.age.saturating_sub(DATE_TOLERANCE);
         let until_overdue = (duration / 2).saturating_sub(passed);
         let rest = duration.saturating_sub(passed);
@@ -102,7 +102,7 @@ impl Watch {
             let unanswered_before = seen.unanswered;
             seen.unanswered = object.store.availability().unanswered();
             let had_outage = match seen.lasts {
-                // The first probe was answered much later than it was due.
+                // Infer an outage if the first probe was answered much later than it was due.
                 None => seen.elapsed() > until_overdue + duration / 4,
                 Some(_) => seen.unanswered >= unanswered_before + MAX_BACKOFF,
             };
@@ -114,7 +114,7 @@ impl Watch {
             } else if passed.is_zero() {
                 duration / RENEWALS
             } else {
-                // An outage may have ended just before the first look.
+                // Allow for an outage that may have ended just before the first read.
                 LAST_CHANCE
             };
             seen.lasts = Some(rest.max(seen.elapsed() + grace));
@@ -125,8 +125,8 @@ impl Watch {
     }
 }
 
-/// Finds out whether the store answers writes, with a PUT that it has to refuse. Returns how many
-/// attempts the PUT took.
+/// Tests whether the store answers writes, with a conditional PUT whose ETag can't match. Returns
+/// how many attempts the PUT took.
 async fn probe_writes<T: LeaseState>(
     object: &LeaseObject<T>,
     record: &Record<T>,

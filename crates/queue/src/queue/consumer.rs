@@ -54,8 +54,8 @@ impl ConsumerBuilder {
         }
     }
 
-    /// Where to begin; with the oldest message by default. A time before the oldest message is
-    /// logged as a warning.
+    /// The position to start reading at; the oldest message by default. If a start time lies before
+    /// the oldest message, a warning is logged.
     pub fn start(mut self, start: StartAt) -> Self {
         self.options.from_snapshot = start == StartAt::Snapshot;
         Self { start, ..self }
@@ -78,8 +78,8 @@ impl ConsumerBuilder {
         self
     }
 
-    /// How many bytes of data files are fetched ahead. By default that is 64 MiB, and up to 192 MiB
-    /// while fetching more raises the throughput.
+    /// The limit on the bytes of prefetched data files. By default it starts at 64 MiB, and grows
+    /// up to 192 MiB as long as that raises the throughput.
     pub fn max_inflight_bytes(mut self, bytes: usize) -> Self {
         self.options.widens = false;
         self.initial_inflight_bytes(bytes)
@@ -92,8 +92,8 @@ impl ConsumerBuilder {
         self
     }
 
-    /// The column whose values are the keys of rows, for a table that doesn't name one. The column
-    /// must not be a struct, an array or a map.
+    /// Names the column that holds each row's key, for a table that has no key column set. The
+    /// column must not be a struct, an array or a map.
     pub fn key(mut self, column: &str) -> Self {
         self.options.reading.key = Some(column.to_owned());
         self
@@ -113,8 +113,8 @@ impl ConsumerBuilder {
         self
     }
 
-    /// Passes over a version in which another writer deleted, updated or restored rows, instead of
-    /// failing, so that no row comes twice. New rows of such a version are left out too, so each
+    /// Skips a version in which another writer deleted, updated or restored rows, instead of
+    /// failing. No row is then delivered twice. New rows of such a version are skipped too, so each
     /// skipped version is logged as a warning. This option overrides
     /// [`ignore_removes`](Self::ignore_removes).
     pub fn skip_change_commits(mut self, skip: bool) -> Self {
@@ -130,7 +130,7 @@ impl ConsumerBuilder {
         self
     }
 
-    /// The options for reading the table, without the start.
+    /// Validates and returns the options. The caller still has to resolve the start position.
     pub(super) fn checked(&self) -> Result<ConsumerOptions, Error> {
         let (name, interval) = match self.options.poll {
             Poll::Adaptive { expected } => ("commit_interval", expected),
@@ -275,8 +275,7 @@ impl QueueConsumer {
         Some(Message::read(&current.batch, index))
     }
 
-    /// Waits for the next message, and returns it with the messages that follow in its data file,
-    /// `max` at most.
+    /// Waits for messages, and returns up to `max` consecutive messages of one data file.
     ///
     /// ```no_run
     /// # async fn f(mut consumer: s3mq_queue::QueueConsumer) -> Result<(), s3mq_queue::Error> {
@@ -291,7 +290,8 @@ impl QueueConsumer {
             if let Some(failure) = &self.failure {
                 return Err(failure.clone());
             }
-            // A batch that is used up is dropped here, which frees its room for the next files.
+            // An exhausted batch is dropped here, so that it stops counting towards the prefetch
+            // limits.
             if let Some(CurrentBatch { batch, next }) = self.current.take()
                 && next < batch.len()
             {
@@ -326,7 +326,7 @@ impl QueueConsumer {
         }
     }
 
-    /// Waits for what comes next in the table, and records the reason for the wait.
+    /// Waits for the table's next item, and records the reason for the wait in the metrics.
     pub(super) async fn next(&mut self, max: usize) -> Result<Option<Received>, CoreError> {
         let Counters {
             lake,
@@ -342,7 +342,8 @@ impl QueueConsumer {
                 self.has_waited = true;
                 warn_if_no_table(lake);
             }
-            // Batches that the program keeps may use up the in-flight limits.
+            // Without a subscription, `Acknowledgements` means that the batches which the program
+            // still holds have used up the in-flight limits.
             let reason = if self.consumer.is_full() {
                 WaitReason::Acknowledgements
             } else {
@@ -374,7 +375,8 @@ impl QueueConsumer {
     }
 }
 
-/// The calls of a [`QueueConsumer`] that may run while it is receiving. Cheap to clone.
+/// A handle through which other tasks can use a [`QueueConsumer`] while it is receiving. Cheap to
+/// clone.
 ///
 /// ```no_run
 /// # async fn f(mut consumer: s3mq_queue::QueueConsumer) -> Result<(), s3mq_queue::Error> {
@@ -396,7 +398,8 @@ struct Counters {
 }
 
 impl Counters {
-    /// Only the consumer writes the count, so no atomic addition is needed.
+    /// Adds to the count of delivered messages. A load and a store suffice, since the consumer is
+    /// the only writer.
     fn add_delivered(&self, messages: usize) {
         let delivered = self.delivered.load(Relaxed) + messages as u64;
         self.delivered.store(delivered, Relaxed);
@@ -444,7 +447,8 @@ impl QueueConsumer {
         self.consumer.missing_history()
     }
 
-    /// Ends with [`ErrorKind::Closed`] after this version, which must exist.
+    /// Makes receiving fail with [`ErrorKind::Closed`] once this version is delivered. The version
+    /// must exist.
     pub fn end_after(&mut self, version: u64) {
         self.last_version = version;
         self.consumer.ask();

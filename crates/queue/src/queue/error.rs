@@ -13,8 +13,8 @@ use crate::log::lake::Lake;
 use crate::storage::remedy::Remedy;
 use crate::storage::{Cause, ConfigError, StoreError};
 
-/// A failure of the queue. It displays as one line for people, which may change; programs go by
-/// [`Error::kind`] and [`Error::remedy`].
+/// A failure of the queue. Its text is one human-readable line, which may change. Programs should
+/// match on [`Error::kind`] and [`Error::remedy`] instead.
 ///
 /// ```no_run
 /// # async fn f(producer: s3mq_queue::QueueProducer) -> Result<(), s3mq_queue::Error> {
@@ -43,7 +43,7 @@ pub struct Error {
 #[derive(Clone, Debug)]
 pub(crate) struct Source(pub Arc<dyn std::error::Error + Send + Sync>);
 
-/// How much was lost.
+/// The extent of a loss: one data file, or a number of versions.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub enum Loss {
@@ -127,7 +127,8 @@ impl Error {
         Self::new(ErrorKind::Invalid, message)
     }
 
-    /// Says that `count` messages have failed, the last of them with this error.
+    /// Prefixes the error's text with the number of failed messages. `self` is the last message's
+    /// error.
     pub(super) fn for_messages(self, count: u64) -> Self {
         let messages = if count == 1 {
             "message has"

@@ -17,7 +17,7 @@ use crate::data::rows::{JsonRows, Row, Rows};
 use crate::subscription::{Messages, SubscriptionHandle};
 
 /// A message: bytes, or a row of a table with typed columns. A message owns a copy of its content.
-/// So once it is acknowledged, you can keep it without holding up the consumer.
+/// So once it is acknowledged, keeping it doesn't count towards the consumer's in-flight limits.
 ///
 /// Dropping a subscription's message before [`ack`](Message::ack) is a [`nack`](Message::nack), so
 /// an early return or a panic doesn't hold up the subscription.
@@ -84,7 +84,7 @@ fn copy_rows(part: &BatchPart<'_>) -> Option<CopiedRows> {
 }
 
 impl Message {
-    /// The message with this index in a data file's batch, without a receipt.
+    /// Copies the message at `index` out of a data file's batch. Its receipt is empty.
     #[inline(always)]
     fn copy(
         batch: &ReceivedBatch,
@@ -118,7 +118,7 @@ impl Message {
         Self::copy(batch, index, rows.as_ref(), None)
     }
 
-    /// The only message of a delivery.
+    /// Converts a subscription's delivery of exactly one message.
     #[inline]
     pub(super) fn delivered(only: Messages, subscription: &Arc<SubscriptionHandle>) -> Self {
         let part = only.part();
@@ -176,8 +176,8 @@ impl Message {
     }
 
     /// How often the subscription has delivered this message before. After a crash, the count may
-    /// be one too low. With `max_redeliveries`, a delivery doesn't count if
-    /// [`close`](super::QueueSubscription::close) has cut it off.
+    /// be one too low. With `max_redeliveries`, a delivery doesn't count if it was interrupted by
+    /// [`close`](super::QueueSubscription::close).
     pub fn redeliveries(&self) -> u32 {
         self.redeliveries
     }
@@ -188,8 +188,8 @@ impl Message {
         self.generation
     }
 
-    /// The message's origin and why it was given up, if it comes from
-    /// [`Queue::dead_letters`](super::Queue::dead_letters).
+    /// The message's origin and the reason why it was dead-lettered. `None` unless the message
+    /// comes from [`Queue::dead_letters`](super::Queue::dead_letters).
     pub fn dead_letter(&self) -> Option<&DeadLetter> {
         self.dead_letter.as_deref()
     }
@@ -261,7 +261,7 @@ impl Message {
     }
 }
 
-/// One or more messages of a data file, in order and without a copy. They are acknowledged
+/// A zero-copy view of one or more messages of a data file, in table order. They are acknowledged
 /// together, or one by one after [`into_iter`](IntoIterator::into_iter). Dropping an unacknowledged
 /// batch refuses its messages.
 ///
@@ -354,8 +354,8 @@ impl MessageBatch {
             .chain(json.into_iter().flat_map(JsonRows::iter))
     }
 
-    /// The messages with the table's columns, without a copy; `None` if they are bytes. A later
-    /// batch may have other columns.
+    /// A zero-copy view of the rows; `None` for messages of bytes. A later batch may have different
+    /// columns.
     ///
     /// ```no_run
     /// # async fn f(batch: s3mq_queue::MessageBatch) -> Result<(), s3mq_queue::Error> {
@@ -420,15 +420,16 @@ impl MessageBatch {
         self.receipt.ack();
     }
 
-    /// Refuses all messages of the batch; see [`Message::nack`]. With `max_redeliveries` they come
-    /// again in smaller batches, so that a bad message becomes a dead letter alone.
+    /// Refuses all messages of the batch; see [`Message::nack`]. With `max_redeliveries`, they are
+    /// redelivered in ever smaller batches, so that only a bad message becomes a dead letter.
     pub fn nack(&self) {
         self.receipt.nack();
     }
 
-    /// Refuses the messages with these indexes, each by itself. A later [`ack`](Self::ack) or
-    /// [`nack`](Self::nack) applies to the other messages. Fails, and refuses none, if the batch is
-    /// still to be acknowledged and an index is out of range.
+    /// Refuses the messages with these indexes individually. A later [`ack`](Self::ack) or
+    /// [`nack`](Self::nack) applies to the other messages. If an index is out of range, the call
+    /// fails and refuses nothing. On a batch that needs no acknowledgement any more, it does
+    /// nothing.
     ///
     /// ```no_run
     /// # async fn f(batch: s3mq_queue::MessageBatch) -> Result<(), s3mq_queue::Error> {
@@ -450,7 +451,7 @@ impl MessageBatch {
         self.receipt.bury(reason);
     }
 
-    /// Like [`nack_rows`](Self::nack_rows), but buries the messages.
+    /// Like [`nack_rows`](Self::nack_rows), but moves the messages to the dead-letter table.
     pub fn bury_rows(
         &self,
         rows: impl IntoIterator<Item = usize>,
@@ -459,8 +460,8 @@ impl MessageBatch {
         self.receipt.bury_rows(rows, reason)
     }
 
-    /// Keeps the first `count` messages, and returns the others as a batch with a receipt of its
-    /// own. Returns `None` and keeps all if either part would be empty.
+    /// Keeps the first `count` messages, and returns the rest as a batch that is acknowledged
+    /// separately. If either batch would be empty, changes nothing and returns `None`.
     pub fn split_off(&mut self, count: usize) -> Option<Self> {
         if count == 0 || count >= self.len() {
             return None;
@@ -494,7 +495,7 @@ impl MessageBatch {
         self.receipt
     }
 
-    /// The message of a batch that has only one.
+    /// Converts a batch of exactly one message to that message.
     pub(super) fn into_only(self) -> Message {
         let part = self.part();
         let mut message = Message::copy(
@@ -519,8 +520,8 @@ impl IntoIterator for MessageBatch {
     type Item = Message;
     type IntoIter = vec::IntoIter<Message>;
 
-    /// Copies the messages, each with a receipt of its own. Rows share one copy, which is freed
-    /// with the last of them.
+    /// Copies the messages, so that each can be acknowledged separately. Typed rows share one copy,
+    /// which is freed when the last of their messages is dropped.
     fn into_iter(self) -> Self::IntoIter {
         let part = self.part();
         let rows = copy_rows(&self.part());

@@ -1,5 +1,5 @@
-//! What producers and consumers have counted since they were opened. Reading these metrics sends no
-//! request.
+//! The metrics of producers and consumers, counted since they were opened. Reading these metrics
+//! sends no request.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -60,13 +60,13 @@ pub struct ConsumerMetrics {
     pub awaiting_redelivery: u64,
     /// The time since the oldest unacknowledged message was committed, by its writer's clock.
     pub oldest_unacknowledged: Option<Duration>,
-    /// The time since the last delivered data file was committed; zero once no more messages were
-    /// found.
+    /// The time since the last delivered data file was committed; zero once the consumer has caught
+    /// up.
     pub lag: Duration,
     /// How many messages the program is waiting for; 0 while it is busy, and `usize::MAX` for any
     /// number.
     pub permits: usize,
-    /// Why the program gets nothing just now; `None` if it isn't waiting.
+    /// Why the program is currently waiting for messages; `None` if it isn't waiting.
     pub waiting_for: Option<WaitReason>,
     /// How long nothing was delivered, for each reason. `Permits` is the time in which the program
     /// was busy, and wasn't asking for messages.
@@ -94,7 +94,8 @@ pub struct StoreMetrics {
     /// False if the last attempt got no answer or a temporary error, or if requests have been
     /// unanswered for a second.
     pub is_answering: bool,
-    /// The length of all outages of more than a second, and of the present wait for an answer.
+    /// The store's cumulative outage: all outages of more than a second, plus the current wait for
+    /// an answer.
     pub unanswered: Duration,
     /// See [`Queue::requests`](super::Queue::requests).
     pub requests: Requests,
@@ -134,7 +135,7 @@ impl ConsumerMetrics {
             awaiting_redelivery: activity.awaiting_redelivery,
             oldest_unacknowledged: deliveries.oldest_unacknowledged,
             lag: progress.lag(),
-            // No batch can be that long, so such a limit means "all".
+            // No batch can have `isize::MAX` messages, so such a request means "unlimited".
             permits: if deliveries.permits >= isize::MAX as usize {
                 usize::MAX
             } else {

@@ -1,4 +1,5 @@
-//! The front door: a [`Queue`], and the producers, consumers and subscriptions that it opens.
+//! The main API, or "front door": a [`Queue`], and the producers, consumers and subscriptions that
+//! it opens.
 //!
 //! The layers below work with whole batches, private options and `CoreError`. This layer turns them
 //! into single messages, builders and one [`Error`]. A builder checks its options when it opens,
@@ -83,7 +84,7 @@ pub struct Queue {
     registry: Arc<Registry>,
 }
 
-/// The checks of the store. Each cell is set once its check has passed.
+/// Caches which preflight checks of the store have passed.
 #[derive(Debug, Default)]
 struct Preflights {
     of_producer: OnceCell<()>,
@@ -110,7 +111,7 @@ impl Queue {
         Self::builder(url).open().await
     }
 
-    /// Like [`Queue::open`], with options that take precedence over the variables.
+    /// Like [`Queue::open`], with options that take precedence over the environment variables.
     ///
     /// ```no_run
     /// # async fn f() -> Result<(), s3mq_queue::Error> {
@@ -136,12 +137,12 @@ impl Queue {
         }
     }
 
-    /// The table's place, as `s3://BUCKET/PATH`.
+    /// The table's URL, as `s3://BUCKET/PATH`.
     pub fn url(&self) -> String {
         self.lake.describe()
     }
 
-    /// Prepares a producer.
+    /// Returns a builder for a producer.
     ///
     /// ```no_run
     /// # async fn f(queue: s3mq_queue::Queue) -> Result<(), s3mq_queue::Error> {
@@ -152,7 +153,7 @@ impl Queue {
         ProducerBuilder::new(self.clone())
     }
 
-    /// Prepares a consumer, which gets all messages and writes nothing to the store.
+    /// Returns a builder for a consumer that gets all messages and writes nothing to the store.
     ///
     /// ```no_run
     /// # async fn f(queue: s3mq_queue::Queue) -> Result<(), s3mq_queue::Error> {
@@ -163,8 +164,8 @@ impl Queue {
         ConsumerBuilder::new(self.clone())
     }
 
-    /// Prepares a consumer of a subscription, which stores what was acknowledged. A name has up to
-    /// 100 letters, digits, `-`, `_` and `.`.
+    /// Returns a builder for a consumer of the named subscription. A subscription stores which
+    /// messages are acknowledged. A name has up to 100 letters, digits, `-`, `_` and `.`.
     ///
     /// ```no_run
     /// # async fn f(queue: s3mq_queue::Queue) -> Result<(), s3mq_queue::Error> {
@@ -230,8 +231,8 @@ impl Queue {
         Ok(names.iter().map(ToString::to_string).collect())
     }
 
-    /// The state of a subscription, as its consumers last saved it. Each call reads everything
-    /// anew; for repeated calls there are [`QueueSubscription::statistics`] and
+    /// The state of a subscription, as its consumers last saved it. This call caches nothing. For
+    /// repeated calls, use [`QueueSubscription::statistics`] or a
     /// [`SubscriptionMonitor`](crate::SubscriptionMonitor).
     ///
     /// ```no_run
@@ -267,7 +268,8 @@ impl Queue {
         Ok(seek_subscription(&lake, &name, start).await?)
     }
 
-    /// Like [`seek`](Self::seek), to a [`Message::position`]: that message comes next.
+    /// Like [`seek`](Self::seek), but takes a [`Message::position`]. The message at that position
+    /// is delivered next.
     ///
     /// ```no_run
     /// # async fn f(queue: s3mq_queue::Queue, message: s3mq_queue::Message)
@@ -290,14 +292,14 @@ impl Queue {
         Ok(delete_subscription(&self.lake, &name_of(subscription)?).await?)
     }
 
-    /// The requests that were sent to the store so far, including retries, by this queue and all
-    /// that it opened. Requests for checkpoints are left out.
+    /// The requests that this queue and its producers and consumers have sent to the store,
+    /// including retries. Requests for checkpoints aren't counted.
     pub fn requests(&self) -> Requests {
         self.lake.store().requests()
     }
 
-    /// Shows the series of an idle producer on the metrics page, until the returned guard is
-    /// dropped. `s3mq send` needs this, because it opens its producer late.
+    /// Reports a producer's metrics as zeros to Prometheus, until the returned guard is dropped.
+    /// `s3mq send` needs this, because it opens its producer late.
     #[doc(hidden)]
     pub fn expect_producer(&self) -> impl Send + Sync + use<> {
         let store = StoreMetrics::new(self.lake.store());
@@ -312,8 +314,9 @@ impl Queue {
             .register(move |page| page.add_producer(&table, &idle))
     }
 
-    /// Runs the preflight, unless it has passed before. It must come before the first write,
-    /// because writers overwrite each other on a store that ignores conditions.
+    /// Runs the store's preflight checks, unless they have passed before. They must precede the
+    /// first write, because writers would overwrite each other on a store that ignores the
+    /// conditions of PUTs.
     async fn check_store(&self, needs: Needs) -> Result<(), Error> {
         let store = self.lake.store();
         let prefix = self.lake.prefix();
@@ -346,7 +349,7 @@ fn name_of(subscription: &str) -> Result<SubscriptionName, Error> {
     })
 }
 
-/// Finds the version of a time, and warns if the log doesn't reach back to it.
+/// Resolves a start time to a version, and warns if the log doesn't reach back to that time.
 async fn resolve(start: StartAt, lake: &Lake) -> Result<Start, Error> {
     let resolved = start.locate(lake).await?;
     if let Some(before_oldest) = resolved.before_oldest {
@@ -358,7 +361,7 @@ async fn resolve(start: StartAt, lake: &Lake) -> Result<Start, Error> {
 /// The longest duration of an option. Timers overflow with much longer ones.
 const MAX_DURATION: Duration = Duration::from_secs(100 * 365 * 86_400);
 
-/// Refuses a duration below `least`, or too long to calculate with.
+/// Fails if an option's duration is below `least` or above [`MAX_DURATION`].
 fn check_duration(option: &str, given: Duration, least: Duration) -> Result<(), Error> {
     if !(least..=MAX_DURATION).contains(&given) {
         return Err(Error::invalid(format!(

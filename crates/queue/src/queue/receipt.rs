@@ -10,8 +10,8 @@ use parking_lot::Mutex;
 use super::{Error, MAX_DURATION};
 use crate::subscription::{Failure, Messages, SubscriptionHandle};
 
-/// A handle that acknowledges or refuses received messages. Only the first answer for a message
-/// counts. Dropping the receipt refuses the messages that have no answer yet.
+/// A handle that acknowledges or refuses received messages. Only the first `ack`, `nack` or `bury`
+/// of a message counts. Dropping the receipt refuses all remaining messages.
 ///
 /// See the example of [`MessageBatch::into_receipt`](super::MessageBatch::into_receipt).
 pub struct Receipt(Mutex<Option<Open>>);
@@ -175,8 +175,8 @@ impl Receipt {
         Ok(())
     }
 
-    /// Takes the messages back, so that their delivery doesn't count. The Python package may close
-    /// while it has messages that the program never got.
+    /// Undoes the delivery of these messages, so that they don't use up an attempt. The Python
+    /// package needs this when it closes with messages that never reached the program.
     #[doc(hidden)]
     pub fn take_back(self) {
         if let Some(open) = self.take() {

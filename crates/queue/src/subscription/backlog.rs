@@ -33,13 +33,14 @@ use crate::table::reading::Reading;
 use crate::table::replay::Replay;
 use crate::table::totals::{Totals, between_checkpoints};
 
-/// The most data files that are fetched at once, and their bytes. A larger file is fetched alone.
+/// The limits on the number and the total size of the data files that are fetched concurrently. A
+/// file above the size limit is fetched alone.
 const FILES_AT_ONCE: usize = 256;
 const BYTES_AT_ONCE: u32 = 64 << 20;
 /// How much of a file is decoded at a time.
 const PART_BYTES: usize = 16 << 20;
-/// If a cursor has moved by more versions than this, counting the rest anew is quicker than
-/// subtracting the passed versions.
+/// If a cursor has advanced by more versions than this since the last count, a recount is quicker
+/// than subtracting the messages of the versions that it has passed.
 const FAR: u64 = 20_000;
 
 #[derive(Debug, Default)]
@@ -48,7 +49,8 @@ pub(super) struct Counted {
     /// Messages of the backlog that were dispatched.
     pub dispatched: u64,
     pub next_version: u64,
-    /// The first version that was counted. It is after the cursors if the log was cleaned.
+    /// The first version that was counted. This is later than the cursors' position if log cleanup
+    /// has deleted the version that they point at.
     pub first_version: u64,
 }
 
@@ -62,7 +64,7 @@ pub(super) struct Backlog {
     unread_versions: Range<u64>,
     /// The number of messages in `unread_versions`.
     unread_messages: u64,
-    /// The table's layout, once a file has needed it.
+    /// The table's layout, which is loaded lazily.
     layout: Arc<OnceCell<Layout>>,
     /// Whether versions that remove rows were left out.
     skips_change_commits: bool,
@@ -122,8 +124,8 @@ impl Backlog {
                 ..Self::default()
             };
         }
-        // The cached layout of a table of bytes is dropped, since the latest schema decides which
-        // of its rows are messages. In a table of rows, every row is a message under any schema.
+        // Drop the cached layout if the table holds bytes, since the latest schema decides which of
+        // its rows are messages. In a table of typed rows, every row is a message under any schema.
         if self
             .layout
             .get()
@@ -172,7 +174,7 @@ impl Backlog {
             0..0
         };
 
-        // Keep what earlier counts have read, as far as it is still needed and valid.
+        // Evict the cached files that are fully acknowledged or no longer valid.
         self.files.retain(|version, files| {
             let order = match snapshot {
                 Some((snapshot_version, order)) if snapshot_version == *version => Some(order),
@@ -235,7 +237,8 @@ impl Backlog {
             return Ok(None);
         }
 
-        // Subtracting works only if retention has deleted none of the passed versions.
+        // The subtraction is correct only if the log still has every version that the cursors have
+        // passed since the last count.
         let passed = reader.sum(before.start..versions.start).await?;
         if !passed.is_complete {
             return Ok(None);
@@ -258,8 +261,8 @@ fn version_after(offset: Offset) -> u64 {
 }
 
 impl File {
-    /// Whether this cached file still serves. It must have been read in the given snapshot `order`,
-    /// and must have its slots if it overlaps the `keyed` offsets.
+    /// Whether this cached file is still valid. It must have been read in the given snapshot
+    /// `order`. If it overlaps the `keyed` offsets, the slots of its messages must be known.
     fn is_reusable(&self, keyed: &Range<Offset>, order: Option<Order>) -> bool {
         let lacks_slots = self.slots.is_none() && self.messages > 0 && overlaps(self.first, keyed);
         !lacks_slots && self.first.snapshot_order() == order
@@ -349,13 +352,15 @@ impl File {
     }
 }
 
-/// Finds out what versions hold: from the log, and from data files where the log doesn't say.
+/// Counts the messages of versions. It reads a data file only if the log lacks the file's count, or
+/// if the messages' keys are needed.
 #[derive(Clone)]
 struct Reader {
     lake: Lake,
-    /// The offsets whose files are read for the slots of their messages.
+    /// The keys of the files that overlap these offsets are read, to find each message's slot.
     keyed: Range<Offset>,
-    /// The version whose snapshot is wanted instead of the files that it adds.
+    /// For this version, all files of the table's snapshot are counted, instead of only the files
+    /// that the version adds.
     snapshot: Option<(u64, Order)>,
     skips_change_commits: bool,
     reading: Reading,
@@ -470,7 +475,7 @@ impl Reader {
 
     async fn file(self, first: Position, add: Add) -> Result<File, CoreError> {
         let with_slots = overlaps(first, &self.keyed);
-        // In a file of ours, each row is a message.
+        // In a file that s3mq wrote, each row is a message.
         if !with_slots && let Some(origin) = add.whole_origin() {
             return Ok(File {
                 first,
@@ -483,8 +488,8 @@ impl Reader {
         let key = lake
             .data_key(&add.path)
             .map_err(|problem| lake.cannot("open", problem.to_string()))?;
-        // Finding the layout means opening the table, which takes longer than decoding a file. So a
-        // file of s3mq is first decoded as bytes, which most such files hold.
+        // Finding the layout means opening the table, which takes longer than decoding a file. Most
+        // files that s3mq writes hold messages of bytes, so try that layout first.
         let guesses =
             add.origin.is_some() && !self.layout.initialized() && self.reading == Reading::ANY;
         let layout = if guesses {
@@ -507,7 +512,7 @@ impl Reader {
             .room
             .acquire_many(add.size.min(BYTES_AT_ONCE.into()) as u32)
             .await;
-        // The messages of a file that is deleted or broken are no backlog.
+        // The messages of a deleted or corrupt file don't count as backlog.
         let nothing = File {
             first,
             messages: 0,

@@ -1,8 +1,9 @@
 //! Finds the subscriptions of a table and their members.
 //!
-//! Their objects are overwritten all the time, and a MinIO cluster leaves such keys out of some
-//! listings. So neither is found by those keys alone. The assignment names the members that have
-//! slots. And each subscription has a *registration*, an object that is never overwritten.
+//! The objects of subscriptions and members are overwritten all the time, and a MinIO cluster omits
+//! such keys from some listings. So there is a second way to find each. The assignment names the
+//! members that have slots, and each subscription has a *registration*, an object that is never
+//! overwritten.
 //!
 //! The registration (`members/00000000-….json`) and the change marker (`members/ffffffff-….json`)
 //! have the form of a member that has left, so that earlier releases accept them.
@@ -24,7 +25,8 @@ use crate::log::subscription_keys::{
 };
 use crate::storage::StoreError;
 
-/// The member id of the registration. The coordinators of earlier releases delete its object.
+/// The reserved member id under which a subscription is registered. The coordinators of earlier
+/// releases delete the registration.
 const REGISTRATION: Uuid = Uuid::nil();
 /// The member id of the change marker.
 const CHANGE_MARKER: Uuid = Uuid::max();
@@ -58,7 +60,7 @@ async fn keys(lake: &Lake, directory: &Path) -> object_store::Result<Vec<Path>> 
         .await
 }
 
-/// The names that one listing shows, each with whether it is registered.
+/// Lists the subscriptions once. Returns each name, and whether its registration was listed.
 pub(super) async fn listed_names(
     lake: &Lake,
 ) -> Result<BTreeMap<SubscriptionName, bool>, CoreError> {
@@ -114,7 +116,7 @@ pub(crate) fn list_subscriptions(
     })
 }
 
-/// A subscription as its objects show it.
+/// A subscription's state, merged from its objects in the store.
 pub(super) struct SavedSubscription {
     pub state: State,
     /// Who holds the lease of the cursor.
@@ -167,7 +169,7 @@ pub(super) async fn read(
     }
 }
 
-/// What the objects of a subscription's members showed.
+/// A summary of the member objects that [`take_from_members`] has read.
 pub(super) struct Members {
     /// How many members hold their lease.
     consumers: usize,
@@ -217,7 +219,7 @@ pub(super) async fn count_unassigned(
     Ok(count)
 }
 
-/// The members that the store lists, and those that the assignment names.
+/// The ids of all members that appear in a listing or in the assignment.
 pub(super) async fn member_ids(
     lake: &Lake,
     name: &SubscriptionName,

@@ -163,8 +163,8 @@ pub(crate) fn delete_subscription<'a>(
     })
 }
 
-/// Replaces the state of a subscription that has no consumer. Frozen consumers can't write their
-/// state afterwards.
+/// Replaces the state of a subscription that has no active consumer. Frozen consumers are fenced,
+/// so that they can't overwrite the new state.
 async fn replace(
     lake: &Lake,
     name: &SubscriptionName,
@@ -200,7 +200,7 @@ async fn replace(
     let state = taken.state().clone();
     let lease = taken.keep(lease, move || state.clone()).released_on_drop();
     members.extend(member_ids(lake, name, before).await?);
-    // The next coordinator deletes the members' objects.
+    // Only fence the members. The next coordinator will delete their objects.
     for id in members {
         fence_member(lake, name, id).await?;
     }

@@ -1,4 +1,5 @@
-//! How far each subscription of a table has acknowledged, for retention.
+//! Finds how far each subscription of a table has acknowledged, so that retention keeps the
+//! unacknowledged messages.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,8 +17,8 @@ use crate::table::open::Opened;
 /// shown no new one. Consumers of earlier releases write no registration, so a single listing may
 /// lack their subscription.
 const AGREEING_LISTINGS: u32 = 4;
-/// The pause between those listings. It is chosen so that they don't keep coinciding with the
-/// renewals of a lease.
+/// The pause between two listings of the subscriptions. It is chosen so that the listings don't
+/// keep coinciding with the renewals of a lease.
 const BETWEEN_LISTINGS: Duration = Duration::from_millis(130);
 
 /// Lists the subscriptions until the listings agree. Returns each name, and whether that
@@ -69,7 +70,8 @@ pub(crate) async fn slowest_subscription(
         take_from_members(lake, &name, &mut cursor.state)
             .await
             .map_err(failed)?;
-        // A subscription that is being created, or will begin anew, may begin at version 0.
+        // Keep everything for a subscription that is being created or belongs to an earlier table,
+        // since it may start at version 0.
         let is_stale = is_stale(lake, &name, &cursor.state, Some(table)).await?;
         let mark = if is_stale {
             Position::default()
@@ -79,7 +81,8 @@ pub(crate) async fn slowest_subscription(
         marks.push((mark, name));
     }
 
-    // A position in a snapshot comes first, since a snapshot has the rows of all earlier versions.
+    // A position in a snapshot counts as furthest behind, since a snapshot needs the rows of all
+    // earlier versions.
     Ok(marks
         .into_iter()
         .min_by_key(|(mark, _)| (!mark.is_in_snapshot(), *mark)))

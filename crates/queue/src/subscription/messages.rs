@@ -58,8 +58,8 @@ pub(super) enum InSlots {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct InSlot {
     slot: Slot,
-    /// How many offsets the message covers. They reach up to the next message of the same slot in
-    /// the batch that was read. The slot's last message in that batch covers one offset.
+    /// The number of offsets that the message covers: the distance to the next message of the same
+    /// slot in the original batch, or 1 for the slot's last message in that batch.
     offsets: u32,
 }
 
@@ -159,7 +159,7 @@ impl Messages {
         }
     }
 
-    /// Returns these messages as their next redelivery.
+    /// Increments the redelivery count, in preparation for the next delivery.
     pub(super) fn redelivered(self) -> Self {
         Self {
             redeliveries: self.redeliveries + 1,
@@ -168,8 +168,9 @@ impl Messages {
         }
     }
 
-    /// Whether `next` can be redelivered together with these messages. It must follow them directly
-    /// in the same batch, and both must have failed equally often, and not alone.
+    /// Whether `next` can be redelivered in one batch with these messages. It must follow them
+    /// directly in the same batch and have the same redelivery count. Neither may have failed
+    /// alone.
     pub(super) fn failed_together_with(&self, next: &Self) -> bool {
         Arc::ptr_eq(&self.batch, &next.batch)
             && self.range.end == next.range.start
@@ -179,7 +180,8 @@ impl Messages {
             && self.generation == next.generation
     }
 
-    /// Copies the messages. The copy holds `permit`, and not the data file.
+    /// Copies the messages, so that their data file can be freed. The copy holds `permit` until it
+    /// is dropped.
     pub(super) fn copy(&self, permit: OwnedSemaphorePermit) -> Result<Self, ArrowError> {
         let slots = match &self.slots {
             InSlots::One(slot) => InSlots::One(*slot),

@@ -66,7 +66,7 @@ pub use messages::Messages;
 pub use stats::SubscriptionStats;
 pub(crate) use stats::{SubscriptionMonitor, subscription_stats};
 
-/// The fields that were released are described at [`crate::SubscriptionOptions`].
+/// The options of a subscription. [`crate::SubscriptionOptions`] documents the public fields.
 #[derive(Clone, Debug)]
 #[doc(hidden)]
 pub struct SubscriptionOptions {

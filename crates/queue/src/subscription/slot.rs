@@ -23,8 +23,8 @@ impl SubscriptionType {
     /// The slot of a data file; `None` for `key_shared`, where each message has the slot of its
     /// key.
     ///
-    /// Successive files get slots that are far apart. So consumers that each own a range of
-    /// neighbouring slots get equal shares of even a few files, and even if every second file is
+    /// Successive files get slots that are far apart, and each consumer owns a range of
+    /// neighbouring slots. So the load is even, also if there are few files or every second file is
     /// large. The method is multiplicative hashing (Knuth, The Art of Computer Programming, volume
     /// 3, section 6.4).
     pub(super) fn slot_of_file(self, position: Position) -> Option<Slot> {
@@ -51,9 +51,8 @@ pub(super) fn slots_by_key(part: BatchPart<'_>) -> Vec<Slot> {
     slots
 }
 
-/// Which of a consumer's handlers gets a message, by its key. The choice uses other bits of the
-/// hash than the slot does. A consumer owns only some slots, and all of its handlers should get
-/// keys.
+/// Chooses a consumer's handler for a message, by the hash of its key. The bits that chose the slot
+/// are left out. Otherwise some handlers might get no keys, since a consumer owns only some slots.
 pub(super) fn handler_by_key(message: BatchPart<'_>, handlers: usize) -> usize {
     let hash = hashes(message).next().unwrap_or(0);
     (hash / u64::from(SLOTS) % handlers as u64) as usize

@@ -17,7 +17,7 @@ use crate::log::subscription_keys::SubscriptionName;
 use crate::table::live_files::Order;
 use crate::table::reading::{Content, Reading};
 
-/// What is saved in `cursor.json` and in the object of each member.
+/// The subscription state that is saved in `cursor.json` and in each member's object.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", remote = "Self")]
 pub(super) struct State {
@@ -30,12 +30,13 @@ pub(super) struct State {
     /// on some stores a frozen consumer could write a removed object again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_deleted: bool,
-    /// How often the subscription was moved or deleted. After each such event, a message may become
-    /// a dead letter again. Earlier releases ignore this field, and drop it when they write.
+    /// How often the subscription was moved by a seek, or deleted. The count is part of a dead
+    /// letter's identifier, so that a replayed message can become a dead letter again. Earlier
+    /// releases ignore this field, and drop it when they write.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub seeks: u64,
-    /// The column with the keys of rows, if the subscription names it or is `key_shared`. The slots
-    /// depend on it.
+    /// The key column of a table of typed rows. It is set if the subscription names a key column or
+    /// is `key_shared`. It must not change, since a message's key decides its slot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
     /// Whether the subscription's messages are known to be rows.
@@ -53,7 +54,8 @@ pub(super) struct State {
     /// A member's age and idle time. Only members save it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub age_and_idle_ms: Option<AgeAndIdle>,
-    /// Whether the member has closed. `slots` then has all slots that it owned.
+    /// Whether the member has closed cleanly. If so, `slots` lists every slot that the member
+    /// owned.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_closed: bool,
     /// A member's object has the slots that the member owns. `cursor.json` has all slots, or none
@@ -74,11 +76,10 @@ fn is_zero(count: &u64) -> bool {
 /// Saves `slots` under another name if an earlier release would misuse the state. A release that
 /// doesn't know the name can't parse the state, and so leaves it alone.
 ///
-/// - `slotsOfRows` keeps out releases that know no rows. They would save the state without `key`
-///   and `has_rows` before they refused the table.
-/// - `slotsOfChosenRows` keeps out 0.1.4, whose low-level API would read the table as bytes.
-/// - `slotsInSnapshotByTime` keeps out releases up to 0.1.5, which don't know that order of a
-///   snapshot.
+/// - `slotsOfRows` locks out releases without support for typed rows. They would save the state
+///   without `key` and `has_rows` before they refused the table.
+/// - `slotsOfChosenRows` locks out 0.1.4, whose low-level API would read the table as bytes.
+/// - `slotsInSnapshotByTime` locks out releases up to 0.1.5, which can't order a snapshot by time.
 impl Serialize for State {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         #[derive(Serialize)]
@@ -113,11 +114,11 @@ impl<'de> Deserialize<'de> for State {
     }
 }
 
-/// A slot as the objects of a subscription have it.
+/// The saved owner and cursor of one slot.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct SlotRecord {
-    /// Grows with each new owner.
+    /// A fencing token, which grows with each new owner.
     pub generation: u64,
     /// `None` if nobody owns the slot, or its owner gave it back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -148,24 +149,24 @@ impl SlotRecord {
     }
 }
 
-/// How many streams have ended.
+/// Counts the end-of-stream markers that producers have committed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Ended {
-    /// The version of the latest end.
+    /// The version of the latest end-of-stream marker.
     pub version: u64,
     /// How many streams have ended since a consumer last finished
     /// ([`super::Subscription::finish`]).
     pub streams: u64,
-    /// Whether a consumer has finished after the latest end. If so, the next new consumer counts
-    /// from 0.
+    /// Whether a consumer has called `finish` since the latest stream ended. If so, the next new
+    /// consumer starts with `streams` at 0.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_counted: bool,
 }
 
 impl Ended {
-    /// The count for a consumer that was already running. It is not reset when another consumer
-    /// finishes.
+    /// The count of ended streams for a consumer that was already running. Another consumer's
+    /// `finish` doesn't reset it.
     pub(super) fn continued(self) -> Self {
         Self {
             is_counted: false,
@@ -173,7 +174,8 @@ impl Ended {
         }
     }
 
-    /// The count for a consumer that starts now.
+    /// The count of ended streams for a consumer that starts now: 0 if an earlier consumer has
+    /// called `finish` since the latest stream ended.
     pub(super) fn for_new_consumer(self) -> Self {
         Self {
             streams: if self.is_counted { 0 } else { self.streams },
@@ -254,7 +256,7 @@ impl State {
         }
     }
 
-    /// Returns `given`, with its open choices filled in from the subscription's saved settings.
+    /// Returns `given`, with the settings that it leaves unspecified taken from the saved state.
     pub(super) fn reading(&self, given: Reading) -> Reading {
         let content = if self.has_rows && given.content == Content::Any {
             Content::Rows
@@ -317,8 +319,8 @@ impl State {
             });
         }
 
-        // A consumer that names no key column may have been opened before the subscription got its
-        // key, so only a named column is checked.
+        // Check the key column only if the consumer names one. A consumer that names none may have
+        // been opened before the subscription got its key column.
         if let Some(key) = &options.consumer.reading.key {
             let existing = state.key.get_or_insert_with(|| key.clone());
             if existing != key {
@@ -332,9 +334,9 @@ impl State {
         Ok(state)
     }
 
-    /// Fails if the consumer reads rows and the subscription reads bytes, or the other way round.
-    /// The saved positions would mean other messages, since positions of bytes leave out rows
-    /// without `data`.
+    /// Fails if the consumer reads typed rows and the subscription reads bytes, or the other way
+    /// round. The saved positions would point at the wrong messages, since a reader of bytes
+    /// doesn't count the rows whose `data` is null.
     fn refuse_other_content(
         &self,
         lake: &Lake,
@@ -343,7 +345,8 @@ impl State {
     ) -> Result<(), CoreError> {
         let differs = match reading.content {
             Content::Rows => reading.rows_are_chosen && !self.has_rows && !self.slots.is_empty(),
-            // The low-level API was released with the error `Unsupported` for any table of rows.
+            // For compatibility, the low-level API must report any table of typed rows as
+            // `Unsupported`.
             Content::Bytes if self.has_rows => {
                 let reason = format!(
                     "the subscription `{name}` was created to deliver rows; open it for rows"
@@ -395,7 +398,7 @@ impl State {
                 && newer.generation == record.generation
             {
                 record.cursor = newer.cursor.clone();
-                // The assignment may be from before the table was created.
+                // The assignment has no table id if it was saved before the table was created.
                 if self.table.is_none() {
                     self.table = owner.table.clone();
                 }

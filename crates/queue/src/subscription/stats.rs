@@ -51,7 +51,7 @@ pub(crate) async fn subscription_stats(
     SubscriptionMonitor::new(lake, name.clone()).stats().await
 }
 
-/// Follows the state of a subscription.
+/// Reads a subscription's statistics repeatedly, and caches the backlog's counts between calls.
 #[derive(Debug)]
 pub(crate) struct SubscriptionMonitor {
     lake: Lake,
@@ -83,7 +83,8 @@ impl SubscriptionMonitor {
         })
     }
 
-    /// The backlog alone, for metrics. It needs no LIST, which S3 bills like a PUT.
+    /// Counts only the backlog, for metrics. Unlike `stats`, this needs no LIST, which S3 bills
+    /// like a PUT.
     pub(crate) fn backlog(&mut self) -> BoxFuture<'_, Result<u64, CoreError>> {
         Box::pin(async move {
             let saved = read(&self.lake, &self.name).await?;

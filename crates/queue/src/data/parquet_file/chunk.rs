@@ -76,7 +76,7 @@ impl Chunk {
         self.map_columns(|column| filter(column, rows))
     }
 
-    /// Copies these rows into buffers of their own.
+    /// Makes a deep copy of these rows, which doesn't keep the original buffers alive.
     pub(crate) fn copy(&self, rows: Range<usize>) -> Result<Self, ArrowError> {
         let rows = UInt32Array::from_iter_values(rows.start as u32..rows.end as u32);
         self.map_columns(|column| take(column, &rows, None))

@@ -1,4 +1,4 @@
-//! Decodes the rows of a data file within a bound of memory.
+//! Decodes the rows of a data file with bounded memory.
 //!
 //! The caller gets a file in parts of about the size that it asks for. A part consists of chunks,
 //! which are the rows that the Parquet crate decodes in one call.
@@ -44,18 +44,21 @@ pub(crate) struct Decoded {
 /// Says whether the row with this index in its data file is deleted.
 pub(crate) type IsDeleted = Arc<dyn Fn(u64) -> bool + Send + Sync>;
 
-/// The most rows in a chunk. The column of this many 17-byte messages is about two megabytes.
+/// The most rows in a chunk. With a bench's default messages, which have 17 bytes each, such a
+/// chunk takes about two megabytes.
 const CHUNK_ROWS: usize = 128 * 1024;
-/// The most rows in a chunk if their decoded size is unknown: few enough for rows of a megabyte.
+/// The most rows in a chunk if their decoded size is unknown. The limit is low, since each row may
+/// take a megabyte.
 const MAX_UNSIZED_ROWS: u64 = 64;
-/// A chunk may exceed its bound by this much, if the page headers don't show the sizes of rows.
+/// The page headers are trusted to show the sizes of rows unless they hide more than this many
+/// decoded bytes. So a chunk may exceed its memory bound by this much.
 const MAX_HIDDEN_BYTES: i64 = 64 << 20;
 /// Typed rows that are decoded `MAX_UNSIZED_ROWS` at a time are joined into parts of about this
 /// many rows.
 const JOINED_ROWS: u64 = 8 * 1024;
 
 impl Opened {
-    /// Decodes the file from row `first_row` on, in parts of about `part_bytes`.
+    /// Returns a decoder that starts at `first_row`, and yields parts of about `part_bytes` each.
     pub(crate) fn decoder(self, first_row: u64, part_bytes: usize) -> Decoder {
         let decoded_bytes = self.decoded_bytes();
         let fits_one_part = decoded_bytes.is_some_and(|bytes| bytes <= part_bytes as u64);
@@ -108,8 +111,8 @@ impl Opened {
         }
     }
 
-    /// Whether the page headers may not show where the file's large rows are. They count the values
-    /// of a list instead of its rows, and a repeated value only once.
+    /// Whether some rows may decode to much more than the page headers suggest. The headers count
+    /// the elements of lists instead of rows, and include the size of a repeated value only once.
     fn hides_large_rows(&self) -> bool {
         let mut hidden_bytes: i64 = 0;
         for chunk in self.column_chunks() {
@@ -153,7 +156,7 @@ pub(crate) struct Decoder {
 }
 
 impl Decoder {
-    /// Leaves these rows out of the chunks.
+    /// Makes the decoder skip the rows for which `is_deleted` returns true.
     pub(crate) fn without(self, is_deleted: Option<IsDeleted>) -> Self {
         Self { is_deleted, ..self }
     }
@@ -212,14 +215,15 @@ impl Decoder {
         Ok(decoded)
     }
 
-    /// Whether to read another chunk for a part that has so many bytes and rows.
+    /// Whether to read another chunk, given the bytes and rows that the current part has so far.
     fn should_read_on(&self, bytes: usize, rows: u64) -> bool {
         let has_room = bytes < self.part_bytes && rows < self.max_part_rows;
         // After the last row, one more read confirms that the file ends there.
         has_room || self.next_row == self.file_rows
     }
 
-    /// Reads the next rows and moves past them. Fails if the file ends too early or too late.
+    /// Decodes the next chunk, and advances `next_row`. Fails if the file has more or fewer rows
+    /// than its footer says.
     fn next_counted_chunk(&mut self) -> Result<Option<RecordBatch>, FileError> {
         let Some(rows) = self.next_chunk()? else {
             expect_rows(self.next_row, self.file_rows)?;
@@ -244,8 +248,8 @@ impl Decoder {
         Ok(filter_record_batch(&rows, &is_kept)?)
     }
 
-    /// The next rows. If the Parquet crate can't decode so many at a time, tries fewer: an array
-    /// has at most 2 GiB.
+    /// Decodes the next chunk. After an error, retries with fewer rows, since the chunk may have
+    /// exceeded the 2 GiB limit of an Arrow array.
     fn next_chunk(&mut self) -> Result<Option<RecordBatch>, FileError> {
         loop {
             let mut reader = match self.reader.take() {
@@ -263,7 +267,8 @@ impl Decoder {
         }
     }
 
-    /// Divides the rows of a chunk by `factor`. The Parquet reader has to be built again for that.
+    /// Divides the number of rows per chunk by `factor`. The Parquet reader is dropped, since its
+    /// batch size can't be changed.
     fn shrink_chunks(&mut self, factor: usize) {
         self.chunk_rows = (self.chunk_rows / factor).max(1);
         self.reader = None;
@@ -368,8 +373,8 @@ fn dead_letter_columns(rows: &RecordBatch, found: FoundColumns) -> Option<ArrayR
 /// Converts the column `data` to binary, from any type that other writers use for it.
 fn as_binary(data: &ArrayRef) -> Result<BinaryArray, FileError> {
     match data.data_type() {
-        // The crate arrow-cast is compiled without optimizations, so the values are copied here. A
-        // column over 2 GiB gets its error from `cast` below.
+        // Copy the values here instead of calling `cast`, since arrow-cast is compiled without
+        // optimizations. A column over 2 GiB falls through to `cast`, which reports the error.
         DataType::FixedSizeBinary(_)
             if i32::try_from(data.as_fixed_size_binary().values().len()).is_ok() =>
         {

@@ -1,5 +1,5 @@
-//! Encodes a batch of messages. Its file is cheap to write and uncompressed by default, since a run
-//! should measure the store and not how well timestamps compress.
+//! Encodes a batch of messages as Parquet. By default the file is cheap to write and uncompressed,
+//! since a benchmark should measure the store and not how well timestamps compress.
 
 use std::sync::Arc;
 
@@ -101,8 +101,8 @@ impl From<DataEncoding> for DataFormat {
 const PAGE_BYTES: usize = 1 << 20;
 /// The most bytes that are written as one page, since other readers hold a whole page in memory.
 const MAX_ONE_PAGE_BYTES: usize = 16 << 20;
-/// The Parquet crate's default write batch size, in rows. With large messages, it makes pages
-/// larger than [`PAGE_BYTES`].
+/// The fewest rows that the Parquet writer encodes between two checks of the page size. This is the
+/// Parquet crate's default. So with large messages, a page can exceed [`PAGE_BYTES`].
 const MIN_WRITE_ROWS: usize = 1024;
 
 impl Batch {
@@ -175,7 +175,7 @@ pub(crate) fn encode(
         properties = properties.set_key_value_metadata(Some(metadata));
     }
     if keys.is_some() {
-        // The footer has the decoded size of the keys only if their column has statistics.
+        // Enable statistics for the keys, since the footer has their decoded size only then.
         properties = properties
             .set_column_dictionary_enabled(ColumnPath::from(KEY), true)
             .set_column_statistics_enabled(ColumnPath::from(KEY), EnabledStatistics::Chunk);
@@ -201,7 +201,7 @@ pub(crate) fn encode(
     checksum::finish(writer).map(Encoded::from)
 }
 
-/// The columns that every file of bytes has, with their names. The messages aren't copied.
+/// Builds the columns `data`, `producer` and `seq`. The column `data` is zero-copy.
 fn required_columns(
     values: Vec<u8>,
     offsets: Vec<i32>,
@@ -234,7 +234,7 @@ fn key_column(keys: Keys, rows: usize) -> ArrayRef {
     Arc::new(StringArray::new(offsets, text, nulls))
 }
 
-/// The writer's settings for the columns that every file of bytes has.
+/// The writer's settings for the columns `data`, `producer` and `seq`.
 fn byte_properties(
     format: DataFormat,
     rows: usize,

@@ -1,7 +1,7 @@
 //! Checks a data file for contents that make the Parquet crate abort the process or run for hours
-//! (seen with 59.3.2, the newest version that deltalake accepts). `catch_unwind` doesn't help
-//! against that. The checks are for damaged files and those that a fuzzer finds, and trust the
-//! types that a file gives its fields.
+//! (seen with 59.3.2, the newest version that deltalake accepts). `catch_unwind` helps in neither
+//! case. The checks are meant for damaged or fuzzed files. They trust the Thrift types that a file
+//! declares for its fields.
 
 use std::slice;
 use std::sync::Arc;
@@ -14,9 +14,10 @@ use parquet::file::serialized_reader::SerializedPageReader;
 
 use super::FileError;
 
-/// The most levels of nested structures. The format has less than ten, and a schema not many more.
+/// The maximum nesting depth. Parquet's metadata has fewer than ten levels, and a real schema not
+/// many more.
 const MAX_DEPTH: usize = 64;
-/// The most values in one page. Writers put some ten thousand into one.
+/// The most values that a page may declare. Real pages have tens of thousands.
 const MAX_PAGE_VALUES: u32 = 1 << 27;
 
 /// Identifies a field of a Thrift structure, by its own id and that of the enclosing field.
@@ -47,11 +48,11 @@ const NUM_VALUES_V2: Field = Field { parent: 8, id: 1 };
 /// The ids of `DELTA_LENGTH_BYTE_ARRAY` and `DELTA_BYTE_ARRAY`, whose values begin with a count.
 const COUNTED_ENCODINGS: [i64; 2] = [6, 7];
 
-/// What [`walk`] reports to its visitor.
+/// An item that [`walk`] reports to its visitor.
 enum Seen {
     StartOfStructure,
     Integer(i64),
-    /// The header of a list of integers, which lies this many bytes before the end.
+    /// The header of a list of integers, with its distance in bytes from the end of the input.
     Integers(usize),
 }
 
@@ -63,9 +64,9 @@ fn footer_of(file: &[u8]) -> Option<&[u8]> {
     before.get(start..)
 }
 
-/// Repairs a footer that declares a list with another width of integers than the format prescribes.
-/// Returns a repaired copy of the file, or `None` if there is nothing to repair. All widths are
-/// encoded alike, and only the Parquet crate insists on the right one.
+/// Repairs a footer in which a list declares the wrong integer width. Returns a repaired copy of
+/// the file, or `None` if there is nothing to repair. Thrift encodes all widths alike, and only the
+/// Parquet crate insists on the prescribed width.
 pub(super) fn with_usual_lists(file: &[u8]) -> Option<Bytes> {
     let mut repaired: Option<Vec<u8>> = None;
     let mut repair = |field: Field, seen: Seen| {
@@ -107,12 +108,12 @@ pub(super) fn check_footer(file: &[u8]) -> Result<(), FileError> {
     Ok(())
 }
 
-/// Whether the next element of a schema and those below it have no more children than there are
-/// elements, in at most [`MAX_DEPTH`] levels.
+/// Consumes one subtree of a flattened schema, given each element's number of children. Returns
+/// whether all declared children exist, and the depth stays within [`MAX_DEPTH`].
 ///
-/// `parquet_schema_from_array` allocates memory for all children that are announced (16 GiB for
-/// 2^31 of them, where a smaller machine aborts) and calls itself for each (300,000 nested groups
-/// overflow the stack).
+/// The Parquet crate's `parquet_schema_from_array` checks neither. It allocates memory for all
+/// declared children: 16 GiB for 2^31 of them, which aborts on a smaller machine. It also recurses,
+/// so 300,000 nested groups overflow the stack.
 fn is_tree(elements: &mut slice::Iter<'_, i64>, depth: usize) -> bool {
     let Some(&children) = elements.next() else {
         return false;
@@ -124,7 +125,8 @@ fn is_tree(elements: &mut slice::Iter<'_, i64>, depth: usize) -> bool {
 
 /// Checks the pages of the columns that are to be decoded.
 ///
-/// Returns how many bytes a row takes in the pages with the largest values.
+/// Returns an estimate of the largest row's size in bytes, from each column's page with the largest
+/// values.
 pub(super) fn check_pages(
     file: &Bytes,
     metadata: &ParquetMetaData,
@@ -151,10 +153,10 @@ pub(super) fn check_pages(
     Ok(largest_row_bytes)
 }
 
-/// What the page headers of a column say.
+/// A summary of a column's page headers.
 #[derive(Default)]
 struct Headers {
-    /// Whether any page has values that begin with a count.
+    /// Whether any page uses one of the [`COUNTED_ENCODINGS`].
     has_counts: bool,
     /// The highest mean size of a value in any page, dictionaries included.
     largest_value_bytes: u64,
@@ -162,8 +164,8 @@ struct Headers {
 
 /// Reads the page headers of a column; `None` if a header is broken.
 ///
-/// For a dictionary, the crate allocates memory for as many values as its header announces: 8 GiB
-/// for 2^31 of them.
+/// A dictionary that declares more values than it has bytes counts as broken. The Parquet crate
+/// would allocate memory for all of them: 8 GiB for 2^31 values.
 fn check_headers(mut pages: &[u8]) -> Option<Headers> {
     let mut headers = Headers::default();
     while !pages.is_empty() {
@@ -193,8 +195,8 @@ fn check_headers(mut pages: &[u8]) -> Option<Headers> {
     Some(headers)
 }
 
-/// Checks that the values of no page begin with a count that is higher than the page's number of
-/// values.
+/// Checks the counts at the start of each delta-encoded page. No count may exceed the number of
+/// values in the page's header.
 ///
 /// `DELTA_LENGTH_BYTE_ARRAY` has one such count, and `DELTA_BYTE_ARRAY` two. The crate allocates
 /// memory for as many lengths as the count says: one wrong byte asks for 128 GiB, and the process
@@ -287,10 +289,10 @@ const STRUCT: u8 = 12;
 
 /// Skips a value in Thrift's compact protocol, and calls `visit` for its structures and integers.
 ///
-/// Each element of a list must take at least one byte. `decode_metadata` allocates memory for as
-/// many row groups as are announced: 192 GiB for 2^31 of them, and the process aborts.
-/// `skip_till_depth` iterates over lists of unknown fields: a few thousand lists of 2^31 booleans,
-/// which take no bytes, keep it busy for hours.
+/// A list is rejected unless each element takes at least one byte, which guards against two faults
+/// of the Parquet crate. `decode_metadata` allocates memory for all declared row groups: 192 GiB
+/// for 2^31 of them, and the process aborts. `skip_till_depth` iterates over lists of unknown
+/// fields: a few thousand lists of 2^31 booleans, which take no bytes, keep it busy for hours.
 fn walk(
     rest: &mut &[u8],
     kind: u8,
@@ -299,7 +301,7 @@ fn walk(
     visit: &mut Visitor<'_>,
 ) -> Option<()> {
     match kind {
-        // A boolean's value is in its type.
+        // A boolean has no payload, since its type tag encodes its value.
         TRUE | FALSE => {}
         BYTE => *rest = rest.get(1..)?,
         I16 | I32 | I64 => {

@@ -22,7 +22,7 @@ use super::SchemaMismatch;
 const FIRST_GREGORIAN_DAY: i64 = -141_427;
 const FIRST_DAY_OF_1900: i64 = -25_567;
 
-/// What a file's footer says about its calendar.
+/// Which of a file's columns use Spark's legacy calendar, according to its footer.
 pub(super) struct LegacyCalendar {
     /// Whether dates and 64-bit times are in the legacy calendar.
     has_dates: bool,
@@ -58,7 +58,7 @@ impl LegacyCalendar {
         })
     }
 
-    /// Decoded rows with the dates and times that their writer meant.
+    /// Converts the dates and times of decoded rows to the proleptic Gregorian calendar.
     pub(super) fn convert(&self, rows: &RecordBatch) -> Result<RecordBatch, SchemaMismatch> {
         if rows.num_columns() == 0 {
             return Ok(rows.clone());

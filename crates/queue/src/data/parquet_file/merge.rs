@@ -17,9 +17,9 @@ use crate::data::stats_columns::StatsColumns;
 /// How much of a file of rows is decoded at a time.
 const PART_BYTES: usize = 8 << 20;
 
-/// Makes one file with the rows of `files` in the same order, and with every column that any of
-/// them has. It is compressed and has statistics, since it is for readers of the table: consumers
-/// get the original files.
+/// Concatenates the rows of `files` into one file, which has the union of their columns. The file
+/// is compressed and has statistics, since it serves queries on the table. Consumers read the
+/// original files.
 pub(crate) fn merge(
     files: Vec<Opened>,
     stats_columns: &StatsColumns,
@@ -43,7 +43,8 @@ struct Merged {
 }
 
 impl Opened {
-    /// Reads the whole file. Without a checksum, nothing else shows that a page is broken.
+    /// Validates the file by decoding all of it. If a file has no checksum, that is the only way to
+    /// find a corrupt page.
     pub(crate) fn with_readable_pages(self) -> Result<Self, FileError> {
         let reader = ParquetRecordBatchReaderBuilder::new_with_metadata(
             self.file.clone(),

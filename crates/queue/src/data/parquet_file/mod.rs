@@ -1,9 +1,9 @@
 //! Writes data files, and reads those of any writer.
 //!
-//! A damaged file costs no more than its own messages. Our files have a [`checksum`], [`guard`]
-//! refuses contents that would abort the process, and a panic of the Parquet crate becomes an
-//! error. [`open`] reads the footer, and a [`Decoder`] then decodes the rows in parts of bounded
-//! size. Fetching a damaged file again, or reporting it as lost, is left to the caller.
+//! A damaged file loses its messages, but must not crash the reader. Our files have a [`checksum`],
+//! [`guard`] refuses contents that would abort the process, and a panic of the Parquet crate
+//! becomes an error. [`open`] reads the footer, and a [`Decoder`] then decodes the rows in parts of
+//! bounded size. Fetching a damaged file again, or reporting it as lost, is left to the caller.
 
 pub(crate) mod checksum;
 mod chunk;
@@ -42,11 +42,11 @@ pub(crate) use self::statistics::statistics_in;
 use super::columns::{DEAD_LETTER, Layout, PartitionValues, Physical};
 use super::stamps::parse_runs;
 
-/// The key in the footer's metadata for the size of the messages in bytes, written if their
-/// encoding doesn't tell it.
+/// The footer's metadata key for the total size of the messages in bytes. It is written only with
+/// the prefix encoding, which hides that size.
 const DATA_BYTES: &str = "s3mq.dataBytes";
-/// The key in the footer's metadata for when the messages were handed over, written if the log
-/// entry won't have that (group commit).
+/// The footer's metadata key for the times at which the messages were handed to the producer. It is
+/// written for a group commit, whose log entry doesn't have those times.
 const HANDED_OVER: &str = "s3mq.handedOver";
 
 /// The `created_by` field of our files.
@@ -79,8 +79,9 @@ pub(crate) struct Opened {
     rows: u64,
 }
 
-/// The cost of `open`, as the number of bytes that take as long to decode. A checksum is many times
-/// quicker than decoding.
+/// Estimates the processor time of `open`, expressed as an equivalent number of decoded bytes. The
+/// footer counts in full. The file counts a sixteenth, since its checksum is much quicker to
+/// compute than decoding is.
 pub(crate) fn opening_bytes(file: &[u8]) -> usize {
     // A file ends with the length of its footer and four magic bytes.
     let footer_bytes = match *file {
@@ -90,14 +91,14 @@ pub(crate) fn opening_bytes(file: &[u8]) -> usize {
     footer_bytes as usize + file.len() / 16
 }
 
-/// Reads the footer of a data file and verifies its checksum. Says what is wrong if the file is
-/// damaged or doesn't have `rows` rows, the number in the log. Never panics.
+/// Reads the footer of a data file and verifies its checksum. Fails if the file is damaged, or if
+/// its row count differs from `rows`, the count in the log. Never panics.
 pub(crate) fn open(file: Bytes, rows: Option<u64>, layout: &Layout) -> Result<Opened, FileError> {
     catch_panic(|| Opened::read(file, rows, layout))
 }
 
-/// Turns a panic into an error. The Parquet crate doesn't check everything in a broken file, and
-/// such a file should cost no more than its own messages.
+/// Turns a panic into an error. The Parquet crate can panic on a corrupt file, and such a file must
+/// not crash the reader.
 fn catch_panic<T>(work: impl FnOnce() -> Result<T, FileError>) -> Result<T, FileError> {
     match panic::catch_unwind(AssertUnwindSafe(work)) {
         Ok(result) => result,
@@ -180,17 +181,18 @@ impl Opened {
         pairs.iter().find(|pair| pair.key == key)?.value.as_deref()
     }
 
-    /// Runs of messages that were handed over at the same time: the index of a run's first message,
-    /// and the time. Empty if the file doesn't have them. `sealed_us` is when the batch was sealed.
+    /// When the messages were handed to the producer, as pairs of a run's first message index and
+    /// its time. Empty if the footer doesn't record this. The footer's times are relative to
+    /// `sealed_us`, the time at which the batch was closed.
     pub(crate) fn handed_over(&self, sealed_us: i64) -> Vec<(u64, i64)> {
         self.value_of(HANDED_OVER)
             .and_then(|runs| parse_runs(runs, sealed_us))
             .unwrap_or_default()
     }
 
-    /// How many bytes the file's rows decode to; `None` if the footer doesn't tell. For byte
-    /// arrays, this is their `SizeStatistics`, or the size of their pages if these have neither a
-    /// dictionary nor deltas, or the number that [`encode`] wrote.
+    /// The decoded size of the file's rows in bytes; `None` if the footer doesn't tell. The size of
+    /// a byte array column comes from its `SizeStatistics`. Failing that, it comes from the page
+    /// sizes if the encoding is plain, or else from the metadata that [`encode`] wrote.
     pub(crate) fn decoded_bytes(&self) -> Option<u64> {
         let mut total = self.filled_bytes();
         for chunk in self.column_chunks() {
@@ -224,8 +226,8 @@ impl Opened {
         Some(values.saturating_add(offsets))
     }
 
-    /// The size of the partition values, and of the columns that were added to the table after the
-    /// file was written, in bytes.
+    /// The bytes that decoding adds to the file's rows: partition values, and nulls for the columns
+    /// that were added to the table after the file was written.
     fn filled_bytes(&self) -> u64 {
         let Some(reader) = &self.row_reader else {
             return 0;
@@ -310,8 +312,8 @@ impl FoundColumns {
             .flatten()
     }
 
-    /// Finds the file's column `index` in decoded rows, which have only the found columns, in the
-    /// file's order.
+    /// Returns the file's column `index` from decoded rows. The index has to be translated, since
+    /// `rows` has only the columns that were read.
     fn column(self, rows: &RecordBatch, index: Option<usize>) -> Option<&ArrayRef> {
         let index = index?;
         let columns_before = self.all().filter(|other| *other < index).count();
@@ -319,8 +321,8 @@ impl FoundColumns {
     }
 }
 
-/// Whether an encoding stores byte arrays in full. Older writers list `BIT_PACKED` as the encoding
-/// of their levels.
+/// Whether an encoding stores byte arrays in full. `RLE`, and `BIT_PACKED` from older writers,
+/// count too, since they encode only the repetition and definition levels.
 #[allow(deprecated)]
 fn is_plain(encoding: Encoding) -> bool {
     matches!(
@@ -340,7 +342,8 @@ fn checked_row_count(
         expect_rows(rows, rows_in_log).map_err(FileError::RowsDifferFromLog)?;
     }
 
-    // The Parquet reader yields nothing if the footer's total is 0, whatever the row groups hold.
+    // Check the row groups too. If the footer's total were wrongly 0, the Parquet reader would
+    // silently yield no rows.
     let mut rows_in_groups: u64 = 0;
     for group in footer.metadata().row_groups() {
         rows_in_groups = rows_in_groups.saturating_add(group.num_rows().max(0) as u64);

@@ -1,6 +1,6 @@
-//! Writes the messages of a large, uncompressed file straight into it, as one page. The Parquet
-//! crate's writer would copy them four times, and its reader would move them whenever a further
-//! page outgrows its buffer.
+//! A fast path that writes the messages of a large, uncompressed file as a single page. The Parquet
+//! crate's writer would copy the messages four times, and its reader would reallocate whenever a
+//! further page outgrows its buffer.
 
 use std::io::{self, Read};
 
@@ -50,20 +50,21 @@ pub(super) fn write(writer: ArrowWriter<Vec<u8>>, rows: &RecordBatch) -> Result<
     checksum::finish_file(file)
 }
 
-/// The bytes of a data page in the encoding PLAIN: a header, and each message after its length.
+/// A data page in the PLAIN encoding: a header, followed by the length-prefixed messages.
 #[derive(Clone)]
 struct Page {
     header: Vec<u8>,
     messages: BinaryArray,
     /// The index of the next message to read.
     next: usize,
-    /// How many bytes of that message were read, including the four bytes of its length.
+    /// How many bytes of the message at `next` were read, including its four-byte length prefix.
     offset: usize,
 }
 
 impl Page {
     fn new(messages: BinaryArray) -> Self {
-        // In Thrift's compact protocol, this byte begins a struct whose field id is two higher.
+        // In Thrift's compact protocol, this byte begins a struct whose field id is the previous id
+        // plus two.
         const DATA_PAGE_HEADER: u8 = 0x2c;
         const DATA_PAGE: usize = 0;
         const PLAIN: usize = 0;
@@ -76,11 +77,12 @@ impl Page {
             push_i32_field(&mut header, value);
         }
         header.push(DATA_PAGE_HEADER);
-        // The number of values, their encoding, and the encodings of both kinds of levels.
+        // The number of values, their encoding, and the encodings of the definition and repetition
+        // levels.
         for value in [messages.len(), PLAIN, RLE, RLE] {
             push_i32_field(&mut header, value);
         }
-        // The ends of both structs.
+        // A stop byte for each of the two nested structs.
         header.extend([0, 0]);
         Self {
             header,
@@ -91,7 +93,7 @@ impl Page {
     }
 }
 
-/// Appends a struct's next field in Thrift's compact protocol: a zigzag number, seven bits a byte.
+/// Appends a struct's next field in Thrift's compact protocol, as a zigzag varint.
 fn push_i32_field(header: &mut Vec<u8>, value: usize) {
     const NEXT_FIELD_IS_I32: u8 = 0x15;
     header.push(NEXT_FIELD_IS_I32);
@@ -107,7 +109,7 @@ fn body_bytes(messages: &BinaryArray) -> usize {
     messages.values().len() + size_of::<u32>() * messages.len()
 }
 
-/// Reads what follows the header.
+/// Reads the page's body, without the header.
 impl Read for Page {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let mut filled = 0;

@@ -13,10 +13,10 @@ use super::{Chunk, Data, LegacyCalendar, SchemaMismatch};
 use crate::data::columns::{DUE_US, PartitionValues, RowLayout};
 use crate::data::rows::{Rows, leaves};
 
-/// The most that a null takes in an array, in bytes.
+/// An upper bound for the bytes that a null occupies in an Arrow array.
 const BYTES_PER_NULL: u64 = 16;
 
-/// Makes the table's rows from those of one file.
+/// Converts the rows of one data file to the table's schema.
 pub(super) struct RowReader {
     pub layout: RowLayout,
     pub partition_values: PartitionValues,
@@ -48,7 +48,8 @@ impl RowReader {
             .map_err(|error| SchemaMismatch(error.to_string()))
     }
 
-    /// Joins conformed rows into one chunk, so that any of them can be delivered without a copy.
+    /// Concatenates the results of `conform` into one chunk, so that any range of its rows can be
+    /// delivered zero-copy.
     pub(super) fn join(&self, mut pieces: Vec<RecordBatch>) -> Result<Chunk, SchemaMismatch> {
         let rows = match pieces.len() {
             1 => pieces.remove(0),
@@ -93,7 +94,7 @@ pub(super) fn with_int96_in_microseconds(
 
 /// The field with its INT96 leaves as timestamps in microseconds.
 ///
-/// `are_int96` has an item for each leaf, from the first of this field on.
+/// Consumes one item of `are_int96` for each leaf column of this field.
 fn retyped(field: &FieldRef, are_int96: &mut impl Iterator<Item = bool>) -> FieldRef {
     let data_type = match field.data_type() {
         DataType::Struct(fields) => DataType::Struct(

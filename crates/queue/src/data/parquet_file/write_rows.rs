@@ -11,13 +11,13 @@ use s3mq_rows::{Schema, Stats};
 use super::{CREATED_BY, Encoded, checksum, statistics};
 use crate::data::stats_columns::StatsColumns;
 
-/// A column whose dictionary reaches this size goes on without one. A larger dictionary is slow,
-/// and saves little in a small file.
+/// The dictionary size at which a column stops using dictionary encoding. A larger dictionary is
+/// slow, and saves little in a small file.
 const DICTIONARY_BYTES: usize = 128 << 10;
 
-/// How many columns get delta encoding, and how many may have a dictionary. The Parquet crate
-/// reserves 1 MiB and 72 KiB for each such column, however few values it has: gigabytes for a table
-/// of thousands of columns.
+/// The limits on the number of columns with delta encoding, and with a dictionary. The Parquet
+/// crate reserves 1 MiB for each delta column and 72 KiB for each dictionary, however few values
+/// there are. That would be gigabytes for a table of thousands of columns.
 const DELTA_COLUMNS: usize = 32;
 const DICTIONARY_COLUMNS: usize = 512;
 
@@ -37,7 +37,7 @@ impl RowWriter {
     ) -> Result<Self> {
         let stored = schema.without_void();
         let schema = stored.as_ref().unwrap_or(schema);
-        // The footer has the decoded size of strings only if their columns have statistics.
+        // Enable statistics, since the footer has the decoded size of strings only then.
         let mut properties = properties
             .set_created_by(CREATED_BY.to_owned())
             .set_statistics_enabled(EnabledStatistics::Chunk)
@@ -48,13 +48,14 @@ impl RowWriter {
         let leaves = ArrowSchemaConverter::new().convert(schema.arrow())?;
         for (index, leaf) in leaves.columns().iter().enumerate() {
             let path = leaf.path().clone();
-            // A dictionary of strings reserves nothing.
+            // Strings are exempt from the limit, since their dictionaries reserve no memory.
             if index >= DICTIONARY_COLUMNS && leaf.physical_type() != Type::BYTE_ARRAY {
                 properties = properties.set_column_dictionary_enabled(path.clone(), false);
             }
             properties = match leaf.physical_type() {
-                // The bounds of floats leave out NaN, which DuckDB and Spark sort above all
-                // numbers. They would skip rows with NaN.
+                // Write no statistics for floats. Parquet's min and max ignore NaN, which DuckDB
+                // and Spark sort above all numbers, so those readers would wrongly skip rows with
+                // NaN.
                 Type::FLOAT | Type::DOUBLE => {
                     properties.set_column_statistics_enabled(path, EnabledStatistics::None)
                 }

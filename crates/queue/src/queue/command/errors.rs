@@ -35,8 +35,8 @@ impl Error {
             Some(CoreError::Stalled { .. }) => Problem::Stalled,
             Some(CoreError::CleanedAway { .. }) => Problem::CleanedAway,
             Some(CoreError::RowsRemoved { .. }) => Problem::RowsRemoved,
-            // These errors were released with the exit code of a general failure, unlike the other
-            // errors of their kinds.
+            // For compatibility, these errors keep the exit code of a general failure, unlike the
+            // other errors of their kinds.
             Some(
                 CoreError::NoTable(_) | CoreError::OutsideLog { .. } | CoreError::Vanished { .. },
             ) => Problem::Other,

@@ -1,4 +1,4 @@
-//! Producers and consumers as the command's roles use them.
+//! The producer and consumer calls that only the `s3mq` command needs.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,8 +15,8 @@ use crate::storage::Requests;
 use crate::table::checkpoint::CheckpointOptions;
 use crate::table::reading::Reading;
 
-/// Makes the checkpoint of a version outside the producer, and returns the requests that this took.
-/// The future may be dropped.
+/// A callback that writes the checkpoint of a version outside the producer, and returns the
+/// requests that it sent. Its future may be cancelled.
 pub type MakeCheckpoint = Arc<
     dyn Fn(u64, CheckpointOptions) -> BoxFuture<'static, (Requests, Result<(), String>)>
         + Send

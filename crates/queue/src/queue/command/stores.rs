@@ -1,5 +1,5 @@
-//! Connecting to a store and checking it, step by step. [`Queue::open`](crate::Queue::open) does it
-//! all at once.
+//! The separate steps of connecting to a store and checking it. [`Queue::open`](crate::Queue::open)
+//! combines them.
 
 use std::sync::Arc;
 
@@ -14,7 +14,8 @@ fn store_error(error: StoreError) -> Error {
     CoreError::from(error).into()
 }
 
-/// Builds the clients of a store whose errors have this wording. Sends nothing to the store.
+/// Builds the clients of a store, without sending a request. `wording` phrases the advice in error
+/// messages.
 pub async fn connect(config: Config, wording: Wording) -> Result<Store, Error> {
     Store::connect_with(Settings { config, wording }, Arc::default(), None)
         .await
@@ -26,7 +27,8 @@ pub async fn ensure_bucket(store: &Store) -> Result<(), Error> {
     store.admin().ensure_bucket().await.map_err(store_error)
 }
 
-/// Runs the preflight, and reports each check that passes. Returns whether the bucket is versioned.
+/// Runs the preflight checks, and calls `report` for each check that passes. Returns whether the
+/// bucket is versioned.
 pub async fn check_store(
     needs: Needs,
     store: &Store,
@@ -61,7 +63,8 @@ pub(crate) async fn check_reporting(
     is_versioned
 }
 
-/// Tests conditional PUTs with many races; `None` if `stop` completes first.
+/// Tests the store's conditional PUTs by racing them against each other many times. Returns `None`
+/// if `stop` completes first.
 pub async fn check_conditions(
     store: &Store,
     prefix: &Prefix,
@@ -79,7 +82,8 @@ pub async fn check_if_match(store: &Store, prefix: &Prefix) -> Result<bool, Erro
         .map_err(store_error)
 }
 
-/// Measures each of `trips` `count` times; `None` if `stop` completes first.
+/// Measures the latency of each request in `trips`, `count` times. Returns `None` if `stop`
+/// completes first.
 pub async fn measure_round_trips(
     trips: &[Trip],
     store: &Store,

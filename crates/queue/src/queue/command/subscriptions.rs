@@ -13,7 +13,7 @@ use crate::subscription_spec::SubscriptionName;
 
 #[doc(hidden)]
 impl Queue {
-    /// Consumes a subscription, and creates it if there is none.
+    /// Opens a consumer of the named subscription. Creates the subscription if it doesn't exist.
     pub async fn subscription_with(
         &self,
         name: SubscriptionName,
@@ -30,12 +30,12 @@ impl Queue {
     }
 }
 
-/// A consumer of a subscription, before and after it dispatches to its handlers.
+/// An open consumer of a subscription that isn't dispatching messages at the moment.
 #[derive(Debug)]
 pub struct OpenSubscription(Subscription);
 
 impl OpenSubscription {
-    /// What the handlers share.
+    /// Returns the handle that this consumer shares with its handlers.
     pub fn handle(&self) -> Arc<SubscriptionHandle> {
         self.0.handle()
     }
@@ -48,13 +48,13 @@ impl OpenSubscription {
         (Dispatch { dispatcher, handle }, inboxes)
     }
 
-    /// Saves all acknowledgements, and gives the subscription back.
+    /// Saves all acknowledgements, and releases the subscription's lease.
     pub async fn close(self) -> Result<(), Error> {
         Ok(self.0.close().await?)
     }
 
-    /// Like [`close`](Self::close), for a consumer that has seen all streams end. The next consumer
-    /// counts ended streams from 0 again.
+    /// Like [`close`](Self::close), but also resets the count of ended streams, so that the next
+    /// consumer waits for new streams to end. Call it once all producers have ended their streams.
     pub async fn finish(self) -> Result<(), Error> {
         Ok(self.0.finish().await?)
     }
@@ -97,13 +97,13 @@ impl Inbox {
         Ok(self.0.receive(max).await?)
     }
 
-    /// The free places in this inbox that the dispatcher knows of.
+    /// The number of further messages that the dispatcher may send to this inbox.
     pub fn permits(&self) -> usize {
         self.0.permits()
     }
 }
 
-/// Follows the state of a subscription. A later call reads only what has changed.
+/// Reads a subscription's statistics repeatedly. Each call reads only the changes since the last.
 #[derive(Debug)]
 pub struct Monitor(SubscriptionMonitor);
 

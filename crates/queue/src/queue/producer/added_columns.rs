@@ -22,18 +22,18 @@ use crate::table::access::Access;
 use crate::table::commit::Committer;
 use crate::table::writing::schema_for_writing;
 
-/// On average, refused rows cause at most one read of the log in this time.
+/// The rate limit for reading the log after rejected rows: on average, one read in this interval.
 const READ_INTERVAL: Duration = Duration::from_secs(1);
-/// This many reads may happen without the pause. A program whose row was refused may add the column
-/// and send the row again at once.
+/// The burst size of the rate limit on reads. A burst is allowed, because a program whose row was
+/// rejected may add the column and resend the row at once.
 const BURST: u32 = 10;
-/// On a slow store, the pause is this many times the duration of a read. Otherwise a sender with
-/// many bad rows would spend all of its time waiting for reads.
+/// On a slow store, the interval between reads grows to this multiple of a read's duration.
+/// Otherwise a sender with many bad rows would spend all of its time waiting for reads.
 const INTERVAL_IN_READS: u32 = 4;
 /// How long the sender of a refused row waits for a read. A slower read goes on in the background.
 const MAX_WAIT: Duration = Duration::from_secs(5);
 
-/// A read of the log, which several refused senders may wait for.
+/// A read of the log, shared by all senders whose rows were rejected meanwhile.
 type Read = Shared<BoxFuture<'static, ()>>;
 
 #[derive(Debug)]
@@ -70,8 +70,8 @@ impl AddedColumns {
         }
     }
 
-    /// Starts a read of the log unless one runs or there were too many, and returns the latest
-    /// read.
+    /// Starts a read of the log, unless a read is running or the rate limit is reached. Returns the
+    /// latest read.
     fn read_log(&self, lake: &Lake, committed: u64) -> Read {
         let mut last_read = self.last_read.lock();
         if let Ok(mut reader) = self.reader.clone().try_lock_owned()
@@ -114,7 +114,7 @@ impl Reader {
             Err(error) => tracing::debug!("the log could not be read for added columns: {error}"),
         }
 
-        // Only a read that found no new schema counts towards the limit.
+        // Only a read that found no new schema counts towards the rate limit.
         if known_schema() == schema_before {
             let took = began.elapsed().min(MAX_WAIT);
             let interval = READ_INTERVAL.max(took * INTERVAL_IN_READS);
@@ -124,9 +124,9 @@ impl Reader {
 }
 
 impl QueueProducer {
-    /// Like [`schema`](Self::schema), with the columns that the producer has adopted since it was
-    /// opened. The producer adopts the columns that others have added to the table once a row
-    /// doesn't fit without them.
+    /// Like [`schema`](Self::schema), but includes the columns that the producer has adopted since
+    /// it was opened. When a row doesn't fit, the producer adopts any columns that other writers
+    /// have added to the table.
     pub fn current_schema(&self) -> Option<Schema> {
         self.shared.state.lock().batcher.batch.schema().cloned()
     }

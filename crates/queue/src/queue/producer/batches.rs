@@ -1,5 +1,5 @@
-//! The batches of a producer from their closing until they are committed or have failed. Batches
-//! are committed, or fail, in the order of their closing.
+//! Tracks a producer's closed batches until they are committed or have failed. They complete in the
+//! order in which they were closed.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -18,10 +18,10 @@ pub(super) type Outcome = Arc<SetOnce<Result<u64, Error>>>;
 
 #[derive(Debug, Default)]
 pub(super) struct Batches {
-    /// The batches that the current epoch was given. They come before the `waiting` ones.
+    /// The unconfirmed batches in the current epoch's pipeline. They precede those in `waiting`.
     appended: VecDeque<ClosedBatch>,
     waiting: VecDeque<ClosedBatch>,
-    /// How many messages the current epoch was given.
+    /// The cumulative number of messages that were appended in the current epoch.
     epoch_messages: u64,
     /// The current epoch's last known commit, or the version after which the epoch began.
     progress: Progress,
@@ -35,7 +35,8 @@ pub(super) struct Batches {
 
 #[derive(Debug)]
 struct ClosedBatch {
-    /// `None` once the batch is appended, unless it may have to be appended again.
+    /// The messages. `None` once the batch is appended, unless it is kept for a retry after an
+    /// outage.
     batch: Option<Arc<Batch>>,
     messages: u64,
     /// The number of messages in the epoch, up to and including this batch.
@@ -85,8 +86,8 @@ impl Batches {
             && key_bytes < MAX_KEY_BYTES
     }
 
-    /// The next batch for the current epoch. With `keep`, the batch stays available for a later
-    /// epoch.
+    /// Takes the next waiting batch, for the current epoch's pipeline. With `keep`, the batch is
+    /// retained, so that a later epoch can retry it.
     pub(super) fn next_to_append(&mut self, keep: bool) -> Option<Arc<Batch>> {
         let mut closed = self.waiting.pop_front()?;
         let batch = if keep {
@@ -123,8 +124,8 @@ impl Batches {
         self.progress
     }
 
-    /// Begins the next epoch after this version, with the batches that the current epoch left
-    /// uncommitted.
+    /// Begins the next epoch after this version, and requeues the batches that the current epoch
+    /// left uncommitted.
     pub(super) fn begin_epoch(&mut self, version: u64) {
         self.appended.append(&mut self.waiting);
         self.waiting = std::mem::take(&mut self.appended);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::batches::Outcome;
 use crate::queue::Error;
 
-/// The promise that a message is committed. Await it to learn that, or drop it:
+/// A handle for awaiting the commit of a sent message. You may also drop it, since
 /// [`QueueProducer::flush`] and [`QueueProducer::close`] report every failure too.
 ///
 /// After an error, the message may still have been committed, if the store's answer was lost. It is
@@ -46,8 +46,8 @@ impl Confirmation {
         is_committed(&self.outcome) && self.earlier.iter().all(is_committed)
     }
 
-    /// Waits like the confirmation itself, and returns the version of the table that has added the
-    /// message. That is the `version` of its [`Position`](crate::Position).
+    /// Waits for the commit, and returns the table version that has added the message. This equals
+    /// the `version` of the message's [`Position`](crate::Position).
     ///
     /// ```no_run
     /// # async fn f(producer: s3mq_queue::QueueProducer) -> Result<(), s3mq_queue::Error> {
@@ -71,7 +71,8 @@ impl Confirmation {
         let mut earlier = self.earlier;
         earlier.push(self.outcome);
         earlier.extend(later.earlier);
-        // Outcomes that add nothing are dropped, so that a long chain of calls stays small.
+        // Drop the outcomes that have succeeded or duplicate `later`, so that a long chain of calls
+        // stays small.
         earlier.retain(|outcome| !is_committed(outcome) && !Arc::ptr_eq(outcome, &later.outcome));
         Self {
             outcome: later.outcome,

@@ -1,17 +1,17 @@
-//! The producer of single messages. It commits messages in the order in which it took them, and
-//! settles each [`Confirmation`] once.
+//! The producer of single messages. It commits messages in the order in which it accepted them, and
+//! resolves each [`Confirmation`] once.
 //!
 //! Callers share one [`Batcher`] behind a lock, and add to its open batch. The producer's `task`
-//! closes that batch by the [`Cadence`] and appends it. While the task waits for the store, the
-//! next batch fills. Once that batch is full, callers wait for room and take turns. The bench's
-//! pacer has a batcher of its own, and hands over closed batches (`paced`).
+//! closes that batch when the [`Cadence`] says so, and appends it. While the task waits for the
+//! store, the next batch fills. Once that batch is full, backpressure makes callers wait in line.
+//! The bench's pacer uses a separate batcher, and hands over closed batches (`paced`).
 //!
 //! Bytes and rows take the same path. A producer looks for columns that others have added only
 //! after it has refused a row (`added_columns`). It then closes its batch, so each data file has
 //! one schema.
 //!
-//! A producer that continues after an outage commits the end of the failed epoch before it starts
-//! the next epoch. After that, the failed epoch can commit nothing more.
+//! A producer that continues after an outage first commits an end of stream for the failed epoch.
+//! That commit fences the failed epoch, which can then commit nothing more.
 //!
 //! Encoding, uploading and committing are left to `produce`.
 
@@ -50,14 +50,15 @@ use crate::produce::patience::Patience;
 use crate::retention::Rounds;
 use crate::storage::Freezes;
 
-/// A call of [`QueueProducer::send_some`] takes at most a batch's limit divided by this number.
+/// One call of [`QueueProducer::send_some`] takes at most `1 / PARTS` of the maximum batch size.
 /// With such small parts, a batch is nearly full before it has to be closed.
 const PARTS: usize = 16;
 
 /// On a runtime with one thread, a sender yields this often, so that the producer can commit.
 const YIELD_INTERVAL_NS: u64 = 1_000_000;
 
-/// Sends messages, and commits them in the order in which they were taken. Tasks may share it.
+/// Sends messages, and commits them in the order in which it accepted them. Several tasks may share
+/// one producer.
 ///
 /// Call [`close`](QueueProducer::close) at the end. A producer that is dropped commits its
 /// remaining messages in the background. Errors then go unnoticed, and messages are lost if the
@@ -82,7 +83,7 @@ pub struct QueueProducer {
     _registration: Registration,
 }
 
-/// What has become of the messages that a producer has taken.
+/// The numbers of messages that a producer has accepted, by their state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct MessageCounts {
     /// The sum of the other three counts.
@@ -110,7 +111,7 @@ pub(super) struct Rules {
     pub message_timeout: Option<Duration>,
 }
 
-/// What the callers and the producer's task share.
+/// The state that senders share with the producer's task.
 #[derive(Debug)]
 struct Shared {
     rules: Rules,
@@ -121,9 +122,9 @@ struct Shared {
     state: Mutex<State>,
     /// Wakes the task.
     changed: Notify,
-    /// Callers that wait for room take turns by this lock.
+    /// Under backpressure, senders queue on this fair lock.
     turns: Arc<tokio::sync::Mutex<()>>,
-    /// Wakes the caller whose turn it is.
+    /// Wakes the first waiting sender when the open batch may have room again.
     has_room: Notify,
     /// When a sender has to yield next; `None` if the runtime has other threads.
     yield_at_ns: Option<AtomicU64>,
@@ -132,11 +133,11 @@ struct Shared {
     epoch: EpochReport,
 }
 
-/// The open batch, the closed batches, and all else that changes under the one lock.
+/// The producer's mutable state, which a single lock protects.
 #[derive(Debug)]
 struct State {
     batcher: Batcher,
-    /// What the confirmations of the open batch wait for.
+    /// The outcome of the open batch, which its messages' confirmations await.
     outcome: Outcome,
     /// When the open batch got its first message, on the clock of `running_time`.
     opened_at: Duration,
@@ -146,15 +147,15 @@ struct State {
     waiting: Weak<OwnedMutexGuard<()>>,
     /// Whether the batch is full or flushed, and doesn't wait for the end of its interval.
     is_urgent: bool,
-    /// Whether no more messages are taken.
+    /// Whether the producer has stopped accepting messages.
     is_closed: bool,
     closed: Batches,
     /// How many failed messages a flush has reported.
     reported: u64,
     /// How many messages were pending when the producer failed.
     abandoned: u64,
-    /// Detects when the process was frozen. Only a producer with a `message_timeout` reads the
-    /// clock often enough for that.
+    /// Detects when the process was frozen, from long gaps between clock readings. This works only
+    /// with a `message_timeout`, since the clock isn't read regularly otherwise.
     freezes: Freezes,
 }
 
@@ -205,7 +206,8 @@ impl QueueProducer {
     /// [`send_all`](Self::send_all).
     pub const MAX_SEND_BYTES: usize = Batch::MAX_BYTES / 2;
 
-    /// Starts the producer's task. The `rounds` of retention end with the producer.
+    /// Starts the producer's task. `rounds` is the background retention, which stops with the
+    /// producer.
     pub(super) fn start(
         epochs: Epochs,
         rules: Rules,
@@ -234,7 +236,7 @@ impl QueueProducer {
         tokio::spawn(async move {
             let outcome = guard.shared.run(epochs).await;
             if let Some(rounds) = rounds {
-                // A producer that has failed doesn't wait for a round.
+                // A producer that has failed doesn't wait for retention to finish.
                 let patience = outcome.is_ok().then_some(&guard.shared.rules.patience);
                 rounds.end(patience).await;
             }
@@ -251,8 +253,8 @@ impl QueueProducer {
         }
     }
 
-    /// Takes a message, and returns before it is committed. It waits only if the store is several
-    /// batches behind, and then callers take turns. Cancel safe: a call that is dropped sends
+    /// Buffers a message, and returns before it is committed. If the store is several batches
+    /// behind, backpressure makes callers wait in line. Cancel safe: a call that is dropped sends
     /// nothing.
     ///
     /// For a table of rows, the message is a row as a JSON object. If it doesn't fit the
@@ -343,8 +345,8 @@ impl QueueProducer {
         self.admit(size, push).await
     }
 
-    /// Waits for room in the open batch, and has `push` add the messages. If `push` fails, it must
-    /// have added none.
+    /// Waits for room in the open batch, and calls `push` to add the messages. If `push` fails, it
+    /// must leave the batch unchanged.
     async fn admit(
         &self,
         size: Size,
@@ -360,7 +362,7 @@ impl QueueProducer {
         Box::pin(self.admit_in_turn(size, push)).await
     }
 
-    /// Like `admit`, for a caller that may have to wait.
+    /// The slow path of `admit`, which queues behind the other senders that wait for room.
     async fn admit_in_turn(
         &self,
         size: Size,
@@ -427,8 +429,8 @@ impl QueueProducer {
         Ok((count, self.send_all(first).await?))
     }
 
-    /// Commits what was sent without waiting for the end of the interval, and returns once it is
-    /// committed.
+    /// Commits all sent messages without waiting for the end of the commit interval. Returns once
+    /// they are committed.
     ///
     /// If the producer [continues after an outage](super::ProducerBuilder::continue_after_outage),
     /// this call returns an error for the failed messages that no earlier flush has reported. Tasks
@@ -480,7 +482,8 @@ impl QueueProducer {
         self.shared.outcome.wait().await.clone()
     }
 
-    /// Limits how long from now `close` waits for a checkpoint or a round of retention.
+    /// Sets a deadline, `time` from now, after which `close` stops waiting for a checkpoint or a
+    /// round of retention.
     #[doc(hidden)]
     pub fn end_upkeep_within(&self, time: Duration) {
         self.shared.rules.patience.end_within(time);
@@ -501,8 +504,8 @@ impl QueueProducer {
         self.shared.state.lock().closed.committed_first
     }
 
-    /// How many messages were taken and aren't known to be committed. This leaves out messages that
-    /// the producer gave up to continue after an outage.
+    /// How many accepted messages aren't known to be committed. If the producer continues after an
+    /// outage, the messages that failed in the outage aren't counted.
     pub fn pending_messages(&self) -> u64 {
         let state = self.shared.state.lock();
         state.counts().pending + state.abandoned
@@ -535,7 +538,8 @@ impl State {
     fn new(rules: &Rules, version: u64) -> Self {
         let now_ns = monotonic_ns();
         let interval_ns = rules.interval.as_nanos() as u64;
-        // The producers of a group share their intervals, so the first interval has already begun.
+        // With group commit, all producers align their commit intervals, so this producer starts
+        // partway through an interval.
         let passed_ns = if rules.is_in_group {
             Cadence::into_shared_interval_ns(&rules.anchor, now_ns, interval_ns)
         } else {
@@ -563,7 +567,7 @@ impl State {
         self.waiting.strong_count() > 0
     }
 
-    /// Has `push` add messages of this size to the open batch.
+    /// Calls `push` to add messages of this size to the open batch, and returns their confirmation.
     #[inline]
     fn add(
         &mut self,
@@ -585,8 +589,8 @@ impl State {
         }
     }
 
-    /// Whether the batch is to be closed. `is_held_up` says that an earlier batch is still too far
-    /// from its commit.
+    /// Whether the open batch should be closed now. `is_held_up` signals backpressure: an earlier
+    /// batch hasn't got far enough through the pipeline.
     fn is_due(&mut self, is_held_up: bool) -> bool {
         if self.batcher.batch.is_empty() {
             return false;
@@ -643,7 +647,8 @@ impl Shared {
         ProducerMetrics::new(&counts, self.rules.lake.store())
     }
 
-    /// How many messages from the front fit a part of a batch. The first message always counts.
+    /// How many of the first messages fit into `1 / PARTS` of a batch. The first message is
+    /// included whatever its size.
     fn count_for_part<'a>(
         &self,
         messages: impl Iterator<Item = (Option<&'a str>, &'a [u8])>,
@@ -661,8 +666,8 @@ impl Shared {
         count
     }
 
-    /// Adds one message of bytes, unless it has to wait or is refused. This fast path avoids the
-    /// futures of `send_all`.
+    /// The fast path for one message of bytes, which avoids the futures of `send_all`. Returns
+    /// `None` if the caller must use `send_all`, which can wait, parse rows and report errors.
     #[inline]
     fn try_add(&self, key: Option<&str>, data: &[u8]) -> Option<Confirmation> {
         if self.rules.schema.is_some() || (key.is_some() && !self.rules.has_keys) {
@@ -691,8 +696,8 @@ impl Shared {
         self.has_room_for(&mut state, size).then_some(state)
     }
 
-    /// Whether the open batch has room for messages of this size. An empty batch has room for any
-    /// size, and this call then starts its interval.
+    /// Whether the open batch has room for messages of this size. An empty batch accepts any size.
+    /// In that case, this call also starts the batch's commit interval.
     #[inline]
     fn has_room_for(&self, state: &mut State, size: Size) -> bool {
         if state.batcher.batch.is_empty() {
@@ -704,11 +709,11 @@ impl Shared {
         state.batcher.fits(size.count, size.bytes, size.key_bytes)
     }
 
-    /// Lets the producer's tasks run beside a sender that never waits.
+    /// Yields now and then, so that a busy sender doesn't starve the producer's tasks.
     async fn cooperate(&self) {
         coop::consume_budget().await;
-        // Tokio's budget counts calls, however long the sender computes between them. On a single
-        // thread, the sender therefore also yields by the clock.
+        // Tokio's cooperative budget counts calls, however long the sender computes between them.
+        // So on a single-threaded runtime, also yield every `YIELD_INTERVAL_NS`.
         if let Some(yield_at_ns) = &self.yield_at_ns
             && monotonic_ns() >= yield_at_ns.load(Relaxed)
         {
@@ -717,14 +722,15 @@ impl Shared {
         }
     }
 
-    /// Takes no more messages. Returns whether the producer was closed already.
+    /// Stops accepting messages. Returns whether the producer was closed already.
     fn close(&self) -> bool {
         let was_closed = std::mem::replace(&mut self.state.lock().is_closed, true);
         self.changed.notify_one();
         was_closed
     }
 
-    /// Takes no more messages, and fails those that are left.
+    /// Stops accepting messages, and records the task's outcome. If the outcome is an error, all
+    /// pending messages fail with it.
     fn end(&self, outcome: Result<(), Error>) {
         let mut state = self.state.lock();
         state.is_closed = true;

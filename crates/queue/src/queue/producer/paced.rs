@@ -20,7 +20,7 @@ use crate::produce::patience::Patience;
 use crate::produce::progress::{Appended, Tip};
 use crate::queue::{Error, Queue};
 
-/// What the producer's task tells a [`PacedProducer`], which has a single epoch.
+/// The signals from the producer's task to a [`PacedProducer`], which has a single epoch.
 #[derive(Debug, Default)]
 pub(super) struct EpochReport {
     pub started: SetOnce<StartedEpoch>,
@@ -43,11 +43,12 @@ pub struct PacedProducer {
     pub epoch: ProducerEpoch,
     /// How long it took to open the table, without creating it.
     pub cold_open: Duration,
-    /// How many batches are near enough to their commit for the next batch to be closed.
+    /// The number of batches that are far enough through the pipeline not to delay the next batch.
+    /// The caller closes a batch once all earlier batches are counted here.
     pub far_enough: watch::Receiver<u64>,
-    /// Tells the caller's batcher that a commit has lost its version to another producer.
+    /// Tells the caller's batcher that a commit has conflicted with another producer's commit.
     pub has_collided: Arc<AtomicBool>,
-    /// What is committed so far.
+    /// The running totals of the committed batches.
     pub totals: watch::Receiver<Appended>,
 }
 
@@ -98,7 +99,8 @@ impl PacedProducer {
     /// its commit. Not cancel safe.
     pub async fn append(&mut self, batch: Batch) -> Result<(), Error> {
         let shared = &self.producer.shared;
-        // Without a message timeout, the time of closing doesn't matter.
+        // The batch's closing time can be zero, since only a message timeout would use it, and this
+        // producer has none.
         shared
             .state
             .lock()

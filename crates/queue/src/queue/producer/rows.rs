@@ -79,8 +79,9 @@ impl QueueProducer {
         Ok((count, confirmation))
     }
 
-    /// Sends rows from the front until they fill a part of a batch, and returns how many were sent.
-    /// The size is measured after parsing, since a row with many nulls is far larger than its JSON.
+    /// Sends the first JSON rows, until they fill `1 / PARTS` of a batch, and returns how many were
+    /// sent. The size is measured after parsing, since a row with many nulls is far larger than its
+    /// JSON.
     pub(super) async fn send_some_json<'a>(
         &self,
         messages: impl Iterator<Item = (Option<&'a str>, &'a [u8])> + Clone,
@@ -126,8 +127,8 @@ impl QueueProducer {
         self.admit_rows(size, push).await
     }
 
-    /// Converts a frame with the current schema, or with a newer one if the current schema refuses
-    /// it.
+    /// Calls `convert` with the current schema. If the rows don't fit, retries with the table's
+    /// newer schema, if there is one.
     async fn conform(
         &self,
         convert: impl Fn(&Schema) -> Result<RecordBatch, RowError>,

@@ -1,8 +1,8 @@
 //! The task of a producer, which closes batches and appends them. With `continue_after_outage`, it
 //! also starts a new epoch when an outage has ended the previous one.
 //!
-//! The message timeout is checked only between two epochs. While an epoch runs, its messages wait
-//! until the timeouts of its requests end the epoch.
+//! The message timeout is checked only between two epochs. During an epoch, messages keep waiting
+//! until a request times out, which ends the epoch.
 
 use std::convert::Infallible;
 use std::pin::pin;
@@ -25,11 +25,11 @@ use crate::produce::progress::Tip;
 use crate::storage::{LOOK_INTERVAL, MAX_BACKOFF};
 use crate::table::access::Access;
 
-/// A batch that is held up is closed anyway after the message timeout divided by this number. All
-/// messages of a batch time out together, so they should be of about the same age.
+/// Under backpressure, an overdue batch stays open for only the message timeout divided by this
+/// number. All messages of a batch time out together, so they should be of about the same age.
 const PARTS_OF_THE_TIMEOUT: u32 = 32;
 
-/// What is needed to start a producer's next epoch.
+/// The options and the log position from which a producer's next epoch starts.
 #[derive(Debug)]
 pub(in crate::queue) struct Epochs {
     pub options: ProducerOptions,
@@ -37,7 +37,7 @@ pub(in crate::queue) struct Epochs {
     pub tip: Tip,
 }
 
-/// What the task does next within an epoch.
+/// The task's next action within an epoch.
 enum Step {
     Append(Arc<Batch>),
     /// Wait for a caller, or for the end of the interval if the open batch has messages.
@@ -115,7 +115,8 @@ impl Shared {
             };
             let fenced = tokio::select! {
                 biased;
-                // All pending messages have run out of time. `run` reports their failure.
+                // The producer is closed, and all pending messages have timed out. `run` reports
+                // their failure.
                 () = self.expire_until_done(timeout, &error) => return Ok(()),
                 fenced = fenced => fenced?,
             };
@@ -142,8 +143,8 @@ impl Shared {
     /// Appends batches until the producer is closed or the epoch fails.
     async fn append_all(&self, mut producer: Producer) -> Result<(), CoreError> {
         let far_enough = Cadence::progress(&producer, self.rules.interval, self.rules.is_in_group);
-        // Only a producer without a group shifts its intervals after a lost race. The producers of
-        // a group must keep the same intervals.
+        // After a commit conflict, a producer shifts the phase of its commit interval. With group
+        // commit it must not, since the group's intervals have to stay aligned.
         if !self.rules.is_in_group {
             self.state.lock().batcher.has_collided = producer.collision_flag();
         }
@@ -180,8 +181,9 @@ impl Shared {
         Ok(())
     }
 
-    /// Chooses the next step, and closes the open batch if it is due. The epoch has `appended`
-    /// batches so far, of which `far_enough` counts those that are near their commit.
+    /// Chooses the next step, and closes the open batch if it is due. `appended` counts the epoch's
+    /// batches, and `far_enough` those that are near their commit. Any difference between the two
+    /// signals backpressure.
     fn next_step(&self, far_enough: &watch::Receiver<u64>, appended: u64) -> Step {
         let keep = self.rules.message_timeout.is_some();
         let mut state = self.state.lock();
@@ -232,8 +234,8 @@ impl Shared {
         }
     }
 
-    /// Fails the batches whose time runs out. Returns once the producer is closed and has none
-    /// left.
+    /// Keeps failing the batches that have waited for `timeout`. Returns once the producer is
+    /// closed and has no pending messages.
     async fn expire_until_done(&self, timeout: Duration, error: &Error) {
         loop {
             {

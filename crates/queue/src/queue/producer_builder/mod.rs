@@ -22,8 +22,8 @@ use crate::table::access::is_append_only;
 use crate::table::open::Opened;
 use crate::table::ownership::{IfForeign, check_writable};
 
-/// The default producer id, which tells real messages from a bench's test messages. `s3mq consumer`
-/// looks for no due times in real messages, and a bench never deletes them.
+/// The default producer id, which distinguishes real messages from a bench's test messages.
+/// `s3mq consumer` doesn't expect due times in real messages, and a bench never deletes them.
 pub(super) const DEFAULT_PRODUCER_ID: i32 = -1;
 
 /// How long closing waits for a checkpoint or a round of retention.
@@ -91,9 +91,9 @@ impl ProducerBuilder {
         }
     }
 
-    /// Shares commits with the table's other producers that use group commit: once an interval, one
-    /// of them commits the data files of all. They need the same commit interval. A message may
-    /// then be committed after its producer has failed, but never twice.
+    /// Shares commits with the table's other producers that use group commit. In each interval, one
+    /// producer commits the data files of the whole group. All need the same commit interval. A
+    /// message may then be committed after its producer has failed, but never twice.
     pub fn group_commit(self, group_commit: bool) -> Self {
         Self {
             group_commit,
@@ -111,8 +111,8 @@ impl ProducerBuilder {
     /// too. A message that has failed may still have been committed, but never twice, and never
     /// after a later one. Other errors, such as refused credentials, still end the producer.
     ///
-    /// Such a producer keeps a copy of each batch until its commit. In an outage it takes at least
-    /// two full batches before senders wait.
+    /// Such a producer keeps a copy of each batch until its commit. In an outage, it buffers at
+    /// least two full batches before senders have to wait.
     pub fn continue_after_outage(mut self, continue_after_outage: bool) -> Self {
         self.options.may_be_fenced = continue_after_outage;
         self
@@ -121,9 +121,9 @@ impl ProducerBuilder {
     /// Expires the table's messages that are older than `retention`, which must be at least 10 s.
     /// By default nothing expires.
     ///
-    /// The pause between two rounds of retention is a tenth of this time, but at least 5 s and at
-    /// most an hour. A round that is overdue runs 5 s after the producer has opened. If the
-    /// producer closes before that, the round runs then, and closing waits up to 30 s for it.
+    /// The pause between two rounds of retention is a tenth of `retention`, but at least 5 s and at
+    /// most an hour. An overdue round runs 5 s after the producer has opened, or when the producer
+    /// closes, whichever comes first. Closing waits up to 30 s for the round.
     ///
     /// Only one producer of a table needs this option. Opening fails if the table is append-only,
     /// or s3mq didn't create it.
@@ -160,9 +160,9 @@ impl ProducerBuilder {
         Self { compact, ..self }
     }
 
-    /// Whether messages may have keys. With `true`, opening fails if the table has no column for
-    /// keys. With `false`, a new table gets none, and keys are refused. By default, a new table
-    /// gets the column, and keys are taken if the table has it.
+    /// Whether messages may have keys. With `true`, opening fails if the table has no key column.
+    /// With `false`, a new table gets no key column, and messages with keys are refused. By
+    /// default, a new table gets a key column, and keys are accepted if the table has that column.
     pub fn keys(self, keys: bool) -> Self {
         Self {
             keys: Some(keys),
@@ -196,9 +196,9 @@ impl ProducerBuilder {
         }
     }
 
-    /// Makes opening add the nullable columns and struct fields that the [`schema`](Self::schema)
-    /// has and the table lacks. Opening fails if the table would have to change in any other way.
-    /// Several producers may add columns at once.
+    /// Evolves the table's schema when the producer opens: adds the nullable columns and struct
+    /// fields of [`schema`](Self::schema) that the table lacks. Opening fails if the table would
+    /// have to change in any other way. Several producers may add columns concurrently.
     pub fn add_columns(self, add_columns: bool) -> Self {
         Self {
             add_columns,
@@ -251,7 +251,8 @@ impl ProducerBuilder {
         self
     }
 
-    /// Also writes to a table that s3mq didn't create, or creates one where others have files.
+    /// Allows writing to a table that s3mq didn't create, and creating a table at a path that has
+    /// other programs' files.
     pub fn append_to_existing(mut self, append_to_existing: bool) -> Self {
         self.options.append_to_existing = append_to_existing;
         self

@@ -1,8 +1,8 @@
-//! The metrics of all that a queue has opened, in Prometheus's text format 0.0.4.
+//! The metrics of a queue's producers and consumers, in Prometheus's text format 0.0.4.
 //!
 //! Producers or consumers with the same labels add up to one series. The series keeps the counts of
-//! a producer or consumer that was dropped. Otherwise the sum would fall, which Prometheus takes
-//! for a restart.
+//! a producer or consumer that was dropped. Otherwise the sum would fall, which Prometheus treats
+//! as a counter reset.
 
 pub mod catalog;
 mod page;
@@ -18,8 +18,8 @@ pub use self::page::{Kind, Metric, Page, with_label};
 use super::{ConsumerMetrics, ProducerMetrics, Queue, StoreMetrics};
 use crate::log::lake::Lake;
 
-/// The metrics of these queues and of all that they have opened, as one page for Prometheus, with
-/// the labels `table` and `subscription`. Serve it as `text/plain; version=0.0.4`.
+/// The metrics of these queues and of their producers and consumers, as one page for Prometheus,
+/// with the labels `table` and `subscription`. Serve it as `text/plain; version=0.0.4`.
 ///
 /// This call sends no request and doesn't wait. From the first call on, each subscription also
 /// counts its backlog in the background, every 5 s, for the later pages.
@@ -52,14 +52,15 @@ impl Queue {
     }
 }
 
-/// The producers and consumers of a queue, its clones and its dead letters.
+/// The sources of a queue's metrics. The queue shares this registry with its clones and its
+/// dead-letter queue.
 pub(super) struct Registry {
     lake: Lake,
     sources: Mutex<Sources>,
     is_watched: watch::Sender<bool>,
 }
 
-/// Adds the current metrics of one producer or consumer to a page.
+/// A callback that adds the current metrics of one producer or consumer to a page.
 type Source = Box<dyn Fn(&mut Page) + Send + Sync>;
 
 #[derive(Default)]
@@ -70,7 +71,7 @@ struct Sources {
     ended: Page,
 }
 
-/// Keeps a producer or consumer on the page.
+/// A guard that keeps a producer or consumer in the metrics registry.
 #[derive(Debug)]
 pub(super) struct Registration {
     registry: Arc<Registry>,
@@ -137,7 +138,7 @@ impl Drop for Registration {
     }
 }
 
-/// What a subscription has on the page beside its [`ConsumerMetrics`].
+/// A subscription's Prometheus metrics that [`ConsumerMetrics`] doesn't include.
 pub(super) struct SubscriptionFigures<'a> {
     pub name: &'a str,
     pub backlog: Option<u64>,

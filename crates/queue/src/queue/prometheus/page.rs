@@ -3,17 +3,17 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// What a metric's values are, which decides how the values of one series are combined.
+/// The type of a metric, which decides how values with the same labels are aggregated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
-    /// A sum that only grows. It is a counter if its name ends in `_total`; the other totals were
-    /// released as gauges.
+    /// A cumulative sum. It is exported as a counter if its name ends in `_total`. Other totals
+    /// stay gauges, for compatibility with earlier releases.
     Total,
     /// A gauge whose values add up.
     Sum,
-    /// A gauge of which the highest value counts.
+    /// A gauge that is aggregated by its maximum.
     Max,
-    /// A gauge of which the lowest value counts.
+    /// A gauge that is aggregated by its minimum.
     Min,
     /// Percentiles, with the label `quantile`. They can't be combined, so the latest value counts.
     Summary,
@@ -24,7 +24,7 @@ pub enum Kind {
 pub struct Metric {
     /// The name by which Prometheus knows the metric.
     pub name: &'static str,
-    /// What its values are.
+    /// The metric's type.
     pub kind: Kind,
     /// The text of its `HELP` line.
     pub help: &'static str,

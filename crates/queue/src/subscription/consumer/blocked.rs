@@ -10,22 +10,22 @@ use crate::subscription::ownership::Owner;
 /// times in normal use.
 const WARN_AFTER: Duration = Duration::from_secs(5);
 
-/// What keeps messages from a handler that waits for them.
+/// The reason why a waiting handler gets no new messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Blocker {
     /// The cursors have more gaps than `max_ack_holes`.
     Holes,
-    /// Unacknowledged messages take all of an in-flight limit.
+    /// The unacknowledged messages have reached an in-flight limit.
     InFlight,
-    /// Another consumer is to get slots, and a handler still has messages of these slots.
+    /// Slots are being handed over to another consumer, but a handler still has their messages.
     HandOver,
     /// The table is being opened again, for example because the consumer has got new slots.
     Opening,
     /// The next data file doesn't arrive.
     Fetch,
-    /// Messages are refused without a delay, and always go first.
+    /// Refused messages are redelivered without a delay, and starve the new messages.
     Redeliveries,
-    /// A suspected message must be delivered alone, and a handler still has other messages.
+    /// A message that may be bad must be delivered alone, but a handler still has other messages.
     Isolation,
 }
 
@@ -33,7 +33,7 @@ pub(super) enum Blocker {
 #[derive(Debug, Default)]
 pub(super) struct Blocked {
     blocker: Option<Blocker>,
-    /// When to warn of the blocker; `None` once that is done.
+    /// When to warn of the blocker; `None` after the warning.
     warn_at: Option<Instant>,
 }
 
@@ -57,15 +57,15 @@ impl Blocked {
         Some(blocker)
     }
 
-    /// Notes that no message waits to be tried alone.
+    /// Clears an `Isolation` blocker, since no message is waiting to be delivered alone any more.
     pub(super) fn end_isolation(&mut self) {
         if self.blocker == Some(Blocker::Isolation) {
             self.blocker = None;
         }
     }
 
-    /// Notes that more of the table was read, which restarts the wait for a warning. A consumer
-    /// that catches up is at its in-flight limits all the time, and is not blocked.
+    /// Restarts the warning's timer, because more of the table was read. A consumer that is
+    /// catching up is always at its in-flight limits, but is not blocked.
     pub(super) fn has_read(&mut self) {
         if matches!(self.blocker, Some(Blocker::InFlight | Blocker::Fetch)) {
             self.blocker = None;

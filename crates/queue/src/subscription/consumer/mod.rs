@@ -6,7 +6,7 @@
 //! and `receivers` spreads messages over several of them. `progress` and `blocked` say why nothing
 //! is delivered.
 //!
-//! What comes next is decided in `delivery`, and which slots the consumer has in `ownership`.
+//! The module `delivery` chooses the next messages, and `ownership` assigns slots to the consumer.
 
 mod blocked;
 mod handle;

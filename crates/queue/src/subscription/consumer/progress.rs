@@ -1,5 +1,5 @@
-//! What a consumer has done, what it waits for, and how far it is behind. The clock is read for
-//! each wait and each data file, but never for each message.
+//! Tracks a consumer's activity, waits and lag. The clock is read for each wait and each data file,
+//! but never for each message.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -76,7 +76,7 @@ impl Activity {
         self.waited_seconds.get(&reason).copied().unwrap_or(0.0)
     }
 
-    /// Records that nothing was delivered for this time.
+    /// Adds `time` to the total time waited for `reason`.
     pub(super) fn waited(&mut self, reason: WaitReason, time: Duration) {
         *self.waited_seconds.entry(reason).or_default() += time.as_secs_f64();
     }
@@ -88,7 +88,7 @@ pub(crate) struct Progress {
     opened: Instant,
     /// The current wait, which `activity` doesn't include yet.
     waiting: Option<(WaitReason, Instant)>,
-    /// When the last data file was committed; `None` once no more messages were found.
+    /// The commit time of the data file that was read last; `None` once the consumer has caught up.
     behind_since: Option<SystemTime>,
 }
 
@@ -102,8 +102,8 @@ impl Progress {
         }
     }
 
-    /// Notes a batch that is delivered next. Returns when it was committed, or the present time if
-    /// the log doesn't say.
+    /// Updates the lag from the batch that is delivered next. Returns the batch's commit time, or
+    /// the current time if the log has none.
     pub(crate) fn has_read(&mut self, batch: &ReceivedBatch) -> SystemTime {
         let committed = batch.commit_time().unwrap_or_else(now);
         self.behind_since = Some(committed);
@@ -156,9 +156,9 @@ impl Progress {
 
     /// The member's age and idle time, which decide its share of the slots.
     ///
-    /// The age leaves out waits for the store. The new owner of a slot has to open the table again
-    /// and catch up. On a slow store that would make it seem busy, and each move would cause the
-    /// next.
+    /// The age excludes waits for the store. The new owner of a slot has to reopen the table and
+    /// catch up. On a slow store, those waits would make the owner seem busy, so each reassignment
+    /// of slots would trigger another.
     pub(super) fn age_and_idle(&self) -> AgeAndIdle {
         let ms = |reason| (1e3 * self.activity.seconds_waited(reason)) as u64;
         let age_ms = self.opened.elapsed().as_millis() as u64;

@@ -43,7 +43,7 @@ pub(crate) struct Receiver {
     left: usize,
 }
 
-/// A receiver as the dispatcher sees it.
+/// The dispatcher's end of a receiver's queue.
 struct Queue {
     sender: mpsc::UnboundedSender<Delivery>,
     permits: Arc<AtomicUsize>,
@@ -252,7 +252,7 @@ impl Receiver {
         }
     }
 
-    /// Free places in the receiver's queue that it has granted to the dispatcher.
+    /// The number of further messages that the dispatcher may send to this receiver.
     pub(crate) fn permits(&self) -> usize {
         self.permits.load(SeqCst)
     }

@@ -34,8 +34,8 @@ pub(crate) struct Subscription {
     has_dead_letters: bool,
     /// The task that adds dead letters. It ends only with an error.
     adding: JoinSet<CoreError>,
-    /// The task that saves a delivery before it is made. The save runs as a task, so that it
-    /// finishes even if the caller's timeout keeps cancelling the wait.
+    /// The task that saves the delivery count before the messages are delivered. As a task, the
+    /// save finishes even if the caller's timeout keeps cancelling the wait.
     saving: JoinSet<Result<(), CoreError>>,
     /// Whether the next delivery is counted in the cursor, and waits until the cursor is saved.
     must_save: bool,
@@ -74,7 +74,7 @@ impl Subscription {
         }
     }
 
-    /// What the handlers share.
+    /// Returns the handle that this consumer shares with its handlers.
     pub(crate) fn handle(&self) -> Arc<SubscriptionHandle> {
         self.shared.clone()
     }
@@ -84,9 +84,9 @@ impl Subscription {
         self.receive_ahead(max, max).await
     }
 
-    /// Like `receive`, but dispatches up to `ahead` messages at a time, so that their slots are
+    /// Like `receive`, but buffers up to `ahead` messages at a time, so that their slots are
     /// checked only once. A message still counts as delivered only when it is returned. With
-    /// `max_redeliveries`, nothing is dispatched ahead, since a delivery may then be counted as
+    /// `max_redeliveries`, no extra messages are buffered, since a delivery may then be counted as
     /// soon as it is dispatched.
     pub(crate) async fn receive_ahead(
         &mut self,
@@ -115,7 +115,8 @@ impl Subscription {
         }
     }
 
-    /// The next messages, if they were dispatched ahead and the lease is held.
+    /// Returns the next buffered messages without waiting; `None` if there are none, or if the
+    /// lease isn't held.
     pub(crate) fn try_receive(&mut self, max: usize) -> Option<Messages> {
         let is_new = self.queue.front()?.redeliveries == 0;
         if !self.owner.is_active() {
@@ -123,7 +124,7 @@ impl Subscription {
         }
         let options = &self.shared.owner.options;
         let mut schedule = self.shared.owner.schedule.lock();
-        // Redeliveries that are due overtake the new messages that were dispatched ahead.
+        // Redeliveries that are due overtake the new messages in the buffer.
         if is_new
             && options.max_redeliveries.is_none()
             && let Some(due) = schedule.take_redeliveries_ahead(max.min(options.max_entries))
@@ -204,7 +205,7 @@ impl Subscription {
         Ok(())
     }
 
-    /// What keeps the next messages of the table from being read.
+    /// The reason why the table's next messages can't be read now, if any.
     fn blocker(&self) -> Option<Blocker> {
         if self.owner.schedule.lock().is_full() {
             Some(Blocker::Holes)
@@ -279,7 +280,8 @@ impl Subscription {
         Ok(())
     }
 
-    /// Waits until the delivery that was counted in advance is saved. Cancel safe.
+    /// Waits until the cursor is saved, if it has counted the next delivery in advance. Cancel
+    /// safe.
     async fn wait_for_save(&mut self) -> Result<(), CoreError> {
         if self.must_save && self.saving.is_empty() {
             let shared = self.shared.clone();
@@ -318,7 +320,7 @@ impl Subscription {
         Ok(())
     }
 
-    /// Gives the schedule what was read.
+    /// Passes an event of the table reader on to the schedule.
     pub(super) fn take(&mut self, read: Read) -> Result<(), CoreError> {
         self.blocked.has_read();
         let mut schedule = self.owner.schedule.lock();
@@ -342,7 +344,7 @@ impl Subscription {
         Ok(())
     }
 
-    /// Saves all acknowledgements, whatever has failed before, and gives the subscription back.
+    /// Saves all acknowledgements, even after an earlier error, and releases the lease.
     pub(crate) async fn close(self) -> Result<(), CoreError> {
         self.close_with(CloseReason::Finished).await
     }
@@ -385,14 +387,14 @@ impl Subscription {
         if !has_dead_letters || self.owner.lease.is_over().is_some() {
             return Ok(());
         }
-        // Save first, since the table of dead letters may be what fails or hangs.
+        // Save the acknowledgements first, in case the dead-letter table fails or hangs.
         self.save().await?;
         self.dead_letters.queue(refused, None);
         self.dead_letters.add_waiting().await
     }
 
-    /// Like [`Subscription::close`], for a consumer that has seen all streams end. The next
-    /// consumer counts ended streams from 0 again.
+    /// Like [`Subscription::close`], but also resets the count of ended streams for the next
+    /// consumer. Call it once all producers have ended their streams.
     pub(crate) async fn finish(self) -> Result<(), CoreError> {
         self.owner.schedule.lock().ended.is_counted = true;
         self.close().await

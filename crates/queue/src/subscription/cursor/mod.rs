@@ -5,8 +5,8 @@
 //! files count as acknowledged, so a consumer that acknowledges in order has a single range,
 //! however many files it has read. Each gap adds a range.
 //!
-//! Each slot has a [`Cursor`], and its owner saves it as a [`SavedCursor`] in its lease. When a
-//! message is delivered again is left to `delivery`.
+//! Each slot has a [`Cursor`], which the slot's owner saves in its lease as a [`SavedCursor`]. The
+//! module `delivery` decides when a message is redelivered.
 
 mod ranges;
 
@@ -18,7 +18,7 @@ pub(super) use self::ranges::{Offset, Ranges};
 
 use crate::consume::position::Position;
 
-/// How many bits of an offset hold the message's index. No data file has more messages than fit.
+/// How many bits of an offset hold the message's index in its file. This suffices for any file.
 const MESSAGE_BITS: u32 = 40;
 const FILE_BITS: u32 = 32;
 
@@ -64,7 +64,7 @@ pub(super) struct Cursor {
     received: Offset,
     /// How often unacknowledged messages were delivered.
     deliveries: Ranges<u32>,
-    /// When messages that back off are due, in Unix seconds.
+    /// The times at which the backoffs of messages end, in Unix seconds.
     due: Ranges<u32>,
     /// The messages that have failed alone and not as part of a batch. The value is [`TRIED_ALONE`]
     /// or [`REFUSED_ALONE`].
@@ -87,7 +87,7 @@ pub(crate) enum Failure {
 const TRIED_ALONE: u32 = 1;
 const REFUSED_ALONE: u32 = 2;
 
-/// The cursor as it is saved.
+/// The serialized form of a cursor.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct SavedCursor {
@@ -95,8 +95,8 @@ pub(super) struct SavedCursor {
     pub mark_delete: Position,
     /// No message from here on was dispatched.
     pub read: Position,
-    /// What is acknowledged after `mark_delete`, as alternating lengths: a gap, then acknowledged
-    /// offsets.
+    /// The acknowledgements after `mark_delete`, run-length encoded. The length of a gap alternates
+    /// with the length of an acknowledged range.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     lengths: Vec<Offset>,
     /// How often unacknowledged messages were delivered. Each entry has a range's distance from
@@ -104,12 +104,12 @@ pub(super) struct SavedCursor {
     /// which the count doesn't apply.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     deliveries: Vec<(Offset, Offset, u32)>,
-    /// When messages that back off are due, in the same form and in Unix seconds by the store's
-    /// clock. Releases up to 0.1.4 drop this field.
+    /// The times at which backoffs end, in Unix seconds by the store's clock. The encoding is that
+    /// of `deliveries`. Releases up to 0.1.4 drop this field.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     due: Vec<(Offset, Offset, u32)>,
-    /// Which messages have failed by themselves, in the same form. Releases up to 0.1.5 drop this
-    /// field.
+    /// The messages that have failed alone and not as part of a batch. The encoding is that of
+    /// `deliveries`. Releases up to 0.1.5 drop this field.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     alone: Vec<(Offset, Offset, u32)>,
     /// How many earlier owners in a row have crashed, possibly because of one of the next messages.
@@ -259,7 +259,7 @@ impl Cursor {
         }
     }
 
-    /// Until which Unix second the message at this offset backs off.
+    /// The Unix second at which the backoff of the message at this offset ends.
     pub(super) fn due_seconds(&self, offset: Offset) -> Option<u32> {
         self.due.get(offset).map(|(_, due)| *due)
     }
@@ -268,7 +268,7 @@ impl Cursor {
         !self.due.is_empty()
     }
 
-    /// Undoes the count of the last delivery of the messages at these offsets.
+    /// Decrements the delivery count of the messages at these offsets.
     pub(super) fn take_back(&mut self, offsets: &Range<Offset>) {
         for (offsets, times) in self.gaps_by_deliveries(offsets) {
             self.due.remove(offsets.clone());
@@ -345,8 +345,8 @@ impl Cursor {
         }
     }
 
-    /// Like `save`, with the times at which backoffs end. These times are saved only for the next
-    /// owner, since they can make each write much larger.
+    /// Like `save`, but includes the times at which backoffs end. Those times can make a write much
+    /// larger, so they are saved only when the slot is handed over.
     pub(super) fn hand_over(&self) -> SavedCursor {
         SavedCursor {
             due: self.encode(&self.due),

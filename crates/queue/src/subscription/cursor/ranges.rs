@@ -96,7 +96,7 @@ impl<V: Copy + Eq> Ranges<V> {
         }
     }
 
-    /// The ranges that overlap these offsets. They are not cut to the offsets.
+    /// The whole ranges that overlap these offsets, including their parts outside the offsets.
     pub(crate) fn overlapping(
         &self,
         offsets: Range<Offset>,

@@ -2,9 +2,9 @@
 //! those that a handler buried. A background task commits them, so they arrive even if the program
 //! makes no further call. A message is acknowledged once it is in that table.
 //!
-//! A consumer may crash between that commit and saving its cursor. Each dead letter is still added
-//! only once, since it sets a transaction identifier (`table`). Which messages become dead letters
-//! is decided in `delivery`.
+//! A consumer may crash between that commit and saving its cursor. The commit is idempotent, since
+//! each dead letter sets a transaction identifier (see `table`). The module `delivery` decides
+//! which messages become dead letters.
 
 mod table;
 
@@ -21,7 +21,8 @@ use super::messages::Messages;
 use super::ownership::{LEASE_POLL, Owner};
 use crate::error::CoreError;
 
-/// A longer reason is cut, since each dead letter of a batch has a copy.
+/// The length at which a dead letter's reason is truncated, since each message of a batch stores a
+/// copy of the reason.
 const MAX_REASON_BYTES: usize = 16 << 10;
 
 /// Cuts a reason to at most [`MAX_REASON_BYTES`], between two characters.
@@ -69,7 +70,7 @@ impl DeadLetters {
         self.has_more.notify_one();
     }
 
-    /// Adds dead letters as they come, until that fails.
+    /// Commits dead letters as they are queued. Returns only when a commit fails.
     pub(super) async fn keep_adding(&self) -> CoreError {
         loop {
             if let Err(error) = self.add_waiting().await {
@@ -103,7 +104,7 @@ impl DeadLetters {
         Ok(())
     }
 
-    /// Waits for a checkpoint of the table that is being made.
+    /// Waits for the dead-letter table's checkpoint to finish, if one is in progress.
     pub(super) async fn finish_checkpoint(&self) {
         if let Ok(mut table) = self.table.try_lock() {
             table.checkpoints.finish().await;
@@ -123,8 +124,8 @@ impl DeadLetters {
             if positions.len() >= MAX_DEAD_LETTERS {
                 break;
             }
-            // After an ack timeout, two handlers may bury the same message. The second copy waits
-            // for the next commit, by which time the message is acknowledged.
+            // After an ack timeout, two handlers may dead-letter the same message. The duplicate
+            // waits for the next commit, which skips it as already acknowledged.
             for position in dead.messages.positions() {
                 if !positions.insert(position) {
                     return (runs, unacknowledged);

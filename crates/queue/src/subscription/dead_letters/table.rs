@@ -122,8 +122,8 @@ impl Names {
     }
 }
 
-/// The open dead-letter table. Its log is searched once. After that, each commit reads the entries
-/// that others have added since.
+/// The open dead-letter table. Its log is searched once for existing dead letters. After that, each
+/// commit only reads the entries that other consumers have added since.
 #[derive(Debug)]
 struct Opened {
     committer: Committer,
@@ -148,7 +148,7 @@ pub(super) struct Table {
     /// The table that the messages are from.
     origin: Lake,
     subscription: SubscriptionName,
-    /// The table is opened with the first dead letter.
+    /// `None` until the first dead letter, since the table is opened lazily.
     opened: Option<Opened>,
     pub(super) checkpoints: Checkpointer,
 }
@@ -185,7 +185,8 @@ impl Table {
         else {
             return Ok(());
         };
-        // The messages are acknowledged next, so they must not go into a log that was deleted.
+        // Check that the dead-letter table still exists. The messages are acknowledged after the
+        // commit, so a commit to a deleted table would lose them.
         if let Some(table) = &mut self.opened {
             match table.committer.check_table().await {
                 Err(CoreError::MadeAnew { .. }) => {
@@ -196,14 +197,14 @@ impl Table {
         }
         let names = Names::new(&self.subscription, &self.origin, seeks);
         loop {
-            // The table is opened again after a call that failed or was cancelled, which may have
-            // added its letters.
+            // If this call fails or is cancelled, `opened` stays `None`, and the next call reopens
+            // the table. That is needed because the commit may have succeeded anyway.
             let mut table = match self.opened.take() {
                 Some(table) if table.names == names && table.known_from <= first => table,
                 _ => self.open(names.clone(), mark_delete.min(first)).await?,
             };
             match self.add_missing(&mut table, dead).await {
-                // An earlier owner of the messages has added some of them.
+                // An earlier owner has already committed some of these dead letters.
                 Err(CoreError::TxnConflict { .. }) => continue,
                 added => added?,
             }

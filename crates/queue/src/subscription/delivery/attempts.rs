@@ -1,5 +1,5 @@
-//! Finds the bad message among several that fail together, so that it becomes a dead letter alone
-//! (`max_redeliveries`).
+//! Finds the bad message in a batch that keeps failing, so that only that message becomes a dead
+//! letter (`max_redeliveries`).
 //!
 //! With each redelivery a batch is smaller, down to one message on the last attempt. A handler may
 //! collect several deliveries and process them together. So a redelivery is also *isolated*: it
@@ -17,21 +17,21 @@ use crate::subscription::messages::Messages;
 /// The longest time that an isolated message waits for the handlers to finish their other messages.
 const LONGEST_ISOLATION: Duration = Duration::from_secs(300);
 
-/// Why a consumer of a subscription is closed. With `max_redeliveries`, that decides which
+/// Why a consumer of a subscription is closed. With `max_redeliveries`, the reason decides which
 /// deliveries count as attempts.
 ///
 /// See the example of [`QueueSubscription::close_with`](crate::QueueSubscription::close_with).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum CloseReason {
-    /// The program is done. Deliveries of the messages that it still has don't count.
+    /// The program is done. The messages that it still holds don't use up an attempt.
     #[default]
     Finished,
-    /// A signal, a cancellation or an outage stops the program. Deliveries of the messages that it
-    /// still has, or has just dropped, don't count.
+    /// A signal, a cancellation or an outage stops the program. The messages that it still holds,
+    /// or has just dropped, don't use up an attempt.
     Interrupted,
-    /// The program has failed, perhaps because of a message that it has. Deliveries of the messages
-    /// that it still has count, as after a crash.
+    /// The program has failed, perhaps because of a message. The messages that it still holds use
+    /// up an attempt, as after a crash.
     Failed,
 }
 
@@ -52,7 +52,7 @@ impl Messages {
             }
         };
 
-        // A dead letter has no further attempt to wait for.
+        // Skip the backoff after the last attempt, since the messages now become dead letters.
         if let Some(limit) = options.max_redeliveries
             && self.clone().redelivered().are_exhausted(limit)
         {
@@ -61,15 +61,15 @@ impl Messages {
         Some(backoff)
     }
 
-    /// Whether these messages have used up their attempts, and become dead letters. A message must
-    /// also have failed alone. It may have exceeded the limit within a batch, if an earlier
-    /// consumer had another limit.
+    /// Whether these messages have used up their attempts, and become dead letters. Exceeding the
+    /// limit isn't enough: a message must also have failed alone. If an earlier consumer had a
+    /// different limit, the message may so far have failed only as part of a batch.
     pub(super) fn are_exhausted(&self, max_redeliveries: u32) -> bool {
         self.redeliveries > max_redeliveries && self.failure != Failure::Together
     }
 
-    /// How many of these messages are delivered at once: from `max_entries` down to one on the last
-    /// attempt.
+    /// The maximum batch size for this attempt. It shrinks geometrically, from `max_entries` on the
+    /// first attempt to 1 on the last.
     pub(super) fn batch_limit(&self, max_redeliveries: u32, max_entries: usize) -> usize {
         let attempts_left = 1.0 - f64::from(self.redeliveries) / f64::from(max_redeliveries.max(1));
         ((max_entries as f64).powf(attempts_left) as usize).max(1)
@@ -91,7 +91,7 @@ impl Messages {
     }
 }
 
-/// Keeps messages that may be bad apart from others.
+/// Delays deliveries, so that a message that may be bad is processed alone.
 #[derive(Debug, Default)]
 pub(super) struct Isolation {
     /// Whether the last delivery was a message's last attempt. The next delivery must not share a
@@ -101,13 +101,14 @@ pub(super) struct Isolation {
 }
 
 impl Isolation {
-    /// Whether these messages are delivered only once no handler has others.
+    /// Whether the delivery of `next` must wait until all handlers are idle. It must if `next` may
+    /// contain a bad message, or if the previous delivery was a message's isolated last attempt.
     pub(super) fn is_needed(&self, next: &Messages, max_redeliveries: u32) -> bool {
         self.follows_last_attempt || next.are_isolated(max_redeliveries)
     }
 
-    /// Whether to keep waiting. The wait has a limit, since a handler may let go of a message only
-    /// when it gets the next.
+    /// Whether to keep waiting for the handlers to become idle. The wait times out, since some
+    /// handlers release a message only when they get the next one.
     pub(super) fn waits(&mut self, are_handlers_busy: bool) -> bool {
         if !are_handlers_busy {
             self.waits_since = None;

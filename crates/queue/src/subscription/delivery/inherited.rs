@@ -1,5 +1,5 @@
-//! Warns once of the backoffs that earlier owners have left, since a consumer that waits for them
-//! looks stuck.
+//! Warns once if messages are still in backoffs that began under an earlier owner, since a consumer
+//! that waits for those messages looks stuck.
 //!
 //! The messages are counted as they are read. The cursor can't tell their number, because in
 //! `key_shared` a message's offsets reach up to the next message of its slot.

@@ -21,8 +21,7 @@ type Id = (Offset, u64);
 /// The keys that are held, and the messages that wait for them.
 #[derive(Debug, Default)]
 pub(super) struct KeyOrder {
-    /// The messages that back off, each with its slot and the hash of the key that it holds, if it
-    /// has one.
+    /// The messages in backoff, by offset. Each has its slot and the hash of its key, if any.
     refused: BTreeMap<Offset, (Slot, Option<u64>)>,
     keys: HashMap<u64, HeldKey>,
     parked: BTreeMap<Id, Messages>,
@@ -63,7 +62,7 @@ fn keyed(messages: &Messages) -> impl Iterator<Item = (Offset, Option<u64>)> {
 }
 
 impl KeyOrder {
-    /// Whether all messages may be delivered now.
+    /// Whether no message has to wait for an earlier one.
     pub(super) fn is_idle(&self) -> bool {
         self.refused.is_empty() && self.released.is_empty()
     }
@@ -72,7 +71,7 @@ impl KeyOrder {
         self.waiting
     }
 
-    /// Holds the keys of a run until its messages are acknowledged.
+    /// Holds back later messages with this run's keys, until the run is acknowledged.
     pub(super) fn hold(&mut self, run: &Messages) {
         for (offset, key) in keyed(run) {
             self.refused.insert(offset, (run.slot(), key));
@@ -165,9 +164,9 @@ impl KeyOrder {
         (turn, 1 + followers)
     }
 
-    /// The turn of a message among the messages of its key. When the key's first refused message is
-    /// redelivered, later messages of the key may be in the same delivery. `reopened` collects
-    /// those keys.
+    /// Decides whether a message must wait for an earlier refused message with its key. It needn't
+    /// wait if the key's first refused message is in the same delivery. `reopened` collects the
+    /// keys for which that is so.
     fn turn_in_key(&self, key: u64, offset: Offset, reopened: &mut HashSet<u64>) -> Turn {
         let Some(&first_refused) = self.keys.get(&key).and_then(|held| held.refused.first()) else {
             return Turn::Now;
@@ -201,7 +200,8 @@ impl KeyOrder {
         }
     }
 
-    /// The first released messages, at most `max`. Another refused message may still hold them.
+    /// Takes up to `max` of the earliest released messages. The caller must check them again, since
+    /// they may also have to wait for another refused message.
     pub(super) fn take_released(&mut self, max: usize) -> Option<Messages> {
         let (_, (messages, key)) = self.released.pop_first()?;
         if let Some(key) = key {

@@ -1,6 +1,6 @@
-//! What is delivered next. [`Schedule`] is a state machine that sends no requests and never waits.
-//! It is told what was read, acknowledged or refused and which slots are assigned, and answers with
-//! the consumer's next [`Step`].
+//! Decides which messages are delivered next. [`Schedule`] is a state machine that sends no
+//! requests and never waits. Its inputs are reads, acknowledgements, refusals and slot assignments.
+//! Its output is the consumer's next [`Step`].
 //!
 //! ```text
 //!           parked for its key

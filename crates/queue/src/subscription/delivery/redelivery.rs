@@ -13,18 +13,19 @@ use crate::subscription::cursor::Offset;
 use crate::subscription::messages::Messages;
 use crate::subscription::slot::{SLOTS, Slot};
 
-/// The fixed overhead of a copy.
+/// The fixed memory overhead of a copied batch of messages.
 const BYTES_A_COPY: usize = 1 << 10;
 /// The overhead of each message in a copy, beyond its content and its key.
 const BYTES_A_MESSAGE: usize = 24;
-/// The least room for copies, so that some messages fit, however low the in-flight limit is.
+/// The minimum memory budget for copies, so that some messages fit, however low the in-flight limit
+/// is.
 const MIN_ROOM_BYTES: usize = 1 << 20;
 
 /// A memory budget for copies of messages that wait for redelivery.
 ///
 /// Without a copy, such a message keeps its whole data file in memory. The file counts towards the
 /// in-flight limits, so a few refused messages would stop the subscription. The budget is separate
-/// from those limits, since a large file needs the whole of them.
+/// from the in-flight limits, since one large file can use those up.
 #[derive(Debug)]
 pub(super) struct Copies(Arc<Semaphore>);
 
@@ -56,7 +57,7 @@ impl Copies {
     }
 }
 
-/// Converts between delays and saved due times. A due time is by the store's clock, since all hosts
+/// Converts between delays and saved due times. Due times use the store's clock, since all hosts
 /// share that clock.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct DueTimes {
@@ -91,7 +92,7 @@ impl DueTimes {
     }
 }
 
-/// When messages come again.
+/// The time and the cause of a scheduled redelivery.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Due {
     pub at: Instant,
@@ -110,7 +111,7 @@ pub(super) enum Cause {
 }
 
 impl Due {
-    /// How many messages of the run were given back by their handler.
+    /// The run's length if its handler has refused or dropped it, and 0 otherwise.
     fn refused(self, run: &Messages) -> u64 {
         match self.cause {
             Cause::AckTimeout => 0,
@@ -124,7 +125,8 @@ impl Due {
 pub(super) struct RedeliveryQueue {
     /// Runs by their slot and first offset. The runs of a slot don't overlap.
     runs: BTreeMap<(Slot, Offset), (Due, Messages)>,
-    /// The number of messages that wait here and that no handler has.
+    /// The number of queued messages that were refused or dropped. Messages that only wait for
+    /// their ack timeout don't count.
     refused: u64,
     by_time: BTreeSet<(Instant, Offset, Slot)>,
 }
@@ -134,7 +136,7 @@ impl RedeliveryQueue {
         self.runs.is_empty()
     }
 
-    /// Schedules a run, instead of any earlier schedule for its messages.
+    /// Schedules a run for redelivery, replacing any earlier entries for its messages.
     pub(super) fn insert(&mut self, due: Due, run: Messages) {
         self.remove(run.slot(), &run.offsets());
         self.add(due, run);
@@ -206,7 +208,7 @@ impl RedeliveryQueue {
         slot: Slot,
         offsets: &Range<Offset>,
     ) -> impl Iterator<Item = &(Due, Messages)> {
-        // The run before the offsets may reach into them.
+        // Search backwards, since a run that starts before `offsets` may still overlap them.
         let earlier = self.runs.range((slot, 0)..(slot, offsets.end)).rev();
         earlier
             .map(|(_, scheduled)| scheduled)
@@ -242,8 +244,8 @@ impl RedeliveryQueue {
         }
     }
 
-    /// The next messages that are due, at most `max`. Messages of a slot that is no longer
-    /// dispatched wait for its next owner.
+    /// Takes up to `max` messages whose redelivery is due. Skips the slots for which
+    /// `is_dispatched` is false, since their next owner will redeliver those messages.
     pub(super) fn take(
         &mut self,
         max: usize,
@@ -276,15 +278,16 @@ impl RedeliveryQueue {
     }
 }
 
-/// When redeliveries have gone first for this long without a pause, new messages get a turn.
+/// After redeliveries have had priority for this long without a pause, new messages get priority.
 const MIN_TURN: Duration = Duration::from_secs(1);
-/// New messages then go first for as long as the redeliveries did, up to this limit.
+/// New messages keep priority for as long as the redeliveries had it, but no longer than this.
 const MAX_TURN: Duration = Duration::from_secs(30);
 
 /// Shares the handlers' time between redeliveries and new messages.
 ///
-/// Redeliveries normally go first. But if a few messages each take long to fail, the first is due
-/// again before the last has had its attempt. Without turns, new messages would never be delivered.
+/// Redeliveries normally have priority. But if a few messages each take long to fail, the first is
+/// due again before the last was retried. The priority therefore alternates, or new messages would
+/// starve.
 #[derive(Debug, Default)]
 pub(super) struct Turns {
     redeliveries_since: Option<Instant>,
@@ -302,7 +305,7 @@ impl Turns {
         self.redeliveries_since = None;
     }
 
-    /// Whether new messages go first now. Begins and ends their turn when the time has come.
+    /// Whether new messages have priority now. Also switches the priority when a turn is over.
     pub(super) fn is_of_new_messages(&mut self) -> bool {
         if let Some(since) = self.redeliveries_since
             && since.elapsed() >= MIN_TURN

@@ -1,5 +1,5 @@
-//! The slots that a consumer owns, each with its cursor and with how far its messages have got:
-//! dispatched, in a handler's hands, or acknowledged.
+//! The slots that a consumer owns. Each slot has a cursor, and tracks which of its messages are
+//! dispatched, held by a handler, or acknowledged.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -14,15 +14,15 @@ use crate::subscription::messages::Messages;
 use crate::subscription::slot::{BySlot, Slot};
 use crate::subscription::state::SlotRecord;
 
-/// A position beyond any log. After a crash, all messages are suspected until the table is opened,
-/// which shows where its log ends.
+/// A placeholder for `suspected_until` that lies beyond any log. After a crash, every message
+/// counts as a possible cause, until opening the table shows where its log ends.
 const UNTIL_OPENED: Position = Position {
     version: 1 << 48,
     file: 0,
     message: 0,
 };
 
-/// What earlier owners knew of a message.
+/// A message's last failure and backoff, as earlier owners recorded them in the cursor.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(super) struct History {
     pub failure: Failure,
@@ -65,8 +65,9 @@ impl OwnedSlot {
         self.pending.gaps(offsets.clone()).next().is_none()
     }
 
-    /// Whether the slot isn't revoked, and these messages were read during the current ownership.
-    /// Older messages may still be around if the consumer has lost the slot and got it back.
+    /// Whether this consumer may still dispatch these messages. The slot must not be revoked, and
+    /// the messages must not be stale. They are stale if the consumer has lost and regained the
+    /// slot since it read them.
     fn has_read(&self, messages: &Messages) -> bool {
         !self.is_revoked() && messages.generation >= self.generation
     }
@@ -130,7 +131,7 @@ pub(in crate::subscription) struct Slots {
 }
 
 impl Slots {
-    /// Becomes the owner of a slot as its last owner left it.
+    /// Takes ownership of a slot, and resumes from the record that its previous owner saved.
     pub(super) fn take(&mut self, slot: Slot, record: &SlotRecord, max_redeliveries: Option<u32>) {
         let mut cursor = Cursor::from(&record.cursor);
         if record.was_left {
@@ -166,7 +167,8 @@ impl Slots {
         self.held.insert(slot, held);
     }
 
-    /// Revokes the slots that others are to get, and forgets those that were assigned anew.
+    /// Revokes the slots for which the assignment names a next owner, and drops the slots that it
+    /// has already reassigned.
     pub(super) fn revoke(
         &mut self,
         assignment: &BTreeMap<Slot, SlotRecord>,
@@ -196,7 +198,8 @@ impl Slots {
         self.held.get(slot).is_some()
     }
 
-    /// Records that the table was opened at this version, to read it for the slots.
+    /// Records the table's latest version at opening. Messages after that version can't have
+    /// crashed an earlier owner.
     pub(super) fn opened(&mut self, latest: Option<u64>) {
         let until = Position::of_version(latest.map_or(0, |latest| latest + 1));
         for held in self.held.values_mut() {
@@ -206,8 +209,8 @@ impl Slots {
         }
     }
 
-    /// Whether the last owner may have crashed while a handler had these messages. Deliveries are
-    /// saved together with acknowledgements, so the last ones before a crash may be missing.
+    /// Whether the previous owner may have crashed while a handler had these messages. The cursor
+    /// can't tell for certain, since the last deliveries before a crash may not have been saved.
     pub(super) fn is_suspected(&self, messages: &Messages) -> bool {
         if self
             .held
@@ -227,7 +230,7 @@ impl Slots {
         is_suspected
     }
 
-    /// The generation of what is delivered now.
+    /// The generation (fencing token) that deliveries carry now.
     pub(super) fn generation(&self) -> u64 {
         self.generation
     }
@@ -252,7 +255,7 @@ impl Slots {
         held.map(|held| Position::of(held.sent)).min()
     }
 
-    /// Whether nothing from this offset on was dispatched before, by any owner.
+    /// Whether no owner has yet dispatched a message at or after this offset.
     pub(super) fn are_new_at(&self, offset: Offset) -> bool {
         self.held.values().all(|held| held.cursor.read() <= offset)
     }
@@ -288,9 +291,9 @@ impl Slots {
     /// dispatched from it. Each slot's offsets before and after its `messages` are acknowledged,
     /// since they hold no unacknowledged message of that slot.
     ///
-    /// Such offsets can be left open by an earlier owner. A message's offsets reach up to the next
-    /// message of its slot in the same batch, and that owner may have split the file into other
-    /// batches.
+    /// An earlier owner can leave such offsets unacknowledged. A message's offsets extend to the
+    /// next message of its slot in the same batch, and the earlier owner may have split the file
+    /// into batches differently.
     pub(super) fn read_again(&mut self, offsets: &Range<Offset>, messages: &Messages) {
         let mut unsent = BTreeMap::new();
         messages.by_slot(|slot, offsets, _| {
@@ -426,8 +429,8 @@ impl Slots {
         are_open
     }
 
-    /// Counts a delivery in advance. The handler gets the messages even if their slots are revoked
-    /// meanwhile.
+    /// Increments the delivery count of these messages, and marks them as pending. A handler then
+    /// gets them even if their slots are revoked meanwhile.
     pub(super) fn count(&mut self, messages: &Messages) {
         messages.by_slot(|slot, offsets, _| {
             if let Some(held) = self.held.get_mut(slot)
@@ -463,14 +466,14 @@ impl Slots {
         });
     }
 
-    /// Notes for the next owner that a run backs off until this Unix second.
+    /// Records in the cursor when a run's backoff ends, for the slot's next owner.
     pub(super) fn back_off(&mut self, run: &Messages, due_seconds: u32) {
         if let Some(held) = self.held.get_mut(run.slot()) {
             held.cursor.back_off(run.offsets(), due_seconds);
         }
     }
 
-    /// Notes for the next owner how these messages have failed.
+    /// Records in the cursor how these messages have failed, for the slot's next owner.
     pub(super) fn set_failure(&mut self, messages: &Messages, failure: Failure) {
         messages.by_slot(|slot, offsets, _| {
             if let Some(held) = self.held.get_mut(slot) {
@@ -479,7 +482,8 @@ impl Slots {
         });
     }
 
-    /// The history of the first of these messages, and how many of them come again together.
+    /// Returns the history of the first message, and how many messages from the front can be
+    /// redelivered as one batch.
     pub(super) fn history(&self, messages: &Messages) -> (History, usize) {
         if messages.redeliveries == 0 {
             return (History::default(), messages.len());
@@ -525,7 +529,7 @@ impl Slots {
         })
     }
 
-    /// Undoes the count of the last delivery of the messages at these offsets.
+    /// Decrements the delivery count of the messages at these offsets.
     pub(super) fn take_back(&mut self, slot: Slot, offsets: Range<Offset>) {
         if let Some(held) = self.held.get_mut(slot) {
             held.cursor.take_back(&offsets);
@@ -533,7 +537,8 @@ impl Slots {
         }
     }
 
-    /// The parts of a run that aren't acknowledged; none if this consumer has lost its slot since.
+    /// The unacknowledged parts of a run. Empty if this consumer has lost the run's slot since
+    /// reading the run.
     pub(crate) fn unacknowledged_parts(&self, run: &Messages) -> Vec<Messages> {
         let Some(held) = self.held.get(run.slot()) else {
             return Vec::new();
@@ -579,7 +584,7 @@ impl Slots {
             .all(|held| held.is_revoked() || held.sent >= held.cursor.read())
     }
 
-    /// Whether a slot waits for a handler before it goes to its next owner.
+    /// Whether the hand-over of a revoked slot is waiting for its pending messages.
     pub(crate) fn is_handing_over(&self) -> bool {
         self.held
             .values()

@@ -1,4 +1,5 @@
-//! Finds a message that crashes its consumer, without a PUT for each message (`max_redeliveries`).
+//! Finds a poison message, which crashes its consumer, without a PUT for each message
+//! (`max_redeliveries`).
 //!
 //! Deliveries are saved together with acknowledgements, so the last deliveries before a crash are
 //! not counted. A delivery counts for certain only if it is saved before it is made.
@@ -17,22 +18,22 @@ use tokio::time::Instant;
 
 use crate::subscription::messages::Messages;
 
-/// The length of a stretch, in messages.
+/// After a first crash, the cursor is saved once in this many new messages.
 const STRETCH: usize = 1_000;
 
-/// Decides which deliveries are saved in advance, for the messages that were in the table at a
-/// crash.
+/// Decides which deliveries are saved in the cursor before they are made. This concerns only the
+/// messages that were already in the table when a consumer crashed.
 #[derive(Debug, Default)]
 pub(super) struct Suspicion {
     /// How many consumers in a row have crashed, possibly because of one of the next messages.
     crashes: u32,
-    /// For how many more new messages every delivery is saved.
+    /// The number of further new messages for which every delivery is saved in advance.
     saved_each: usize,
-    /// How many more new messages are delivered without a save.
+    /// The number of further new messages that may be delivered without a save.
     unsaved: usize,
     lease: Duration,
-    /// When the suspicion ends: one lease duration after the first delivery, not counting the waits
-    /// for saves.
+    /// The end of the suspicion period: one lease duration after the first delivery, plus the time
+    /// spent waiting for saves.
     ends_at: Option<Instant>,
     /// When the save that is in progress began.
     saves_since: Option<Instant>,
@@ -55,7 +56,8 @@ impl Suspicion {
         if is_over { 0 } else { self.crashes }
     }
 
-    /// Whether the delivery of these messages is saved before it is made.
+    /// Decides whether the cursor must be saved before `next` is delivered. If so, the suspicion
+    /// period pauses until [`Self::saved`] is called.
     pub(super) fn saves(&mut self, next: &Messages) -> bool {
         let count = next.len();
         let is_over = self.crashes() == 0;
@@ -78,7 +80,8 @@ impl Suspicion {
         true
     }
 
-    /// Records that the save is done.
+    /// Extends the suspicion period by the time spent waiting for the save that has just finished.
+    /// The first save starts the period.
     pub(super) fn saved(&mut self) {
         if let Some(since) = self.saves_since.take() {
             let ends_at = self.ends_at.unwrap_or(since + self.lease);

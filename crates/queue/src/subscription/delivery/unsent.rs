@@ -1,4 +1,4 @@
-//! What was read from the table and not dispatched yet.
+//! The queue of items that were read from the table but not yet dispatched.
 
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
@@ -13,7 +13,7 @@ use crate::subscription::slot::slots_by_key;
 use crate::subscription::state::Ended;
 use crate::subscription::{SubscriptionOptions, SubscriptionType};
 
-/// What a subscription delivers.
+/// An item that a subscription delivers: messages, a report of a loss, or the end of a stream.
 #[derive(Debug)]
 pub enum Delivery {
     /// Messages. They are delivered again unless they are acknowledged.
@@ -122,7 +122,7 @@ impl Unsent {
             slots.read_again(&offsets, &rest);
         }
 
-        // The messages of one delivery share their count of redeliveries.
+        // Group the messages by their redelivery count, since a delivery has only one count.
         for same in redeliveries.chunk_by(|a, b| a == b) {
             let (messages, others) = rest.split_at(same.len());
             self.push(Delivery::Messages(Messages {
@@ -159,7 +159,8 @@ impl Unsent {
                         return Some(Delivery::Messages(some));
                     }
                     if !some.is_run() {
-                        // A slot was revoked. The runs of the other slots are tried singly.
+                        // One of the slots was revoked. Requeue each run separately, so that the
+                        // messages of the other slots are still dispatched.
                         for run in some.runs().rev() {
                             self.put_back(run);
                         }
@@ -173,7 +174,7 @@ impl Unsent {
                     let rows = slot.zip(file.rows).map(|(slot, rows)| {
                         slots.count_unsent(slot, first..first + u128::from(rows))
                     });
-                    // Nothing is lost with a file whose messages are all acknowledged.
+                    // Don't report a loss if all of the file's messages were acknowledged.
                     let is_done = rows == Some(0) && file.rows != Some(0);
                     if slots.lost(slot, &file.position.rest_of_file()) && !is_done {
                         return Some(Delivery::Lost(LostFile { rows, ..file }));
@@ -187,7 +188,8 @@ impl Unsent {
                     }
                 }
                 Delivery::End(end) => {
-                    // An end of stream is alone in its version.
+                    // Skip the rest of the version, since a commit that ends a stream has no
+                    // messages.
                     slots.sent_until(Position::of_version(end.version + 1));
                     if end.version > ended.version {
                         *ended = Ended {

@@ -6,7 +6,7 @@ use uuid::Uuid;
 
 use crate::subscription::state::State;
 
-/// A member as the coordinator read it.
+/// A member's state, as the coordinator last read it.
 #[derive(Clone, Debug)]
 pub(super) struct MemberState {
     pub state: State,
@@ -28,7 +28,8 @@ pub(super) fn assign(assignment: &mut State, members: &BTreeMap<Uuid, MemberStat
     name_next_owners(assignment, &mut balance);
 }
 
-/// Frees the slots whose owners are gone or have given them back, and takes over their cursors.
+/// Frees the slots whose owners are gone or have given them back, and copies those owners' latest
+/// cursors into the assignment.
 fn free_slots(assignment: &mut State, members: &BTreeMap<Uuid, MemberState>) {
     let is_there = |id: &Uuid| members.get(id).is_some_and(|member| !member.is_gone);
     for (slot, record) in &mut assignment.slots {
@@ -40,8 +41,9 @@ fn free_slots(assignment: &mut State, members: &BTreeMap<Uuid, MemberState>) {
         let of_owner = of_owner.filter(|newer| newer.generation == record.generation);
         if !is_there(&owner) || of_owner.is_some_and(|newer| newer.owner.is_none()) {
             record.owner = None;
-            // An owner that is gone without giving the slot back counts as crashed. It may have
-            // delivered messages even if it has saved no record of the slot, unless it has closed.
+            // An owner that is gone without giving the slot back counts as crashed. This holds even
+            // if it saved no record of the slot, since it may still have delivered messages. The
+            // exception is an owner that closed cleanly.
             record.was_left = match of_owner {
                 Some(newer) => newer.owner.is_some(),
                 // If the owner has saved no record, a crash of its predecessor still counts too.
@@ -102,7 +104,7 @@ fn name_next_owners(assignment: &mut State, balance: &mut Balance) {
     }
 }
 
-/// How far the living members are from their shares.
+/// The difference between each live member's target and actual number of slots.
 struct Balance {
     /// How many slots each member lacks; negative if it has too many.
     missing: BTreeMap<Uuid, i64>,
@@ -141,7 +143,7 @@ struct Share {
     id: Uuid,
     /// How many slots the member should have.
     target: i64,
-    /// What was lost by rounding `target` down.
+    /// The fraction that was cut off when `target` was rounded down.
     remainder: f64,
     /// How many slots the member has once all hand-overs are done.
     assigned: i64,

@@ -25,15 +25,15 @@ pub(super) const POLLS_PER_LEASE: u32 = 6;
 /// number, and at least [`MIN_PAUSE`].
 const BACKOFF: u32 = 4;
 const MIN_PAUSE: Duration = Duration::from_millis(100);
-/// How often members are listed after the marker has changed. One listing may lack a member that
-/// has just written its object.
+/// The number of listings of the members after each change of the marker. A single listing may omit
+/// a member that has just written its object.
 const LISTINGS: u32 = 3;
 
 /// Decides when a member reads the assignment, and when the coordinator lists the members.
 pub(in crate::subscription) struct Changes {
     marker: LeaseObject<State>,
     lease: Duration,
-    /// The marker as it was last read or written.
+    /// The version of the marker that this member last read or wrote.
     version: Option<UpdateVersion>,
     read_at: Instant,
     changed_at: Instant,
@@ -63,8 +63,8 @@ impl Changes {
     /// repeats a write that has failed.
     pub(crate) async fn announce(&mut self) {
         self.touch().await;
-        // Assume that others have changed too. Our write may have replaced another member's write
-        // of the marker before we had read it.
+        // Assume that other members have changed too, since this write may have overwritten an
+        // announcement that this member hadn't read yet.
         self.members_changed();
     }
 
@@ -77,13 +77,13 @@ impl Changes {
         }
     }
 
-    /// Notes that members may have come or gone.
+    /// Resets the polling backoff and schedules listings, since members may have joined or left.
     pub(super) fn members_changed(&mut self) {
         self.changed_at = Instant::now();
         self.listings_due = LISTINGS;
     }
 
-    /// Notes that slots are moving, so that the next step will follow soon.
+    /// Resets the polling backoff, since slots are moving and another change will follow soon.
     pub(super) fn assignment_changed(&mut self) {
         self.changed_at = Instant::now();
     }
@@ -119,7 +119,7 @@ impl Changes {
 
     /// Reads the marker, and returns whether it has changed since it was last read or written.
     async fn has_marker_changed(&mut self) -> bool {
-        // If the store fails, the next read of the assignment reports that.
+        // Ignore errors of the store here. The next read of the assignment reports them.
         let Ok(Ok(Some((_, version)))) = timeout(POLL, self.marker.read_once()).await else {
             return false;
         };

@@ -22,7 +22,7 @@ use crate::subscription::directory::{member_ids, member_object};
 use crate::subscription::state::{AgeAndIdle, State};
 use crate::table::open::open_if_there;
 
-/// What the coordinator knows.
+/// The state of the member that assigns the slots.
 pub(super) struct Coordinator {
     lease: Lease,
     assignment: Arc<Mutex<State>>,
@@ -31,25 +31,26 @@ pub(super) struct Coordinator {
     members: BTreeMap<Uuid, MemberHistory>,
 }
 
-/// What the coordinator remembers of a member.
+/// A member's load counters and weight, as of the last update of the weights.
 #[derive(Default)]
 struct MemberHistory {
     age_and_idle_ms: AgeAndIdle,
     weight: Option<f64>,
 }
 
-/// A member that is busy for more than this share of its time may be overloaded.
+/// A member whose utilization is above this threshold may be overloaded.
 const BUSY: f64 = 0.95;
-/// A member that is busy for less than this share of its time can take more slots.
+/// A member whose utilization is below this threshold can take more slots.
 const HAS_TIME: f64 = 0.8;
-/// The shortest period over which a member's load is judged.
+/// The shortest period over which a member's utilization is measured.
 const JUDGED_MS: u64 = 1_000;
-/// How much a member's weight may grow at a time.
+/// The largest factor by which a member's weight grows in one update.
 const MAX_GROWTH: f64 = 2.0;
 const MIN_WEIGHT: f64 = 1.0 / 64.0;
 
 impl Coordinator {
-    /// Renews the cursor's lease from now on.
+    /// Starts coordinating. The cursor's lease is renewed in the background, and each renewal saves
+    /// the current assignment.
     pub(super) fn new(taken: Taken<State>, owner: &Owner) -> Self {
         let assignment = Arc::new(Mutex::new(taken.state().clone()));
         let latest = assignment.clone();
@@ -75,7 +76,7 @@ impl Coordinator {
         }
     }
 
-    /// Gives the cursor's lease back.
+    /// Releases the cursor's lease, so that another member can coordinate.
     pub(super) async fn resign(self) {
         self.lease.release().await;
     }
@@ -116,7 +117,7 @@ impl Coordinator {
         }
         if lake.table_id().is_none() && members.values().any(|member| member.state.table.is_some())
         {
-            // The members' positions must not be saved without the table's id.
+            // Open the table to learn its id, since positions must not be saved without that id.
             open_if_there(lake).await?;
         }
         assignment.has_rows |= members.values().any(|member| member.state.has_rows);
@@ -127,8 +128,8 @@ impl Coordinator {
             self.is_written = false;
             self.lease.flush().await?;
             self.is_written = true;
-            // Announce the change on behalf of a member that is gone, since it may have been
-            // killed.
+            // If a member is gone, notify the others. A member that was killed couldn't do so
+            // itself.
             if before
                 .members()
                 .any(|id| members.get(&id).is_some_and(|member| member.is_gone))
@@ -151,7 +152,8 @@ impl Coordinator {
         Ok(assignment)
     }
 
-    /// Reads all members that are known. Each owner of a slot is among them.
+    /// Reads the objects of all known members, including every owner of a slot. Fences the members
+    /// whose leases have expired, and updates the weights.
     async fn read_members(
         &mut self,
         lake: &Lake,
@@ -189,7 +191,8 @@ impl Coordinator {
                      members",
                     record.holder()
                 );
-                // If the member renews the lease just now, the conditional PUT fails and it stays.
+                // If the member has just renewed its lease, the conditional PUT fails, and the
+                // member keeps its slots.
                 is_gone = object.fence_holder(record, version).await?;
             }
             members.insert(

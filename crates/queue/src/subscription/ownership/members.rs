@@ -1,6 +1,6 @@
 //! Consumers that share a subscription, its members.
 //!
-//! Each member has an object of its own: a lease with the cursors of the slots that it owns. One
+//! Each member has one object in the store: a lease with the cursors of the member's slots. One
 //! member is the coordinator. It holds the lease of the subscription's `cursor.json` and writes the
 //! assignment there, which says who owns which slot.
 //!
@@ -64,7 +64,7 @@ impl SubscriptionOptions {
     }
 }
 
-/// A consumer's membership, kept up by a task.
+/// The handle of the background task that keeps a consumer's slots in line with the assignment.
 #[derive(Debug)]
 pub(in crate::subscription) struct Membership {
     stop: oneshot::Sender<()>,
@@ -129,12 +129,12 @@ impl Membership {
 struct MemberTask {
     id: Uuid,
     shared: Arc<Owner>,
-    /// How long the coordinator's lease hasn't changed.
+    /// Detects the expiry of the coordinator's lease.
     watch: Watch,
-    /// How long each member's lease hasn't changed. It is tracked while this member settles or
-    /// coordinates.
+    /// Detects the expiry of each member's lease. These watches are updated only while this member
+    /// is the coordinator, or waits in [`Membership::settle`].
     member_watches: BTreeMap<Uuid, Watch>,
-    /// Dropping it ends [`Membership::settle`].
+    /// [`Membership::settle`] returns when this sender is dropped.
     settling: Option<oneshot::Sender<()>>,
     changes: Changes,
     /// The members that the last assignment named, slot by slot.
@@ -244,8 +244,8 @@ impl MemberTask {
             self.settling = None;
         }
         if self.settling.is_none() && self.coordinator.is_none() {
-            // Forget the watches, since they are no longer updated. A stale watch would later take
-            // any change since now for a fresh renewal.
+            // Drop the watches, since they are no longer updated. A stale watch would later mistake
+            // an old change of a lease for a fresh renewal.
             self.member_watches.clear();
         }
         Ok(assignment)
@@ -273,7 +273,7 @@ impl MemberTask {
             .copied()
             .filter(|id| *id != self.id)
             .collect();
-        // A coordinator has just read all members.
+        // A coordinator can skip these reads, since it has just read all members.
         if self.coordinator.is_none() {
             let mut looks = Vec::new();
             for &id in &others {
@@ -293,8 +293,8 @@ impl MemberTask {
             .any(Watch::seems_expired))
     }
 
-    /// Saves at once if slots are newly given back, since nobody delivers their messages until that
-    /// is saved.
+    /// Saves the lease at once if more slots were given back, since no member delivers their
+    /// messages until that save.
     async fn give_back(&mut self) {
         let given_back = self.shared.schedule.lock().given_back();
         if given_back.iter().all(|slot| self.given_back.contains(slot)) {
@@ -360,7 +360,7 @@ impl MemberTask {
     }
 }
 
-/// Updates the watch of a member's lease.
+/// Reads a member's lease, and updates `watch` with the result.
 async fn look_at_member(
     lake: &Lake,
     name: &SubscriptionName,

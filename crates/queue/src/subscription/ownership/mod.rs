@@ -1,6 +1,6 @@
-//! Who owns which messages. The consumer of an `exclusive` or `failover` subscription holds the
-//! lease of its cursor. The consumers of the other types are [`members`], each with a lease of its
-//! own and some of the slots.
+//! Decides which consumer owns which messages. The consumer of an `exclusive` or `failover`
+//! subscription holds the lease of its cursor. The consumers of the other types are [`members`],
+//! each with a separate lease and some of the slots.
 //!
 //! A slot has one owner at a time. One member, the `coordinator`, computes the `assignment` and
 //! saves it before anyone follows it. A slot moves only after its owner has given it back, or after

@@ -14,8 +14,7 @@ use crate::storage::Cause;
 use crate::subscription::SubscriptionOptions;
 use crate::subscription::delivery::Schedule;
 
-/// How often a lease that has run out is checked. It has to be polled, since a late renewal sends
-/// no notification.
+/// The interval at which an expired lease is polled, since a late renewal sends no notification.
 pub(crate) const LEASE_POLL: Duration = Duration::from_millis(20);
 
 #[derive(Debug)]
@@ -26,7 +25,7 @@ pub(in crate::subscription) struct Owner {
     /// Each write of the lease saves the schedule's cursors.
     pub schedule: Arc<Mutex<Schedule>>,
     pub lease: Lease,
-    /// Why this member no longer follows the assignment.
+    /// The error that ended this member's background task, if any.
     pub failure: OnceLock<CoreError>,
     /// Notified of acknowledgements, refusals, new slots, new permits and dropped receivers.
     pub changed: Notify,

@@ -30,19 +30,19 @@ use crate::subscription::state::{Ended, SlotRecord, State};
 /// The most dead letters in one commit, unless a single run has more.
 pub(crate) const MAX_DEAD_LETTERS: usize = 1_000;
 
-/// What the consumer has to do before it asks for the next step.
+/// The action that the consumer must take before it asks the schedule again.
 #[derive(Debug)]
 pub(crate) enum Step {
     Deliver(Delivery),
-    /// Save the cursors, in which the next delivery is counted already.
+    /// Save the cursors, so that the next delivery counts as an attempt even if it causes a crash.
     Save,
     /// Add these runs to the dead letters.
     Bury(Vec<Messages>),
-    /// Read the table again from here, for slots that are new.
+    /// Reread the table from this position, because the consumer has got new slots.
     ReadFrom(Position),
     /// Wait for an acknowledgement or a refusal, since the next messages are to be tried alone.
     WaitForHandlers,
-    /// Wait for more of the table, for a handler, or for the next redelivery.
+    /// Wait for new messages, for a handler's response, or for the next redelivery.
     Wait,
 }
 
@@ -68,12 +68,14 @@ pub(in crate::subscription) struct Schedule {
     /// table again from their cursors.
     has_new_slots: bool,
     unsent: Unsent,
-    /// Whether too many ack holes held back new messages at the last step.
+    /// Whether the last step held back new messages, because the gaps between acknowledged messages
+    /// exceeded `max_ack_holes`.
     is_full: bool,
     /// Whether the last step was a wait. Only then does an acknowledgement have to wake the
     /// consumer.
     pub is_waiting: bool,
-    /// Messages to deliver next, once the rules for their attempt allow it.
+    /// The messages to deliver next. With `max_redeliveries`, they may first have to wait for a
+    /// save or for idle handlers.
     chosen: VecDeque<Messages>,
     isolation: Isolation,
     suspicion: Suspicion,
@@ -134,7 +136,7 @@ impl Schedule {
         }
     }
 
-    /// Becomes the owner of slots as their last owners left them.
+    /// Takes ownership of slots, and resumes from the records that their previous owners saved.
     pub(crate) fn take<'a>(&mut self, slots: impl IntoIterator<Item = (&'a Slot, &'a SlotRecord)>) {
         for (slot, record) in slots {
             self.slots
@@ -153,9 +155,8 @@ impl Schedule {
         self.slots.records(owner, self.suspicion.crashes())
     }
 
-    /// Follows an assignment, as the member `id`. Revokes the slots that other members own or are
-    /// to get, and takes the slots that are newly assigned to this member. Returns whether it took
-    /// any.
+    /// Applies an assignment to the member `id`. Revokes the slots that go to other members, and
+    /// takes the newly assigned slots. Returns whether there were any new slots.
     pub(crate) fn follow(&mut self, assignment: &State, id: Uuid) -> bool {
         self.seeks = assignment.seeks;
         if self.ended.version < assignment.ended.version {
@@ -179,7 +180,8 @@ impl Schedule {
         has_new
     }
 
-    /// Records that the table was opened at this version, to read it for the slots.
+    /// Records the table's latest version at opening. Messages after that version can't have
+    /// crashed an earlier owner.
     pub(crate) fn opened(&mut self, latest: Option<u64>) {
         self.slots.opened(latest);
     }
@@ -199,7 +201,7 @@ impl Schedule {
             .push_batch(batch, &mut self.slots, self.options.subscription_type)
     }
 
-    /// Queues a loss or the end of a stream that was read.
+    /// Queues a report of lost messages, or of a stream's end, for delivery.
     pub(crate) fn read(&mut self, delivery: Delivery) {
         self.unsent.push(delivery);
     }
@@ -212,11 +214,12 @@ impl Schedule {
         self.unsent.push_end_of_version(version);
     }
 
-    /// Gives up all slots, whatever is pending. `queue` has the messages that were dispatched and
-    /// that no handler got.
+    /// Releases all slots, even if they have pending messages. `queue` has the messages that were
+    /// dispatched but never reached a handler.
     pub(crate) fn close(&mut self, reason: CloseReason, queue: &VecDeque<Messages>) {
         // Move the cursors beyond the versions that are fully dispatched. Otherwise the next
-        // consumer would need the last of them, and would report it as lost once it has expired.
+        // consumer would reread the last such version, and would report a loss if retention had
+        // removed it.
         if !self.has_new_slots {
             self.unsent.pass_ends_of_versions(&mut self.slots);
         }
@@ -241,7 +244,7 @@ impl Schedule {
         self.slots.is_closed = true;
     }
 
-    /// Notes that handlers have lost the messages whose ack timeout has passed.
+    /// Stops treating messages as pending once their ack timeout has passed.
     fn release_timed_out(&mut self) {
         if self.options.ack_timeout.is_some() {
             for run in self.redelivery.timed_out() {
@@ -250,8 +253,8 @@ impl Schedule {
         }
     }
 
-    /// Undoes the count of each delivery that a handler still has, unless its ack timeout has
-    /// passed.
+    /// Decrements the delivery count of the messages that handlers still hold, unless their ack
+    /// timeout has passed.
     fn take_back_unanswered(&mut self) {
         self.release_timed_out();
         let pending: Vec<_> = self.slots.pending().collect();
@@ -297,7 +300,8 @@ impl Schedule {
             if mem::take(&mut self.has_new_slots)
                 && let Some(first) = self.slots.first_unsent()
             {
-                // Messages of the new slots may come before those that were read last.
+                // Discard the messages that were read ahead, since the new slots may have earlier
+                // messages.
                 self.unsent = Unsent::default();
                 return Step::ReadFrom(first);
             }
@@ -337,7 +341,7 @@ impl Schedule {
                 Some(wait) => {
                     self.inherited_backoffs.add(first.len(), wait);
                     self.hold_keys(&first);
-                    // Taking messages from the redelivery queue adds one to this count again.
+                    // Compensate for `take_due`, which will increment this count again.
                     first.redeliveries -= 1;
                     self.postpone(Cause::Refusal, first, wait);
                 }
@@ -346,14 +350,14 @@ impl Schedule {
         }
     }
 
-    /// The step that the first chosen messages need; `None` if there are none.
+    /// Returns the next step for the messages at the front of `chosen`; `None` if it is empty.
     fn attempt(&mut self) -> Option<Step> {
         let mut chosen = mem::take(&mut self.chosen);
         self.park_held(&mut chosen, usize::MAX);
         self.chosen = chosen;
 
         if let Some(limit) = self.options.max_redeliveries {
-            // The consumer asks for a step only after it has finished any earlier `Step::Save`.
+            // Any earlier `Step::Save` is complete, since the consumer is asking for the next step.
             self.suspicion.saved();
             let next = self.chosen.front()?;
             if next.are_exhausted(limit) {
@@ -397,7 +401,8 @@ impl Schedule {
         }
     }
 
-    /// Whether a handler has messages. A handler that hangs loses them at their ack timeout.
+    /// Whether any handler holds messages. Messages past their ack timeout don't count, since their
+    /// handler may hang.
     fn are_handlers_busy(&self) -> bool {
         let (unacknowledged, waiting) = self.unacknowledged();
         let chosen: u64 = self.chosen.iter().map(|next| next.len() as u64).sum();
@@ -559,7 +564,7 @@ impl Schedule {
         Some(first)
     }
 
-    /// Schedules the redelivery that follows unless the handler answers within `timeout`.
+    /// Schedules a redelivery for the case that the handler doesn't respond within `timeout`.
     #[inline]
     fn start_ack_timeout(&mut self, messages: &Messages, timeout: Duration) {
         let due = Due {
@@ -573,7 +578,7 @@ impl Schedule {
     }
 }
 
-/// The first messages of a queue, at most `max`.
+/// Removes and returns up to `max` messages from the first entry of `queue`.
 #[inline]
 fn take_front(queue: &mut VecDeque<Messages>, max: usize) -> Option<Messages> {
     let Some(longer) = queue.front_mut().filter(|first| first.len() > max) else {
@@ -584,14 +589,15 @@ fn take_front(queue: &mut VecDeque<Messages>, max: usize) -> Option<Messages> {
     Some(first)
 }
 
-/// What the consumer needs to know to wait, and to say why it waits.
+/// Queries by which the consumer decides how long to wait, and reports why it waits.
 impl Schedule {
-    /// Whether too many ack holes hold back new messages.
+    /// Whether new messages are held back, because the gaps between acknowledged messages exceed
+    /// `max_ack_holes`.
     pub(crate) fn is_full(&self) -> bool {
         self.is_full
     }
 
-    /// Whether something that was read may be dispatched.
+    /// Whether an item that was read from the table is ready to be dispatched.
     pub(crate) fn has_unsent(&self) -> bool {
         !self.is_full && !self.unsent.is_empty()
     }
@@ -601,7 +607,7 @@ impl Schedule {
         !self.is_full && !self.unsent.has_messages()
     }
 
-    /// Whether redeliveries have gone first for so long that it is the turn of new messages.
+    /// Whether new messages now have priority over redeliveries, so that they don't starve.
     pub(crate) fn is_turn_of_new_messages(&mut self) -> bool {
         self.chosen.is_empty() && self.turns.is_of_new_messages()
     }
@@ -611,7 +617,7 @@ impl Schedule {
         self.redelivery.first()
     }
 
-    /// Whether messages back off, or wait for one that does.
+    /// Whether any message is in backoff, or is held back to keep the order of its key.
     pub(crate) fn has_held_messages(&self) -> bool {
         !self.key_order.is_idle()
     }

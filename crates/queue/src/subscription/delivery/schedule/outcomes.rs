@@ -45,7 +45,7 @@ impl Schedule {
         self.give_back(Cause::Refusal, messages, delay);
     }
 
-    /// Like [`Self::fail`], for messages that a handler has dropped without an answer.
+    /// Like [`Self::fail`], for messages that a handler has dropped without an ack or a nack.
     pub(crate) fn fail_dropped(&mut self, failure: Failure, mut messages: Messages) {
         messages.failure = failure;
         self.give_back(Cause::Drop, messages, None);
@@ -72,7 +72,8 @@ impl Schedule {
         self.postpone(cause, messages, backoff.unwrap_or(self.options.nack_delay));
     }
 
-    /// Holds the keys of these messages, and notes for the next owner when their wait ends.
+    /// Holds back later messages with the same keys. Also records the end of the backoff in the
+    /// cursor, for the slot's next owner.
     fn back_off(&mut self, messages: &Messages, wait: Duration) {
         self.has_held_keys = true;
         self.hold_keys(messages);
@@ -91,9 +92,10 @@ impl Schedule {
     /// Queues messages for redelivery after `wait`.
     pub(super) fn postpone(&mut self, cause: Cause, messages: Messages, wait: Duration) {
         let at = Instant::now() + wait;
-        // All runs share one copy, so that they can come again as one batch.
+        // Copy the messages before splitting them into runs, so that they can be redelivered as one
+        // batch.
         let messages = self.copies.detach(messages);
-        // After an ack timeout, another handler may have acknowledged some of them.
+        // Skip the messages that another handler has acknowledged after an ack timeout.
         for run in messages.runs() {
             for part in self.slots.unacknowledged_parts(&run) {
                 self.redelivery.insert(Due { at, cause }, part);
@@ -114,7 +116,8 @@ impl Schedule {
         }
     }
 
-    /// Buries messages for a handler. Returns the runs to add to the dead letters.
+    /// Dead-letters messages at a handler's request. Returns the runs to add to the dead-letter
+    /// table.
     pub(crate) fn bury(&mut self, messages: Messages) -> Vec<Messages> {
         // Hold the key until the dead letter is committed. Otherwise a later message with that key
         // could be acknowledged and saved first, and after a crash the buried message would come
@@ -168,7 +171,7 @@ impl Schedule {
         self.ack(messages);
     }
 
-    /// Undoes the count of a delivery that no handler got.
+    /// Decrements the delivery count of messages that never reached a handler.
     pub(crate) fn take_back(&mut self, messages: &Messages) {
         messages.by_slot(|slot, offsets, _| {
             if self.slots.is_pending(slot, &offsets) {
