@@ -207,7 +207,7 @@ pub struct QueueConsumer {
     /// Whether the consumer has waited before. Only its first wait warns of a missing table.
     pub(super) has_waited: bool,
     current: Option<CurrentBatch>,
-    /// The consumer ends after this version.
+    /// The consumer ends after this version; `u64::MAX` if it never ends.
     last_version: u64,
     has_retractions: bool,
     /// The error that has ended the consumer, which all later calls return.
@@ -304,7 +304,7 @@ impl QueueConsumer {
 
             match self.next(max).await {
                 Ok(Some(Received::Batch(batch))) if batch.version <= self.last_version => {
-                    self.control.0.progress.lock().has_read(&batch);
+                    self.control.0.progress.lock().note_batch(&batch);
                     self.has_retractions |= batch.retractions > 0;
                     self.current = Some(CurrentBatch {
                         batch: Arc::new(batch),
@@ -351,7 +351,7 @@ impl QueueConsumer {
             };
             let _wait = TimedWait::new(progress, reason);
             if self.consumer.catch_up().await {
-                progress.lock().has_caught_up();
+                progress.lock().note_caught_up();
             }
             self.consumer.find_next().await;
         }

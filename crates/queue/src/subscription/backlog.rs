@@ -41,7 +41,7 @@ const BYTES_AT_ONCE: u32 = 64 << 20;
 const PART_BYTES: usize = 16 << 20;
 /// If a cursor has advanced by more versions than this since the last count, a recount is quicker
 /// than subtracting the messages of the versions that it has passed.
-const FAR: u64 = 20_000;
+const RECOUNT_THRESHOLD: u64 = 20_000;
 
 #[derive(Debug, Default)]
 pub(super) struct Counted {
@@ -113,43 +113,18 @@ impl Backlog {
         state: &State,
         cursors: &BTreeMap<Slot, Cursor>,
     ) -> Result<Counted, CoreError> {
-        let &State {
-            subscription_type,
-            skips_change_commits,
-            ..
-        } = state;
-        if self.skips_change_commits != skips_change_commits {
-            *self = Self {
-                skips_change_commits,
-                ..Self::default()
-            };
-        }
-        // Drop the cached layout if the table holds bytes, since the latest schema decides which of
-        // its rows are messages. In a table of typed rows, every row is a message under any schema.
-        if self
-            .layout
-            .get()
-            .is_some_and(|layout| layout.rows().is_none())
-        {
-            self.layout = Arc::default();
-        }
+        let subscription_type = state.subscription_type;
+        self.invalidate_cache(state.skips_change_commits);
 
         let mark = cursors
             .values()
             .map(Cursor::mark_delete)
             .min()
             .unwrap_or_default();
-        // Try a GET first, since a LIST of a long log is slow.
-        let known = match lake.read_entry(mark.version.saturating_sub(1)).await? {
-            Some(_) => Some(mark.version.saturating_sub(1)),
-            None => lake.oldest_version().await?,
-        };
-        let Some(known) = known else {
+        let Some(versions) = self.versions_from(lake, mark.version).await? else {
             return Ok(Counted::default());
         };
-        let first = known.max(mark.version);
-        let last_counted = self.unread_versions.end.saturating_sub(1);
-        let end = latest_version(lake, known.max(last_counted)).await? + 1;
+        let Range { start: first, end } = versions;
         let mut counted = Counted {
             next_version: end,
             first_version: first,
@@ -162,7 +137,7 @@ impl Backlog {
 
         let offsets = Position::of_version(first).offset()..Position::of_version(unread).offset();
         let gaps = cursors.values().flat_map(|cursor| cursor.gaps(&offsets));
-        let open: RangeSet<u64> = gaps
+        let unacknowledged: RangeSet<u64> = gaps
             .map(|gap| Position::of(gap.start).version..version_after(gap.end))
             .collect();
         let snapshot = mark.snapshot_order().map(|order| (mark.version, order));
@@ -180,10 +155,11 @@ impl Backlog {
                 Some((snapshot_version, order)) if snapshot_version == *version => Some(order),
                 _ => None,
             };
-            open.contains(version) && files.iter().all(|file| file.is_reusable(&keyed, order))
+            unacknowledged.contains(version)
+                && files.iter().all(|file| file.is_reusable(&keyed, order))
         });
 
-        let new: Vec<_> = open
+        let uncached: Vec<_> = unacknowledged
             .into_iter()
             .flatten()
             .filter(|version| !self.files.contains_key(version))
@@ -195,7 +171,7 @@ impl Backlog {
             ..counter.clone()
         };
         reader
-            .read(new, |version, files| {
+            .read(uncached, |version, files| {
                 self.files.insert(version, files);
             })
             .await?;
@@ -205,6 +181,46 @@ impl Backlog {
         }
         counted.backlog += self.count_unread(&counter, unread..end).await?;
         Ok(counted)
+    }
+
+    /// Drops the cached data that a change of the options or of the schema may have outdated.
+    fn invalidate_cache(&mut self, skips_change_commits: bool) {
+        if self.skips_change_commits != skips_change_commits {
+            *self = Self {
+                skips_change_commits,
+                ..Self::default()
+            };
+        }
+        // Drop the cached layout if the table holds bytes, since the latest schema decides which of
+        // its rows are messages. In a table of typed rows, every row is a message under any schema.
+        if self
+            .layout
+            .get()
+            .is_some_and(|layout| layout.rows().is_none())
+        {
+            self.layout = Arc::default();
+        }
+    }
+
+    /// The versions that the log has from `start` on; `None` if there is no log.
+    async fn versions_from(
+        &self,
+        lake: &Lake,
+        start: u64,
+    ) -> Result<Option<Range<u64>>, CoreError> {
+        // Find a version that exists. Try a GET first, since a LIST of a long log is slow.
+        let previous = start.saturating_sub(1);
+        let existing = match lake.read_entry(previous).await? {
+            Some(_) => Some(previous),
+            None => lake.oldest_version().await?,
+        };
+        let Some(existing) = existing else {
+            return Ok(None);
+        };
+
+        let last_counted = self.unread_versions.end.saturating_sub(1);
+        let latest = latest_version(lake, existing.max(last_counted)).await?;
+        Ok(Some(existing.max(start)..latest + 1))
     }
 
     /// Counts the messages of versions from which nothing was dispatched.
@@ -232,7 +248,7 @@ impl Backlog {
         let before = &self.unread_versions;
         let is_near = before.contains(&versions.start)
             && before.end <= versions.end
-            && versions.start - before.start < FAR.min(before.end - versions.start);
+            && versions.start - before.start < RECOUNT_THRESHOLD.min(before.end - versions.start);
         if !is_near {
             return Ok(None);
         }

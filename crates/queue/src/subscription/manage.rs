@@ -173,7 +173,7 @@ async fn replace(
 ) -> Result<(), CoreError> {
     let holder = format!("process {}", std::process::id());
     let lease = SubscriptionOptions::default().lease;
-    let mut members = refuse_members(lake, name, before).await?;
+    let mut members = wait_for_members_to_expire(lake, name, before).await?;
     let object = cursor_object(lake, name);
     let next = |current: Option<&Record<State>>| {
         let seeks = current
@@ -224,7 +224,7 @@ async fn fence_member(lake: &Lake, name: &SubscriptionName, id: Uuid) -> Result<
 /// Waits until the leases of all members have run out, and fails if a member renews its lease.
 /// Taking the coordinator's lease isn't enough, since members go on when the coordinator is killed.
 /// Returns all members that were found.
-async fn refuse_members(
+async fn wait_for_members_to_expire(
     lake: &Lake,
     name: &SubscriptionName,
     assignment: &State,

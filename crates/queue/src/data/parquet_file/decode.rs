@@ -56,6 +56,12 @@ const MAX_HIDDEN_BYTES: i64 = 64 << 20;
 /// Typed rows that are decoded `MAX_UNSIZED_ROWS` at a time are joined into parts of about this
 /// many rows.
 const JOINED_ROWS: u64 = 8 * 1024;
+/// The decoded size that is assumed for each element of a list, at the least.
+const LIST_ELEMENT_BYTES: i64 = 8;
+/// A chunk may be this many times as large as `part_bytes` before later chunks get fewer rows.
+const TOLERATED_OVERSIZE: usize = 2;
+/// After a chunk has failed to decode, its number of rows is divided by this factor for the retry.
+const RETRY_SHRINK_FACTOR: usize = 16;
 
 impl Opened {
     /// Returns a decoder that starts at `first_row`, and yields parts of about `part_bytes` each.
@@ -67,41 +73,24 @@ impl Opened {
 
         // If the decoded size is unknown, the encoded size is a lower bound for it.
         let file_bytes = decoded_bytes.unwrap_or_else(|| self.uncompressed_bytes());
-        let rows_per_part =
-            part_bytes as u128 * u128::from(self.rows) / u128::from(file_bytes.max(1));
         let max_chunk_rows = if are_sizes_known {
             CHUNK_ROWS as u64
         } else {
             MAX_UNSIZED_ROWS
         };
+        let rows_per_part = self.average_rows_in(part_bytes, file_bytes);
         let chunk_rows = rows_per_part.clamp(1, max_chunk_rows.into()) as usize;
+        let max_part_rows = self.max_part_rows(are_sizes_known);
 
-        let max_part_rows = if self.row_reader.is_none() {
-            u64::MAX
-        } else if are_sizes_known {
-            // A part of typed rows ends after its first chunk, because joining chunks copies them.
-            1
-        } else {
-            JOINED_ROWS
-        };
-
-        let Self {
-            file,
-            footer,
-            found,
-            row_reader,
-            columns,
-            rows,
-        } = self;
         Decoder {
-            file,
-            footer,
-            found,
-            row_reader,
-            columns,
+            file: self.file,
+            footer: self.footer,
+            found: self.found,
+            row_reader: self.row_reader,
+            columns: self.columns,
             are_pages_checked: false,
             fits_one_part,
-            file_rows: rows,
+            file_rows: self.rows,
             next_row: first_row,
             part_bytes,
             max_part_rows,
@@ -111,17 +100,43 @@ impl Opened {
         }
     }
 
+    /// How many rows of average size fit into `bytes`, if all rows together take `file_bytes`.
+    fn average_rows_in(&self, bytes: usize, file_bytes: u64) -> u128 {
+        bytes as u128 * u128::from(self.rows) / u128::from(file_bytes.max(1))
+    }
+
+    /// The number of rows after which no further chunk is added to a part.
+    fn max_part_rows(&self, are_sizes_known: bool) -> u64 {
+        if self.row_reader.is_none() {
+            // Chunks of bytes are never joined, so only the size of a part limits them.
+            u64::MAX
+        } else if are_sizes_known {
+            // Joining chunks of typed rows copies them. Every chunk reaches a limit of one row, so
+            // each part gets a single chunk.
+            1
+        } else {
+            // The chunks are tiny, so joining them is worth the copy.
+            JOINED_ROWS
+        }
+    }
+
     /// Whether some rows may decode to much more than the page headers suggest. The headers count
     /// the elements of lists instead of rows, and include the size of a repeated value only once.
     fn hides_large_rows(&self) -> bool {
         let mut hidden_bytes: i64 = 0;
         for chunk in self.column_chunks() {
-            let stored = chunk.uncompressed_size();
-            let decoded = chunk.unencoded_byte_array_data_bytes().unwrap_or(stored);
-            let hidden = if chunk.column_descr().max_rep_level() > 0 {
-                decoded.max(chunk.num_values().saturating_mul(8))
+            let page_bytes = chunk.uncompressed_size();
+            let decoded_bytes = chunk
+                .unencoded_byte_array_data_bytes()
+                .unwrap_or(page_bytes);
+            let is_in_list = chunk.column_descr().max_rep_level() > 0;
+            let hidden = if is_in_list {
+                // All elements may belong to a single row, so the whole column counts.
+                let element_bytes = chunk.num_values().saturating_mul(LIST_ELEMENT_BYTES);
+                decoded_bytes.max(element_bytes)
             } else {
-                decoded.saturating_sub(stored).max(0)
+                // Only the bytes that the encoding has saved are missing from the headers.
+                decoded_bytes.saturating_sub(page_bytes).max(0)
             };
             hidden_bytes = hidden_bytes.saturating_add(hidden);
         }
@@ -163,10 +178,11 @@ impl Decoder {
 
     /// Decodes the next part, or says what is wrong with the file. Never panics.
     pub(crate) fn next_part(&mut self) -> Result<Decoded, FileError> {
-        catch_panic(|| self.decode())
+        catch_panic(|| self.decode_part())
     }
 
-    fn decode(&mut self) -> Result<Decoded, FileError> {
+    /// Decodes chunks until the part is full or the file ends.
+    fn decode_part(&mut self) -> Result<Decoded, FileError> {
         if self.found.data.is_none() && self.row_reader.is_none() {
             // The file is older than the column `data`, so that column is null in all its rows
             // (Delta protocol, "Schema Serialization Format").
@@ -174,45 +190,53 @@ impl Decoder {
             return Ok(Decoded::only_nulls(rows));
         }
 
-        let mut decoded = Decoded::default();
-        let mut bytes = 0;
+        let mut part = Decoded::default();
+        let mut bytes_so_far = 0;
         let mut typed_chunks = Vec::new();
-        while self.should_read_on(bytes, decoded.rows) {
-            let Some(rows) = self.next_counted_chunk()? else {
-                decoded.is_last = true;
+        while self.should_read_on(bytes_so_far, part.rows) {
+            let Some(stored_rows) = self.next_counted_chunk()? else {
+                part.is_last = true;
                 break;
             };
-            decoded.rows += rows.num_rows() as u64;
-            let rows = self.without_deleted(rows)?;
+            part.rows += stored_rows.num_rows() as u64;
+            let live_rows = self.without_deleted(stored_rows)?;
 
             let chunk_bytes;
             if let Some(reader) = &self.row_reader {
-                let rows = match reader.conform(&rows) {
-                    Ok(rows) => rows,
+                let typed_rows = match reader.conform(&live_rows) {
+                    Ok(converted) => converted,
                     Err(mismatch) => return Ok(Decoded::mismatch(mismatch)),
                 };
-                chunk_bytes = rows.get_array_memory_size();
-                typed_chunks.push(rows);
+                chunk_bytes = typed_rows.get_array_memory_size();
+                typed_chunks.push(typed_rows);
             } else {
-                decoded.push_bytes(&rows, self.found)?;
-                chunk_bytes = rows.get_array_memory_size();
+                part.push_bytes(&live_rows, self.found)?;
+                chunk_bytes = live_rows.get_array_memory_size();
             }
-
-            bytes += chunk_bytes;
-            if chunk_bytes / 2 > self.part_bytes {
-                self.shrink_chunks(chunk_bytes / self.part_bytes.max(1));
-            }
+            bytes_so_far += chunk_bytes;
+            self.shrink_chunks_if_oversized(chunk_bytes);
         }
+        Ok(self.finish_part(part, typed_chunks))
+    }
 
+    /// Joins the typed rows of a part into its single chunk. A part of bytes is returned unchanged.
+    fn finish_part(&self, mut part: Decoded, typed_chunks: Vec<RecordBatch>) -> Decoded {
         if let Some(reader) = &self.row_reader
             && !typed_chunks.is_empty()
         {
             match reader.join(typed_chunks) {
-                Ok(chunk) => decoded.chunks = vec![chunk],
-                Err(mismatch) => return Ok(Decoded::mismatch(mismatch)),
+                Ok(chunk) => part.chunks = vec![chunk],
+                Err(mismatch) => return Decoded::mismatch(mismatch),
             }
         }
-        Ok(decoded)
+        part
+    }
+
+    /// Scales later chunks down to about `part_bytes`, if the last chunk was far larger than that.
+    fn shrink_chunks_if_oversized(&mut self, last_chunk_bytes: usize) {
+        if last_chunk_bytes / TOLERATED_OVERSIZE > self.part_bytes {
+            self.shrink_chunks(last_chunk_bytes / self.part_bytes.max(1));
+        }
     }
 
     /// Whether to read another chunk, given the bytes and rows that the current part has so far.
@@ -262,7 +286,7 @@ impl Decoder {
                     return Ok(rows);
                 }
                 Err(error) if self.chunk_rows == 1 => return Err(error.into()),
-                Err(_) => self.shrink_chunks(16),
+                Err(_) => self.shrink_chunks(RETRY_SHRINK_FACTOR),
             }
         }
     }
@@ -274,24 +298,30 @@ impl Decoder {
         self.reader = None;
     }
 
-    /// Checks the pages, and fits the chunks to the largest rows in them. The file's mean says
-    /// nothing about a stretch of large rows among many small ones.
-    fn check_pages_and_fit_chunks(&mut self) -> Result<(), FileError> {
-        let is_read = |column| self.columns.leaf_included(column);
-        let row_bytes = guard::check_pages(&self.file, self.footer.metadata(), is_read)?;
-        self.are_pages_checked = true;
-
-        let fitting_rows = (self.part_bytes / (row_bytes as usize).max(1)).max(1);
-        if !self.fits_one_part && fitting_rows < self.chunk_rows / 2 {
+    /// Reduces the rows per chunk, so that even a chunk of the largest rows fits into a part. The
+    /// initial number comes from the mean row size, which hides a run of large rows among many
+    /// small ones.
+    fn fit_chunks_to(&mut self, largest_row_bytes: u64) {
+        if self.fits_one_part {
+            return;
+        }
+        let row_bytes = (largest_row_bytes as usize).max(1);
+        let fitting_rows = (self.part_bytes / row_bytes).max(1);
+        if fitting_rows < self.chunk_rows / TOLERATED_OVERSIZE {
             self.chunk_rows = fitting_rows;
+            // Chunks of small rows are now far below `part_bytes`, so let a part have several.
             self.max_part_rows = self.max_part_rows.max(JOINED_ROWS);
         }
-        Ok(())
     }
 
+    /// Builds a Parquet reader that starts at `next_row`. The first call also validates the pages.
     fn reader_from_next_row(&mut self) -> Result<ParquetRecordBatchReader, FileError> {
         if !self.are_pages_checked {
-            self.check_pages_and_fit_chunks()?;
+            let is_read = |column| self.columns.leaf_included(column);
+            let largest_row_bytes =
+                guard::check_pages(&self.file, self.footer.metadata(), is_read)?;
+            self.are_pages_checked = true;
+            self.fit_chunks_to(largest_row_bytes);
         }
         ParquetRecordBatchReaderBuilder::new_with_metadata(self.file.clone(), self.footer.clone())
             .with_projection(self.columns.clone())

@@ -67,7 +67,7 @@ fn footer_of(file: &[u8]) -> Option<&[u8]> {
 /// Repairs a footer in which a list declares the wrong integer width. Returns a repaired copy of
 /// the file, or `None` if there is nothing to repair. Thrift encodes all widths alike, and only the
 /// Parquet crate insists on the prescribed width.
-pub(super) fn with_usual_lists(file: &[u8]) -> Option<Bytes> {
+pub(super) fn repair_list_types(file: &[u8]) -> Option<Bytes> {
     let mut repaired: Option<Vec<u8>> = None;
     let mut repair = |field: Field, seen: Seen| {
         let (left, kind) = match (field, seen) {

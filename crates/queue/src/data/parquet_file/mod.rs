@@ -127,7 +127,7 @@ impl Opened {
         let footer = match ArrowReaderMetadata::load(&file, options) {
             Ok(footer) => footer,
             Err(error) => {
-                let repaired = guard::with_usual_lists(&file).ok_or(error)?;
+                let repaired = guard::repair_list_types(&file).ok_or(error)?;
                 return Self::read(repaired, rows, layout);
             }
         };

@@ -66,7 +66,7 @@ impl Blocked {
 
     /// Restarts the warning's timer, because more of the table was read. A consumer that is
     /// catching up is always at its in-flight limits, but is not blocked.
-    pub(super) fn has_read(&mut self) {
+    pub(super) fn note_read(&mut self) {
         if matches!(self.blocker, Some(Blocker::InFlight | Blocker::Fetch)) {
             self.blocker = None;
         }
@@ -132,7 +132,7 @@ mod tests {
             (false, full),
         ] {
             if has_read {
-                blocked.has_read();
+                blocked.note_read();
             }
             assert_eq!(blocked.note(full), expected);
             tokio::time::advance(WARN_AFTER).await;

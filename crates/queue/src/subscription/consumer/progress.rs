@@ -104,13 +104,13 @@ impl Progress {
 
     /// Updates the lag from the batch that is delivered next. Returns the batch's commit time, or
     /// the current time if the log has none.
-    pub(crate) fn has_read(&mut self, batch: &ReceivedBatch) -> SystemTime {
+    pub(crate) fn note_batch(&mut self, batch: &ReceivedBatch) -> SystemTime {
         let committed = batch.commit_time().unwrap_or_else(now);
         self.behind_since = Some(committed);
         committed
     }
 
-    pub(crate) fn has_caught_up(&mut self) {
+    pub(crate) fn note_caught_up(&mut self) {
         self.behind_since = None;
     }
 

@@ -99,7 +99,8 @@ impl Subscription {
         queue_size: usize,
         mut stopped: oneshot::Receiver<()>,
     ) -> Result<Self, CoreError> {
-        // Deliveries are small enough to spread even a few messages over all handlers.
+        // With several handlers, a delivery fills at most a tenth of a queue, so that even a few
+        // messages are spread over all handlers.
         let most = if queues.len() == 1 {
             queue_size
         } else {
@@ -141,11 +142,11 @@ impl Subscription {
             Delivery::Messages(messages) => messages,
             other => return queues[0].send(other),
         };
-        let has_own_keys = shared.owner.options.subscription_type == SubscriptionType::KeyShared
+        let routes_by_key = shared.owner.options.subscription_type == SubscriptionType::KeyShared
             && queues.len() > 1;
         while !messages.is_empty() {
-            let (first, rest) = messages.split_at(if has_own_keys { 1 } else { usize::MAX });
-            let queue = if has_own_keys {
+            let (first, rest) = messages.split_at(if routes_by_key { 1 } else { usize::MAX });
+            let queue = if routes_by_key {
                 &queues[handler_by_key(first.part(), queues.len())]
             } else {
                 least_busy(queues)
@@ -157,11 +158,13 @@ impl Subscription {
                 .lock()
                 .activity
                 .waited(WaitReason::Keys, since.elapsed());
-            let (some, left) = first.split_at(queue.permits());
-            queue.permits.fetch_sub(some.len(), SeqCst);
+            let (accepted, overflow) = first.split_at(queue.permits());
+            queue.permits.fetch_sub(accepted.len(), SeqCst);
             queue.is_waiting.store(false, SeqCst);
-            queue.send(Delivery::Messages(some))?;
-            messages = if left.is_empty() { rest } else { left };
+            queue.send(Delivery::Messages(accepted))?;
+            // At most one of the two has messages: a single message never overflows, and without
+            // routing by key there is no `rest`.
+            messages = if overflow.is_empty() { rest } else { overflow };
         }
         Ok(())
     }

@@ -322,13 +322,13 @@ impl Subscription {
 
     /// Passes an event of the table reader on to the schedule.
     pub(super) fn take(&mut self, read: Read) -> Result<(), CoreError> {
-        self.blocked.has_read();
+        self.blocked.note_read();
         let mut schedule = self.owner.schedule.lock();
         match read {
             Read::Opened(latest) => schedule.opened(latest),
             Read::Removed(versions) => schedule.read(Delivery::Removed(versions)),
             Read::Followed(Followed::Received(Received::Batch(batch))) => {
-                let committed = self.progress.lock().has_read(&batch);
+                let committed = self.progress.lock().note_batch(&batch);
                 schedule.read_batch(batch, committed)?;
             }
             Read::Followed(Followed::Received(Received::Lost(file))) => {
@@ -423,7 +423,7 @@ impl Drop for Wait<'_> {
             && self.idle == WaitReason::Data
             && table.has_caught_up()
         {
-            progress.has_caught_up();
+            progress.note_caught_up();
         }
         let activity = progress.end_wait();
         activity.waits += 1;

@@ -109,7 +109,7 @@ impl Isolation {
 
     /// Whether to keep waiting for the handlers to become idle. The wait times out, since some
     /// handlers release a message only when they get the next one.
-    pub(super) fn waits(&mut self, are_handlers_busy: bool) -> bool {
+    pub(super) fn should_wait(&mut self, are_handlers_busy: bool) -> bool {
         if !are_handlers_busy {
             self.waits_since = None;
             return false;

@@ -306,7 +306,7 @@ impl Turns {
     }
 
     /// Whether new messages have priority now. Also switches the priority when a turn is over.
-    pub(super) fn is_of_new_messages(&mut self) -> bool {
+    pub(super) fn prefers_new_messages(&mut self) -> bool {
         if let Some(since) = self.redeliveries_since
             && since.elapsed() >= MIN_TURN
         {

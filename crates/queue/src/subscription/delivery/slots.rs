@@ -68,7 +68,7 @@ impl OwnedSlot {
     /// Whether this consumer may still dispatch these messages. The slot must not be revoked, and
     /// the messages must not be stale. They are stale if the consumer has lost and regained the
     /// slot since it read them.
-    fn has_read(&self, messages: &Messages) -> bool {
+    fn may_dispatch(&self, messages: &Messages) -> bool {
         !self.is_revoked() && messages.generation >= self.generation
     }
 
@@ -319,7 +319,7 @@ impl Slots {
         }
         let has_all = messages.all_slots(|slot| {
             let held = self.held.get(slot);
-            held.is_some_and(|held| held.has_read(messages))
+            held.is_some_and(|held| held.may_dispatch(messages))
         });
         if has_all {
             messages.by_slot(|slot, offsets, count| {
@@ -390,7 +390,7 @@ impl Slots {
             && !messages.is_counted
             && !self.is_closed
             && let Some(held) = self.held.get_mut(messages.slot())
-            && held.has_read(messages)
+            && held.may_dispatch(messages)
         {
             let offsets = messages.offsets();
             let is_open = held.cursor.is_open(&offsets);
@@ -434,7 +434,7 @@ impl Slots {
     pub(super) fn count(&mut self, messages: &Messages) {
         messages.by_slot(|slot, offsets, _| {
             if let Some(held) = self.held.get_mut(slot)
-                && held.has_read(messages)
+                && held.may_dispatch(messages)
             {
                 held.count(offsets, messages.redeliveries + 1);
             }
@@ -447,7 +447,7 @@ impl Slots {
     pub(super) fn hold(&mut self, messages: &Messages) {
         messages.by_slot(|slot, offsets, _| {
             if let Some(held) = self.held.get_mut(slot)
-                && held.has_read(messages)
+                && held.may_dispatch(messages)
             {
                 held.pending.insert(offsets, ());
             }

@@ -36,7 +36,7 @@ pub(super) struct Suspicion {
     /// spent waiting for saves.
     ends_at: Option<Instant>,
     /// When the save that is in progress began.
-    saves_since: Option<Instant>,
+    save_began: Option<Instant>,
 }
 
 impl Suspicion {
@@ -52,13 +52,13 @@ impl Suspicion {
     pub(super) fn crashes(&self) -> u32 {
         let is_over = self
             .ends_at
-            .is_some_and(|end| end <= self.saves_since.unwrap_or_else(Instant::now));
+            .is_some_and(|end| end <= self.save_began.unwrap_or_else(Instant::now));
         if is_over { 0 } else { self.crashes }
     }
 
     /// Decides whether the cursor must be saved before `next` is delivered. If so, the suspicion
-    /// period pauses until [`Self::saved`] is called.
-    pub(super) fn saves(&mut self, next: &Messages) -> bool {
+    /// period pauses until [`Self::end_save`] is called.
+    pub(super) fn begin_save_if_needed(&mut self, next: &Messages) -> bool {
         let count = next.len();
         let is_over = self.crashes() == 0;
         if next.redeliveries > 0 {
@@ -69,21 +69,24 @@ impl Suspicion {
             self.unsaved -= count;
             return false;
         } else if is_over {
+            // After this save, new messages need no more saves in advance.
             self.unsaved = usize::MAX;
         } else if self.saved_each > 0 {
             self.saved_each = self.saved_each.saturating_sub(count);
         } else {
+            // Save once in each stretch. Any stretch that earlier crashes pointed at is behind us,
+            // so count only one crash from here on.
             self.crashes = 1;
             self.unsaved = STRETCH.saturating_sub(count);
         }
-        self.saves_since = Some(Instant::now());
+        self.save_began = Some(Instant::now());
         true
     }
 
     /// Extends the suspicion period by the time spent waiting for the save that has just finished.
     /// The first save starts the period.
-    pub(super) fn saved(&mut self) {
-        if let Some(since) = self.saves_since.take() {
+    pub(super) fn end_save(&mut self) {
+        if let Some(since) = self.save_began.take() {
             let ends_at = self.ends_at.unwrap_or(since + self.lease);
             self.ends_at = Some(ends_at + since.elapsed());
         }

@@ -27,7 +27,7 @@ pub(super) struct Coordinator {
     lease: Lease,
     assignment: Arc<Mutex<State>>,
     /// Whether the assignment is saved.
-    is_written: bool,
+    is_saved: bool,
     members: BTreeMap<Uuid, MemberHistory>,
 }
 
@@ -39,13 +39,14 @@ struct MemberHistory {
 }
 
 /// A member whose utilization is above this threshold may be overloaded.
-const BUSY: f64 = 0.95;
+const HIGH_UTILIZATION: f64 = 0.95;
 /// A member whose utilization is below this threshold can take more slots.
-const HAS_TIME: f64 = 0.8;
+const LOW_UTILIZATION: f64 = 0.8;
 /// The shortest period over which a member's utilization is measured.
-const JUDGED_MS: u64 = 1_000;
+const MIN_SAMPLE_MS: u64 = 1_000;
 /// The largest factor by which a member's weight grows in one update.
 const MAX_GROWTH: f64 = 2.0;
+/// The lowest weight of a member, where the mean weight is 1.
 const MIN_WEIGHT: f64 = 1.0 / 64.0;
 
 impl Coordinator {
@@ -53,25 +54,12 @@ impl Coordinator {
     /// the current assignment.
     pub(super) fn new(taken: Taken<State>, owner: &Owner) -> Self {
         let assignment = Arc::new(Mutex::new(taken.state().clone()));
-        let latest = assignment.clone();
-        let schedule = owner.schedule.clone();
-        let lake = owner.lake.clone();
-        let reading = owner.options.consumer.reading.clone();
-        let lease = taken.keep(owner.options.lease, move || {
-            let (own_ends, mut state) = {
-                let schedule = schedule.lock();
-                (schedule.ended, latest.lock().clone())
-            };
-            state.has_rows |= schedule.lock().has_rows;
-            // Keep the later count of ended streams, since a member that is still joining has
-            // counted none.
-            state.ended = own_ends.max(state.ended);
-            state.in_table(&lake, &reading)
-        });
+        let state = state_to_save(assignment.clone(), owner);
+        let lease = taken.keep(owner.options.lease, state);
         Self {
             lease: lease.released_on_drop(),
             assignment,
-            is_written: true,
+            is_saved: true,
             members: BTreeMap::new(),
         }
     }
@@ -85,16 +73,11 @@ impl Coordinator {
     /// assignment that the other members may never see.
     pub(super) async fn update_assignment(
         &mut self,
-        shared: &Owner,
+        owner: &Owner,
         changes: &mut Changes,
         watches: &mut BTreeMap<Uuid, Watch>,
     ) -> Result<State, CoreError> {
-        let Owner {
-            lake,
-            name,
-            options,
-            ..
-        } = shared;
+        let Owner { lake, name, .. } = owner;
         if let Some(over) = self.lease.is_over() {
             return Err(over);
         }
@@ -106,38 +89,42 @@ impl Coordinator {
             }
             changes.listed();
         }
-        let members = self.read_members(lake, name, &before, watches).await?;
+        let mut members = self.read_members(lake, name, &before, watches).await?;
+        self.update_weights(&mut members);
         watches.retain(|id, _| members.contains_key(id));
 
-        let mut assignment = before.clone();
-        if assignment.slots.is_empty() {
-            let opened = Consumer::open(lake, options.consumer.clone()).await?;
-            assignment.slots =
-                State::beginning_at(options.subscription_type, opened.first_position()).slots;
-        }
-        if lake.table_id().is_none() && members.values().any(|member| member.state.table.is_some())
-        {
-            // Open the table to learn its id, since positions must not be saved without that id.
-            open_if_there(lake).await?;
-        }
-        assignment.has_rows |= members.values().any(|member| member.state.has_rows);
-        assign(&mut assignment, &members);
-
-        if assignment != before || !self.is_written {
-            *self.assignment.lock() = assignment.clone();
-            self.is_written = false;
-            self.lease.flush().await?;
-            self.is_written = true;
-            // If a member is gone, notify the others. A member that was killed couldn't do so
-            // itself.
-            if before
-                .members()
-                .any(|id| members.get(&id).is_some_and(|member| member.is_gone))
-            {
+        let assignment = next_assignment(owner, &before, &members).await?;
+        if assignment != before || !self.is_saved {
+            self.save(&assignment).await?;
+            // If a member is gone, notify the others. A killed member can't do so itself.
+            let is_gone = |id| members.get(&id).is_some_and(|member| member.is_gone);
+            if before.members().any(is_gone) {
                 changes.announce().await;
             }
         }
 
+        self.delete_gone_members(owner, &assignment, &members).await;
+        Ok(assignment)
+    }
+
+    /// Saves the assignment. If that fails or is cancelled, `is_saved` stays false, so that the
+    /// next update retries the save.
+    async fn save(&mut self, assignment: &State) -> Result<(), CoreError> {
+        *self.assignment.lock() = assignment.clone();
+        self.is_saved = false;
+        self.lease.flush().await?;
+        self.is_saved = true;
+        Ok(())
+    }
+
+    /// Deletes the objects of the members that are gone and own no slot any more.
+    async fn delete_gone_members(
+        &mut self,
+        owner: &Owner,
+        assignment: &State,
+        members: &BTreeMap<Uuid, MemberState>,
+    ) {
+        let Owner { lake, name, .. } = owner;
         for (id, _) in members.iter().filter(|(_, member)| member.is_gone) {
             // Delete nothing after the lease has run out: the next coordinator may need these
             // objects.
@@ -149,11 +136,10 @@ impl Coordinator {
                 self.members.remove(id);
             }
         }
-        Ok(assignment)
     }
 
     /// Reads the objects of all known members, including every owner of a slot. Fences the members
-    /// whose leases have expired, and updates the weights.
+    /// whose leases have expired.
     async fn read_members(
         &mut self,
         lake: &Lake,
@@ -179,7 +165,7 @@ impl Coordinator {
                 continue;
             };
 
-            let known = self.members.entry(id).or_default();
+            let history = self.members.entry(id).or_default();
             let watch = watches.entry(id).or_default();
             let mut is_gone = record.holder.is_none();
             let state = record.state.clone();
@@ -200,50 +186,109 @@ impl Coordinator {
                 MemberState {
                     state,
                     is_gone,
-                    weight: known.weight.unwrap_or(1.0),
+                    weight: history.weight.unwrap_or(1.0),
                 },
             );
         }
-        self.weigh(&mut members);
         Ok(members)
     }
 
     /// Updates the weights of the members of a `shared` subscription. If one member is overloaded
     /// and another has time to spare, each member's weight grows with its idle time.
-    fn weigh(&mut self, members: &mut BTreeMap<Uuid, MemberState>) {
-        let mut busy = BTreeMap::new();
-        for (id, member) in members.iter().filter(|(_, member)| !member.is_gone) {
-            let AgeAndIdle(age_ms, idle_ms) = member.state.age_and_idle_ms.unwrap_or_default();
-            let Some(known) = self.members.get(id) else {
-                continue;
-            };
-            let AgeAndIdle(last_age_ms, last_idle_ms) = known.age_and_idle_ms;
-            let passed_ms = age_ms.saturating_sub(last_age_ms);
-            if passed_ms < JUDGED_MS || member.state.subscription_type != SubscriptionType::Shared {
-                return;
-            }
-            let idle = idle_ms.saturating_sub(last_idle_ms) as f64 / passed_ms as f64;
-            busy.insert(*id, 1.0 - idle);
-        }
+    fn update_weights(&mut self, members: &mut BTreeMap<Uuid, MemberState>) {
+        let utilizations = self.utilizations(members);
+        let has_overloaded = utilizations.values().any(|busy| *busy > HIGH_UTILIZATION);
+        let has_underloaded = utilizations.values().any(|busy| *busy < LOW_UTILIZATION);
 
-        let is_uneven = busy.values().any(|share| *share > BUSY)
-            && busy.values().any(|share| *share < HAS_TIME);
         let mut weights = BTreeMap::new();
-        for (id, share) in busy {
+        for (id, utilization) in utilizations {
             let mut weight = members[&id].weight;
-            if is_uneven {
-                weight *= (1.0 / share).clamp(1.0, MAX_GROWTH);
+            if has_overloaded && has_underloaded {
+                // A member that is busy for half of its time could take twice its load.
+                weight *= (1.0 / utilization).clamp(1.0, MAX_GROWTH);
             }
             weights.insert(id, weight);
         }
 
+        // Normalize the weights to a mean of 1, and start each member's next sample period.
         let mean = weights.values().sum::<f64>() / weights.len().max(1) as f64;
         for (id, weight) in weights {
-            if let (Some(known), Some(member)) = (self.members.get_mut(&id), members.get_mut(&id)) {
+            if let Some(history) = self.members.get_mut(&id)
+                && let Some(member) = members.get_mut(&id)
+            {
                 member.weight = (weight / mean).max(MIN_WEIGHT);
-                known.weight = Some(member.weight);
-                known.age_and_idle_ms = member.state.age_and_idle_ms.unwrap_or_default();
+                history.weight = Some(member.weight);
+                history.age_and_idle_ms = member.state.age_and_idle_ms.unwrap_or_default();
             }
         }
     }
+
+    /// The fraction of time for which each live member was busy since the weights were last
+    /// updated. The result is empty if no update is due: the subscription isn't `shared`, or some
+    /// member's sample period is still too short.
+    fn utilizations(&self, members: &BTreeMap<Uuid, MemberState>) -> BTreeMap<Uuid, f64> {
+        let mut utilizations = BTreeMap::new();
+        for (id, member) in members.iter().filter(|(_, member)| !member.is_gone) {
+            let Some(history) = self.members.get(id) else {
+                continue;
+            };
+            let AgeAndIdle(age_ms, idle_ms) = member.state.age_and_idle_ms.unwrap_or_default();
+            let AgeAndIdle(last_age_ms, last_idle_ms) = history.age_and_idle_ms;
+            let sample_ms = age_ms.saturating_sub(last_age_ms);
+            let is_shared = member.state.subscription_type == SubscriptionType::Shared;
+            if !is_shared || sample_ms < MIN_SAMPLE_MS {
+                return BTreeMap::new();
+            }
+            let idle_fraction = idle_ms.saturating_sub(last_idle_ms) as f64 / sample_ms as f64;
+            utilizations.insert(*id, 1.0 - idle_fraction);
+        }
+        utilizations
+    }
+}
+
+/// Returns the callback through which the cursor's lease gets its state before each write. That
+/// state is the current assignment, plus this member's knowledge of the table.
+fn state_to_save(
+    assignment: Arc<Mutex<State>>,
+    owner: &Owner,
+) -> impl Fn() -> State + Send + use<> {
+    let schedule = owner.schedule.clone();
+    let lake = owner.lake.clone();
+    let reading = owner.options.consumer.reading.clone();
+    move || {
+        let locked_schedule = schedule.lock();
+        let ended_streams = locked_schedule.ended;
+        let mut state = assignment.lock().clone();
+        drop(locked_schedule);
+
+        state.has_rows |= schedule.lock().has_rows;
+        // Keep the later count of ended streams, since a member that is still joining has counted
+        // none.
+        state.ended = ended_streams.max(state.ended);
+        state.in_table(&lake, &reading)
+    }
+}
+
+/// Computes the assignment that follows `before`, without saving it.
+async fn next_assignment(
+    owner: &Owner,
+    before: &State,
+    members: &BTreeMap<Uuid, MemberState>,
+) -> Result<State, CoreError> {
+    let Owner { lake, options, .. } = owner;
+    let mut assignment = before.clone();
+    if assignment.slots.is_empty() {
+        // The subscription is new, so create its slots at the start position.
+        let consumer = Consumer::open(lake, options.consumer.clone()).await?;
+        let initial = State::beginning_at(options.subscription_type, consumer.first_position());
+        assignment.slots = initial.slots;
+    }
+    if lake.table_id().is_none() && members.values().any(|member| member.state.table.is_some()) {
+        // Open the table to learn its id, since positions must not be saved without that id.
+        open_if_there(lake).await?;
+    }
+
+    assignment.has_rows |= members.values().any(|member| member.state.has_rows);
+    assign(&mut assignment, members);
+    Ok(assignment)
 }

@@ -358,21 +358,21 @@ impl Schedule {
 
         if let Some(limit) = self.options.max_redeliveries {
             // Any earlier `Step::Save` is complete, since the consumer is asking for the next step.
-            self.suspicion.saved();
+            self.suspicion.end_save();
             let next = self.chosen.front()?;
             if next.are_exhausted(limit) {
                 return Some(Step::Bury(self.take_exhausted(limit)));
             }
             if !next.is_counted {
                 if self.isolation.is_needed(next, limit)
-                    && self.isolation.waits(self.are_handlers_busy())
+                    && self.isolation.should_wait(self.are_handlers_busy())
                 {
                     return Some(Step::WaitForHandlers);
                 }
 
                 let count = next.batch_limit(limit, self.options.max_entries);
                 let mut next = take_front(&mut self.chosen, count)?;
-                if self.slots.is_suspected(&next) && self.suspicion.saves(&next) {
+                if self.slots.is_suspected(&next) && self.suspicion.begin_save_if_needed(&next) {
                     // These messages may crash the consumer, so their attempt is saved first.
                     self.slots.count(&next);
                     self.note_last_attempt(&next);
@@ -423,7 +423,7 @@ impl Schedule {
             self.turns.note_pause();
             return None;
         }
-        if has_new && self.turns.is_of_new_messages() && !self.options.nack_delay.is_zero() {
+        if has_new && self.turns.prefers_new_messages() && !self.options.nack_delay.is_zero() {
             return None;
         }
         let due = self.take_due(max);
@@ -609,7 +609,7 @@ impl Schedule {
 
     /// Whether new messages now have priority over redeliveries, so that they don't starve.
     pub(crate) fn is_turn_of_new_messages(&mut self) -> bool {
-        self.chosen.is_empty() && self.turns.is_of_new_messages()
+        self.chosen.is_empty() && self.turns.prefers_new_messages()
     }
 
     /// When the next redelivery is due.
