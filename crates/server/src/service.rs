@@ -291,14 +291,10 @@ impl S3 for Service {
     ) -> Answer<ListObjectsOutput> {
         let input = request.input;
         // If the marker is a common prefix from the previous page, skip all keys with that prefix.
-        let after = match (&input.marker, &input.delimiter) {
-            (Some(marker), Some(delimiter))
-                if !delimiter.is_empty() && marker.ends_with(delimiter) =>
-            {
-                Position::Prefix(marker.clone())
-            }
-            (Some(marker), _) => Position::Key(marker.clone()),
-            (None, _) => Position::Start,
+        let after = match &input.marker {
+            Some(marker) if is_common_prefix(marker, &input) => Position::Prefix(marker.clone()),
+            Some(marker) => Position::Key(marker.clone()),
+            None => Position::Start,
         };
         let max_keys = max_keys(input.max_keys)?;
         let mut page = self.page(
@@ -764,4 +760,14 @@ impl S3 for Service {
         self.uploads.remove(&input.upload_id);
         Ok(S3Response::new(AbortMultipartUploadOutput::default()))
     }
+}
+
+/// Whether the listing groups keys under `name`. It never does so under its own prefix.
+fn is_common_prefix(name: &str, listing: &ListObjectsInput) -> bool {
+    let prefix = listing.prefix.as_deref().unwrap_or_default();
+    let delimiter = listing.delimiter.as_deref().unwrap_or_default();
+    let Some(rest) = name.strip_prefix(prefix) else {
+        return false;
+    };
+    !delimiter.is_empty() && rest.ends_with(delimiter)
 }

@@ -123,6 +123,11 @@ async fn listing_v1(s: &TestServer) {
         }
     }
     assert_eq!(seen, ["a", "b/", "c", "d/", "ü/"]);
+
+    // A folder's own key as the marker skips nothing in that folder.
+    let folder = s.sdk.list_objects().bucket(BUCKET).prefix("b/");
+    let answer = folder.delimiter("/").marker("b/").send().await.unwrap();
+    assert_eq!(answer.contents()[0].key(), Some("b/1"));
 }
 
 async fn object_store_lists(s: &TestServer) {
