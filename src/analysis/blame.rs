@@ -9,8 +9,9 @@ use crate::model::result::StepReport;
 use super::figure::latency;
 use super::floor::{overlapped_us, waiting_us};
 
-/// A latency is far above its floor if it exceeds the latency on an idle store both by this factor
-/// and by `MIN_EXCESS_US`. For the idle store, the requests are assumed not to overlap.
+/// A latency counts as far above its floor if it exceeds an idle store's latency both by this
+/// factor and by `MIN_EXCESS_US`. The idle latency is the wait for the commit interval plus the
+/// store's round trips, one after another.
 const MIN_EXCESS_FACTOR: f64 = 2.0;
 const MIN_EXCESS_US: f64 = 20_000.0;
 
@@ -25,21 +26,24 @@ pub(super) fn has_enough_samples(step: &StepReport) -> bool {
 /// A cause of a rate's latency.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Blame {
-    /// A `figure` is far above its floor, and `stage` takes longest.
+    /// The latency's `figure`, which is the mean or the p99, is far above the lowest value that the
+    /// store allows. `stage` is the slowest stage.
     Stage {
         figure: &'static str,
         floor_us: f64,
         stage: Stage,
         stage_us: f64,
     },
-    /// The share of the mean latency in which the store took no batches.
+    /// Backpressure from the store kept batches open. The value is the fraction of the mean latency
+    /// that this caused.
     HeldOpen(f64),
-    /// The share of the mean latency that the commit interval causes.
+    /// Messages waited for the commit interval to end. The value is the fraction of the mean
+    /// latency that this caused.
     Interval(f64),
 }
 
-/// The causes of a rate's latency, with commits every `interval_us`, which is 0 for `auto`. The
-/// commit interval is named as a cause only if `may_shorten` is set.
+/// Finds the main causes of a step's latency. `interval_us` is the commit interval, or 0 for
+/// `auto`. The interval itself is blamed only if `may_shorten` is set.
 pub(super) fn blame(step: &StepReport, interval_us: f64, may_shorten: bool) -> Vec<Blame> {
     if !has_enough_samples(step) {
         return Vec::new();
@@ -92,9 +96,9 @@ pub(super) fn blame(step: &StepReport, interval_us: f64, may_shorten: bool) -> V
 struct Statistic {
     name: &'static str,
     total_us: f64,
-    /// The part of `total_us` that messages wait for the commit interval to end.
+    /// How much of `total_us` is spent waiting for the commit interval to end.
     interval_wait_us: f64,
-    /// Gives the same statistic of a single stage, in microseconds.
+    /// Reads this statistic, in microseconds, from the summary of one stage.
     of_stage: fn(&StageSummary) -> f64,
 }
 

@@ -4,17 +4,18 @@ use std::fmt;
 
 use crate::model::result::StepReport;
 
-/// A consumer must spend this long catching up for its rate to count as its full speed. In less
-/// time, fixed costs lower the rate: opening the table or topic, gaining speed, and waiting for the
-/// last batch.
+/// A consumer must spend this long catching up for its throughput to count as its maximum. A
+/// shorter catch-up is slowed by fixed costs: opening the table or topic, ramping up, and waiting
+/// for the last batch.
 const MIN_SECONDS: f64 = 5.0;
-/// Catching up must also last this many times the usual latency, because the fixed costs grow with
-/// the latency.
+/// To show the maximum throughput, a catch-up must last at least this multiple of the usual
+/// latency, because its fixed costs grow with the latency.
 const MIN_LATENCIES: f64 = 10.0;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct CatchUp {
-    /// The consumer's rate after its pause, divided by the rate of its table's producers.
+    /// The consumer's throughput after its pause, divided by the throughput of its table's
+    /// producers.
     pub(crate) factor: f64,
     /// Whether the consumer reached full speed. If not, the pause was too short, and the factor is
     /// a lower bound.
@@ -22,7 +23,8 @@ pub(crate) struct CatchUp {
 }
 
 impl CatchUp {
-    /// `None` if no consumer paused, or it received nothing afterwards.
+    /// Measures how fast the paused consumer caught up. Returns `None` if no consumer paused, or if
+    /// it received nothing afterwards.
     pub(crate) fn new(step: &StepReport) -> Option<Self> {
         let consumer = step
             .consumers

@@ -14,11 +14,11 @@ use crate::model::workload::Arrival;
 #[derive(Clone, Debug)]
 #[cfg_attr(test, derive(Default))]
 pub(crate) struct RunContext {
-    /// What a rate has to meet besides being sustained.
+    /// The conditions, such as a latency limit, that a sustained rate must also meet to pass.
     pub(crate) objective: Vec<Assertion>,
-    /// What a broker would cost, in US dollars a month.
+    /// The user's price for a Kafka broker, in US dollars a month.
     pub(crate) broker_usd: Option<f64>,
-    /// `None` unless Kafka carried the messages.
+    /// Describes the Kafka cluster and client; `None` if the run didn't use Kafka.
     pub(crate) kafka: Option<KafkaInfo>,
     /// The name of the price table.
     pub(crate) prices: String,
@@ -38,7 +38,7 @@ pub(crate) struct RunContext {
     pub(super) compresses: bool,
     /// A warning if these messages compress better than real ones.
     pub(super) compression_warning: Option<String>,
-    /// `None` if messages are kept forever.
+    /// How long messages are kept; `None` if they are kept forever.
     pub(super) retention_seconds: Option<f64>,
     pub(super) deployment: Deployment,
     /// The commit interval; `None` for `auto`.
@@ -97,7 +97,8 @@ impl RunContext {
         }
     }
 
-    /// The name of the prices. It includes their region only if the store is in another region.
+    /// The name of the price table. It includes the table's region only if the store is in another
+    /// region.
     pub(super) fn price_list(&self) -> &str {
         match self.prices.split_once(',') {
             Some((name, _region)) if self.other_region.is_none() => name,
@@ -113,13 +114,13 @@ impl RunContext {
         }
     }
 
-    /// The name without its article, for use before a colon or in a legend.
+    /// The store's name without a leading "the", for use before a colon or in a legend.
     pub(super) fn label(&self, step: &StepReport) -> &'static str {
         self.name(step).trim_start_matches("the ")
     }
 
-    /// The name with the detail that the figures depend on most: where the store is, or how many
-    /// brokers Kafka has.
+    /// Describes the measured system by its name and its location or number of brokers, which
+    /// affect the figures most: `Kafka with 3 brokers`.
     pub(super) fn place(&self, step: &StepReport) -> String {
         let name = self.name(step);
         if let Some(kafka) = &self.kafka {
@@ -137,8 +138,8 @@ impl RunContext {
         }
     }
 
-    /// The end of a note on storage or cost. It names the average rate if the note's figures were
-    /// calculated for that rate, and is empty otherwise.
+    /// Returns a suffix such as `, at 100/s on average` for a note on storage or cost. It is empty
+    /// unless the note's figures were calculated for the average rate.
     pub(super) fn on_average(&self, step: &StepReport) -> String {
         match self.deployment.average_rate {
             Some(average) if average < step.rate => {

@@ -1,4 +1,4 @@
-//! Decides how reliable the figures of a rate are, and describes their uncertainty.
+//! Decides how reliable a step's figures are, and describes their uncertainty.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -13,11 +13,11 @@ use crate::model::result::{Outcome, StepReport};
 /// the few requests at a run's start or end change the bill by a tenth or more.
 const FILES_FOR_A_BILL: u64 = 10;
 
-/// A run is steady if the bill of each third is within this share of the overall bill, and the
-/// achieved rate is within this share of the target rate.
+/// The relative tolerance within which a run counts as steady. It applies to the bill of each third
+/// of the run against the overall bill, and to the achieved rate against the target rate.
 const STEADY_SHARE: f64 = 0.08;
 
-/// Whether the bill of a run is in doubt.
+/// Whether the run was too short or too uneven for a reliable bill.
 pub(super) fn has_rough_cost(step: &StepReport) -> bool {
     is_too_short_for_a_bill(step) || has_uneven_cost(step)
 }
@@ -34,7 +34,8 @@ fn is_too_short_for_a_bill(step: &StepReport) -> bool {
     pays_for_requests(step) && (has_few_files || lacks_steady_state)
 }
 
-/// Whether a stall, a change of the store or random arrivals have moved the bill.
+/// Whether the cost varied during the run, or the run deviated from its target rate. Typical causes
+/// are a stall, a change in the store's speed, and random arrivals.
 fn has_uneven_cost(step: &StepReport) -> bool {
     let is_off = |value: f64, expected: f64| (value / expected - 1.0).abs() > STEADY_SHARE;
     let has_uneven_third = step
@@ -55,8 +56,8 @@ pub(super) struct BillRange {
     pub(super) highest: f64,
 }
 
-/// The lowest and the highest bill among the thirds of a run. `None` unless the run was long enough
-/// for a bill, but its cost was uneven.
+/// Returns the range of the monthly bills that were extrapolated from each third of the run.
+/// Returns `None` if the cost was steady, or if the run was too short for a reliable bill.
 pub(super) fn uneven_bills(step: &StepReport) -> Option<BillRange> {
     if !has_uneven_cost(step) || is_too_short_for_a_bill(step) {
         return None;
@@ -67,9 +68,9 @@ pub(super) fn uneven_bills(step: &StepReport) -> Option<BillRange> {
     Some(BillRange { lowest, highest })
 }
 
-/// By how many dollars a month the most expensive third of an uneven run exceeds the run's overall
-/// bill; 0 for a steady run. A limit is checked against that third, because a store that stalls
-/// gets fewer requests and so seems cheaper.
+/// The dollars a month by which the most expensive third of an uneven run exceeds the overall bill;
+/// 0 for a steady run. Cost limits are checked against the most expensive third, because a stalled
+/// store gets fewer requests and so seems cheaper.
 pub(super) fn uneven_excess_usd(step: &StepReport) -> f64 {
     match step.thirds_usd_per_month {
         Some(thirds) if has_uneven_cost(step) => {
@@ -80,8 +81,9 @@ pub(super) fn uneven_excess_usd(step: &StepReport) -> f64 {
     }
 }
 
-/// Whether `usd` may lie between the measured bill and the real cost. The requests at a run's start
-/// and end can double a rough bill, and polling can raise any bill.
+/// Whether the threshold `usd` lies within the uncertainty of the measured bill. An unreliable bill
+/// may be off by a factor of two, because of the requests at the run's start and end. Any bill may
+/// also lack the cost of polling.
 pub(super) fn cost_may_cross(step: &StepReport, usd: f64) -> bool {
     let measured = step.total_usd();
     let highest = (2.0 * measured).max(measured + uneven_excess_usd(step));
@@ -89,7 +91,7 @@ pub(super) fn cost_may_cross(step: &StepReport, usd: f64) -> bool {
     (has_rough_cost(step) && is_near) || step.polling_may_cross(usd)
 }
 
-/// `~` if the bill of a run is in doubt.
+/// Returns the prefix `~` if the bill is unreliable, and otherwise an empty string.
 pub(crate) fn cost_mark(step: &StepReport) -> &'static str {
     if has_rough_cost(step) { "~" } else { "" }
 }
@@ -105,8 +107,9 @@ fn has_too_few_messages(step: &StepReport, percentile: f64) -> bool {
         .any(|&unsupported| f64::from(unsupported) == percentile)
 }
 
-/// `~` if a percentile of the latency is in doubt: it has no upper bound, too few messages lie
-/// beyond it, or an interruption has cut off the slowest messages.
+/// Returns the prefix `~` if a latency percentile is unreliable: its confidence interval has no
+/// upper bound, too few messages lie beyond it, or an interruption has cut off the slowest
+/// messages.
 pub(crate) fn latency_mark(step: &StepReport, percentile: f64) -> &'static str {
     let is_unbounded = step
         .bounds(percentile)
@@ -125,7 +128,7 @@ pub(crate) fn marked_latency(step: &StepReport, percentile: f64, seconds: f64) -
 }
 
 impl Figure {
-    /// `~` if this figure of a rate is in doubt.
+    /// Returns the prefix `~` if the step's value of this figure is unreliable.
     pub(super) fn mark(self, step: &StepReport) -> &'static str {
         match self {
             Self::Percentile(percentile) => latency_mark(step, percentile),
@@ -148,19 +151,21 @@ pub(super) struct Doubt {
     is_too_short_for_a_bill: bool,
     /// Whether the run was too short to show if the backlog grows.
     is_tentative: bool,
-    /// Whether `--duration auto` is possible, and could decide the rate.
+    /// Whether `--duration auto` is allowed, and could run long enough to tell pass from fail.
     may_run_auto: bool,
 }
 
-/// A percentile that has no upper bound, or too few messages beyond it.
+/// A percentile that is unreliable, because its confidence interval has no upper bound or too few
+/// messages lie beyond it.
 #[derive(Clone, Copy, Debug, PartialEq)]
 struct RoughPercentile {
     percentile: f64,
-    /// The length of a run that would give an upper bound, if that length is known.
+    /// The `--duration` that would give the confidence interval an upper bound, if known.
     suggested_seconds: Option<u64>,
 }
 
-/// A percentile whose limit lies within its confidence interval.
+/// A latency percentile that may or may not meet the objective, because its confidence interval
+/// contains the objective's threshold.
 #[derive(Clone, Copy, Debug, PartialEq)]
 struct UndecidedPercentile {
     percentile: f64,
@@ -169,7 +174,7 @@ struct UndecidedPercentile {
 }
 
 impl RunContext {
-    /// What the run of a rate leaves open; `None` if the run was long enough.
+    /// Collects the questions that the step was too short to answer; `None` if there are none.
     pub(super) fn doubt(&self, step: &StepReport) -> Option<Doubt> {
         let doubt = Doubt {
             rough_percentile: self.rough_percentile(step),
@@ -184,7 +189,7 @@ impl RunContext {
         Some(doubt)
     }
 
-    /// The highest rough percentile among p99 and the percentiles of the objective.
+    /// Finds the highest unreliable percentile among p99 and the percentiles of the objective.
     fn rough_percentile(&self, step: &StepReport) -> Option<RoughPercentile> {
         let highest_unbounded = self
             .percentiles(step)
@@ -222,7 +227,8 @@ impl RunContext {
         }
     }
 
-    /// The first percentile that leaves the rate undecided although both of its bounds are known.
+    /// If the step is undecided, finds the first percentile whose confidence interval has an upper
+    /// bound and contains the objective's threshold.
     fn undecided_percentile(&self, step: &StepReport) -> Option<UndecidedPercentile> {
         if decision(&self.objective, step) != Decision::Undecided {
             return None;
@@ -273,8 +279,8 @@ impl Doubt {
         clauses
     }
 
-    /// The duration to suggest. There is none while a percentile is undecided, because nobody knows
-    /// how long it takes to decide it.
+    /// The `--duration` to suggest. Returns `None` if a percentile's confidence interval contains
+    /// its threshold, because the time needed to resolve that can't be predicted.
     fn suggested_seconds(&self) -> Option<u64> {
         if self.undecided_percentile.is_some() {
             return None;
@@ -340,9 +346,9 @@ pub(super) fn intervals_overlap(a: &StepReport, b: &StepReport, percentile: f64)
     a.start() <= b.end() && b.start() <= a.end()
 }
 
-/// The confidence interval of a percentile; `None` if its lower end is unknown. A missing upper end
-/// is assumed to lie above the measured value by the same factor as the lower end lies below it.
-/// Without an upper end, a short run's interval would overlap that of every slower run.
+/// The confidence interval of a percentile; `None` if its lower bound is unknown. A missing upper
+/// bound is inferred by mirroring the lower bound around the measured value, on a logarithmic
+/// scale. Otherwise a short run's interval would overlap that of every slower run.
 fn closed_interval_us(step: &StepReport, percentile: f64) -> Option<RangeInclusive<u64>> {
     let bounds = step.bounds(percentile)?;
     let seconds = Figure::Percentile(percentile).value(step).ok()?;

@@ -6,7 +6,7 @@ use super::{Assertion, RunContext, Saving, Traffic, why_unmet};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;
 
-/// The share of a latency's limit that a longer commit interval may use up.
+/// A suggested commit interval may raise the latency to at most this fraction of its limit.
 const USABLE_LATENCY: f64 = 0.9;
 
 impl RunContext {
@@ -21,8 +21,8 @@ impl RunContext {
         }
     }
 
-    /// What a rate would cost on Kafka; `None` if the user gave the broker's monthly cost, or the
-    /// compressed size of the messages is unknown.
+    /// Estimates the step's cost on Kafka. Returns `None` if the user gave the broker's monthly
+    /// cost, or if the compressed size of the messages is unknown.
     pub(crate) fn kafka_estimate(&self, step: &StepReport) -> Option<KafkaCost> {
         if self.broker_usd.is_some() {
             return None;
@@ -32,10 +32,10 @@ impl RunContext {
         Some(self.topic.cost(message_bytes * rate.per_second()))
     }
 
-    /// The mean size that a message of this rate would have in a topic; `None` if it is unknown.
+    /// The mean size that the step's messages would have in a Kafka topic; `None` if it is unknown.
     fn message_bytes_on_kafka(&self, step: &StepReport) -> Option<f64> {
         let producer = &step.producer;
-        // Older results don't record how far Kafka's client compressed the messages.
+        // Older results don't record the size of the messages after Kafka's client compressed them.
         let is_unknown = producer.file_bytes == 0 && self.kafka.is_some() && self.compresses;
         if is_unknown || producer.committed == 0 {
             return None;
@@ -55,13 +55,13 @@ impl RunContext {
             sizes.push(producer.file_bytes as f64 / messages);
         }
 
-        // The smaller size counts. Without compression, files and requests add overhead that the
-        // topic wouldn't have.
+        // Take the smaller of the raw and the stored size. Without compression, the stored size
+        // includes the overhead of files or requests, which a topic wouldn't have.
         sizes.into_iter().reduce(f64::min)
     }
 
-    /// The changes that would lower the bill of a rate, the largest saving first. Empty unless the
-    /// run reached a steady state, and meets every limit other than the cost.
+    /// Lists the changes that would lower the step's bill, the largest saving first. The list is
+    /// empty unless the run reached a steady state and meets the objective, apart from cost limits.
     pub(crate) fn savings(&self, step: &StepReport) -> Vec<Saving> {
         let mut limits = self.objective.clone();
         limits.retain(|limit| limit.max_usd().is_none());
@@ -86,8 +86,8 @@ impl RunContext {
 /// By how many seconds the commit interval can grow within the latency limits of `objective`;
 /// `None` if it has no such limit.
 ///
-/// `latency_seconds` returns the present value of the figure that a limit is about. A limit whose
-/// figure is unknown leaves no time to spare.
+/// The callback `latency_seconds` returns the current value of the latency that a limit constrains,
+/// such as the p99. If that value is unknown, the interval may not grow.
 pub(super) fn spare_seconds(
     objective: &[Assertion],
     rate: Rate,

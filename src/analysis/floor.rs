@@ -1,4 +1,4 @@
-//! The floor of a rate's latency: the lowest latency that the commit interval and the store's round
+//! Calculates the latency floor: the lowest latency that the commit interval and the store's round
 //! trips allow.
 
 use super::RunContext;
@@ -14,9 +14,8 @@ pub(super) fn waiting_us(step: &StepReport, interval_us: f64) -> Option<f64> {
         .iter()
         .find(|stage| stage.stage == Stage::Sealed)?;
 
-    // A batch stays open beyond its interval until the store has accepted the earlier batches. The
-    // interval doesn't cause this extra wait. If batches were held open, the result is therefore
-    // capped at the usual mean wait of half an interval.
+    // Backpressure from the store can keep a batch open beyond its interval. That extra wait isn't
+    // the interval's fault, so the result is then capped at the usual mean of half an interval.
     let was_held_open =
         sealed.p99_us as f64 > 1.1 * interval_us || step.producer.store_stalls.count > 0;
     let max_wait_us = if was_held_open {
@@ -27,9 +26,10 @@ pub(super) fn waiting_us(step: &StepReport, interval_us: f64) -> Option<f64> {
     Some(sealed.mean_us.min(max_wait_us))
 }
 
-/// The shortest time that a message's four requests take together. It is less than the sum of their
-/// round trips, because they overlap: a consumer may fetch the data file during the commit, and its
-/// GET may reach the store just as the log entry does.
+/// The minimum time for the four requests that carry a message: the PUT and the GET of its data
+/// file and of its log entry. This is less than the sum of their round trips, because they overlap.
+/// A consumer may prefetch the data file during the commit, and its poll may reach the store just
+/// as the log entry does.
 pub(super) fn overlapped_us(round_trips_us: u64) -> f64 {
     round_trips_us as f64 / 2.0
 }
@@ -49,9 +49,9 @@ impl RunContext {
         }
     }
 
-    /// About the lowest value of a percentile that the commit interval and the store's round trips
-    /// allow, in seconds. `None` if the round trips weren't measured, or messages aren't spread
-    /// over the interval.
+    /// Estimates the lowest value of a latency percentile that the commit interval and the store's
+    /// round trips allow, in seconds. Returns `None` if the round trips weren't measured, or if
+    /// messages aren't spread evenly over the interval.
     pub(crate) fn floor_seconds(&self, step: &StepReport, percentile: f64) -> Option<f64> {
         let requests_seconds = overlapped_us(step.round_trips_us?) / 1e6;
         if self.interval_ms.is_none() {

@@ -1,4 +1,4 @@
-//! The signs that the measuring machine limited a rate, and not the store.
+//! Detects when the bottleneck was the measuring machine rather than the store.
 
 use crate::model::events::{Consumed, Produced};
 use crate::model::result::{Outcome, Process};
@@ -7,16 +7,17 @@ use crate::system::machine::ResourceUsage;
 
 /// A process is busy if it uses more than this share of a core.
 const BUSY_CORE: f64 = 0.9;
-/// A pause of at least this length is a sign that the machine was the limit. Shorter pauses are
-/// normal on a busy machine.
+/// A process that is frozen for this long suggests that the machine was the bottleneck. Shorter
+/// pauses are normal on a busy machine.
 const LONG_PAUSE_SECONDS: f64 = 0.5;
-/// Starting a process may already use up a small CPU quota, so a few throttled periods are
-/// accepted.
+/// The tolerated fraction of a CPU quota's periods in which a process is throttled. It isn't zero,
+/// because just starting a process may use up a small quota.
 const MAX_THROTTLED_SHARE: f64 = 0.05;
-/// A pacer is late if the p99 of its send delay is above this. It wakes every millisecond.
+/// The threshold for the p99 of the send delay, above which a producer's pacer counts as late. A
+/// pacer normally wakes every millisecond.
 const LATE_PACER_US: u64 = 20_000;
 
-/// Returns a clause for each sign that the machine was the limit, the weakest sign first.
+/// Describes each sign that the machine was the bottleneck, the weakest sign first.
 pub(crate) fn machine_limits(
     producers: &[Process<Produced>],
     consumers: &[Process<Consumed>],
@@ -61,7 +62,8 @@ pub(crate) fn machine_limits(
     signs
 }
 
-/// What a producer or a consumer used of its machine. Each method looks for one sign.
+/// The resource usage of a producer or a consumer. Each method checks for one sign of an overloaded
+/// machine, and returns its description.
 struct RoleUsage {
     name: String,
     resources: ResourceUsage,
@@ -97,7 +99,7 @@ impl RoleUsage {
     }
 }
 
-/// Returns a clause if a producer sent late although the store hardly held it up.
+/// Returns a note if a producer sent late although there was almost no backpressure from the store.
 fn late_pacer(producer: &Process<Produced>, producer_count: usize) -> Option<String> {
     let summary = &producer.account.summary;
     let late_us = summary.send_delay.as_ref()?.p99_us;

@@ -1,4 +1,4 @@
-//! Notes on what went wrong in a rate, and on what held it up. Each note is one clause.
+//! Short notes on a step's failures and delays. Each note is one clause.
 
 use s3mq_queue::WaitReason;
 use s3mq_queue::storage::advice_on_slow_gets;
@@ -10,7 +10,7 @@ use crate::model::events::ConsumerSummary;
 use crate::model::result::{LatencyShift, StepReport};
 use crate::model::units::grouped;
 
-/// All notes on a rate.
+/// Collects all notes on a step, beginning with the reasons for its verdict.
 pub(crate) fn notes(step: &StepReport) -> Vec<String> {
     let mut notes = step.verdict.reasons.clone();
     if let Some(seconds) = step.uncertainty_seconds() {
@@ -27,7 +27,7 @@ pub(crate) fn notes(step: &StepReport) -> Vec<String> {
     notes
 }
 
-/// The messages that were lost, duplicated, reordered or unreadable.
+/// Returns notes on the messages that were lost, duplicated, reordered or unreadable.
 pub(super) fn losses(step: &StepReport) -> impl Iterator<Item = String> {
     per_subscription(step, consumer_losses).into_iter()
 }
@@ -61,7 +61,7 @@ fn consumer_losses(consumer: &ConsumerSummary) -> Vec<String> {
     notes
 }
 
-/// What added to the latency, or distorts it.
+/// Returns notes on anything that raised or distorted the latency, such as stalls and throttling.
 pub(super) fn obstacles(step: &StepReport) -> impl Iterator<Item = String> {
     let mut notes = Vec::new();
     notes.extend(stalls(step));
@@ -107,8 +107,8 @@ fn slow_gets(step: &StepReport) -> Option<String> {
     advice_on_slow_gets(fetched.p50_us, stored.p50_us).map(str::to_owned)
 }
 
-/// The notes on all consumers together or, if there are several subscriptions, on each
-/// subscription.
+/// Calls `notes_on` for each subscription, and prefixes its notes with the subscription's name.
+/// With at most one subscription, it is called once for all consumers, and no prefix is added.
 fn per_subscription<Notes: IntoIterator<Item = String>>(
     step: &StepReport,
     notes_on: fn(&ConsumerSummary) -> Notes,
@@ -126,7 +126,8 @@ fn per_subscription<Notes: IntoIterator<Item = String>>(
     notes
 }
 
-/// The stalls of the store, as seen by the role that had the longest stall.
+/// Returns a note on the store's stalls. It uses the figures of the producers or of the consumers,
+/// whichever saw the longest stall.
 fn stalls(step: &StepReport) -> Option<String> {
     let producer = step.producer.store_stalls;
     let consumer = step.consumer.store_stalls;
@@ -164,8 +165,8 @@ fn stalls(step: &StepReport) -> Option<String> {
     if let Some(seconds) = step.consumer.recovery_seconds {
         note += &format!("; caught up {seconds:.1} s after its answer");
     } else if consumer.count > 0 && step.consumer.ended.has_all() {
-        // No recovery time was recorded. This shows that no message was due after the stall only if
-        // the consumer noticed the stall and received all messages.
+        // The consumer noticed the stall and received all messages, yet recorded no recovery time.
+        // So no message can have been due after the stall.
         note += "; nothing was due after its answer";
     }
     Some(note)
@@ -184,7 +185,7 @@ fn shift_in_words(shift: LatencyShift) -> String {
     )
 }
 
-/// How many requests the store throttled.
+/// Returns a note if the store throttled any requests.
 fn throttling(step: &StepReport) -> Option<String> {
     let mut throttled = 0;
     let mut attempts = 0;

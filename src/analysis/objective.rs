@@ -1,11 +1,12 @@
-//! Whether a rate meets the objective, as far as its run can tell.
+//! Decides whether a step meets the objective, misses it, or is inconclusive.
 
 use super::RunContext;
 use super::assertion::{Assertion, may_pass_with_exact_clocks, why_unmet};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Seconds;
 
-/// Whether a rate is sustained and meets the objective, as far as its run can tell.
+/// Whether a step is sustained and meets the objective. `Undecided` means that the measurement is
+/// inconclusive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr)]
 #[strum(serialize_all = "lowercase")]
 pub(crate) enum Decision {
@@ -14,7 +15,8 @@ pub(crate) enum Decision {
     Met,
 }
 
-/// Decides a rate by its worst condition. Being sustained is always one of the conditions.
+/// Checks the step against each condition of `objective`, and returns the worst result. Being
+/// sustained is always an implicit condition.
 pub(crate) fn decision(objective: &[Assertion], step: &StepReport) -> Decision {
     let mut decision = Decision::Met;
     for assertion in objective.iter().chain([&Assertion::SUSTAINED]) {
@@ -27,7 +29,7 @@ pub(crate) fn decision(objective: &[Assertion], step: &StepReport) -> Decision {
     decision
 }
 
-/// A copy of a rate's result whose latencies are lower by `by_us`.
+/// Returns a copy of `step` with `by_us` subtracted from its latencies.
 fn with_lower_latency(step: &StepReport, by_us: u64) -> StepReport {
     let mut faster = step.clone();
     for percentile in &mut faster.consumer.percentiles {
@@ -46,8 +48,8 @@ impl RunContext {
         why_unmet(&self.objective, step).is_none()
     }
 
-    /// Whether a rate passes, as far as its run can tell. A tentative verdict is undecided, with or
-    /// without an objective.
+    /// Decides whether the step passes, allowing for the uncertainty of the measurement. A
+    /// tentative verdict is undecided, with or without an objective.
     pub(crate) fn decision(&self, step: &StepReport) -> Decision {
         if !self.is_met(step) {
             if self.is_kafka_limited(step) || may_pass_with_exact_clocks(&self.objective, step) {
@@ -70,7 +72,8 @@ impl RunContext {
         }
     }
 
-    /// Whether a rate fails, but might pass if Kafka's client or a quota didn't hold it back.
+    /// Whether the step fails, but might have passed without the limits of Kafka's client or a
+    /// broker's quota.
     pub(super) fn is_kafka_limited(&self, step: &StepReport) -> bool {
         let limits = step.kafka_limits;
         if limits.is_empty() || self.is_met(step) || step.verdict.outcome == Outcome::Lossy {
@@ -82,7 +85,7 @@ impl RunContext {
         self.is_met(&with_lower_latency(step, limits.max_added_us()))
     }
 
-    /// Whether a rate may fail because of s3mq, its machine or a quota, and not because of the
+    /// Whether the bottleneck may have been s3mq, its machine or a quota, rather than the
     /// transport.
     pub(super) fn is_held_back(&self, step: &StepReport) -> bool {
         self.is_kafka_limited(step)
@@ -99,7 +102,7 @@ impl RunContext {
             .any(|assertion| assertion.max_usd().is_some() && assertion.failure(step).is_some())
     }
 
-    /// What a rate has to meet besides being sustained.
+    /// The conditions of the objective that apply at the step's rate, other than being sustained.
     pub(crate) fn limits(&self, step: &StepReport) -> Vec<&Assertion> {
         self.objective
             .iter()
@@ -107,7 +110,8 @@ impl RunContext {
             .collect()
     }
 
-    /// A rate's limits as part of a sentence; `None` if it has no limits.
+    /// Names the objective's conditions for this step, for use within a sentence; `None` if there
+    /// are none.
     pub(super) fn objective_name(&self, step: &StepReport) -> Option<String> {
         match self.limits(step)[..] {
             [] => None,
@@ -117,7 +121,8 @@ impl RunContext {
         }
     }
 
-    /// The percentiles that the objective limits at a rate, each once, lowest first.
+    /// The latency percentiles that the objective constrains at the step's rate, sorted and
+    /// deduplicated.
     pub(super) fn percentiles(&self, step: &StepReport) -> Vec<f64> {
         let mut percentiles: Vec<_> = self
             .objective
@@ -130,8 +135,8 @@ impl RunContext {
         percentiles
     }
 
-    /// Whether a run of `max_duration` could decide a rate. To show that an objective is met, the
-    /// confidence intervals need their upper ends, and those may take a longer run.
+    /// Whether a run of `max_duration` could tell if this step passes. A pass needs an upper
+    /// confidence bound for each percentile of the objective, which may take longer to measure.
     pub(crate) fn can_be_decided(&self, step: &StepReport, max_duration: Seconds) -> bool {
         if step.tentative || !self.is_met(step) {
             return true;

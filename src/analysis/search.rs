@@ -1,7 +1,7 @@
-//! The search for the highest rate that meets an objective. It doubles the rate until one fails,
-//! halves the distance between the highest rate that passed and the lowest that failed, and
-//! confirms the result with a longer run. It only decides what to run next. The caller runs it and
-//! records the result.
+//! The search for the highest rate that meets an objective. It doubles the rate until a run fails,
+//! bisects between the highest passing and the lowest failing rate, and confirms the result with a
+//! longer run. This module only chooses the next run. The caller executes the run and records its
+//! result.
 //!
 //! A stall or a cold server can make a sustainable rate fail, even in several runs in a row. The
 //! search therefore retries the lowest rate that failed, and continues upwards if that rate now
@@ -19,20 +19,20 @@ use super::{ReadError, RunContext};
 use crate::model::result::StepReport;
 use crate::model::units::Rate;
 
-/// In the end, the lowest rate that failed is at most this many times the highest that passed.
+/// Bisection stops once the lowest failing rate is within this factor of the highest passing rate.
 const PRECISION: f64 = 1.05;
-/// The divisor for the first step down from a rate that failed a long run. It is small enough that
-/// the two rates are within `PRECISION` of each other even after rounding.
+/// After the first failed long run, the rate is divided by this factor. It is small enough that the
+/// old and the new rate are within `PRECISION` of each other even after rounding.
 const STEP_DOWN: f64 = 1.04;
 /// A rate is beyond the capacity once it has failed this many long runs.
 const DECIDING_FAILURES: usize = 3;
-/// If the processors are at least this busy, the roles wait for CPU time. The share includes a
-/// run's idle start and end.
+/// The CPU utilization at which producers and consumers are assumed to wait for CPU time. The
+/// utilization is averaged over the whole run, including its idle start and end.
 const BUSY_MACHINE: f64 = 0.75;
 /// The lowest rate that is tried, in messages a second.
 const LOWEST_RATE: f64 = 1.0;
 
-/// What to run next.
+/// One trial run that the search asks for.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Probe {
     pub(crate) rate: Rate,
@@ -80,7 +80,7 @@ pub(crate) struct Found {
     pub(crate) rate: Rate,
     /// Whether a long run confirmed `rate`.
     pub(crate) is_confirmed: bool,
-    /// The lowest higher rate that failed. `None` if `rate` is the highest rate allowed, or the
+    /// The lowest failing rate above `rate`. `None` if `rate` is the highest rate allowed, or the
     /// search ended early.
     pub(crate) missed: Option<Rate>,
     /// Why the capacity may be higher than `rate`. `None` if the search has shown that the
@@ -100,7 +100,7 @@ pub(crate) enum AtLeast {
     HeldBack,
 }
 
-/// A run of a search, as a row of its file.
+/// One run of a search, as a row of `search.csv`.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Attempt {
     #[serde(serialize_with = "rate_as_text")]
@@ -137,8 +137,8 @@ impl Attempt {
         unmet: Option<String>,
         context: &RunContext,
     ) -> Self {
-        // The verdict reports the harness as the limit only if there is a backlog. Busy processors
-        // raise the latency well before a backlog forms, so the load is checked too.
+        // The verdict blames the harness only if there is a backlog. Busy processors raise the
+        // latency well before a backlog forms, so the CPU utilization is checked too.
         let is_busy = step
             .machine_load
             .is_some_and(|load| load.busy_share >= BUSY_MACHINE);
@@ -155,7 +155,8 @@ impl Attempt {
         }
     }
 
-    /// The runs of the search that wrote to a directory; none if no search did.
+    /// Reads the attempts from the `search.csv` in `directory`. The list is empty if no search
+    /// wrote that file.
     pub(super) fn read_all(directory: &Path) -> Result<Vec<Self>, ReadError> {
         let file = directory.join(Self::FILE);
         if !is_ours(&file) {
@@ -173,7 +174,7 @@ impl Attempt {
 }
 
 impl Search {
-    /// What a search with these runs found.
+    /// Rebuilds a search's result from its recorded attempts; `None` if it found no passing rate.
     pub(crate) fn replay(attempts: &[Attempt]) -> Option<Found> {
         let first = attempts.first()?;
         let mut search = Self::new(first.rate, Rate::MAX);
@@ -218,7 +219,7 @@ impl Search {
         by_rate.into_values()
     }
 
-    /// The latest probe of the highest rate up to which all rates pass.
+    /// The latest probe of the highest passing rate that has no failing rate below it.
     fn highest_passed(&self) -> Option<Probe> {
         self.latest_results()
             .take_while(|result| result.is_met)
@@ -226,7 +227,7 @@ impl Search {
             .map(|result| result.probe)
     }
 
-    /// The probes that failed and are the latest of their rate, lowest rate first.
+    /// The latest probe of each rate, if that probe failed, lowest rate first.
     fn failed_probes(&self) -> impl Iterator<Item = Probe> {
         self.latest_results()
             .filter(|result| !result.is_met)
@@ -244,8 +245,8 @@ impl Search {
             .count()
     }
 
-    /// Whether a failure counts, so that the search goes on below its rate. A short run has to fail
-    /// twice, because repeating it costs less than searching below it.
+    /// Whether the search accepts this failure and moves to lower rates. A failed short run is
+    /// retried once first, because a retry costs less than searching below it.
     fn is_missed(&self, failed: Probe) -> bool {
         failed.is_long || self.failure_count(failed) > 1
     }
@@ -262,8 +263,8 @@ impl Search {
         let missed = self.failed_probes().find(|&probe| self.is_missed(probe));
         let at_least = match self.lowest_failed() {
             None => Some(AtLeast::Untried),
-            // The search was stepping down from a long run that failed, so the capacity may be
-            // lower too.
+            // A long run has failed and none has confirmed `passed`. The capacity may be below that
+            // rate, so it is not reported as a lower bound.
             Some(failed) if failed.is_long && !is_confirmed => None,
             Some(failed) if self.is_decided(failed) => None,
             Some(_) => Some(AtLeast::Undecided),
@@ -276,7 +277,7 @@ impl Search {
         })
     }
 
-    /// What to run next; `None` at the end of the search.
+    /// Chooses the next probe; `None` at the end of the search.
     pub(crate) fn next(&self) -> Option<Probe> {
         match (self.highest_passed(), self.lowest_failed()) {
             (None, None) => Some(Probe::short(self.first)),
@@ -287,7 +288,8 @@ impl Search {
         }
     }
 
-    /// What to run next while no rate fails. The highest rate allowed is confirmed by a long run.
+    /// Doubles the rate while no probe fails. At the highest rate allowed, it asks for a long run
+    /// as confirmation, and then ends the search.
     fn double(&self, passed: Probe) -> Option<Probe> {
         if passed.rate < self.max {
             let doubled = scaled(passed.rate, 2.0).unwrap_or(self.max);
@@ -299,7 +301,8 @@ impl Search {
         }
     }
 
-    /// What to run next while even the lowest rate so far fails.
+    /// Halves the rate while even the lowest probe fails. Returns `None` if the rate can't go any
+    /// lower.
     fn halve(failed: Probe) -> Option<Probe> {
         let rate = rounded((failed.rate.per_second() / 2.0).max(LOWEST_RATE))?;
         if rate >= failed.rate {
@@ -308,7 +311,8 @@ impl Search {
         Some(Probe { rate, ..failed })
     }
 
-    /// What to run next once the capacity lies between two rates.
+    /// Chooses the next probe once the capacity lies between `passed` and `failed`. It bisects that
+    /// range, and then confirms both ends.
     fn narrow(&self, passed: Probe, failed: Probe) -> Option<Probe> {
         if failed.is_long && !passed.is_long {
             return Some(self.step_down(passed, failed));
@@ -328,8 +332,9 @@ impl Search {
         None
     }
 
-    /// A long run a little below a rate that failed a long run. Short runs usually overestimate the
-    /// capacity only slightly, so the step begins small, and grows with each rate that fails.
+    /// Chooses a slightly lower rate after a long run has failed. Short runs usually overestimate
+    /// the capacity only a little, so the reduction starts small, and grows with each rate that
+    /// fails.
     fn step_down(&self, passed: Probe, failed: Probe) -> Probe {
         let long_failures = self.failed_probes().filter(|probe| probe.is_long).count();
         let factor = STEP_DOWN.powi(-(long_failures as i32));

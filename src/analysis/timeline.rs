@@ -1,7 +1,7 @@
-//! The timeline of a rate, merged from the timelines of all its processes. Every process counts its
-//! intervals from the shared clock anchor, so intervals with the same index cover the same time:
-//! counts are summed, histograms merged. An interval is closed once every running process has
-//! reported it, so only the histograms of open intervals are kept apart.
+//! Merges the timelines of all processes of a step. Every process counts its intervals from the
+//! same clock anchor, so intervals with the same index cover the same time. Their counts are
+//! summed, and their histograms merged. An interval is closed once every running process has
+//! reported it. Only open intervals keep separate histograms.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use crate::model::events::{ReceivedInterval, SentInterval};
 use crate::model::groups::{Assignment, received_by_all};
 use crate::model::result::{BesidePause, PauseEffect};
 
-/// One interval of all processes.
+/// The figures of one interval of the timeline, merged over all processes.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct TimelineRow {
     /// The end of the interval, in seconds since the start of the first one.
@@ -20,12 +20,13 @@ pub(crate) struct TimelineRow {
     pub(crate) sent: u64,
     /// Messages delivered in the interval, summed over all consumers.
     pub(crate) received: u64,
-    /// Messages that were handed over, and that some group of consumers has yet to receive. They
-    /// are counted at the end of the interval.
+    /// The number of sent messages that at least one consumer group had not received by the end of
+    /// the interval.
     pub(crate) backlog: u64,
     /// Latencies of the messages delivered in the interval, without the warm-up.
     pub(crate) latency: Option<LatencySummary>,
-    /// The chosen percentiles of these latencies, in microseconds; empty if nothing was measured.
+    /// The latency at each percentile that the user chose, in microseconds; empty if nothing was
+    /// measured.
     pub(crate) percentiles_us: Vec<u64>,
     /// The largest lag of any consumer at the end of the interval, in microseconds: how long ago
     /// its last delivered message was due.
@@ -37,16 +38,16 @@ pub(crate) struct TimelineRow {
     pub(crate) send_delay: Option<LatencySummary>,
     /// Checkpoints that began in the interval.
     pub(crate) checkpoints: u64,
-    /// The most memory that a producer held at the end of the interval, in bytes; 0 if unknown.
+    /// The largest resident set size of any producer at the end of the interval; 0 if unknown.
     pub(crate) producer_rss_bytes: u64,
-    /// The most memory that a consumer held at the end of the interval, in bytes; 0 if unknown.
+    /// The largest resident set size of any consumer at the end of the interval; 0 if unknown.
     pub(crate) consumer_rss_bytes: u64,
 }
 
-/// The index of the consumer that pauses: the first one.
+/// The index of the consumer that `--consumer-pause` pauses.
 const PAUSING_CONSUMER: usize = 0;
 
-/// The timeline of a rate that is running.
+/// Builds a step's timeline from the intervals that its running processes report.
 pub(crate) struct Timeline {
     interval_us: i64,
     percentiles: Percentiles,
@@ -59,7 +60,8 @@ pub(crate) struct Timeline {
     consumers: Vec<ConsumerProgress>,
     /// The latencies of all closed intervals.
     latencies: Latencies,
-    /// The measured latencies over time.
+    /// The latency histograms of consecutive periods, from which confidence intervals are
+    /// calculated.
     pub(crate) sections: Sections,
     /// Whether the pausing consumer was paused or catching up at the end of the last closed
     /// interval.
@@ -70,8 +72,8 @@ pub(crate) struct Timeline {
     cumulative: Vec<PercentileRow>,
 }
 
-/// What was reported for an interval. Histograms are merged when they arrive. Otherwise, one late
-/// process would keep the histograms of all other processes in memory.
+/// Accumulates the processes' reports for an open interval. Histograms are merged on arrival.
+/// Otherwise, one late process would keep the histograms of all other processes in memory.
 #[derive(Default)]
 struct Interval {
     /// The row, without the values that are computed when the interval is closed.
@@ -85,7 +87,7 @@ struct Interval {
     consumer_reports: Vec<ConsumerReport>,
 }
 
-/// What one consumer received in an interval.
+/// One consumer's message count and lag in an interval.
 struct ConsumerReport {
     /// The consumer's index.
     consumer: usize,
@@ -93,10 +95,11 @@ struct ConsumerReport {
     lag_us: Option<i64>,
 }
 
-/// Times that a consumer's pause may affect.
+/// The latencies and commit durations that show whether pausing one consumer slows down the other
+/// processes.
 #[derive(Default)]
 struct PauseLatencies {
-    /// Latencies of the other consumers.
+    /// The latencies of the consumers that don't pause.
     latencies: Latencies,
     commit_times: Latencies,
 }
@@ -115,7 +118,7 @@ impl PauseLatencies {
     }
 }
 
-/// What a consumer has received by the end of the last closed interval.
+/// A consumer's cumulative message count and its lag, as of the last closed interval.
 struct ConsumerProgress {
     assignment: Assignment,
     messages: u64,
@@ -132,13 +135,13 @@ pub(crate) struct WholeTimeline {
     /// The start of the first interval, in microseconds since the anchor; `None` if nothing was
     /// sent.
     pub(crate) start_us: Option<i64>,
-    /// How a consumer's pause affected the others; `None` if none paused.
+    /// How pausing a consumer affected the other processes; `None` if no consumer paused.
     pub(crate) pause_effect: Option<PauseEffect>,
     pub(crate) sections: Sections,
 }
 
 impl Timeline {
-    /// Creates an empty timeline. `consumers` has the assignment of each consumer.
+    /// Creates an empty timeline. `consumers` gives the table and the group of each consumer.
     pub(crate) fn new(
         interval: Duration,
         percentiles: Percentiles,
@@ -245,7 +248,8 @@ impl Timeline {
         }
     }
 
-    /// Completes the row of the next interval, and adds the interval to the totals.
+    /// Closes the oldest open interval: appends its row to the timeline, and adds it to the
+    /// cumulative figures.
     fn close(&mut self, interval: Interval) {
         let mut row = interval.row;
         let end_seconds = (self.rows.len() + 1) as f64 * self.interval_us as f64 / 1e6;
@@ -290,7 +294,7 @@ impl Timeline {
         self.rows.push(row);
     }
 
-    /// Moves the progress of every consumer on by one interval.
+    /// Updates each consumer's cumulative message count and lag from one interval's `reports`.
     fn advance_consumers(&mut self, reports: &[ConsumerReport]) {
         // A consumer's lag grows while nothing is delivered to it.
         for consumer in &mut self.consumers {

@@ -92,8 +92,8 @@ impl LogMean {
         let count = values.len() as f64;
         let mean = values.iter().map(|value| value.ln()).sum::<f64>() / count;
         let squares: f64 = values.iter().map(|value| (value.ln() - mean).powi(2)).sum();
-        // The variance is at least that of the rounding errors, which are distributed evenly over
-        // the resolution.
+        // Equal values may hide rounding errors, so the variance has a floor: that of a uniform
+        // distribution of width `RESOLUTION`.
         let variance = (squares / (count - 1.0)).max(RESOLUTION.powi(2) / 12.0);
         Some(Self {
             mean,

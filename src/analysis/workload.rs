@@ -13,7 +13,7 @@ pub(super) struct Workload {
     is_rows: bool,
     /// The commit interval; `None` for Kafka.
     interval: Option<CommitInterval>,
-    /// The `linger.ms` of Kafka's client; `None` for a table.
+    /// The `linger.ms` of Kafka's client; `None` for Delta.
     linger_ms: Option<String>,
 }
 
@@ -31,7 +31,8 @@ impl Workload {
         workload
     }
 
-    /// The workloads of all sides, as a clause.
+    /// Describes the workloads of the compared runs in one clause, such as
+    /// `messages of 100 bytes, commit interval 200 ms`.
     pub(super) fn in_words(sides: &[&Self]) -> String {
         let are_rows = sides.iter().all(|side| side.is_rows);
         let sizes = sides.iter().map(|side| grouped(side.bytes));
@@ -54,8 +55,8 @@ impl Workload {
     }
 }
 
-/// The distinct values joined by "or"; `None` unless there are one or two. The table and the report
-/// show longer lists.
+/// Joins the distinct values with "or". Returns `None` if there are none, or more than two. Longer
+/// lists appear only in the results table and the report.
 fn one_or_two(values: impl Iterator<Item = String>) -> Option<String> {
     let mut distinct = Vec::new();
     for value in values {

@@ -6,14 +6,14 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// A role's large uploads or downloads.
+/// Statistics of one process's large uploads or downloads.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Transfers {
     pub(crate) bytes: u64,
     /// The time in which at least one transfer was under way.
     pub(crate) seconds: f64,
-    /// How long the role was at its limit of bytes in flight, while more concurrent transfers might
-    /// have raised its throughput.
+    /// How long the process was blocked by its limit on bytes in flight, when more concurrency
+    /// might have raised its throughput.
     pub(crate) held_back_seconds: f64,
     /// The speed of a single transfer, in bytes per second. It is set only if the speed doesn't
     /// depend on the number of concurrent transfers.
@@ -60,9 +60,9 @@ impl BandwidthLimit {
     }
 }
 
-/// The speed of the slowest connection, if all roles report that their connections are the limit.
-/// One report isn't enough: a role that shares a saturated link also gains from more connections,
-/// at the expense of the other roles.
+/// The speed of the slowest connection, if every process reports a per-connection speed limit. One
+/// such report isn't enough: on a saturated shared link, a process also gains from more
+/// connections, at the expense of the other processes.
 fn slowest_connection_speed(roles: &[Transfers]) -> Option<f64> {
     let speeds: Option<Vec<f64>> = roles.iter().map(|role| role.connection_speed).collect();
     speeds?.into_iter().reduce(f64::min)

@@ -33,7 +33,7 @@ pub(crate) enum Event {
         /// Messages that a producer handed over or a consumer received, or versions that a preload
         /// added.
         messages: u64,
-        /// How long the store has left requests unanswered so far, in seconds.
+        /// The cumulative time for which the store has left requests unanswered, in seconds.
         #[serde(default)]
         unanswered_seconds: f64,
     },
@@ -41,8 +41,8 @@ pub(crate) enum Event {
     Sent(Box<SentInterval>),
     /// An interval of a consumer's timeline is over.
     Received(ReceivedInterval),
-    /// The lateness of the commits so far. A consumer in a bench reports this about once a second,
-    /// and once more when it ends.
+    /// How late each commit so far has reached the consumer. A consumer in a bench reports this
+    /// about once a second, and once more when it ends.
     Lateness { commits: Vec<Commit> },
     /// An event that may affect the latency of messages, such as a checkpoint.
     Mark(Mark),
@@ -57,7 +57,7 @@ pub(crate) enum Event {
     Preloaded {
         /// The table's latest version.
         last_version: u64,
-        /// Checkpoints made.
+        /// The number of checkpoints that were written.
         checkpoints: u64,
         /// How long the preload took, in seconds.
         seconds: f64,
@@ -81,7 +81,7 @@ pub(crate) enum Event {
     LostLease {
         #[serde(flatten)]
         loss: LeaseLoss,
-        /// What the consumer had received until then. The consumer counts as interrupted.
+        /// The consumer's report up to the loss of the lease. The consumer counts as interrupted.
         consumed: Box<Consumed>,
     },
     /// The role failed. The process ends with `exit_code`.
@@ -97,8 +97,8 @@ pub(crate) enum Event {
 }
 
 impl Event {
-    /// A progress event. `unanswered` is how long the store has left the role's requests
-    /// unanswered.
+    /// Creates a progress event. `unanswered` is the cumulative time for which the store has left
+    /// the role's requests unanswered.
     pub(crate) fn progress(messages: u64, unanswered: Duration) -> Self {
         Self::Progress {
             messages,
@@ -115,7 +115,7 @@ impl Event {
     }
 }
 
-/// Ticks whenever a progress event is due.
+/// Creates the timer that ticks whenever a progress event is due.
 pub(crate) fn progress_ticks() -> Interval {
     tokio::time::interval(Duration::from_secs(1))
 }
@@ -458,8 +458,8 @@ impl SubscriptionSummary {
             dead_lettered: ours.dead_lettered + theirs.dead_lettered,
             unacknowledged: ours.unacknowledged + theirs.unacknowledged,
             awaiting_redelivery: ours.awaiting_redelivery + theirs.awaiting_redelivery,
-            // Removed versions aren't added up. The consumers mostly count the same versions, since
-            // each may have had messages in them.
+            // Take the maximum instead of the sum. One removed version may have had messages for
+            // both consumers, so they mostly count the same versions.
             removed_versions: ours.removed_versions.max(theirs.removed_versions),
             cursor_writes: ours.cursor_writes + theirs.cursor_writes,
             waits: ours.waits + theirs.waits,
@@ -471,7 +471,8 @@ impl SubscriptionSummary {
         }
     }
 
-    /// What consumers waited for most, in a sentence; `None` if they didn't wait.
+    /// Explains the main reason for which consumers waited, in a sentence; `None` if they didn't
+    /// wait.
     pub fn diagnosis(&self) -> Option<String> {
         let waited = &self.activity.waited_seconds;
         let reason = self.longest_wait()?;
@@ -482,7 +483,7 @@ impl SubscriptionSummary {
         ))
     }
 
-    /// What consumers waited for most; `None` if they didn't wait.
+    /// The reason with the longest total waiting time; `None` if consumers didn't wait.
     pub(crate) fn longest_wait(&self) -> Option<WaitReason> {
         let waited = &self.activity.waited_seconds;
         let (&reason, &seconds) = waited.iter().max_by(|(_, a), (_, b)| a.total_cmp(b))?;
@@ -541,7 +542,7 @@ pub struct PauseSummary {
 }
 
 impl ConsumerSummary {
-    /// Committed messages that were skipped.
+    /// The number of committed messages that the consumer skipped.
     pub fn lost(&self) -> u64 {
         self.integrity.lost() + self.lost_untracked
     }

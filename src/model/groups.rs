@@ -1,6 +1,6 @@
-//! Groups of consumers. Each group gets every message once, and is checked by itself: a message
-//! that one group misses is lost, even if another group got it. The consumers of a subscription are
-//! a group, and any other consumer is a group of one.
+//! Consumer groups. Each group gets every message once, and is checked separately: a message that
+//! one group misses is lost, even if another group got it. The consumers of a subscription form a
+//! group, and any other consumer is a group of one.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,8 @@ use serde::{Deserialize, Serialize};
 use super::events::ConsumerSummary;
 use s3mq_queue::SubscriptionName;
 
-/// What a consumer reads. Consumers with the same assignment share the messages.
+/// A consumer's table and group. Consumers with the same assignment divide the table's messages
+/// among themselves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Assignment {
     /// The table's number, counted from 1.
@@ -47,7 +48,7 @@ pub(crate) struct SubscriptionReport {
     pub(crate) summary: ConsumerSummary,
 }
 
-/// The reason to report for a lossy rate. It names the `subscriptions` that were affected.
+/// Returns the explanation of a lossy verdict, which names the affected `subscriptions`.
 pub(crate) fn loss_reason(subscriptions: &[SubscriptionReport]) -> String {
     let names: Vec<_> = subscriptions
         .iter()

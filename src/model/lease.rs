@@ -42,7 +42,8 @@ pub(crate) struct LostLease {
 }
 
 impl LeaseLoss {
-    /// `paused_within(time)` must return how long the process didn't run during the last `time`.
+    /// Records the loss of a lease, and infers its cause. The callback `paused_within(window)` must
+    /// return how long the process was frozen during the most recent `window`.
     pub(crate) fn new(
         at_us: i64,
         lease: Duration,

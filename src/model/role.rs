@@ -1,5 +1,5 @@
-//! What a bench tells each of its processes. A role holds the same description of the run that the
-//! results record, and its settings are derived from that description alone.
+//! The tasks and instructions that a bench sends to its processes. A [`Role`] holds the same
+//! [`RunInfo`] that the results record, and the process derives its settings from that alone.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use crate::exit::Failure;
 use s3mq_clock::Anchor;
 use s3mq_queue::StartAt;
 
-/// What a process does.
+/// The kind of work that a bench's process does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, strum::Display)]
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
@@ -81,16 +81,16 @@ pub(crate) struct Role {
     pub(crate) paths: Paths,
 }
 
-/// What a bench tells a role that is running. A child process reads each instruction as a line of
-/// JSON from its standard input.
+/// A command from the bench to a running process. A child process reads each instruction as a line
+/// of JSON from its standard input.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Instruction {
     /// A producer starts its schedule at this time. A consumer is given the due time of the first
     /// message, and starts its warm-up there.
     StartAt { unix_us: i64 },
-    /// A producer ends its schedule once all producers together have sent this many messages.
-    /// Of several such instructions, the lowest number counts.
+    /// A producer ends its schedule once all producers together have sent this many messages. If it
+    /// gets several such instructions, the lowest number wins.
     EndAfter { messages: u64 },
 }
 
@@ -101,15 +101,15 @@ pub(crate) struct Paths {
     pub(crate) results: ConsumerFiles,
 }
 
-/// How long a child may take until it is ready.
+/// The base timeout for a child process to start and report that it is ready.
 const READY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time that is added to `READY_TIMEOUT` for each preloaded version, because a child reads all of
 /// them if the table has no checkpoint. In measurements, reading a version took less than half of
 /// this time.
 const READY_TIMEOUT_PER_VERSION: Duration = Duration::from_millis(1);
 
-/// How long a role may take until it is ready. This includes the stall timeout, so that the role
-/// itself reports a store that doesn't answer.
+/// The timeout for a process to report that it is ready. It includes the stall timeout, so that an
+/// unresponsive store makes the process fail first, with a more specific error.
 pub(crate) fn ready_timeout(info: &RunInfo) -> Duration {
     let preloaded = u32::try_from(info.run.preload_versions).unwrap_or(u32::MAX);
     READY_TIMEOUT
@@ -173,7 +173,8 @@ impl Role {
 
         let mut message = info.message.clone();
         if info.payload_file.is_some() {
-            // With a file, the recorded size is only the mean of its records.
+            // With a payload file, `message_size` only records the mean size of the file's records,
+            // so it must not be used as a setting.
             message.message_size = None;
         }
         message.size().map_err(Failure::usage)?;
@@ -211,7 +212,8 @@ impl Role {
         })
     }
 
-    /// This producer's share of the schedule that all producers have in common.
+    /// The schedule that all producers have in common, with the subset of its messages that this
+    /// producer sends.
     fn schedule(&self) -> Schedule {
         let run = &self.info.run;
         let seed = run.seed;
@@ -230,8 +232,8 @@ impl Role {
         let run = &self.info.run;
         let tables = run.tables;
         let messages_per_second = self.rate.per_second() / f64::from(tables);
-        // The consumer has no timeouts of its own. The bench stops it, because only the bench knows
-        // whether a consumer is idle or behind.
+        // The consumer's timeouts are disabled. The bench stops the consumer instead, because only
+        // the bench knows whether it is idle or behind.
         let no_timeout = Seconds::MAX.as_duration();
 
         ConsumerSettings {

@@ -23,13 +23,13 @@ pub(crate) const DEFAULT_GRACE: Seconds = Seconds::whole(60);
 /// The default of [`ReceiverSettings::wait_timeout`].
 pub(crate) const DEFAULT_WAIT_TIMEOUT: Seconds = Seconds::whole(300);
 
-/// What a producer sends, and when.
+/// A producer's schedule, message contents and batching options.
 #[derive(Clone)]
 pub(crate) struct ProducerSettings {
     pub(crate) anchor: Anchor,
     pub(crate) producer_id: i32,
     pub(crate) schedule: Schedule,
-    /// How long a producer that fell behind goes on after the end of its schedule.
+    /// How long a producer that fell behind may keep sending after the end of its schedule.
     pub(crate) grace: Duration,
     pub(crate) commit_interval: Duration,
     /// Whether all producers of the table cut their batches at the same time, for a group commit.
@@ -70,7 +70,7 @@ pub(crate) fn refuse_empty_schedule(schedule: Schedule) -> Result<(), Failure> {
     Ok(())
 }
 
-/// What a consumer measures, and for how long.
+/// A consumer's stop conditions, measurement window and output options.
 pub(crate) struct ConsumerSettings {
     pub(crate) anchor: Anchor,
     /// The consumer ends after this many messages.
@@ -96,7 +96,8 @@ impl ConsumerSettings {
         self.receiver.subscription.is_some()
     }
 
-    /// The due times that are measured, in microseconds after the first message's due time.
+    /// The measurement window: only messages that are due within this range are measured. It is in
+    /// microseconds after the first message's due time.
     pub(crate) fn window_us(&self) -> Range<i64> {
         let us = |duration: Duration| i64::try_from(duration.as_micros()).unwrap_or(i64::MAX);
         let start_us = us(self.warmup);
@@ -108,7 +109,7 @@ impl ConsumerSettings {
     }
 }
 
-/// When a consumer pauses, once.
+/// The start and the length of a consumer's single deliberate pause.
 #[derive(Clone, Copy, Debug)]
 pub struct Pause {
     /// The time from the first message to the pause.

@@ -58,7 +58,7 @@ const KNOWN_PRODUCTS: [&str; 7] = [
     "Tigris",
 ];
 
-/// The known store whose name begins a `Server` header.
+/// Returns the entry of `KNOWN_PRODUCTS` with which a `Server` header begins.
 fn known_product(header: &str) -> Option<&'static str> {
     KNOWN_PRODUCTS
         .into_iter()
@@ -79,7 +79,7 @@ pub(crate) struct StoreTraits {
     pub(crate) is_on_loopback: bool,
 }
 
-/// The product in the `Server` header of s3mq's own server.
+/// The product name that the embedded server sends in its `Server` header.
 const OWN_PRODUCT: &str = "s3mq";
 
 /// The type of a bucket, as S3 names it.
@@ -91,7 +91,7 @@ pub(crate) enum BucketType {
 }
 
 impl StoreTraits {
-    /// The traits that follow from a store's address. `host` is `None` on AWS.
+    /// Infers a store's traits from its address. `host` is `None` on AWS.
     pub(crate) fn at(host: Option<&str>, bucket_type: BucketType) -> Self {
         let kind = match host {
             _ if bucket_type == BucketType::Directory => StoreKind::Express,
@@ -126,7 +126,7 @@ impl StoreTraits {
     }
 }
 
-/// Whether the host of a URL is this machine. A URL has an IPv6 address in brackets.
+/// Whether a URL's host is a loopback address. URLs enclose IPv6 addresses in brackets.
 fn is_loopback(host: &str) -> bool {
     if host == "localhost" {
         return true;
@@ -135,13 +135,14 @@ fn is_loopback(host: &str) -> bool {
     address.is_ok_and(|address| address.is_loopback())
 }
 
-/// Whether the comment of a `Server` header has a note with this name.
+/// Whether the parenthesized comment of a `Server` header contains the item `name`, such as
+/// `faults injected`.
 fn has_note(header: &str, name: &str) -> bool {
     let mut notes = header.split(['(', ';', ':', ')']).skip(1);
     notes.any(|note| note.trim() == name)
 }
 
-/// The name of the latency model in the `Server` header of s3mq's own server.
+/// Extracts the name of the latency model from the embedded server's `Server` header.
 pub(crate) fn model_in_header(header: &str) -> Option<&str> {
     let (_, name) = header.split_once("(modelled: ")?;
     name.split([';', ')']).next()
@@ -158,7 +159,7 @@ pub(crate) fn refitted_model(header: &str) -> Option<&str> {
     model_in_header(header).filter(|name| ["s3-standard", "s3-express"].contains(name))
 }
 
-/// Normalizes a `Server` header for comparing runs. The version of s3mq's own server is removed,
+/// Normalizes a `Server` header for comparing runs. The embedded server's version is removed,
 /// because it changes with the build. The version is kept if the server's latency model was
 /// refitted in a later release.
 pub(crate) fn comparable_header(header: &str) -> String {

@@ -1,5 +1,5 @@
-//! Tests whether new runs are worse than those of a baseline. If a new run gets worse still, the
-//! result never becomes less significant.
+//! Tests whether new runs are worse than a baseline's runs. The test is monotonic: making a new run
+//! worse never makes the result less significant.
 //!
 //! Welch's test doesn't suit a gate: one very slow run raises its set's variance by more than its
 //! mean, and so hides the difference. The Mann-Whitney test only counts the pairs of an old and a
@@ -20,9 +20,9 @@ pub(super) fn p_value(before: &[f64], after: &[f64]) -> f64 {
         .sum();
     let by_ranks = chance_of_at_most(no_higher, before.len(), after.len());
 
-    // If every new run is worse, the distance between the sets is tested too. With five runs in
-    // each set, ranks give a p-value of at least 1 / 252. Adjusted for 13 checks, that value is no
-    // longer significant, so such a gate could never fail by ranks alone.
+    // If every new run is worse than every old run, also apply a t-test. Ranks alone may be too
+    // weak: with five runs in each set their p-value is at least 1 / 252, which isn't significant
+    // once it is corrected for 13 comparisons.
     if no_higher == 0 {
         by_ranks.min(by_distance(before, after))
     } else {
@@ -30,8 +30,8 @@ pub(super) fn p_value(before: &[f64], after: &[f64]) -> f64 {
     }
 }
 
-/// The probability that sets of `n` and `m` runs from the same distribution have at most `pairs`
-/// pairs in a given order.
+/// The cumulative distribution of the Mann-Whitney statistic: the probability that U is at most
+/// `pairs`, for samples of `n` and `m` runs from the same distribution.
 fn chance_of_at_most(pairs: usize, n: usize, m: usize) -> f64 {
     if n * m > MAX_EXACT_PAIRS {
         let all_pairs = (n * m) as f64;
@@ -41,8 +41,8 @@ fn chance_of_at_most(pairs: usize, n: usize, m: usize) -> f64 {
         return Normal::standard().cdf((pairs as f64 + 0.5 - mean) / standard_deviation);
     }
 
-    // `orders[k]` counts the orders of the runs that have k such pairs. It is the coefficient of
-    // q^k in the product of (1 - q^(m + i)) / (1 - q^i), for i from 1 to n.
+    // `orders[k]` counts the rankings of the runs for which U = k. It is the coefficient of q^k in
+    // the product of (1 - q^(m + i)) / (1 - q^i), for i from 1 to n.
     let mut orders = vec![0_i128; n * m + 1];
     orders[0] = 1;
     for i in 1..=n {
@@ -59,7 +59,8 @@ fn chance_of_at_most(pairs: usize, n: usize, m: usize) -> f64 {
     matching_orders as f64 / all_orders as f64
 }
 
-/// A t-test of the median of `after` that takes the variance from `before` alone.
+/// The p-value of a one-sided t-test that compares the median of `after` with the mean of `before`.
+/// The variance is estimated from `before` alone.
 fn by_distance(before: &[f64], after: &[f64]) -> f64 {
     let n = before.len() as f64;
     let m = after.len() as f64;

@@ -59,7 +59,8 @@ fn times_per_second(interval: Duration) -> f64 {
     interval.as_secs_f64().max(1e-9).recip()
 }
 
-/// The cost of a rate that was run. On Kafka, it is only the price that the user gave.
+/// Calculates the steady-state cost of a measured step. For Kafka, the cost is just the broker
+/// price that the user gave.
 pub(crate) fn steady_cost(info: &RunInfo, step: &StepReport) -> Cost {
     if !step.has_store() {
         return Cost {

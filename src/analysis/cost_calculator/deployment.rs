@@ -20,8 +20,8 @@ use crate::model::store::StoreKind;
 use crate::model::units::{Rate, Seconds, grouped};
 use crate::model::workload::{Arrival, MAX_BATCH_BYTES, MAX_BATCH_MESSAGES, PartitionBy, RowsInfo};
 
-/// The most commits a second that one table gets because data files fill up. If files fill up
-/// faster, each commit carries several files. The limit was measured at 200 MB/s on modelled S3
+/// The maximum commits a second on one table when full data files trigger the commits. If files
+/// fill up faster, each commit carries several files. This was measured at 200 MB/s on modelled S3
 /// Standard.
 const MAX_COMMITS_OF_FULL_FILES: f64 = 18.0;
 /// The most commit PUTs a second that a producer sends while it races with other producers, on
@@ -30,14 +30,14 @@ const MAX_RACING_PUTS: f64 = 10.0;
 /// The approximate overhead of a data file, in bytes. Messages that are rows use
 /// `RowsInfo::footer_bytes` instead.
 const FOOTER_BYTES: f64 = 305.0;
-/// The approximate size of a log entry with one data file. Half of it describes that file. The
-/// statistics of rows come on top.
+/// The approximate size of a log entry that adds one data file, without column statistics. Half of
+/// these bytes describe the file.
 pub(in crate::analysis) const ENTRY_BYTES: f64 = 800.0;
-/// The steady state is calculated over a day, so that a last, shortened commit interval doesn't
-/// matter.
+/// Steady-state rates are averaged over a day, so that a partial commit interval at the end doesn't
+/// skew them.
 const DAY_SECONDS: f64 = 86_400.0;
-/// With this many random arrivals per interval on average, less than 1 % of a producer's intervals
-/// are empty.
+/// The mean number of messages per commit interval at which a producer counts as steadily busy.
+/// With Poisson arrivals, less than 1 % of its intervals are then empty.
 const STEADY_MESSAGES: f64 = 5.0;
 
 // The following figures were counted on the embedded store and SeaweedFS, with commits every 20 ms
@@ -46,12 +46,13 @@ const STEADY_MESSAGES: f64 = 5.0;
 /// The most misses of a consumer in each commit interval. A miss is a GET of a log entry that
 /// doesn't exist yet.
 pub(in crate::analysis) const MISSES_PER_INTERVAL: f64 = 6.0;
-/// A consumer's misses for each further commit within an interval.
+/// The additional misses of a consumer for each commit that a full batch triggers before the
+/// interval ends.
 const MISSES_PER_EARLY_COMMIT: f64 = 2.0;
-/// A producer's misses for each log entry of another producer.
+/// The GETs of a nonexistent log entry that a producer sends for each commit of another producer.
 pub(in crate::analysis) const PRODUCER_MISSES: f64 = 0.5;
 
-/// A subscription of a deployment.
+/// A subscription's settings and its number of consumers.
 #[derive(Clone, Debug)]
 pub(in crate::analysis) struct Subscription {
     pub(in crate::analysis) settings: SubscriptionSettings,
@@ -65,11 +66,13 @@ pub(in crate::analysis) struct Writes {
     pub(in crate::analysis) commits: f64,
 }
 
-/// Producers, consumers and tables with their options, on a store with its prices.
+/// The inputs of the cost model: the producers, consumers and tables, their options, and the
+/// store's prices.
 #[derive(Clone, Debug)]
 pub(crate) struct Deployment {
     pub(in crate::analysis) arrival: Arrival,
-    /// Whether the producers get the messages in turn. Otherwise each has its own keys.
+    /// Whether messages are assigned to producers round-robin. Otherwise they are partitioned by
+    /// key.
     pub(in crate::analysis) takes_turns: bool,
     pub(in crate::analysis) messages_per_full_file: f64,
     pub(in crate::analysis) rows: Option<RowsInfo>,
@@ -81,7 +84,7 @@ pub(crate) struct Deployment {
     /// Whether group commit is on.
     pub(in crate::analysis) has_group_commit: bool,
     pub(in crate::analysis) commit_seconds: f64,
-    /// Whether the store sets the pace of commits.
+    /// Whether the commit interval is `auto`, so that the store's latency determines it.
     pub(in crate::analysis) has_auto_interval: bool,
     /// The number of consumer groups. Each group receives every message.
     pub(in crate::analysis) groups: u16,
@@ -95,10 +98,10 @@ pub(crate) struct Deployment {
     pub(in crate::analysis) average_rate: Option<Rate>,
     pub(in crate::analysis) prices: Prices,
     pub(in crate::analysis) kms_per_million: Option<f64>,
-    /// Whether the store is S3 Standard or its model, at its own prices.
+    /// Whether the store is real or modelled S3 Standard, and is billed at S3 Standard's prices.
     pub(in crate::analysis) is_on_s3_standard: bool,
-    /// The share of the data files' bytes that zstd would leave; `None` if it is unknown, or the
-    /// files are compressed.
+    /// The size of the data files with zstd, as a fraction of their current size; `None` if it is
+    /// unknown, or if the files are already compressed.
     pub(in crate::analysis) zstd_share: Option<f64>,
 }
 
@@ -138,7 +141,8 @@ impl Deployment {
         }
     }
 
-    /// This deployment with the commit interval that a run measured, if the interval is `auto`.
+    /// Returns a copy in which a commit interval of `auto` is replaced by the mean interval that
+    /// `step` measured.
     pub(in crate::analysis) fn paced_like(&self, step: &StepReport) -> Self {
         let mut paced = self.clone();
         if self.has_auto_interval {
@@ -154,13 +158,13 @@ impl Deployment {
         self.retention.map(Seconds::as_f64)
     }
 
-    /// The rate for which storage and cost are calculated. An average can't exceed the peak, so it
-    /// is capped at `rate`.
+    /// The message rate for which storage and cost are calculated: the average rate if one is set,
+    /// capped at the peak `rate`.
     pub(in crate::analysis) fn billed_rate(&self, rate: Rate) -> Rate {
         self.average_rate.map_or(rate, |average| average.min(rate))
     }
 
-    /// What the statistics of a data file add to its log entry, and to each checkpoint.
+    /// The bytes that a data file's column statistics add to its log entry, and to each checkpoint.
     pub(in crate::analysis) fn statistics_bytes(&self) -> f64 {
         self.rows
             .as_ref()
@@ -198,7 +202,7 @@ impl Deployment {
         groups
     }
 
-    /// The consumers that follow a log, on all tables together.
+    /// The number of consumers that follow a log, summed over all tables.
     pub(in crate::analysis) fn all_followers(&self) -> f64 {
         self.followers() * f64::from(self.tables)
     }
@@ -214,12 +218,12 @@ impl Deployment {
         f64::from(self.groups)
     }
 
-    /// The GETs a second of all consumers while no commit comes.
+    /// The GETs a second with which all consumers together poll idle tables.
     pub(in crate::analysis) fn idle_polls(&self) -> f64 {
         self.all_followers() / self.idle_pause.as_secs_f64()
     }
 
-    /// The requests a second for the state of all subscriptions.
+    /// The requests a second that read and save the state of all subscriptions.
     pub(in crate::analysis) fn subscription_load(&self) -> Load {
         let Some(subscription) = &self.subscription else {
             return Load::default();
@@ -257,8 +261,8 @@ impl Deployment {
         Writes { files, commits }
     }
 
-    /// The number of commit intervals within `seconds` in which one recipient gets a message. The
-    /// `recipients` are producers or tables, and get equal shares of the `messages`.
+    /// The expected number of commit intervals within `seconds` in which a given recipient gets at
+    /// least one message. `messages` is divided evenly among `recipients` producers or tables.
     fn busy_intervals(&self, messages: f64, seconds: f64, recipients: f64) -> f64 {
         // The small subtraction keeps a rounding error from adding an interval.
         let intervals = (seconds / self.commit_seconds - 1e-9).ceil();
@@ -297,7 +301,7 @@ impl Deployment {
             return None;
         };
         let rows_per_file = (rate.per_second() / self.writes_per_second(rate).files).round() as u64;
-        // Producers take turns, so each may get only its share of the records.
+        // Messages are assigned round-robin, so each of n producers may see only every nth record.
         let needed = rows_per_file * u64::from(self.producers);
         if rows_per_file <= 1 || records as u64 >= needed {
             return None;
@@ -353,7 +357,7 @@ impl Deployment {
         }
     }
 
-    /// The producers' requests for these data files.
+    /// The requests with which producers upload `files`.
     fn upload_load(&self, files: Stored, commits: f64) -> Load {
         let mut load = Load {
             puts: files.objects,
@@ -368,7 +372,7 @@ impl Deployment {
         load
     }
 
-    /// The consumers' requests for these data files. A large file is fetched in several ranges.
+    /// The requests with which consumers download `files`. A large file takes several range GETs.
     fn download_load(&self, files: Stored) -> Load {
         let bytes_per_file = (files.bytes / files.objects) as u64;
         let ranges_per_file = ranges_of(bytes_per_file, RANGE_BYTES) as f64;
@@ -380,12 +384,13 @@ impl Deployment {
         fetching_once * self.fetches_per_file()
     }
 
-    /// The upper bound of the traffic: `least`, plus the most missed polls and lost commits.
+    /// Calculates the upper bound of the traffic, by adding the worst case of missed polls and
+    /// commit conflicts to the lower bound `least`.
     pub(in crate::analysis) fn most_traffic(&self, least: Traffic) -> Traffic {
         let followers = self.all_followers();
         let intervals = self.commit_seconds.recip();
-        // Full batches are committed before their interval ends, and consumers wait for each of
-        // those commits too.
+        // Full batches are committed before their interval ends, and consumers poll for each of
+        // these early commits too.
         let early_commits = (least.files.objects / f64::from(self.producers) - intervals).max(0.0);
         let misses_each = MISSES_PER_INTERVAL * intervals + MISSES_PER_EARLY_COMMIT * early_commits;
         let misses = misses_each * followers;
@@ -416,8 +421,7 @@ impl Deployment {
         lost.min(spare_puts).max(0.0)
     }
 
-    /// The least traffic at `rate`, with messages that take as much room in a data file as those of
-    /// `sample`.
+    /// The minimum traffic at `rate`. The stored size of a message is inferred from `sample`.
     pub(in crate::analysis) fn least_traffic_at(&self, rate: Rate, sample: &Traffic) -> Traffic {
         let footer_bytes = match &self.rows {
             Some(rows) => rows.footer_bytes as f64,

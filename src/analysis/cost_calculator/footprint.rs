@@ -23,7 +23,8 @@ pub(crate) struct Stored {
 }
 
 impl Stored {
-    /// What accumulates if these data files and log entries are written every second.
+    /// Calculates how much the store holds after one retention period, if `files` and `entries` are
+    /// written every second.
     pub(in crate::analysis) fn retained(
         files: Self,
         entries: Self,
@@ -80,12 +81,13 @@ impl Add for Stored {
     }
 }
 
-/// The footprint of a rate that was run.
+/// The request load and the storage that a measured step would need in production.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Footprint {
     /// The requests at the measured rate, since the store has to handle the peak.
     pub(crate) load: Load,
-    /// Data files, log entries and checkpoints, at the average rate.
+    /// The data files, log entries and checkpoints that accumulate over one retention period. They
+    /// are calculated for the average message rate, which may be below the measured peak.
     pub(crate) stored: Stored,
 }
 

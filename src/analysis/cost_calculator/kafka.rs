@@ -12,11 +12,11 @@ use crate::model::kafka::KafkaInfo;
 use crate::model::result::RunInfo;
 use s3mq_queue::DataCompression;
 
-/// What the estimate assumes of a topic.
+/// The prices and topic settings from which Kafka's cost is estimated.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct KafkaAssumptions {
     pub(in crate::analysis) prices: KafkaPrices,
-    /// How many times each message is read.
+    /// The number of consumer groups, each of which reads every message.
     groups: u16,
     /// How long the topic keeps messages. `None` counts as a month, as it does for a store.
     pub(in crate::analysis) retention_seconds: Option<f64>,
@@ -24,7 +24,7 @@ pub(crate) struct KafkaAssumptions {
     raw_bytes: Option<f64>,
 }
 
-/// The estimate for one rate, with the amounts that it prices.
+/// Kafka's estimated cost at one message rate, with the traffic and disk space behind it.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub(crate) struct KafkaCost {
     ingress_bytes_per_second: f64,
@@ -52,12 +52,12 @@ impl KafkaAssumptions {
         self.prices.replicas.unwrap_or(KafkaPrices::REPLICAS).get()
     }
 
-    /// How often a byte is billed for crossing from one zone to another, on average.
+    /// The mean number of billed cross-zone transfers for each byte that is produced.
     fn crossings(&self) -> f64 {
         let zones = f64::from(self.prices.zones.get());
         let replicas = f64::from(self.replicas());
 
-        // A producer's bytes cross unless the leader is in its zone.
+        // Produced bytes cross zones unless the partition's leader is in the producer's zone.
         let producing = 1.0 - 1.0 / zones;
 
         let replicating = if self.prices.free_replication {
@@ -66,7 +66,7 @@ impl KafkaAssumptions {
             replicas - replicas_in_leaders_zone(replicas, zones)
         };
 
-        // A consumer's bytes cross unless its zone has a replica that it may read.
+        // Consumed bytes cross zones unless the consumer's zone has a replica that it may read.
         let readable_zones = if self.prices.fetch_from_followers {
             replicas.min(zones)
         } else {
@@ -92,8 +92,8 @@ impl KafkaAssumptions {
         }
     }
 
-    /// The assumptions that decide which side is cheaper, as a short list. `bytes` is the size of
-    /// `messages` after compression.
+    /// Lists the assumptions that decide whether Kafka or the store is cheaper. `bytes` is the size
+    /// of `messages` after compression.
     pub(in crate::analysis) fn main_assumptions(&self, messages: u64, bytes: u64) -> String {
         let hosting = match self.prices.rules {
             KafkaRules::Ec2 => "EC2",
@@ -111,7 +111,8 @@ impl KafkaAssumptions {
         assumptions.join(", ")
     }
 
-    /// The assumptions that a store's bill depends on too: compression and retention.
+    /// Describes the compression and the retention, which affect both Kafka's cost and a store's
+    /// bill.
     pub(in crate::analysis) fn storage_assumptions(
         &self,
         messages: u64,
@@ -127,7 +128,8 @@ impl KafkaAssumptions {
         format!("compressed {rounded_ratio} to 1, kept {retention}")
     }
 
-    /// All assumptions of prices and layout, as a clause.
+    /// Describes all assumptions about Kafka's prices and cluster layout, for use within a
+    /// sentence.
     pub(crate) fn assumptions(&self) -> String {
         let prices = &self.prices;
         let hosting = match prices.rules {
@@ -212,7 +214,7 @@ pub(in crate::analysis) fn compresses(info: &RunInfo) -> bool {
     }
 }
 
-/// How Kafka's client compresses, if it does.
+/// The compression codec of Kafka's client; `None` if compression is off.
 pub(in crate::analysis) fn codec(kafka: &KafkaInfo) -> Option<&String> {
     kafka
         .settings

@@ -8,7 +8,7 @@ use crate::model::cost::bill::Loads;
 use crate::model::result::StepReport;
 use crate::model::units::Rate;
 
-/// A deployment that runs at a rate.
+/// A deployment together with the message rate at which it runs.
 #[derive(Clone, Copy)]
 pub(in crate::analysis) struct Scenario<'a> {
     deployment: &'a Deployment,
@@ -25,7 +25,8 @@ impl Deployment {
 }
 
 impl Traffic {
-    /// The measured traffic, scaled to the average rate if the average is lower.
+    /// The traffic that the bill is based on: the measured traffic, scaled down to the average rate
+    /// if that is below the step's rate.
     pub(in crate::analysis) fn billed(step: &StepReport, deployment: &Deployment) -> Self {
         let measured = Self::measured(step);
         let billed_rate = deployment.billed_rate(step.rate);
@@ -37,7 +38,7 @@ impl Traffic {
         measured.projected(deployment.at(step.rate), deployment.at(billed_rate))
     }
 
-    /// Predicts what this traffic, which belongs to the scenario `before`, becomes in the scenario
+    /// Scales this traffic from the scenario `before`, in which it occurred, to the scenario
     /// `after`.
     ///
     /// The model calculates the minimum traffic of both scenarios. Requests beyond the minimum,
@@ -46,7 +47,8 @@ impl Traffic {
         let old = before.deployment.least_traffic_at(before.rate, self);
         let new = after.deployment.least_traffic_at(after.rate, self);
 
-        // Consumers also poll while no commit comes, so they send at least their idle polls.
+        // Consumers poll even without commits, so their GETs never drop below the idle polling
+        // rate.
         let old_polls = old.loads.finding_commits.gets;
         let new_polls = new.loads.finding_commits.gets;
         let poll_growth = growth(
@@ -78,7 +80,7 @@ impl Traffic {
 }
 
 impl EntryReads {
-    /// Scales each field by its growth from `old` to `new`.
+    /// Multiplies each field by that field's ratio `new / old`.
     fn scaled(self, old: Self, new: Self) -> Self {
         Self {
             producers: self.producers * growth(old.producers, new.producers),
@@ -88,7 +90,7 @@ impl EntryReads {
 }
 
 impl Stored {
-    /// Scales each field by its growth from `old` to `new`.
+    /// Multiplies each field by that field's ratio `new / old`.
     fn scaled(self, old: Self, new: Self) -> Self {
         Self {
             bytes: self.bytes * growth(old.bytes, new.bytes),
@@ -97,9 +99,10 @@ impl Stored {
     }
 }
 
-/// Carries the requests of an old scenario over to a new one.
+/// Predicts a new scenario's requests from the actual requests of an old scenario, and from the
+/// modelled minimum of both.
 struct Projection {
-    /// What was really sent in the old scenario.
+    /// The requests that were actually sent in the old scenario.
     sent: Loads,
     old_least: Loads,
     new_least: Loads,
@@ -109,16 +112,17 @@ struct Projection {
 type Part = fn(&Loads) -> Load;
 
 impl Projection {
-    /// Predicts the load of one part. Its excess, which is the requests beyond the minimum, grows
-    /// in proportion to the minimum PUTs and GETs. LISTs are ignored, because the LIST of a group
-    /// commit can't lose a race.
+    /// Predicts the load of one kind of request, such as commits. Requests beyond the modelled
+    /// minimum are scaled in proportion to the minimum PUTs and GETs. LISTs don't affect the scale,
+    /// because the LIST of a group commit can't lose a race.
     fn load(&self, part: Part) -> Load {
         let old = part(&self.old_least);
         let new = part(&self.new_least);
         self.load_with(part, growth(old.puts + old.gets, new.puts + new.gets))
     }
 
-    /// Like [`Self::load`], for requests whose bytes grow with the data files.
+    /// Like [`Self::load`], but for uploads or downloads of data files, whose bytes are multiplied
+    /// by `byte_growth`.
     fn data_load(&self, part: Part, byte_growth: f64) -> Load {
         let sent = part(&self.sent);
         Load {
@@ -128,8 +132,9 @@ impl Projection {
         }
     }
 
-    /// Predicts the load of one part as its new minimum plus its scaled excess. The excess is what
-    /// the old scenario sent beyond its minimum, and is multiplied by `excess_growth`.
+    /// Predicts the load of one kind of request. The old scenario sent more than its modelled
+    /// minimum, because of missed polls or conflicts. That excess is multiplied by `excess_growth`,
+    /// and added to the new scenario's minimum.
     fn load_with(&self, part: Part, excess_growth: f64) -> Load {
         let excess = part(&self.sent).minus(part(&self.old_least));
         let load = part(&self.new_least) + excess * excess_growth;

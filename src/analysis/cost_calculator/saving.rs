@@ -1,4 +1,4 @@
-//! The single changes that would lower a bill, each with its amount and its drawback.
+//! Suggests changes of settings that would lower a bill, each with its saving and its drawback.
 
 use std::fmt;
 
@@ -10,9 +10,9 @@ use crate::model::config::{KAFKA_ACK_INTERVAL, KAFKA_LEASE};
 use crate::model::cost::Prices;
 use crate::model::units::Rate;
 
-/// A change is worth its drawback only if it saves at least this share of the bill.
+/// A change is suggested only if it saves at least this fraction of the bill.
 const MIN_SHARE: f64 = 0.1;
-/// A change must also save at least so many dollars a month.
+/// A change is suggested only if it saves at least this many dollars a month.
 const MIN_USD: f64 = 1.0;
 
 /// A change of settings that may lower a bill.
@@ -35,13 +35,13 @@ pub(crate) enum Change {
     Express,
 }
 
-/// What a change would save, with all other settings as they are.
+/// The amount that one change would save, if all other settings stay the same.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub(crate) struct Saving {
     #[serde(flatten)]
     pub(crate) change: Change,
-    /// The least and the most that is saved. They differ in a plan, which doesn't know how often
-    /// consumers poll.
+    /// The lower and upper bound of the saving. They differ only for a plan, which doesn't know how
+    /// often consumers poll.
     pub(crate) usd_per_month: [f64; 2],
     /// Whether group commit is already on. If so, the suggested options include `--group-commit`,
     /// because changing the interval or the number of producers can change a bench's default.
@@ -49,12 +49,12 @@ pub(crate) struct Saving {
     keeps_group_commit: bool,
 }
 
-/// The situation that a change is compared with.
+/// The current deployment and its traffic, against which savings are calculated.
 pub(in crate::analysis) struct Baseline<'a> {
     pub(in crate::analysis) deployment: &'a Deployment,
-    /// The rate that is billed.
+    /// The message rate for which the bill is calculated.
     pub(in crate::analysis) rate: Rate,
-    /// The traffic at that rate.
+    /// The traffic at `rate`.
     pub(in crate::analysis) traffic: Traffic,
     pub(in crate::analysis) source: TrafficSource,
     /// How much longer the commit interval may get; `None` if nothing limits the latency.
@@ -198,7 +198,7 @@ impl Deployment {
             Change::Compression => {}
             Change::Express => {
                 changed.prices = Prices::named("s3-express").ok().flatten()?;
-                // The calls to KMS don't count, since a directory bucket always has a bucket key.
+                // KMS costs are negligible, since S3 Express always uses a bucket key.
                 changed.kms_per_million = None;
             }
         }
@@ -206,7 +206,7 @@ impl Deployment {
     }
 }
 
-/// The same traffic, with its data files shrunk to a `share` of their size.
+/// Returns `traffic` with the size of its data files multiplied by `share`.
 fn compressed(mut traffic: Traffic, share: f64) -> Traffic {
     for load in [&mut traffic.loads.uploads, &mut traffic.loads.downloads] {
         load.bytes_sent *= share;
@@ -248,7 +248,7 @@ impl Saving {
         least
     }
 
-    /// The options of a bench that make the change.
+    /// The command-line options that apply the change to a bench.
     pub(crate) fn options(self) -> String {
         let group = if self.keeps_group_commit {
             " --group-commit"

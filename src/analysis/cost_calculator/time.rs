@@ -1,4 +1,4 @@
-//! The lengths of time that costs are given for.
+//! The units of time in which costs and retention periods are expressed.
 
 pub(in crate::analysis) const HOURS_A_MONTH: f64 = 730.0;
 pub(in crate::analysis) const MONTH_SECONDS: f64 = HOURS_A_MONTH * 3600.0;

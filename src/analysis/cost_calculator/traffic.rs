@@ -1,5 +1,5 @@
-//! The requests and bytes that a rate sends to a store in the steady state. One-time requests, such
-//! as for opening a table or ending a stream, are left out, so that a short run can predict a
+//! The requests and bytes that a workload sends to a store in the steady state. One-time requests,
+//! such as for opening a table or ending a stream, are left out, so that a short run can predict a
 //! month. docs/cost.md describes the method.
 
 use super::Stored;
@@ -8,16 +8,16 @@ use crate::model::cost::bill::Loads;
 use crate::model::events::{Purpose, Requests};
 use crate::model::result::StepReport;
 
-/// What a rate sends to a store each second, measured or planned.
+/// The requests, messages and objects per second of a workload, either measured or planned.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Traffic {
     /// The requests by purpose. Requests for checkpoints are included in `commits`.
     pub(in crate::analysis) loads: Loads,
     pub(in crate::analysis) entry_reads: EntryReads,
     pub(in crate::analysis) messages: f64,
-    /// The data files that are written.
+    /// The data files that are written each second.
     pub(in crate::analysis) files: Stored,
-    /// The log entries that are written.
+    /// The log entries that are written each second.
     pub(in crate::analysis) entries: Stored,
 }
 
@@ -30,8 +30,8 @@ pub(in crate::analysis) struct EntryReads {
 }
 
 impl Traffic {
-    /// The traffic that a rate had in its steady state. If a process had too few batches to reach a
-    /// steady state, the mean of its whole run is used.
+    /// Extracts the steady-state traffic from a step's report. If a process had too few batches to
+    /// reach a steady state, the mean of its whole run is used.
     pub(crate) fn measured(step: &StepReport) -> Self {
         let producer = &step.producer;
         let seconds = producer.sending_seconds.max(1e-9);
@@ -82,8 +82,8 @@ impl Traffic {
 }
 
 impl EntryReads {
-    /// Estimates the reads a second in the steady state, as the whole run's reads per commit times
-    /// `entries_per_second`. The result is capped at the GETs in the steady `loads`.
+    /// Estimates the log entries read per second in the steady state. The whole run's reads per
+    /// commit are multiplied by `entries_per_second`, and capped at the GETs in `loads`.
     fn measured(step: &StepReport, loads: &Loads, entries_per_second: f64) -> Self {
         let commits = step.producer.commits.max(1) as f64;
         let hits = |requests: &Requests| requests.attempts(Purpose::CommitGetHit) as f64;
@@ -108,8 +108,8 @@ fn mean_entry_bytes(requests: &Requests) -> f64 {
     }
 }
 
-/// The loads of an older result, which doesn't record what its requests were for. The total of each
-/// role is right, but its division by purpose is not.
+/// Reconstructs the loads of an older result, which doesn't record the purpose of its requests. The
+/// totals of the producers and of the consumers are right, but their breakdown by purpose is not.
 fn loads_by_role(step: &StepReport, seconds: f64) -> Loads {
     let mut producers = Load::default();
     for process in &step.producers {

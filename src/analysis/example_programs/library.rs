@@ -1,5 +1,5 @@
-//! The example program in Python and in Rust. The two are built side by side, because the libraries
-//! have the same options.
+//! Generates the example program in Python and in Rust. Both are built together, because the
+//! libraries have the same options.
 
 use std::fmt::Display;
 use std::time::Duration;
@@ -187,8 +187,8 @@ fn rust_main(body: &str, message: &Message) -> String {
     )
 }
 
-/// A call of `function` with string literals as its `arguments`. The `options` follow as keyword
-/// arguments in Python, and as methods of a builder in Rust.
+/// Generates a call of `function` with string literals as its `arguments`. The `options` become
+/// keyword arguments in Python, and builder methods in Rust.
 fn call(function: Code, arguments: &[&str], options: Vec<Code>) -> Code {
     let literals: Vec<_> = arguments.iter().map(|text| format!("{text:?}")).collect();
     let mut rust = format!("{}({})", function.rust, literals.join(", "));
@@ -201,7 +201,7 @@ fn call(function: Code, arguments: &[&str], options: Vec<Code>) -> Code {
     Code { python, rust }
 }
 
-/// An expression for the bytes of a file.
+/// Generates an expression that reads `file` as bytes.
 fn read_file(file: &str) -> Code {
     Code {
         python: format!("Path({file:?}).read_bytes()"),
@@ -224,7 +224,7 @@ fn duration(time: Duration) -> Code {
     }
 }
 
-/// An option of a [`call`].
+/// Generates an option for [`call`]: `name=value` in Python, and `.name(value)` in Rust.
 fn option(name: &str, value: Code) -> Code {
     Code {
         python: format!("{name}={}", value.python),
@@ -305,7 +305,7 @@ fn producer_options(info: &RunInfo, message: &Message) -> Vec<Code> {
     options
 }
 
-/// A subscription's times and limits that differ from their defaults.
+/// Generates an option for each timing or redelivery setting that differs from its default.
 pub(super) fn subscription_options(settings: &SubscriptionSettings) -> Vec<Code> {
     let defaults = SubscriptionSettings::default();
     let mut options = Vec::new();

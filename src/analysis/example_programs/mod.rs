@@ -27,7 +27,7 @@ pub(crate) struct ExamplePrograms {
     message: Message,
 }
 
-/// What the programs send.
+/// The kind of message that the example programs send.
 #[derive(Clone, Debug)]
 enum Message {
     Bytes { has_key: bool },
@@ -109,7 +109,7 @@ impl ExamplePrograms {
         }
     }
 
-    /// How to use the programs.
+    /// The paragraph that precedes the example programs, and explains how to run them.
     pub(crate) fn introduction(&self) -> String {
         let mut text = format!(
             "With the options of this run, each program sends a message to the table {TABLE} in \

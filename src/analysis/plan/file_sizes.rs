@@ -15,17 +15,19 @@ use s3mq_queue::Batch;
 
 /// The shortest interval at which a producer hands messages over, in microseconds.
 const HAND_OVER_US: i64 = 1_000;
-/// Files that share a sample differ by less than this factor, in rate and in number of messages.
+/// Files share a cached sample only if their message rates and their message counts each differ by
+/// less than this factor.
 const BUCKET_RATIO: f64 = 1.01;
 
-/// The sizes of the data files of one workload.
+/// Estimates the sizes of a workload's data files, and caches the encoded samples.
 pub(super) struct FileSizes<'a> {
     info: &'a RunInfo,
     records: Option<&'a Records>,
     samples: RefCell<HashMap<Bucket, Sample>>,
 }
 
-/// The files that share a sample. Both fields are logarithms to the base [`BUCKET_RATIO`].
+/// The cache key of a sample. Both fields are logarithms to the base [`BUCKET_RATIO`], so that
+/// similar files get the same key.
 #[derive(PartialEq, Eq, Hash)]
 struct Bucket {
     /// The rate matters because it decides how well the due times compress.
@@ -42,14 +44,14 @@ impl Bucket {
     }
 }
 
-/// A file that was encoded.
+/// The message count and the size of a file that was actually encoded.
 struct Sample {
     messages: f64,
     bytes: f64,
 }
 
 impl<'a> FileSizes<'a> {
-    /// `records` are the user's own messages, if any.
+    /// Creates an empty cache. `records` are the messages of the user's payload file, if any.
     pub(super) fn new(info: &'a RunInfo, records: Option<&'a Records>) -> Self {
         Self {
             info,
@@ -58,8 +60,8 @@ impl<'a> FileSizes<'a> {
         }
     }
 
-    /// The bytes of a file with this many messages at `rate`. The first file of each bucket is
-    /// encoded, and the later ones are scaled from it.
+    /// Estimates the size of a file with this many messages at `rate`. If a similar file is cached,
+    /// its size is scaled. Otherwise a sample is encoded.
     pub(super) fn bytes(&self, rate: Rate, messages: f64) -> Result<f64, PlanError> {
         let bucket = Bucket::new(rate, messages);
         let mut samples = self.samples.borrow_mut();

@@ -1,4 +1,4 @@
-//! Ends an interrupted rate within seconds. The schedule is shortened instead of aborted, so that
+//! Ends an interrupted step within seconds. The schedule is shortened instead of aborted, so that
 //! the messages in flight are still measured.
 
 use std::time::Duration;
@@ -13,11 +13,13 @@ use crate::model::fleet::FleetReport;
 use crate::model::role::Kind;
 use s3mq_clock::Anchor;
 
-/// The schedule runs to the end of its commit interval. Longer intervals count as this long.
+/// After an interruption, producers keep sending until their commit interval ends. For this
+/// purpose, the interval is capped at this length.
 const MAX_LAST_INTERVAL: Duration = Duration::from_secs(1);
 /// How long the producers may take to commit the messages that are due.
 const COMMIT_GRACE: Duration = Duration::from_secs(1);
-/// How long the consumers may then take to receive those messages.
+/// How long the consumers may take to receive the last messages, after the producers were asked to
+/// end.
 const RECEIVE_GRACE: Duration = Duration::from_secs(2);
 /// How long the processes may take to end once all of them were asked to.
 const END_GRACE: Duration = Duration::from_secs(3);
@@ -60,7 +62,7 @@ impl Step<'_> {
         Ok(())
     }
 
-    /// Gives the launcher a short time to end the rate and to fetch the consumers' files.
+    /// Gives the launcher a short time to finish the step and to fetch the consumers' files.
     pub(super) async fn end_interrupted_rate(&self) -> Result<Option<FleetReport>, BenchError> {
         match timeout(COLLECT_GRACE, self.launcher.end_rate()).await {
             Ok(Ok(fleet)) => Ok(fleet),
@@ -69,7 +71,8 @@ impl Step<'_> {
     }
 }
 
-/// Records events until `is_done` holds or `limit` has passed. Fails only if a process fails.
+/// Records events until `is_done` holds or the timeout `limit` expires. A timeout is not an error,
+/// but a failed process is.
 async fn listen_until(
     state: &mut StepState,
     is_done: fn(&Roles) -> bool,

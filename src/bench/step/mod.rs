@@ -1,5 +1,6 @@
-//! One rate: starts the consumers, the producers once the consumers are ready, and the schedule
-//! once the producers are ready. Then waits until all have ended.
+//! Runs one step of a sweep, which measures one message rate. It starts the consumers, then the
+//! producers, and then the schedule, each time waiting until all processes are ready. Finally it
+//! waits until they have ended.
 
 mod interruption;
 mod preload;
@@ -29,7 +30,7 @@ use crate::roles::Timeout;
 use s3mq_clock::Anchor;
 use state::StepState;
 
-/// One rate of a sweep.
+/// The measurement of one message rate within a sweep.
 pub(super) struct Step<'a> {
     pub(super) config: &'a Config,
     pub(super) rate: Rate,
@@ -40,7 +41,7 @@ pub(super) struct Step<'a> {
     pub(super) console: &'a mut Console,
 }
 
-/// What a rate has measured.
+/// The results of a step.
 pub(super) struct Measurement {
     pub(super) report: StepReport,
     pub(super) timeline: WholeTimeline,
@@ -52,14 +53,14 @@ const SIGNAL_SKEW: Duration = Duration::from_secs(1);
 /// How long a consumer may take to end when it is asked to.
 const END_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How long a role may report nothing: the time until it is ready, plus the retry timeout of one
-/// request.
+/// How long a process may stay silent before it counts as hung: the startup timeout, plus the retry
+/// timeout of one request.
 fn idle_timeout(config: &Config) -> Duration {
     let retry_timeout = config.info.deadlines.requests.retry_timeout_seconds;
     ready_timeout(&config.info) + retry_timeout.as_duration()
 }
 
-/// Whether a consumer saw the end of a stream that none of the rate's producers wrote.
+/// Whether a consumer saw an end-of-stream marker from a producer that isn't part of this step.
 fn has_foreign_stream_ended(report: &StepReport) -> bool {
     for stream in &report.consumer.integrity.streams {
         let is_ours = report
@@ -82,15 +83,15 @@ async fn sleep_until_deadline(deadline: Option<Instant>) {
 }
 
 impl Step<'_> {
-    /// Runs the rate, and returns its report and its timeline. After an interruption, they cover
-    /// what was measured by then. The sweep adds the fault counts to the report.
+    /// Runs the step, and returns its report and its timeline. After an interruption, both cover
+    /// the time until then. The caller adds the counts of injected faults to the report.
     pub(super) async fn run(&mut self) -> Result<Measurement, BenchError> {
         let measured = self.measure().await;
         if let Err(BenchError::Role { problem, .. }) = &measured
             && matches!(problem, Problem::Interrupted)
         {
-            // A signal that is sent to all processes may reach the children first, so the bench
-            // waits briefly for its own.
+            // A signal that is sent to all processes may reach the children first. So wait briefly
+            // for it to reach the bench too, before blaming the child.
             let own_signal = timeout(SIGNAL_SKEW, self.stop.cancelled()).await;
             if own_signal.is_ok() {
                 return Err(BenchError::Interrupted);
@@ -117,8 +118,8 @@ impl Step<'_> {
             return Err(self.failed("producer", Problem::NoResult));
         };
         let report = &measurement.report;
-        // Consumers count the ends of streams, so the end of another program's stream makes them
-        // end early.
+        // A consumer stops once it has seen the expected number of end-of-stream markers, so a
+        // marker from another program makes it stop early.
         if report.has_store() && has_foreign_stream_ended(report) {
             return Err(self.failed("consumer", Problem::NotAlone));
         }
@@ -212,8 +213,8 @@ impl Step<'_> {
         }
     }
 
-    /// Reads the events of all processes until they have ended, and starts the producers meanwhile.
-    /// A consumer that misses the drain deadline is asked to end.
+    /// Reads the events of all processes until they have ended, and starts the producers once the
+    /// consumers are ready. A consumer that misses the drain deadline is asked to end.
     async fn watch(
         &mut self,
         state: &mut StepState,
@@ -225,8 +226,8 @@ impl Step<'_> {
         while !state.roles.have_ended() {
             let drain_deadline = state.roles.drain_deadline();
             tokio::select! {
-                // The deadline comes last. After a pause of the bench, the waiting events and the
-                // tick that extends the deadline must be seen first.
+                // The drain deadline is polled last. If the bench was frozen, it must first handle
+                // the queued events, and the tick that extends the deadline.
                 biased;
                 () = self.stop.cancelled() => {
                     state.longest_pause = ticks.longest_pause;
@@ -247,8 +248,8 @@ impl Step<'_> {
             }
         }
 
-        // An overdue tick is still counted, because after a pause of the bench all remaining events
-        // may have come before the tick that shows the pause.
+        // Pauses of the bench are detected by late ticks. After a pause, the queued events may end
+        // the loop before the late tick is seen, so check for one more tick.
         let _ = timeout(Duration::from_millis(1), ticks.next()).await;
         state.longest_pause = ticks.longest_pause;
         Ok(())
@@ -264,7 +265,7 @@ impl Step<'_> {
         Some(StoppingRule::new(&objective, self.rate))
     }
 
-    /// Handles an event or the end of a process. Fails if that process has failed.
+    /// Handles a process's event or exit. Returns an error if the process has failed.
     async fn on_event(
         &self,
         event: ProcessEvent,
@@ -289,8 +290,8 @@ impl Step<'_> {
             .map_err(|problem| self.failed(&state.roles.processes[index].name, problem))
     }
 
-    /// Extends the drain deadlines by the time that the bench stood still. Fails if a process has
-    /// been silent for too long.
+    /// Extends the drain deadlines by the time for which the bench was frozen. Fails if a process
+    /// has been silent for too long.
     fn on_tick(&self, roles: &mut Roles, bench_pause: Duration) -> Result<(), BenchError> {
         for process in roles.running() {
             if let Some(drain) = &mut process.drain {
@@ -323,9 +324,9 @@ impl Step<'_> {
             .step_progress(state.roles.received(), last_row, interval_seconds);
     }
 
-    /// Called when all processes that were started are ready. The first time, these are the
-    /// consumers, and the producers are started. The second time, all processes are told when the
-    /// schedule starts.
+    /// Advances the startup once all processes so far are ready. When the consumers are ready, it
+    /// starts the producers. When those are ready too, it tells all processes when the schedule
+    /// starts.
     async fn on_all_ready(
         &self,
         state: &mut StepState,
@@ -378,8 +379,9 @@ impl Step<'_> {
         arrivals.next.us
     }
 
-    /// Ends the schedule once the `stopping_rule` finds the rate decided. The new end is the
-    /// earliest end of a commit interval that leaves enough time to notify all producers.
+    /// Ends the schedule early once `stopping_rule` can tell whether the step passes. The schedule
+    /// then ends at the first boundary of a commit interval that leaves enough time to notify all
+    /// producers.
     async fn end_if_decided(
         &self,
         stopping_rule: &mut Option<StoppingRule>,
@@ -430,8 +432,8 @@ impl Step<'_> {
         }
     }
 
-    /// Asks the consumers to end whose drain timeout has passed. Fails if one of them has not ended
-    /// some time after that.
+    /// Asks each consumer that has missed its drain deadline to end. Fails if such a consumer is
+    /// still running `END_TIMEOUT` later.
     fn end_lagging_consumers(&self, roles: &mut Roles) -> Result<(), BenchError> {
         let now = Instant::now();
         for consumer in roles.running() {

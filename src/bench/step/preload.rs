@@ -1,4 +1,4 @@
-//! Fills the tables of a rate with a history of versions before the rate is measured.
+//! Fills a step's tables with a history of versions before the measurement begins.
 
 use super::{Step, idle_timeout};
 use crate::bench::BenchError;
@@ -10,8 +10,8 @@ use crate::model::role::Kind;
 use s3mq_clock::Anchor;
 
 impl Step<'_> {
-    /// Preloads the tables if that is asked for. Each preload has a process of its own, so that its
-    /// memory and connections are free again before the measurement begins.
+    /// Preloads the tables if `--preload-versions` is set. Each preload runs in a separate process,
+    /// so that its memory and connections are released before the measurement begins.
     ///
     /// Returns the version that the consumers of each table start at. Without a preload, the list
     /// is empty.

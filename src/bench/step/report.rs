@@ -1,4 +1,4 @@
-//! Makes the result of a rate from what its processes have reported.
+//! Builds a step's report from the events of its processes.
 
 use std::time::Duration;
 
@@ -22,8 +22,8 @@ use crate::system::machine::LoadMeter;
 use s3mq_clock::Anchor;
 
 impl Step<'_> {
-    /// Sums up and judges the rate. Returns `None` if no producer, or no consumer, has given a
-    /// final report.
+    /// Builds the step's complete report, with its verdict, bottleneck and cost. Returns `None` if
+    /// no producer, or no consumer, has given a final report.
     pub(super) fn report(
         &self,
         state: StepState,
@@ -127,7 +127,8 @@ impl Step<'_> {
             producers: processes.producers,
             consumers: processes.consumers,
 
-            // The sweep fills in the faults, and `report` fills in the rest.
+            // The fields below are placeholders. The sweep fills in `faults`, and `Self::report`
+            // fills in the rest.
             faults: Vec::new(),
             fleet: None,
             latency_shift: None,
@@ -164,13 +165,13 @@ fn rss_growth(timeline: &WholeTimeline, run: &RunSettings) -> RssGrowth {
     }
 }
 
-/// The confidence intervals of the user's percentiles and of the usual ones.
+/// The confidence intervals of the user's percentiles and of the default percentiles.
 fn confidence_intervals(timeline: &WholeTimeline, run: &RunSettings) -> Vec<Bounds> {
     let percentiles = run.percentiles.with_defaults();
     timeline.sections.bounds(percentiles.iter(), CONFIDENCE)
 }
 
-/// Adds what the rate would cost in a month.
+/// Fills in the report's monthly costs.
 fn add_costs(step: &mut StepReport, info: &RunInfo, loads_in_thirds: Option<[Loads; 3]>) {
     let deployment = Deployment::new(info);
     step.cost = steady_cost(info, step);
@@ -181,8 +182,9 @@ fn add_costs(step: &mut StepReport, info: &RunInfo, loads_in_thirds: Option<[Loa
     step.polling_usd_per_month = RunContext::new(info).polling_usd(step);
 }
 
-/// Records the bottleneck that kept a rate from being sustained. The client's own limits are
-/// checked before the bandwidth, because they also make transfers slow.
+/// Finds the bottleneck of a step that wasn't sustained, and records it in the report. The client's
+/// CPU and transfer windows are checked before the bandwidth, because they also make transfers
+/// slow.
 fn name_limit(
     step: &mut StepReport,
     commit_interval: Duration,
@@ -203,8 +205,8 @@ fn name_limit(
         return;
     }
 
-    // Uploads that each take longer than a commit interval are always under way, whatever the
-    // bandwidth is. So constant uploading doesn't prove that the bandwidth is the limit.
+    // Constant uploading doesn't prove a lack of bandwidth. If the store's latency exceeds the
+    // commit interval, some upload is always in flight, whatever the bandwidth is.
     let may_be_uploads = !are_all_puts_slow(&step.producer, &step.consumer)
         && waits_most_before_the_commit(&step.consumer, commit_interval);
     step.bandwidth_limit = bandwidth_limits
@@ -219,8 +221,9 @@ fn name_limit(
     }
 }
 
-/// Whether slow messages were held up longer before their data file was stored than after a
-/// consumer had their log entry. The commit interval doesn't count as being held up.
+/// Whether the tail latency arises mainly in the producer rather than in the consumer. It compares
+/// the p99s of the stages up to the upload with those of fetching and delivering. The producer is
+/// allowed one commit interval, which it spends on batching anyway.
 fn waits_most_before_the_commit(consumer: &ConsumerSummary, commit_interval: Duration) -> bool {
     // If no message was measured, the uploads can't be ruled out as the bottleneck.
     if consumer.stages.is_empty() {
@@ -247,8 +250,9 @@ fn summed_p99_us(consumer: &ConsumerSummary, stages: &[Stage]) -> u64 {
         .sum()
 }
 
-/// Whether storing a data file took about as long as a commit. Then the store's latency is the
-/// limit, and not its bandwidth.
+/// Whether the store's latency, rather than its bandwidth, explains the duration of uploads. That
+/// is assumed if the median data file takes less than twice as long to store as the much smaller
+/// log entry of a commit.
 fn are_all_puts_slow(producer: &ProducerSummary, consumer: &ConsumerSummary) -> bool {
     let stored = consumer
         .stages

@@ -1,4 +1,4 @@
-//! Collects the events of a rate's processes.
+//! Collects the events of a step's processes.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use crate::model::run::RunSettings;
 use crate::model::units::Rate;
 use s3mq_clock::Anchor;
 
-/// The processes of a rate and what they have reported so far.
+/// The processes of a step and what they have reported so far.
 pub(super) struct StepState {
     pub(super) roles: Roles,
     /// The start of the schedule, in microseconds since the anchor.
@@ -25,15 +25,16 @@ pub(super) struct StepState {
     pub(super) marks: Vec<Mark>,
     pub(super) retention: Vec<MaintenanceRound>,
     pub(super) kafka_limits: KafkaLimits,
-    /// The longest that the bench itself stood still.
+    /// The longest time for which the bench's own process was frozen.
     pub(super) longest_pause: Duration,
     pub(super) is_interrupted: bool,
 }
 
 impl StepState {
     pub(super) fn new(run: &RunSettings, rate: Rate) -> Self {
-        // At a low rate, commits are as far apart as the messages. `Sections` can't infer that from
-        // its counts, because several consumers may each count the same message.
+        // At a low rate, the time between commits is the time between messages. `Sections` can't
+        // infer this spacing from its message counts, because several consumers may each count the
+        // same message.
         let message_spacing = Duration::from_secs_f64(rate.per_second().recip());
         let commit_spacing = run.commit_interval.as_duration().max(message_spacing);
         let timeline = Timeline::new(
@@ -71,8 +72,8 @@ impl StepState {
         }
         let trend = Lateness::trend(&self.roles.lateness(run), self.warmup_end(run));
 
-        // A level trend proves nothing if an interruption cut a process off, because the missing
-        // commits are the late ones.
+        // A flat trend proves nothing if an interruption stopped a process early, because the
+        // slowest commits are then missing from the data.
         let was_cut_off = self.is_interrupted && self.roles.is_any_asked_to_end();
         if trend == Trend::Level && was_cut_off {
             return Trend::Unknown;
@@ -80,7 +81,7 @@ impl StepState {
         trend
     }
 
-    /// A lasting change of the latency during the run, if there certainly was one.
+    /// Finds a lasting rise or drop of the latency during the run. Uncertain shifts are ignored.
     pub(super) fn latency_shift(&self, run: &RunSettings) -> Option<LatencyShift> {
         let shift = self
             .roles
@@ -104,7 +105,7 @@ impl StepState {
         self.start_seconds() + run.warmup_seconds
     }
 
-    /// Records an event or the end of a process. Fails if that process has failed.
+    /// Records a process's event or exit. Returns an error if the process has failed.
     pub(super) fn record(&mut self, event: ProcessEvent) -> Result<(), Problem> {
         let ProcessEvent { index, received } = event;
         match received {
@@ -134,7 +135,8 @@ impl StepState {
                 process.lost_lease = Some(loss);
                 process.final_report = Some(FinalReport::Consumed(consumed));
             }
-            // A lost lease doesn't fail the bench. It counts against the rate's verdict.
+            // A process that lost its lease doesn't abort the bench. The loss counts against the
+            // step's verdict instead.
             Event::Failed { .. } if process.lost_lease.is_some() => {}
             Event::Failed {
                 error, exit_code, ..

@@ -1,4 +1,4 @@
-//! The ways in which valid flags may fail to go together.
+//! Errors for flags that are valid alone, but conflict with each other.
 
 use super::{MAX_LOCAL_PROCESSES, MAX_PROCESSES};
 use crate::exit::Failure;
@@ -85,7 +85,7 @@ pub(crate) enum FlagConflict {
     PauseOutlastsRetention(Seconds),
 }
 
-/// The words that mention the number of subscriptions, if there are several.
+/// Returns ` for each of N subscriptions` if there are several, and otherwise an empty string.
 fn for_each_subscription(subscriptions: usize) -> String {
     if subscriptions > 1 {
         format!(" for each of {subscriptions} subscriptions")

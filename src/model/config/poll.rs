@@ -25,8 +25,8 @@ pub enum PollPolicy {
     Auto,
 }
 
-/// The commit interval that a consumer assumes for `auto` while commits can't be predicted. While
-/// no commits come, it polls at this interval.
+/// With `--commit-interval auto`, a consumer assumes this interval while it can't predict the
+/// commits. It is also the poll interval on an idle table.
 const AUTO_EXPECTED: Duration = Duration::from_millis(10);
 
 impl PollPolicy {

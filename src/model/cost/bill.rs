@@ -46,12 +46,12 @@ impl Loads {
         self.producers() + self.consumers()
     }
 
-    /// Applies `convert` to each part.
+    /// Applies `convert` to each field.
     pub(crate) fn map(self, convert: impl Fn(Load) -> Load) -> Self {
         self.combine(self, |load, _| convert(load))
     }
 
-    /// Combines each part with the same part of `other`.
+    /// Combines each field with the same field of `other`.
     pub(crate) fn combine(self, other: Self, by: impl Fn(Load, Load) -> Load) -> Self {
         Self {
             uploads: by(self.uploads, other.uploads),
@@ -69,19 +69,21 @@ impl Sum for Loads {
     }
 }
 
-/// The requests of one role.
+/// The billable requests of one producer or consumer.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct RoleLoads {
-    /// Requests a second in the steady state; `None` if there were too few batches to show one.
+    /// Requests a second in the steady state; `None` if the run had too few batches to reach a
+    /// steady state.
     pub(crate) steady: Option<Loads>,
     /// Requests a second in each third of the run; `None` without a steady state.
     pub(crate) thirds: Option<[Loads; 3]>,
-    /// All requests since the role was ready.
+    /// The cumulative requests since the process became ready. These are totals, not rates.
     pub(crate) running: Loads,
 }
 
 impl RoleLoads {
-    /// Requests a second in the steady state or, without one, on average over a run of `seconds`.
+    /// Requests a second in the steady state. Falls back to the mean over a run of `seconds` if
+    /// there was no steady state.
     pub(crate) fn per_second(&self, seconds: f64) -> Loads {
         match self.steady {
             Some(steady) => steady,

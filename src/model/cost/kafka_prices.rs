@@ -1,4 +1,4 @@
-//! The prices and the layout of a cluster that the estimate of Kafka's cost assumes.
+//! The prices and the cluster layout from which Kafka's cost is estimated.
 
 use std::num::NonZeroU16;
 

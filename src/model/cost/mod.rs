@@ -53,7 +53,7 @@ impl Cost {
     }
 }
 
-/// What is sent to a store within some time, measured or planned.
+/// The requests and data that are sent to a store within some time, either measured or planned.
 #[derive(Clone, Copy, Debug)]
 pub struct Usage<'a> {
     /// Requests of the producers.
@@ -71,7 +71,7 @@ pub struct Usage<'a> {
 }
 
 impl<'a> Usage<'a> {
-    /// The usage of a rate that was run.
+    /// Extracts the usage from the results of a run.
     pub fn of(producer: &'a ProducerSummary, consumer: &'a Requests) -> Self {
         Self {
             producer: &producer.running_requests,

@@ -8,10 +8,10 @@ use super::kafka_prices::{KafkaPrices, KafkaRules};
 use super::prices::{EXPRESS, PriceError, Prices, STANDARD, check_amount};
 use crate::model::store::StoreKind;
 
-/// What AWS charges in `PRICED_REGION` for a million calls to KMS.
+/// AWS's price for a million KMS calls in `PRICED_REGION`, in US dollars.
 const KMS_PER_MILLION: f64 = 3.0;
 
-/// What MSK charges in `PRICED_REGION` for a gigabyte of disk for a month.
+/// MSK's monthly price for a gigabyte of disk in `PRICED_REGION`, in US dollars.
 const MSK_DISK_GB_MONTH: f64 = 0.1;
 
 /// All prices that can be set with `--prices`.
@@ -26,7 +26,7 @@ pub(crate) struct PriceFile {
     priced_store: Option<StoreKind>,
     kms_per_million: Option<f64>,
     pub(crate) kafka: KafkaPrices,
-    /// Whether the file has the table `kafka`.
+    /// Whether the file has a `[kafka]` section.
     #[serde(skip)]
     pub(crate) has_kafka: bool,
 }
@@ -47,8 +47,8 @@ impl PriceFile {
         }
     }
 
-    /// Reads the keys of [`Prices`], `kms_per_million` and the table `kafka`. One of the three is
-    /// enough.
+    /// Parses a TOML price file. It must have at least one of these: the keys of [`Prices`], the
+    /// key `kms_per_million`, or a `[kafka]` section.
     pub(crate) fn parse(text: &str) -> Result<Self, PriceError> {
         let describe = |error| PriceError::in_toml(text, error);
         let mut table = DeTable::parse(text).map_err(describe)?;
@@ -96,7 +96,8 @@ impl PriceFile {
         check_amount("kafka.disk_gb_month", self.kafka.disk_gb_month)
     }
 
-    /// The prices for a store of this kind, and the store that charges them.
+    /// Chooses the prices for a store of this kind. If the user gave none, S3 Express gets its own
+    /// built-in prices, and any other store gets those of S3 Standard.
     pub(crate) fn for_store(&self, kind: StoreKind) -> Result<StorePrices, PriceError> {
         if let Some(prices) = &self.store_prices {
             return Ok(StorePrices {

@@ -42,7 +42,7 @@ pub struct Prices {
 /// The prefix of a `--prices` value for a self-hosted store, as in `own-machines=4x0.35`.
 const OWN_MACHINES: &str = "own-machines";
 
-/// The region of the price tables of AWS.
+/// The AWS region for which the built-in prices were looked up.
 pub(crate) const PRICED_REGION: &str = "us-east-1";
 
 /// A price table that comes with s3mq.
@@ -82,7 +82,7 @@ impl Prices {
     pub const NAMES: [&str; TABLES.len() + 1] =
         [STANDARD.name, EXPRESS.name, R2.name, "own-machines=4x0.35"];
 
-    /// The price table of this name; `None` if there is none.
+    /// Looks up a price table by name; `None` if the name is unknown.
     ///
     /// # Errors
     /// When the name is that of the user's own machines, but doesn't give their number and price.
@@ -150,7 +150,7 @@ impl Prices {
         check_amount("machines_hour", self.machines_hour)
     }
 
-    /// What these requests cost, in dollars. DELETEs and failed attempts are free.
+    /// The cost of `requests`, in dollars. DELETEs and failed attempts are free.
     pub fn of(&self, requests: &Requests) -> f64 {
         self.usd_per_second(Load::per_second(requests, 1.0))
     }
@@ -179,7 +179,8 @@ impl PriceError {
         let newlines_before = text.bytes().take(offset).filter(|byte| *byte == b'\n');
         let line = newlines_before.count() + 1;
 
-        // Without the text, the error names the key instead of quoting the line.
+        // Remove the source text from the error, so that its message names the key instead of
+        // quoting the line.
         error.set_input(None);
         let message = error.to_string().trim_end().replace(char::is_control, " ");
         Self::Toml { message, line }

@@ -1,5 +1,5 @@
-//! What each rate of a bench is run with, after the flags have been checked and their defaults
-//! filled in.
+//! The settings that apply to every step of a bench, after the flags have been checked and their
+//! defaults filled in.
 
 mod resolve;
 
@@ -89,7 +89,7 @@ where
 }
 
 impl RunSettings {
-    /// The keys of the messages, drawn from the run's seed.
+    /// The generator of message keys, seeded with the run's seed; `None` if messages have no keys.
     pub(crate) fn keys(&self) -> Option<Keys> {
         Some(Keys::new(self.key_count?, self.key_distribution, self.seed))
     }
@@ -121,12 +121,12 @@ impl RunSettings {
         }
     }
 
-    /// The consumers of all groups on each table.
+    /// The number of consumers on one table, summed over all groups.
     pub(crate) fn consumers_per_table(&self) -> u16 {
         self.consumer_groups() * self.members()
     }
 
-    /// The consumers of all groups on all tables.
+    /// The total number of consumers, over all groups and tables.
     pub(crate) fn all_consumers(&self) -> u16 {
         self.consumers_per_table() * self.tables
     }

@@ -19,8 +19,8 @@ pub(crate) struct Timing {
 }
 
 impl Timing {
-    /// Makes each run last for `max` unless it is ended earlier. The default warm-up is then at
-    /// most 3 s, as in a short run.
+    /// Sets the duration of runs that may end early to their upper bound, `max`. The default
+    /// warm-up is capped at 3 s, since such a run may turn out short.
     pub(crate) fn limit_duration(&mut self, max: Seconds) {
         self.duration = max;
         if self.warmup_seconds.is_none() {
@@ -148,7 +148,7 @@ impl RunSettings {
     }
 }
 
-/// Whether this many producers of a table gain by committing together.
+/// Whether group commit is worthwhile for this many producers on one table.
 ///
 /// With P producers, group commit costs P + 2 PUTs and LISTs per interval instead of 2 P, which is
 /// a quarter less for four producers. The drawback is that each producer waits for the slowest one.

@@ -35,7 +35,7 @@ impl Arrival {
     }
 }
 
-/// A message of a schedule.
+/// A scheduled message's number and due time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Due {
     /// The message's number in the schedule, counted from 0.
@@ -44,7 +44,7 @@ pub(crate) struct Due {
     pub us: i64,
 }
 
-/// The messages of a producer's share of a schedule, in order.
+/// Yields the messages that one producer sends from a schedule, ordered by due time.
 #[derive(Debug)]
 pub(crate) struct Arrivals {
     rate: Rate,
@@ -54,19 +54,20 @@ pub(crate) struct Arrivals {
     length_us: i64,
     arrival: Arrival,
     share: Share,
-    /// The step from the number of one message that may be in this share to the number of the next.
+    /// The stride between the message numbers that this producer considers: the number of producers
+    /// for round-robin, or 1 when partitioning by key.
     step: u64,
-    /// How many messages of this share were taken.
+    /// How many messages `take_due` has returned.
     pub(crate) taken: u64,
-    /// The next message that may be in this share.
+    /// The next message to consider. When partitioning by key, it may belong to another producer.
     pub(crate) next: Due,
     poisson: Poisson,
     spread: Option<Spread>,
 }
 
 impl Arrivals {
-    /// All producers of a schedule have the same seed, and so draw the same Poisson arrivals. Each
-    /// producer takes the arrivals of its share.
+    /// Starts at the beginning of the schedule. All producers use the same `seed`, so they draw the
+    /// same Poisson arrivals, and `share` selects this producer's messages among them.
     pub(crate) fn new(
         rate: Rate,
         messages: u64,
@@ -94,9 +95,9 @@ impl Arrivals {
         arrivals
     }
 
-    /// [Spreads](Spread) the messages within their commit intervals, if the messages are sparse
-    /// enough to need it, and returns whether they are. The first interval begins `ahead_ns` before
-    /// the schedule.
+    /// Turns on [jitter](Spread) of the due times within their commit intervals, if messages are
+    /// sparse enough to need it. Returns whether jitter is on. The first commit interval begins
+    /// `ahead_ns` before the schedule.
     pub(crate) fn spread_over(&mut self, interval_ns: u64, ahead_ns: u64) -> bool {
         let mut gap_seconds = self.step as f64 / self.rate.per_second();
         let mut producers_in_turn = self.step;
@@ -141,9 +142,8 @@ impl Arrivals {
         self.next.number >= self.messages || is_cut_off
     }
 
-    /// Takes the next message of this share that is due by `elapsed_us`, if there is one. Messages
-    /// of other producers are skipped when they are due and not in advance, which spreads this work
-    /// over time.
+    /// Takes this producer's next message, if it is due by `elapsed_us`. Other producers' messages
+    /// are skipped lazily, as they become due, which spreads that work over time.
     #[inline]
     pub(crate) fn take_due(&mut self, elapsed_us: i64) -> Option<Due> {
         while !self.is_over() && self.next.us <= elapsed_us {

@@ -47,7 +47,8 @@ pub struct Keys {
 }
 
 impl Keys {
-    /// `count` keys, at least one. The same seed gives each message the same key.
+    /// Creates a generator of `count` distinct keys; `count` must be at least 1. The same seed
+    /// always gives the same sequence of keys.
     pub fn new(count: u32, distribution: KeyDistribution, seed: u64) -> Self {
         // Without mixing, seeds that differ by a multiple of `GOLDEN_GAMMA` would give the same
         // keys, shifted by some messages.
@@ -92,7 +93,8 @@ impl Keys {
     }
 }
 
-/// The producer of this key among `producers`, counted from 0. It is the same in every run.
+/// Hashes a key to the zero-based index of the producer that sends it. The mapping is the same in
+/// every run.
 #[inline]
 pub(crate) fn producer_of(key: u32, producers: u64) -> u64 {
     mix(u64::from(key)) % producers
@@ -111,9 +113,9 @@ fn mix(value: u64) -> u64 {
     value ^ (value >> 31)
 }
 
-/// Zipf's distribution with exponent 1 by rejection-inversion, which takes no table and about one
-/// try a number (W. Hörmann, G. Derflinger: Rejection-inversion to generate variates from monotone
-/// discrete distributions, ACM TOMACS 6(3), 1996).
+/// Samples Zipf's distribution with exponent 1 by rejection-inversion, which needs no lookup table
+/// and about one attempt per sample (W. Hörmann, G. Derflinger: Rejection-inversion to generate
+/// variates from monotone discrete distributions, ACM TOMACS 6(3), 1996).
 ///
 /// The density 1 / x has the integral ln x. A value of the integral is drawn uniformly and inverted
 /// to x, which is rounded to k. It is rejected if it lies in the part of k's interval that exceeds
@@ -121,11 +123,12 @@ fn mix(value: u64) -> u64 {
 #[derive(Clone, Copy, Debug, PartialEq)]
 struct Zipf {
     count: u32,
-    /// The range of the integral that is drawn from. The interval of key 1 is cut to its
-    /// probability.
+    /// The bounds between which a value of the integral is drawn. The lower bound gives key 1
+    /// exactly its probability, so key 1 is never rejected.
     min_integral: f64,
     max_integral: f64,
-    /// If x is at most this much less than k, k is accepted without computing a logarithm.
+    /// The threshold of the fast path: a sample that is at most this far below its rounded key is
+    /// accepted without computing a logarithm.
     safe_distance: f64,
 }
 

@@ -1,4 +1,4 @@
-//! What is sent: when messages are due, what they contain, and which keys they have.
+//! Generates the workload: the due times, contents and keys of messages.
 
 mod arrivals;
 mod keys;
@@ -23,7 +23,8 @@ pub use share::Share;
 pub use stamp::due_us;
 pub(crate) use stamp::{UNSTAMPED_PRODUCER, own_stamp_us};
 
-/// The default limit of a batch, in bytes of messages; only a single message may be larger.
+/// The default maximum size of a batch, in bytes of messages. Only a batch of a single message may
+/// be larger.
 pub const MAX_BATCH_BYTES: usize = s3mq_queue::Cadence::MAX_BATCH_BYTES;
 
 /// The largest number of messages in a batch.
@@ -32,7 +33,7 @@ pub(crate) const MAX_BATCH_MESSAGES: usize = s3mq_queue::Cadence::MAX_BATCH_MESS
 /// How many messages are sent, and when.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Schedule {
-    /// This producer's share of `messages`, each of which has its own due time.
+    /// Sends each message at its due time. The producers divide the messages among themselves.
     Paced {
         /// The rate of all producers together.
         rate: Rate,
@@ -45,17 +46,20 @@ pub enum Schedule {
         /// Which of the messages this producer sends.
         share: Share,
     },
-    /// `messages`, as fast as the queue takes them, each stamped when it is handed over.
+    /// Sends `messages` as fast as the queue accepts them. Each is timestamped when it is handed
+    /// over.
     Flood {
         /// The number of messages.
         messages: u64,
     },
-    /// As many messages as the queue takes in this time, each stamped when it is handed over.
+    /// Sends as fast as the queue accepts messages, for this long. Each message is timestamped when
+    /// it is handed over.
     FloodFor(Seconds),
 }
 
 impl Schedule {
-    /// Limits a paced schedule to `max` messages of all producers together. A flood stays as it is.
+    /// Caps a paced schedule at `max` messages of all producers together. Other schedules are
+    /// unchanged.
     pub(crate) fn at_most(mut self, max: u64) -> Self {
         if let Self::Paced { messages, .. } = &mut self {
             *messages = max.min(*messages);

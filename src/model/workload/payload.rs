@@ -20,7 +20,7 @@ pub enum Padding {
     Random,
 }
 
-/// Bytes of a stamp.
+/// The length of the timestamp at the start of each message, in bytes.
 pub const STAMP_BYTES: usize = 17;
 
 /// Writes messages into a buffer, without allocating memory for each.
@@ -47,21 +47,23 @@ struct Noise {
     random: SmallRng,
 }
 
-/// The pool is larger than the window in which compressors usually look for repetitions.
+/// The size of the pool from which random padding is copied. It exceeds the usual window of
+/// compressors, so that they find few repetitions.
 const RANDOM_POOL_BYTES: usize = 8 << 20;
 
 /// The highest compression ratio that the user may request. Compressors don't exceed it unless the
 /// messages are identical.
 pub(crate) const MAX_COMPRESSION_RATIO: f64 = 1000.0;
-/// The approximate compressed size of a message without its noise: the stamp, and the compressor's
-/// back-reference to the padding that all messages share.
+/// The approximate compressed size of a message, apart from its random bytes. It covers the
+/// timestamp, and a back-reference to the padding that all messages share.
 const COMPRESSED_STAMP_BYTES: f64 = 6.0;
 /// With a compression ratio, the shared padding repeats after this many bytes, which is well within
 /// every compressor's window.
 const PERIOD_BYTES: usize = 1024;
 
 impl Payload {
-    /// Messages of `size` bytes, or of a stamp alone. Sizes below [`STAMP_BYTES`] are raised to it.
+    /// Creates a writer of messages of `size` bytes. If `size` is `None` or below [`STAMP_BYTES`],
+    /// a message is just its timestamp.
     pub fn new(size: Option<usize>, padding: Padding, seed: u64) -> Self {
         let padding_bytes = size.unwrap_or(0).saturating_sub(STAMP_BYTES);
         let mut random = SmallRng::seed_from_u64(seed);
@@ -80,7 +82,8 @@ impl Payload {
         }
     }
 
-    /// As [`new`](Self::new), unless there is a `compression_ratio`.
+    /// Like [`new`](Self::new), but the messages compress by about `compression_ratio`, if one is
+    /// given.
     ///
     /// With a ratio, the padding has two parts. The first is the same in all messages, like the
     /// field names of real messages, and every codec stores it only once per batch. The second is
@@ -117,8 +120,7 @@ impl Payload {
         }
     }
 
-    /// The approximate share of bytes that remains when messages of this `size` and ratio are
-    /// compressed.
+    /// Estimates the compressed size of a generated message, as a fraction of its `size`.
     pub(crate) fn compressed_share(size: usize, compression_ratio: f64) -> f64 {
         compression_ratio
             .recip()
@@ -138,7 +140,7 @@ impl Payload {
         }
     }
 
-    /// Appends the due time. The digits of the second are formatted only when it changes.
+    /// Appends the due time. The digits of the whole seconds are cached, since they rarely change.
     #[inline]
     fn write_stamp(&mut self, due_us: i64, into: &mut Vec<u8>) {
         let second = due_us.div_euclid(1_000_000);
@@ -198,8 +200,8 @@ fn fill_with_noise(random: &mut SmallRng, bytes: &mut [u8]) {
     }
 }
 
-/// The six digits of a number below a million. Splitting it into pairs first gives divisions that
-/// depend less on each other.
+/// Formats a number below a million as six ASCII digits. It is split into pairs of digits first,
+/// which shortens the chain of dependent divisions.
 fn six_digits(value: u32) -> [u8; 6] {
     let first = value / 10_000;
     let rest = value % 10_000;

@@ -1,4 +1,4 @@
-//! The due times of independent senders, for a schedule with a given length and number of messages.
+//! Draws Poisson arrival times for a schedule with a fixed length and number of messages.
 //!
 //! Summing exponential gaps would give the right number of messages, but a schedule of random
 //! length: 60 messages at one a second can all be due within 34 s. Instead, the times come from a
@@ -14,10 +14,10 @@ use crate::model::units::Rate;
 pub(super) struct Poisson {
     messages: u64,
     length_us: f64,
-    /// How many times were drawn.
+    /// The number of due times drawn so far.
     drawn: u64,
-    /// The last time that was drawn, in microseconds. It is a float because it is the sum of many
-    /// short gaps, whose rounding errors would add up.
+    /// The most recently drawn due time, in microseconds. It is the sum of many short gaps, so an
+    /// integer would accumulate rounding errors.
     last_us: f64,
     random: SmallRng,
 }
@@ -37,9 +37,9 @@ impl Poisson {
     /// from call to call. A number beyond the schedule gets the time of the last message.
     pub(super) fn due_us(&mut self, number: u64) -> i64 {
         while self.drawn <= number && self.drawn < self.messages {
-            // The earliest of n uniform times lies at the fraction 1 - u^(1/n) of their range. u is
-            // 1 minus the random number, because the random number may be 0, which has no
-            // logarithm.
+            // Draw the minimum of the n remaining uniform due times. It lies at the fraction 1 -
+            // u^(1/n) of the remaining range, where u is uniform in (0, 1]. Zero is excluded
+            // because it has no logarithm.
             let remaining = (self.messages - self.drawn) as f64;
             let uniform = 1.0 - self.random.random::<f64>();
             let share = -(uniform.ln() / remaining).exp_m1();

@@ -8,7 +8,7 @@ pub use crate::input::PayloadFormat;
 use crate::input::{self, Splitter};
 use s3mq_queue::{Batch, DataCompression, DataEncoding, DataFormat};
 
-/// How much of a file is split at a time.
+/// The size of the chunks in which a file is fed to the record splitter.
 const CHUNK_BYTES: usize = 1 << 20;
 
 /// The records of a file, one after the other in one buffer.
@@ -47,7 +47,7 @@ impl Records {
         for chunk_start in (0..size).step_by(CHUNK_BYTES).chain([size]) {
             let chunk_end = size.min(chunk_start + CHUNK_BYTES);
             let chunk = content[chunk_start..chunk_end].to_vec();
-            // Records move to the front of the same buffer, so that a large file isn't held twice.
+            // The records are compacted in place, so that a large file isn't held in memory twice.
             splitter.feed(&chunk, |record| {
                 content[end..][..record.len()].copy_from_slice(record);
                 end += record.len();
@@ -68,8 +68,8 @@ impl Records {
         self.starts.len() - 1
     }
 
-    /// The share of bytes that remains when zstd compresses a data file of the first records;
-    /// `None` if there are too few records to tell.
+    /// Measures the size of a data file with zstd, as a fraction of its uncompressed size. The
+    /// sample is the first MiB of records; `None` if there are fewer.
     pub(crate) fn zstd_share(&self, rows: Option<&RowTable>) -> Option<f64> {
         const SAMPLE_BYTES: u32 = 1 << 20;
         let count = self

@@ -15,13 +15,13 @@ pub struct Share {
     number: u64,
     /// The number of producers.
     of: u64,
-    /// The keys, if they decide which producer sends a message.
+    /// The key generator if messages are partitioned by key; `None` for round-robin.
     keys: Option<Keys>,
 }
 
 impl PartitionBy {
-    /// A producer's `share` of the messages, divided in this way. Messages without keys are always
-    /// divided in turn.
+    /// Applies this partitioning to a producer's `share`. Messages without keys are always assigned
+    /// round-robin.
     pub(crate) fn apply_to(self, share: Share, keys: Option<Keys>) -> Share {
         match keys {
             Some(keys) if self == Self::Key => share.by_key(keys),
@@ -68,8 +68,8 @@ impl Share {
         Some(full_rounds + u64::from(is_in_partial_round))
     }
 
-    /// Like `messages_of`, but draws all keys if necessary. This takes 5 ns a message, or 25 ns
-    /// with Zipf's distribution.
+    /// Like `messages_of`, but also counts a share that is partitioned by key, by computing every
+    /// message's key. This takes 5 ns a message, or 25 ns with Zipf's distribution.
     pub(crate) fn count_messages_of(self, messages: u64) -> u64 {
         if let Some(count) = self.messages_of(messages) {
             return count;
@@ -95,12 +95,13 @@ impl Share {
         }
     }
 
-    /// The distance from one candidate's number to the next.
+    /// The stride between the numbers of the messages that may belong to this producer.
     pub(super) fn candidate_step(self) -> u64 {
         if self.keys.is_some() { 1 } else { self.of }
     }
 
-    /// Whether the candidate with this number is in this share.
+    /// Whether this producer sends the message. `message_number` must have been reached with
+    /// `first_candidate` and `candidate_step`, which already handle round-robin.
     #[inline]
     pub(super) fn owns_candidate(&self, message_number: u64) -> bool {
         let Some(keys) = &self.keys else {

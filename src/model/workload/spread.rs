@@ -1,20 +1,22 @@
-//! Keeps a sparse schedule out of step with the commits.
+//! Adds jitter to a sparse schedule, so that its messages aren't in phase with the commits.
 //!
 //! With one message a second and a commit every second, all messages would wait equally long for
 //! their commit: not at all, or a whole second. Real senders don't know when commits are made. So
 //! the messages of each commit interval are moved within that interval, by a different amount each
 //! time. No message changes its batch, so the requests stay the same.
 
-/// A schedule counts as dense from this many messages per commit interval. How the messages are
-/// aligned with the commits then changes a latency by at most 2 % of the interval.
+/// A schedule with at least this many messages per commit interval needs no jitter. Its phase
+/// relative to the commits then changes a latency by at most 2 % of the interval.
 const DENSE_MESSAGES: f64 = 50.0;
-/// The smallest shift that is worth making, since the pacer's own tick blurs a smaller one.
+/// The smallest useful jitter. A smaller shift would be lost in the resolution of the pacer's
+/// timer.
 const MIN_SHIFT_US: f64 = 2_000.0;
 /// The fractional part of the golden ratio. Its multiples, modulo 1, cover the range from 0 to 1
 /// evenly, even if only the first few are used.
 const GOLDEN_FRACTION: f64 = 0.618_033_988_749_895;
 
-/// Moves one producer's due times, which are microseconds after the start of the schedule.
+/// Adds deterministic jitter to one producer's due times, which are in microseconds after the start
+/// of the schedule.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Spread {
     /// The time between two messages or bursts of this producer.
@@ -27,7 +29,7 @@ pub(super) struct Spread {
 }
 
 impl Spread {
-    /// Whether the messages are sparse enough to need moving. Producers that take turns mostly fill
+    /// Whether the messages are sparse enough to need jitter. Round-robin producers mostly fill
     /// each other's gaps, so the messages of up to five producers are counted together.
     pub(super) fn is_needed(&self, producers_in_turn: u64) -> bool {
         let interval_us = self.interval_us as f64;
@@ -37,7 +39,8 @@ impl Spread {
         is_sparse && max_shift_us > MIN_SHIFT_US
     }
 
-    /// Moves a due time, unless the schedule begins or ends within its commit interval.
+    /// Returns the due time with jitter. Times in the first commit interval, or in a partial last
+    /// interval, are unchanged.
     pub(super) fn moved(&self, due_us: i64, schedule_us: i64) -> i64 {
         let interval_number = (due_us + self.ahead_us) / self.interval_us;
         let offset_us = (due_us + self.ahead_us) % self.interval_us;
@@ -60,8 +63,8 @@ impl Spread {
         interval_start_us + new_offset_us as i64
     }
 
-    /// How many whole gaps fit in a time that ends at a due time. Almost a microsecond is added,
-    /// because due times are rounded down.
+    /// Divides `us` by the gap between messages, and rounds down. Almost a microsecond is added
+    /// first, because `us` comes from a due time that was truncated to whole microseconds.
     fn whole_gaps_in(&self, us: i64) -> f64 {
         ((us as f64 + 0.999) / self.gap_us).floor()
     }

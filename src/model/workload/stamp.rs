@@ -38,7 +38,8 @@ fn eight_digits(digits: [u8; 8]) -> Option<u64> {
     const ASCII_ZEROS: u64 = 0x3030_3030_3030_3030;
     const SIXES: u64 = 0x0606_0606_0606_0606;
 
-    // A digit is 0x30 to 0x39: its upper four bits are 3, also after adding 6.
+    // A byte is an ASCII digit (0x30 to 0x39) if its high nibble is 3, both before and after adding
+    // 6.
     let text = u64::from_be_bytes(digits);
     if text & HIGH_HALVES != ASCII_ZEROS || (text + SIXES) & HIGH_HALVES != ASCII_ZEROS {
         return None;
@@ -50,7 +51,7 @@ fn eight_digits(digits: [u8; 8]) -> Option<u64> {
     Some((fours & 0xffff) + 10_000 * (fours >> 32))
 }
 
-/// Parses a stamp of any writer, digit by digit.
+/// The slow path for other programs' timestamps, which may have any number of digits.
 fn any_stamp_us(message: &[u8]) -> Option<i64> {
     let mut value: i64 = 0;
     // How many decimals `value` includes; `None` until the decimal point has been read.
