@@ -15,12 +15,16 @@ use super::floor::{overlapped_us, waiting_us};
 const MIN_EXCESS_FACTOR: f64 = 2.0;
 const MIN_EXCESS_US: f64 = 20_000.0;
 
+/// The minimum numbers of measured messages and of data files on which advice may be based.
+const MIN_MESSAGES: u64 = 50;
+const MIN_FILES: u64 = 5;
+
 /// Whether enough messages and batches were measured to base advice on their timings.
 pub(super) fn has_enough_samples(step: &StepReport) -> bool {
     let Some(latency) = &step.consumer.latency else {
         return false;
     };
-    latency.count >= 50 && step.producer.files >= 5
+    latency.count >= MIN_MESSAGES && step.producer.files >= MIN_FILES
 }
 
 /// A cause of a rate's latency.

@@ -15,7 +15,7 @@ const FILES_FOR_A_BILL: u64 = 10;
 
 /// The relative tolerance within which a run counts as steady. It applies to the bill of each third
 /// of the run against the overall bill, and to the achieved rate against the target rate.
-const STEADY_SHARE: f64 = 0.08;
+const STEADY_TOLERANCE: f64 = 0.08;
 
 /// Whether the run was too short or too uneven for a reliable bill.
 pub(super) fn has_rough_cost(step: &StepReport) -> bool {
@@ -37,7 +37,7 @@ fn is_too_short_for_a_bill(step: &StepReport) -> bool {
 /// Whether the cost varied during the run, or the run deviated from its target rate. Typical causes
 /// are a stall, a change in the store's speed, and random arrivals.
 fn has_uneven_cost(step: &StepReport) -> bool {
-    let is_off = |value: f64, expected: f64| (value / expected - 1.0).abs() > STEADY_SHARE;
+    let is_off = |value: f64, expected: f64| (value / expected - 1.0).abs() > STEADY_TOLERANCE;
     let has_uneven_third = step
         .thirds_usd_per_month
         .is_some_and(|thirds| thirds.iter().any(|&usd| is_off(usd, step.total_usd())));
@@ -216,7 +216,8 @@ impl RunContext {
 
     /// A round `--duration`, in seconds, that leaves `measured_seconds` after the warm-up.
     fn duration_to_measure(&self, measured_seconds: f64) -> u64 {
-        // The default warm-up is a tenth of the run, and at most 30 s.
+        // The default warm-up is a tenth of the run, and at most 30 s. A tenth of the run is a
+        // ninth of the measured time.
         let default_warmup = (measured_seconds / 9.0).min(30.0);
         let warmup = self.warmup_seconds.max(default_warmup);
         let seconds = (measured_seconds + warmup) as u64 + 1;

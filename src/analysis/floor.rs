@@ -5,6 +5,9 @@ use super::RunContext;
 use crate::measure::Stage;
 use crate::model::result::StepReport;
 
+/// Messages count as spread over the commit interval only if the mean data file has this many.
+const MIN_MESSAGES_PER_FILE: u64 = 10;
+
 /// The mean time that a message waits for the commit interval to end. It is part of both the mean
 /// latency and its floor.
 pub(super) fn waiting_us(step: &StepReport, interval_us: f64) -> Option<f64> {
@@ -58,7 +61,8 @@ impl RunContext {
             return Some(requests_seconds);
         }
 
-        let is_spread = !self.has_bursts && step.producer.committed >= 10 * step.producer.files;
+        let min_messages = MIN_MESSAGES_PER_FILE * step.producer.files;
+        let is_spread = !self.has_bursts && step.producer.committed >= min_messages;
         if !is_spread {
             return None;
         }

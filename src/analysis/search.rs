@@ -247,12 +247,12 @@ impl Search {
 
     /// Whether the search accepts this failure and moves to lower rates. A failed short run is
     /// retried once first, because a retry costs less than searching below it.
-    fn is_missed(&self, failed: Probe) -> bool {
+    fn is_failure_accepted(&self, failed: Probe) -> bool {
         failed.is_long || self.failure_count(failed) > 1
     }
 
     /// Whether a rate has failed often enough to count as beyond the capacity.
-    fn is_decided(&self, failed: Probe) -> bool {
+    fn is_beyond_capacity(&self, failed: Probe) -> bool {
         failed.is_long && self.failure_count(failed) >= DECIDING_FAILURES
     }
 
@@ -260,13 +260,15 @@ impl Search {
     fn found(&self) -> Option<Found> {
         let passed = self.highest_passed()?;
         let is_confirmed = passed.is_long;
-        let missed = self.failed_probes().find(|&probe| self.is_missed(probe));
+        let missed = self
+            .failed_probes()
+            .find(|&probe| self.is_failure_accepted(probe));
         let at_least = match self.lowest_failed() {
             None => Some(AtLeast::Untried),
             // A long run has failed and none has confirmed `passed`. The capacity may be below that
             // rate, so it is not reported as a lower bound.
             Some(failed) if failed.is_long && !is_confirmed => None,
-            Some(failed) if self.is_decided(failed) => None,
+            Some(failed) if self.is_beyond_capacity(failed) => None,
             Some(_) => Some(AtLeast::Undecided),
         };
         Some(Found {
@@ -282,7 +284,7 @@ impl Search {
         match (self.highest_passed(), self.lowest_failed()) {
             (None, None) => Some(Probe::short(self.first)),
             (Some(passed), None) => self.double(passed),
-            (_, Some(failed)) if !self.is_missed(failed) => Some(failed),
+            (_, Some(failed)) if !self.is_failure_accepted(failed) => Some(failed),
             (None, Some(failed)) => Self::halve(failed),
             (Some(passed), Some(failed)) => self.narrow(passed, failed),
         }
@@ -326,7 +328,7 @@ impl Search {
         if !passed.is_long {
             return Some(Probe::long(passed.rate));
         }
-        if !self.is_decided(failed) {
+        if !self.is_beyond_capacity(failed) {
             return Some(Probe::long(failed.rate));
         }
         None

@@ -251,29 +251,39 @@ impl Timeline {
     /// Closes the oldest open interval: appends its row to the timeline, and adds it to the
     /// cumulative figures.
     fn close(&mut self, interval: Interval) {
-        let mut row = interval.row;
-        let end_seconds = (self.rows.len() + 1) as f64 * self.interval_us as f64 / 1e6;
-        row.time_from_start_seconds = end_seconds;
-
+        self.sent += interval.row.sent;
         self.advance_consumers(&interval.consumer_reports);
-        self.sent += row.sent;
-        row.backlog = self.backlog();
-        row.lag_us = self
-            .consumers
-            .iter()
-            .filter_map(|consumer| consumer.lag_us)
-            .max();
-
-        row.send_delay = interval.send_delays.summary();
-        row.latency = interval.latencies.summary();
-        let percentiles = self.percentiles.of(&interval.latencies);
-        row.percentiles_us = percentiles.iter().map(|chosen| chosen.us).collect();
-        // An interval of the warm-up has no latencies.
-        let is_measured = row.latency.is_some();
-
         let was_behind = self.is_behind;
         self.is_behind = interval.is_behind.unwrap_or(was_behind);
+
+        let mut row = self.next_row(&interval);
         row.is_paused = was_behind || self.is_behind;
+        self.accumulate_latencies(&interval, &row);
+        self.rows.push(row);
+    }
+
+    /// Builds the row of the interval that is being closed. The cumulative message counts must
+    /// already include that interval.
+    fn next_row(&self, interval: &Interval) -> TimelineRow {
+        let end_seconds = (self.rows.len() + 1) as f64 * self.interval_us as f64 / 1e6;
+        let lags_us = self.consumers.iter().filter_map(|consumer| consumer.lag_us);
+        let percentiles = self.percentiles.of(&interval.latencies);
+        TimelineRow {
+            time_from_start_seconds: end_seconds,
+            backlog: self.backlog(),
+            lag_us: lags_us.max(),
+            send_delay: interval.send_delays.summary(),
+            latency: interval.latencies.summary(),
+            percentiles_us: percentiles.iter().map(|chosen| chosen.us).collect(),
+            ..interval.row.clone()
+        }
+    }
+
+    /// Merges an interval's histograms into those of the whole step. `row` is the interval's row,
+    /// which must not have been appended yet.
+    fn accumulate_latencies(&mut self, interval: &Interval, row: &TimelineRow) {
+        // An interval of the warm-up has no latencies.
+        let is_measured = row.latency.is_some();
         if row.is_paused {
             self.during_pause.merge(&interval.pause_latencies);
         } else if is_measured {
@@ -287,11 +297,11 @@ impl Timeline {
                 .interval(start, length)
                 .merge(&interval.latencies);
         }
+
         self.latencies.merge(&interval.latencies);
-        if let Some(cumulative) = PercentileRow::of(&self.latencies, end_seconds) {
+        if let Some(cumulative) = PercentileRow::of(&self.latencies, row.time_from_start_seconds) {
             self.cumulative.push(cumulative);
         }
-        self.rows.push(row);
     }
 
     /// Updates each consumer's cumulative message count and lag from one interval's `reports`.

@@ -66,7 +66,8 @@ impl Traffic {
             uploads: projection.data_load(|loads| loads.uploads, byte_growth),
             commits: projection.load(|loads| loads.commits),
             downloads: projection.data_load(|loads| loads.downloads, byte_growth),
-            finding_commits: projection.load_with(|loads| loads.finding_commits, poll_growth),
+            finding_commits: projection
+                .load_with_excess(|loads| loads.finding_commits, poll_growth),
             subscriptions: projection.load(|loads| loads.subscriptions),
         };
         Self {
@@ -109,35 +110,35 @@ struct Projection {
 }
 
 /// Selects one field of [`Loads`].
-type Part = fn(&Loads) -> Load;
+type LoadSelector = fn(&Loads) -> Load;
 
 impl Projection {
     /// Predicts the load of one kind of request, such as commits. Requests beyond the modelled
     /// minimum are scaled in proportion to the minimum PUTs and GETs. LISTs don't affect the scale,
     /// because the LIST of a group commit can't lose a race.
-    fn load(&self, part: Part) -> Load {
-        let old = part(&self.old_least);
-        let new = part(&self.new_least);
-        self.load_with(part, growth(old.puts + old.gets, new.puts + new.gets))
+    fn load(&self, select: LoadSelector) -> Load {
+        let old = select(&self.old_least);
+        let new = select(&self.new_least);
+        self.load_with_excess(select, growth(old.puts + old.gets, new.puts + new.gets))
     }
 
     /// Like [`Self::load`], but for uploads or downloads of data files, whose bytes are multiplied
     /// by `byte_growth`.
-    fn data_load(&self, part: Part, byte_growth: f64) -> Load {
-        let sent = part(&self.sent);
+    fn data_load(&self, select: LoadSelector, byte_growth: f64) -> Load {
+        let sent = select(&self.sent);
         Load {
             bytes_sent: sent.bytes_sent * byte_growth,
             bytes_received: sent.bytes_received * byte_growth,
-            ..self.load(part)
+            ..self.load(select)
         }
     }
 
     /// Predicts the load of one kind of request. The old scenario sent more than its modelled
     /// minimum, because of missed polls or conflicts. That excess is multiplied by `excess_growth`,
     /// and added to the new scenario's minimum.
-    fn load_with(&self, part: Part, excess_growth: f64) -> Load {
-        let excess = part(&self.sent).minus(part(&self.old_least));
-        let load = part(&self.new_least) + excess * excess_growth;
+    fn load_with_excess(&self, select: LoadSelector, excess_growth: f64) -> Load {
+        let excess = select(&self.sent).minus(select(&self.old_least));
+        let load = select(&self.new_least) + excess * excess_growth;
         load.at_least_zero()
     }
 }

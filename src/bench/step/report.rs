@@ -57,7 +57,7 @@ impl Step<'_> {
             report.verdict.outcome,
             Outcome::Degrading | Outcome::Collapsed
         ) {
-            name_limit(
+            record_bottleneck(
                 &mut report,
                 run.commit_interval.as_duration(),
                 &bandwidth_limits,
@@ -185,7 +185,7 @@ fn add_costs(step: &mut StepReport, info: &RunInfo, loads_in_thirds: Option<[Loa
 /// Finds the bottleneck of a step that wasn't sustained, and records it in the report. The client's
 /// CPU and transfer windows are checked before the bandwidth, because they also make transfers
 /// slow.
-fn name_limit(
+fn record_bottleneck(
     step: &mut StepReport,
     commit_interval: Duration,
     bandwidth_limits: &[BandwidthLimit],
@@ -205,26 +205,35 @@ fn name_limit(
         return;
     }
 
-    // Constant uploading doesn't prove a lack of bandwidth. If the store's latency exceeds the
-    // commit interval, some upload is always in flight, whatever the bandwidth is.
-    let may_be_uploads = !are_all_puts_slow(&step.producer, &step.consumer)
-        && waits_most_before_the_commit(&step.consumer, commit_interval);
-    step.bandwidth_limit = bandwidth_limits
-        .iter()
-        .copied()
-        .find(|limit| match limit.direction {
-            Direction::Uploads => may_be_uploads,
-            Direction::Downloads => true,
-        });
+    step.bandwidth_limit = bandwidth_bottleneck(step, commit_interval, bandwidth_limits);
     if let Some(limit) = step.bandwidth_limit {
         step.verdict.reasons.insert(0, limit.to_string());
     }
 }
 
+/// Returns the first of the `candidates` that the step's latencies don't rule out.
+fn bandwidth_bottleneck(
+    step: &StepReport,
+    commit_interval: Duration,
+    candidates: &[BandwidthLimit],
+) -> Option<BandwidthLimit> {
+    // Constant uploading doesn't prove a lack of bandwidth. If the store's latency exceeds the
+    // commit interval, some upload is always in flight, whatever the bandwidth is.
+    let may_be_uploads = !are_uploads_latency_bound(&step.producer, &step.consumer)
+        && is_delay_mainly_in_producer(&step.consumer, commit_interval);
+    candidates
+        .iter()
+        .copied()
+        .find(|limit| match limit.direction {
+            Direction::Uploads => may_be_uploads,
+            Direction::Downloads => true,
+        })
+}
+
 /// Whether the tail latency arises mainly in the producer rather than in the consumer. It compares
 /// the p99s of the stages up to the upload with those of fetching and delivering. The producer is
 /// allowed one commit interval, which it spends on batching anyway.
-fn waits_most_before_the_commit(consumer: &ConsumerSummary, commit_interval: Duration) -> bool {
+fn is_delay_mainly_in_producer(consumer: &ConsumerSummary, commit_interval: Duration) -> bool {
     // If no message was measured, the uploads can't be ruled out as the bottleneck.
     if consumer.stages.is_empty() {
         return true;
@@ -235,9 +244,9 @@ fn waits_most_before_the_commit(consumer: &ConsumerSummary, commit_interval: Dur
         Stage::Queued,
         Stage::Stored,
     ];
-    let before_us = summed_p99_us(consumer, &until_stored);
-    let after_us = summed_p99_us(consumer, &[Stage::Fetched, Stage::Delivered]);
-    before_us > after_us + commit_interval.as_micros() as u64
+    let producer_us = summed_p99_us(consumer, &until_stored);
+    let consumer_us = summed_p99_us(consumer, &[Stage::Fetched, Stage::Delivered]);
+    producer_us > consumer_us + commit_interval.as_micros() as u64
 }
 
 /// The sum of the p99 durations of these `stages`.
@@ -253,7 +262,7 @@ fn summed_p99_us(consumer: &ConsumerSummary, stages: &[Stage]) -> u64 {
 /// Whether the store's latency, rather than its bandwidth, explains the duration of uploads. That
 /// is assumed if the median data file takes less than twice as long to store as the much smaller
 /// log entry of a commit.
-fn are_all_puts_slow(producer: &ProducerSummary, consumer: &ConsumerSummary) -> bool {
+fn are_uploads_latency_bound(producer: &ProducerSummary, consumer: &ConsumerSummary) -> bool {
     let stored = consumer
         .stages
         .iter()
