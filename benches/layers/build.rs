@@ -1,5 +1,5 @@
-//! Provides the results with details of the build: the compiler, its flags and the version of
-//! `object_store`, which has no constant for it.
+//! Records details of the build for the results file: the compiler, its flags and the version of
+//! `object_store`. That crate exports no version constant, so `Cargo.lock` is read.
 
 use std::process::Command;
 
@@ -27,7 +27,7 @@ fn rustc_version() -> Option<String> {
     Some(String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }
 
-/// The version of `object_store`, or all of them if there are several.
+/// Reads the version of `object_store` from `Cargo.lock`. Several versions are joined by commas.
 fn object_store_version() -> Option<String> {
     let lock = std::fs::read_to_string("../../Cargo.lock").ok()?;
     let packages = lock.split("name = \"object_store\"\nversion = \"").skip(1);

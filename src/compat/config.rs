@@ -10,7 +10,7 @@ pub use super::flags::{
 };
 pub use crate::model::config::*;
 
-/// What a consumer of a subscription needs.
+/// The settings for consuming a subscription.
 #[derive(Clone, Debug)]
 pub struct SubscriptionConfig {
     /// The subscription.
@@ -23,7 +23,7 @@ pub struct SubscriptionConfig {
     pub receiver_queue_size: usize,
     /// How long a handler works on a message.
     pub work_time: WorkTime,
-    /// The share of messages that a handler refuses.
+    /// The fraction of messages that a handler nacks.
     pub nack_rate: f64,
 }
 

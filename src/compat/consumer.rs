@@ -28,7 +28,7 @@ pub struct Config {
     pub expected_messages: Option<u64>,
     /// Without `expected_messages`, end when this many producers have ended their streams.
     pub producers: usize,
-    /// Messages between two rows of percentiles.
+    /// The number of messages between two rows of percentiles.
     pub log_frequency: u64,
     /// Messages that were due within this time after the first message are excluded from all
     /// latency figures.
@@ -39,7 +39,8 @@ pub struct Config {
     /// Give up if no message was received or lost within this time after the start. Time in which
     /// the store doesn't answer is not counted, here and in `drain_timeout`.
     pub wait_timeout: Duration,
-    /// After the first message: give up if no further one comes within this time.
+    /// Give up if no further message arrives within this time. This timeout applies after the first
+    /// message.
     pub drain_timeout: Duration,
     /// The producers' commit interval. If the store doesn't answer for about ten intervals, that is
     /// a stall.
@@ -54,9 +55,10 @@ pub struct Config {
     pub subscription: Option<SubscriptionConfig>,
 }
 
-/// Where a run's events, rows and raw values go. An error of a sink ends the run.
+/// The callbacks through which a consumer outputs events, rows of percentiles and raw timestamps.
+/// An error from a callback ends the run.
 pub trait Sink {
-    /// Takes an event.
+    /// Called with each event that the consumer reports.
     fn report(&mut self, event: Event);
 
     /// Called with the size of the first message in bytes, and with the store's `Server` header.
@@ -65,21 +67,21 @@ pub trait Sink {
         Ok(())
     }
 
-    /// Takes a row of percentiles.
+    /// Called with each row of percentiles.
     fn row(&mut self, row: &PercentileRow) -> io::Result<()>;
 
-    /// Takes the due and received times of a message, in Unix microseconds.
+    /// Called with the due and received times of each message, in Unix microseconds.
     fn message(&mut self, due_us: i64, received_us: i64) -> io::Result<()>;
 
-    /// Takes messages of a subscription, with their received time in Unix microseconds. They are
-    /// acknowledged next, so anything written about them must survive a crash of this process once
-    /// this returns.
+    /// Called with messages of a subscription, and their received time in Unix microseconds. The
+    /// messages are acknowledged when this call returns. By then, anything written about them must
+    /// be able to survive a crash of this process.
     fn delivered(&mut self, _messages: &Messages, _received_us: i64) -> io::Result<()> {
         Ok(())
     }
 
-    /// Takes an interval of the timeline that has ended: its start in Unix microseconds, its length
-    /// in microseconds, and what was measured in it, without the warm-up.
+    /// Called when an interval of the timeline has ended. `start_us` is in Unix microseconds, and
+    /// `sample` has the interval's measurements without the warm-up.
     fn interval(&mut self, start_us: i64, length_us: i64, sample: &Sample) -> io::Result<()>;
 }
 

@@ -8,7 +8,7 @@ use crate::model::events::Event as Present;
 
 pub use crate::model::events::*;
 
-/// An event, which is one line.
+/// An event of a role, which is written as one line of JSON.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(tag = "event", rename_all = "snake_case")]
 pub enum Event {
@@ -16,10 +16,10 @@ pub enum Event {
     Ready,
     /// The role's progress, reported about once a second.
     Progress {
-        /// Messages that a producer handed over or a consumer received, or versions that a preload
-        /// added.
+        /// The number of messages that a producer has handed over or a consumer has received. For a
+        /// preload, the number of versions that it has added.
         messages: u64,
-        /// How long the store has left requests unanswered so far, in seconds.
+        /// The cumulative time in which the store hasn't answered, in seconds.
         #[serde(default)]
         unanswered_seconds: f64,
     },
@@ -27,7 +27,7 @@ pub enum Event {
     Sent(Box<SentInterval>),
     /// An interval of a consumer's timeline is over.
     Received(ReceivedInterval),
-    /// Something other than messages happened that may affect their latency.
+    /// Something happened that may affect latency, such as a checkpoint.
     Mark(Mark),
     /// A checkpoint of a table was written.
     Checkpointed {
@@ -40,7 +40,7 @@ pub enum Event {
     Preloaded {
         /// The table's latest version.
         last_version: u64,
-        /// Checkpoints made.
+        /// The number of checkpoints that were written.
         checkpoints: u64,
         /// How long the preload took, in seconds.
         seconds: f64,

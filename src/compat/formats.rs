@@ -36,8 +36,8 @@ pub(crate) fn upgrade(file: &mut Value) -> Result<MissingFields, FormatError> {
     add_missing(run, facts);
 
     let mut settings = fill_unrecorded(run);
-    // Format 1 names the embedded store by its random port, and doesn't say whether it kept objects
-    // in memory.
+    // The store of such a run counts as unknown: format 1 identifies the embedded store only by its
+    // random port, and doesn't say whether it kept objects in memory.
     if is_format_1 && is_embedded(run) {
         settings.push("store");
     }
@@ -153,7 +153,7 @@ fn upgrade_format_1_result(result: &mut Value) {
     );
     reword_faults(result, "/producer/store_server");
 
-    // These zeros are placeholders for what wasn't counted. They are never shown.
+    // Format 1 didn't record these figures. The zeros are placeholders, and are never shown.
     add_missing_at(result, "/cost", json!({ "consumer_usd_per_month": 0.0 }));
     add_missing_at(result, "/producer", json!({ "data_bytes": 0 }));
     add_missing_at(result, "/consumer", json!({ "unstamped": 0 }));

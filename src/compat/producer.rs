@@ -26,18 +26,18 @@ pub struct Config {
     pub queue: ProducerOptions,
     /// How many messages are sent, and when.
     pub schedule: Schedule,
-    /// How long a producer that fell behind goes on after the end of its schedule.
+    /// How long a producer that is behind may keep sending after the end of its schedule.
     pub grace: Duration,
     /// The interval at which messages are committed.
     pub commit_interval: Duration,
-    /// The most bytes of messages in a batch; see [`MAX_BATCH_BYTES`].
+    /// The maximum total size of a batch's messages, in bytes; see [`MAX_BATCH_BYTES`].
     pub max_batch_bytes: usize,
-    /// The size of a message, in bytes; `None` for the stamp alone.
+    /// The size of a message, in bytes. With `None`, a message consists only of its timestamp.
     pub message_size: Option<usize>,
-    /// What fills a message up to its size.
+    /// The kind of padding that fills a message up to `message_size`.
     pub padding: Padding,
-    /// The user's messages, if they are sent instead of generated ones. `queue` then needs the
-    /// column of the due times.
+    /// The user's messages, if they are sent instead of generated ones. `queue` must then enable
+    /// the column for due times.
     pub records: Option<Arc<Records>>,
     /// The messages' keys, if they have any. `queue` must then enable the key column.
     pub keys: Option<Keys>,

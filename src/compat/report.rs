@@ -89,7 +89,8 @@ pub struct RunInfo {
     pub machine: Machine,
 }
 
-/// Text that is compiled into the binary. The alias keeps serde from borrowing it from its input.
+/// Text that is compiled into the binary. With a plain `&str` field, serde would try to borrow from
+/// the input; the alias prevents that.
 type BuildText = &'static str;
 
 /// Deserializes a text as `&'static str`, which leaks a few bytes for each run that is read.
@@ -98,7 +99,8 @@ fn leaked<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<BuildText
 }
 
 impl RunInfo {
-    /// Why the figures don't describe the real store: a latency model, or injected faults.
+    /// Lists the reasons why the figures don't describe a real store: a latency model, or injected
+    /// faults.
     pub fn injected(&self) -> Vec<String> {
         let mut reasons = Vec::new();
         if let Some(model) = &self.store_model {

@@ -1,7 +1,8 @@
 //! Detects CSV rows with a line break in a quoted field. Each line is sent as a message, which
 //! would cut such a row in two.
 
-/// The delimiter, if the line is evidently a CSV header: two or more names, and nothing else.
+/// Returns the delimiter if the line looks like a CSV header, that is, if it consists of two or
+/// more column names.
 pub(super) fn delimiter_of_header(line: &[u8]) -> Option<u8> {
     [b',', b';'].into_iter().find(|delimiter| {
         let mut fields = line.split(|byte| byte == delimiter);
@@ -33,7 +34,7 @@ pub(super) fn ends_within_quotes(row: &[u8], delimiter: u8) -> bool {
         if opens_or_closes {
             is_quoted = !is_quoted;
         }
-        // A doubled quote closes the field and opens it again.
+        // An escaped quote (`""`) is handled as a closing quote followed by an opening quote.
         quote_may_open = opens_or_closes || byte == delimiter;
     }
     is_quoted

@@ -78,8 +78,8 @@ const SIGNATURES: [(&[u8], Encoding); 17] = [
     ),
 ];
 
-/// The decompressed content of `source`; text comes as UTF-8 without a byte order mark. Anything
-/// else passes unchanged.
+/// Wraps `source` in a reader that decompresses gzip, and converts text to UTF-8 without a byte
+/// order mark. Input with no known signature passes unchanged.
 pub(crate) fn decoded<'a>(
     source: impl Read + 'a,
     format: PayloadFormat,

@@ -1,4 +1,4 @@
-//! JSON that doesn't have one record a line: an array of records, or pretty-printed ones.
+//! Converts JSON arrays and pretty-printed JSON to JSON Lines.
 
 use std::io;
 

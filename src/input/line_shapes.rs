@@ -1,5 +1,5 @@
-//! Tells from a single line that the input doesn't have one record a line, as with pretty-printed
-//! JSON, XML or binary data.
+//! Heuristics that detect, from a single line, input that doesn't have one record per line, such as
+//! pretty-printed JSON, XML or binary data.
 
 /// Describes the problem if the first line shows that the input doesn't have one record per line.
 /// The text completes the sentence "line 1 ...".
@@ -50,7 +50,7 @@ pub(super) fn may_be_cut_object(line: &[u8]) -> bool {
     }
 }
 
-/// Whether a line is JSON that goes on in the next one.
+/// Whether a line begins a JSON value that continues on the next line.
 fn is_unfinished_json(line: &[u8]) -> bool {
     // A line that ends inside a string is a truncated record, and doesn't continue on the next
     // line. Appending a line feed makes the parser report such a string as a syntax error, and not

@@ -26,7 +26,7 @@ pub enum PayloadFormat {
 
 const LENGTH_BYTES: usize = size_of::<u32>();
 
-/// What follows a buffer in the stream.
+/// Whether more input may follow a buffer.
 #[derive(Clone, Copy, PartialEq)]
 enum FollowedBy {
     MoreInput,
@@ -40,10 +40,11 @@ pub(crate) struct Splitter {
     max_bytes: usize,
     /// The beginning of a record whose end hasn't come yet.
     pending: Vec<u8>,
-    /// How many records were taken.
+    /// The number of records that have been split off so far.
     records: u64,
     blank_lines: u64,
-    /// For each blank line of the last chunk, how many records came before it.
+    /// For each blank line of the latest chunk, the number of records before it. Line numbers are
+    /// computed from this.
     recent_blanks: Vec<u64>,
     /// Whether the kind of input is known. It is detected from the first line that isn't a comment.
     is_recognized: bool,
@@ -51,7 +52,7 @@ pub(crate) struct Splitter {
     csv_delimiter: Option<u8>,
     may_be_csv: bool,
     allows_cut_first_line: bool,
-    /// The number of the first line that seemed to begin a longer record.
+    /// The number of the first line that seemed to begin a multi-line record.
     first_fragment: Option<u64>,
 }
 
@@ -84,13 +85,14 @@ impl Splitter {
         self.blank_lines
     }
 
-    /// Describes the position of a record of the last chunk, such as "line 7". `records_after` is
-    /// the number of records that were taken after that record.
+    /// Describes the position of a record of the latest chunk, such as "line 7". The record is
+    /// identified by counting backwards: `records_after` is 0 for the latest record.
     pub(crate) fn place(&self, records_after: usize) -> String {
         format!("{} {}", self.record_noun(), self.number(records_after))
     }
 
-    /// The number in [`Self::place`]. It counts from 1, and includes blank lines.
+    /// The line or record number that [`Self::place`] shows. It counts from 1, and includes blank
+    /// lines.
     pub(crate) fn number(&self, records_after: usize) -> u64 {
         let record_number = self.records - records_after as u64;
         let first_blank_after = self
@@ -100,7 +102,7 @@ impl Splitter {
         record_number + self.blank_lines - blanks_after as u64
     }
 
-    /// What errors call a record of this format.
+    /// The word for a record of this format in error messages.
     fn record_noun(&self) -> &'static str {
         match self.format {
             PayloadFormat::Lines => "line",
@@ -147,7 +149,8 @@ impl Splitter {
         let taken_bytes = self.take_records(&buffer, searched_bytes, followed_by, &mut take)?;
         buffer.drain(..taken_bytes);
 
-        // The other lines are taken in place. Only an unfinished last line is copied.
+        // The remaining lines are passed on without copying. Only an unfinished last line is
+        // copied.
         let taken_bytes = self.take_records(rest, 0, FollowedBy::MoreInput, &mut take)?;
         buffer.extend_from_slice(&rest[taken_bytes..]);
         self.pending = buffer;
@@ -256,7 +259,7 @@ impl Splitter {
         Ok(())
     }
 
-    /// Warns that the line which was just taken seems to be only the beginning of a record.
+    /// Warns that the latest line seems to be the beginning of a multi-line record.
     fn warn_of_fragment(&mut self) {
         let number = self.records + self.blank_lines;
         self.first_fragment = Some(number);

@@ -3,8 +3,8 @@
 //! - The child's output pipes are always drained, so that it can't block on them.
 //! - The parent holds the child's standard input open. However the parent ends, that pipe closes,
 //!   and the child ends too.
-//! - The child has its own process group, so that Ctrl-C only reaches the parent, which then ends
-//!   its children in order.
+//! - The child has its own process group, so that Ctrl-C only reaches the parent, which then shuts
+//!   its children down gracefully.
 
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;

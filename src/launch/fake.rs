@@ -19,7 +19,7 @@ use crate::roles::{consumer, producer};
 use crate::transport::Topic;
 use crate::transport::memory::Memory;
 
-/// Runs each role with this function.
+/// A launcher that runs each role by calling the function that it wraps.
 pub(crate) struct Fake<Script>(pub(crate) Script);
 
 /// A role and its connection to the bench.
@@ -36,13 +36,14 @@ impl Actor {
         let _ = self.events.send(event);
     }
 
-    /// Another sender of the role's events. The bench takes the role to be running until every
+    /// Clones the sender of the role's events. The bench considers the role running until every
     /// sender is dropped.
     pub(crate) fn connection(&self) -> mpsc::UnboundedSender<Event> {
         self.events.clone()
     }
 
-    /// Waits for the start of a producer's schedule, on the monotonic clock.
+    /// Waits until the bench announces the start of the producer's schedule, and returns that time
+    /// on the monotonic clock.
     pub(crate) async fn start_ns(&mut self) -> u64 {
         let start_us = self.bench.start_us().await.unwrap();
         self.role.anchor.ns_at(start_us).unwrap()
@@ -58,7 +59,7 @@ impl Actor {
         Self { bench, ..self }
     }
 
-    /// Runs the real role, and returns its events too.
+    /// Runs the real role, and returns a copy of the events that it reported to the bench.
     pub(crate) async fn record(mut self, memory: Memory) -> Vec<Event> {
         let (tap, mut tapped) = mpsc::unbounded_channel();
         let bench = std::mem::replace(&mut self.events, tap);
@@ -101,7 +102,7 @@ where
     Play: Future<Output = ()> + Send + 'static,
 {
     fn start(&self, role: &Role) -> io::Result<Box<dyn Worker>> {
-        // Serialize the role, as on the way to another process.
+        // Round-trip the role through JSON, as happens when it is passed to another process.
         let role = json::parse(&serde_json::to_vec(role)?)?;
         let (events, reported) = mpsc::unbounded_channel();
         let (instructions, bench) = bench_link::channel();

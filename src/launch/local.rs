@@ -1,4 +1,5 @@
-//! Runs each role as a child process of this program. `cli/bench_child.rs` is the child's side.
+//! Runs each role as a child process of this program. The child's entry point is in
+//! `cli/bench_child.rs`.
 
 use std::io;
 use std::process::Stdio;

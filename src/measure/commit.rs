@@ -1,16 +1,17 @@
-//! When a commit was ready to be sent, and when it reached the consumer.
+//! The timing of a commit: when it was ready to be sent, and when it reached the consumer.
 
 use serde::{Deserialize, Serialize};
 
-/// A commit, or the mean of several. Times are seconds since the clock anchor.
+/// The timing of one commit, or the weighted mean of several commits. Times are in seconds since
+/// the clock anchor.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Commit {
-    /// The number of the commit's messages, which is its weight.
+    /// The number of messages in the commit, which is its weight in means and fits.
     pub(crate) messages: f64,
     /// When the commit was ready to be sent, according to the schedule.
     pub(crate) ready: f64,
     pub(crate) delivered: f64,
-    /// How many messages the consumer had received, including this commit's.
+    /// The cumulative number of messages that the consumer had received, including this commit's.
     pub(crate) received: f64,
 }
 

@@ -1,14 +1,14 @@
 //! Confidence intervals of percentiles, by sectioning; BENCHMARKS.md names the source.
 //!
-//! The messages of a commit arrive together, and a slow commit delays the next ones. So the run is
-//! cut into a few long sections, which are nearly independent, and the scatter of their percentiles
-//! around the whole run's percentile gives a Student's t interval. The interval is calculated on
-//! logarithms, since latencies scatter by factors.
+//! Latencies are correlated: the messages of a commit arrive together, and a slow commit delays the
+//! next commits. So the run is cut into a few long sections, which are nearly independent. The
+//! variance of their percentiles around the whole run's percentile gives a Student's t interval.
+//! The interval is calculated on logarithms, since the noise in latencies is multiplicative.
 //!
 //! If a run happens to have no long stall, all its sections underestimate the tail, and their
-//! agreement makes the interval too narrow. Two rules guard against this. The upper end is unknown
-//! if there are too few commits. Otherwise it lies at least as far above the percentile as
-//! `error_of_tail` requires.
+//! agreement makes the interval too narrow. Two rules guard against this. With too few commits, no
+//! upper bound is given. Otherwise, `error_of_tail` estimates a second margin from the shape of the
+//! tail, and the upper bound uses the larger margin.
 
 use std::time::Duration;
 
@@ -28,16 +28,16 @@ const SECTIONS: usize = 8;
 /// A stretch is a histogram of consecutive timeline intervals, and sections are built from
 /// stretches. When there are this many stretches, neighbours are merged in pairs.
 const MAX_STRETCHES: usize = 32;
-/// A confidence interval gets an upper end only if this many commits are expected beyond the
-/// percentile. For p99, that requires a run of 250 commits.
+/// A confidence interval gets an upper bound only if this many commits are expected to be slower
+/// than the percentile. For p99, that requires a run of 250 commits.
 const MIN_COMMITS_BEYOND: f64 = 2.5;
-/// Commits that are closer together than this count as one. On Kafka, all messages within this time
-/// count as one commit.
+/// Commits that are closer together than this count as one sample. On Kafka, all messages within
+/// this time count as one sample.
 const MIN_SPACING: Duration = Duration::from_millis(100);
-/// The tail's shape is estimated from a lower percentile, which has this many times as many
-/// messages beyond it: p80 for p99.
+/// The tail's shape is estimated by comparing a percentile with a lower percentile, whose tail is
+/// larger by this factor. For example, p99 (1 %) is compared with p80 (20 %).
 const BODY_FACTOR: f64 = 20.0;
-/// The precision of the histograms.
+/// The relative precision of the histograms, which is the smallest possible margin of error.
 const RESOLUTION: f64 = 0.001;
 
 /// Where the true value of a percentile lies, which an endless run would measure.
@@ -53,19 +53,21 @@ pub(crate) struct Bounds {
     pub(crate) needs_seconds: f64,
 }
 
-/// The latencies of a run in the order of their delivery, in bounded memory.
+/// A run's latencies as a series of histograms over time, from which confidence intervals are
+/// computed. Its memory use is bounded.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Sections {
     /// The time between two commits.
     spacing: Duration,
     stretches: Vec<Latencies>,
-    /// How often neighbouring stretches were merged. A stretch holds `2^merges` intervals.
+    /// How often neighbouring `stretches` were merged. Each now covers `2^merges` intervals of the
+    /// timeline.
     merges: u32,
     /// How many intervals of the timeline had latencies.
     intervals: u64,
-    /// When the first of these intervals began.
+    /// The start of the first interval that had latencies.
     first_start: Duration,
-    /// When the last of these intervals began.
+    /// The start of the latest interval that had latencies.
     last_start: Duration,
     interval_length: Duration,
 }
@@ -104,7 +106,8 @@ impl Sections {
         &mut self.stretches[index]
     }
 
-    /// The interval of each of `percentiles`; none if nothing was measured.
+    /// Computes a confidence interval for each of `percentiles` below 100. The result is empty if
+    /// nothing was measured.
     pub(crate) fn bounds(
         &self,
         percentiles: impl IntoIterator<Item = f64>,
@@ -122,7 +125,8 @@ impl Sections {
             .collect()
     }
 
-    /// Divides the run's `messages` into sections of about the same count.
+    /// Divides the run into sections with about equal numbers of messages. `messages` is the run's
+    /// total.
     ///
     /// The run isn't divided by time, because the warm-up ends in the middle of a commit's
     /// messages. The measured part of that commit has only the shortest latencies, so it must not
@@ -161,7 +165,7 @@ impl Sections {
             return bounds;
         }
         let Ok(students_t) = StudentsT::new(0.0, 1.0, sections.len() as f64 - 1.0) else {
-            // A single section shows no scatter.
+            // A variance can't be estimated from a single section.
             return bounds;
         };
 
@@ -181,8 +185,8 @@ impl Sections {
         bounds
     }
 
-    /// How long a run must measure to give a percentile an upper end. `tail_share` is the share of
-    /// the messages beyond that percentile.
+    /// How long a run must measure before a percentile's confidence interval gets an upper bound.
+    /// `tail_share` is the fraction of messages above the percentile: 0.01 for p99.
     fn seconds_for_upper_end(&self, tail_share: f64, messages: f64) -> f64 {
         let measured_seconds = self.span().max(self.interval_length).as_secs_f64();
         let for_commits = MIN_COMMITS_BEYOND / tail_share * self.spacing.as_secs_f64();
@@ -196,8 +200,8 @@ impl Sections {
         self.last_start - self.first_start
     }
 
-    /// About how many commits were measured. The first and the last interval are only partly
-    /// measured, so they count as one interval.
+    /// Estimates the number of commits that were measured. The first and the last interval are only
+    /// partly measured, so together they count as one interval.
     fn commits(&self) -> f64 {
         let by_time = self.span().div_duration_f64(self.spacing).round();
         let per_interval = self.interval_length.div_duration_f64(self.spacing).max(1.0);
@@ -205,11 +209,11 @@ impl Sections {
         1.0 + by_time.min(by_intervals)
     }
 
-    /// The standard error of the logarithm of a percentile, judged by the shape of the tail. It is
-    /// 0 up to the median.
+    /// Estimates the standard error of a percentile's logarithm from the shape of the tail. Returns
+    /// 0 for the median and lower percentiles.
     ///
     /// The tail is assumed to continue the power law that leads up to the percentile. The error is
-    /// that law's index, divided by the root of the number of independent commits in the tail.
+    /// the tail index divided by the square root of the number of independent commits in the tail.
     fn error_of_tail(&self, whole: &Latencies, tail_share: f64, commits: f64) -> f64 {
         let body_share = (BODY_FACTOR * tail_share).min(0.5);
         if body_share <= tail_share {
@@ -218,7 +222,7 @@ impl Sections {
         let rise = ln_us(whole, 1.0 - tail_share) - ln_us(whole, 1.0 - body_share);
         let tail_index = rise / (body_share / tail_share).ln();
 
-        // Commits that are under way together count as one.
+        // Commits that are in flight at the same time are correlated, so they count as one sample.
         let slow_seconds = ln_us(whole, 1.0 - body_share / 2.0).exp() / 1e6;
         let concurrent_commits = (slow_seconds / self.spacing.as_secs_f64()).max(1.0);
         let independent_commits = commits / concurrent_commits;
@@ -226,8 +230,8 @@ impl Sections {
     }
 }
 
-/// The standard error of the logarithm of a quantile, judged by how the sections scatter around
-/// `center`, which is the whole run's value.
+/// Estimates the standard error of a quantile's logarithm from the variance between sections.
+/// `center` is the logarithm of the whole run's quantile.
 fn error_of_sections(sections: &[Latencies], quantile: f64, center: f64) -> f64 {
     let count = sections.len() as f64;
     let squares: f64 = sections

@@ -2,22 +2,22 @@
 
 use super::commit::Commit;
 
-/// The straight line that fits some commits best.
+/// A weighted linear regression over commits.
 pub(super) struct LineFit {
     pub(super) slope: f64,
-    /// The sum of the squared distances of the commits from the line.
+    /// The weighted sum of the squared residuals.
     pub(super) squared_error: f64,
-    /// The sum of the squared distances of x from its mean.
+    /// The weighted sum of the squared deviations of x from its mean.
     pub(super) x_spread: f64,
 }
 
 impl LineFit {
-    /// Fits the lateness to the time at which a commit was ready.
+    /// Fits a commit's lateness (y) against the time at which it was ready (x).
     pub(super) fn of_lateness(points: &[Commit]) -> Self {
         Self::new(points, |point| point.ready, Commit::lateness)
     }
 
-    /// Fits the time of delivery to the number of messages received.
+    /// Fits the time of delivery (y) against the cumulative number of messages received (x).
     pub(super) fn of_deliveries(points: &[Commit]) -> Self {
         Self::new(points, |point| point.received, |point| point.delivered)
     }
@@ -39,10 +39,10 @@ impl LineFit {
     }
 }
 
-/// The constant lateness that fits some commits best.
+/// The fit of a constant to the lateness of commits, which is their weighted mean.
 pub(super) struct LevelFit {
     pub(super) mean: f64,
-    /// The sum of the squared distances of the commits from the mean.
+    /// The weighted sum of the squared deviations from the mean.
     pub(super) squared_error: f64,
 }
 

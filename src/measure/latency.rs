@@ -147,7 +147,7 @@ impl Latencies {
         self.negative += other.negative;
     }
 
-    /// The histogram itself, for a log.
+    /// The underlying histogram, as needed for writing an interval log.
     pub fn histogram(&self) -> &Histogram<u64> {
         &self.histogram
     }
@@ -170,7 +170,7 @@ impl Latencies {
         Ok(())
     }
 
-    /// How many values are in the histogram; negative ones are not.
+    /// The number of recorded latencies, excluding negative latencies.
     pub fn count(&self) -> u64 {
         self.histogram.len()
     }
@@ -190,7 +190,7 @@ impl Latencies {
         Some(us.clamp(self.min_us, self.max_us))
     }
 
-    /// The figures of a summary; `None` if nothing was recorded.
+    /// Computes the summary statistics; `None` if nothing was recorded.
     pub fn summary(&self) -> Option<LatencySummary> {
         let at = |percentile| self.percentile_us(percentile);
         Some(LatencySummary {
@@ -208,7 +208,7 @@ impl Latencies {
     }
 }
 
-/// Returns the percentiles for which `count` values are too few.
+/// Returns those of `percentiles` that can't be estimated reliably from only `count` values.
 pub(super) fn unsupported_percentiles(count: u64, percentiles: &[u8]) -> Vec<u8> {
     percentiles
         .iter()

@@ -1,8 +1,9 @@
-//! Whether commits come later and later: the trend that decides a rate's verdict.
+//! Tests whether commits are delivered later and later, which means that a backlog is growing. This
+//! trend decides a rate's verdict.
 //!
 //! A commit's *lateness* is the time from when its newest message was scheduled to be ready for
 //! sending until the commit is delivered. If a store keeps up with the rate, the lateness stays
-//! level. If the store carries only a share `s` of the rate, the lateness rises by `1 / s - 1`
+//! level. If the store sustains only a fraction `s` of the rate, the lateness rises by `1 / s - 1`
 //! seconds every second.
 //!
 //! Commits that were ready at about the same time are averaged into a *point*.
@@ -17,33 +18,38 @@ use super::commit::Commit;
 use super::fit::LineFit;
 use super::shift::Shift;
 
-/// With more points than this, neighbouring points are merged.
+/// The maximum number of data points that are kept. Beyond it, neighbouring points are merged.
 const MAX_POINTS: usize = 64;
-/// The trend is judged by at most this many points, so that each averages many commits.
+/// The maximum number of data points for fitting the trend. It is small, so that each point
+/// averages many commits.
 const MAX_TREND_POINTS: usize = 16;
-/// No line is fitted to fewer points than this.
+/// The minimum number of data points for fitting a line.
 const MIN_POINTS: usize = 4;
-/// Points of the warm-up are left out as long as this many points remain.
+/// Data points from the warm-up are dropped only as long as this many points remain.
 const ENOUGH_POINTS: usize = 6;
-/// A point should span at least this many times the smallest lateness, if the run is long enough.
-/// Shorter points aren't independent, because a slow commit delays the next commits.
+/// Each data point should cover a time span of at least this factor times the smallest lateness, if
+/// the run is long enough. Points with shorter spans are correlated, because a slow commit delays
+/// the next commits.
 const INDEPENDENCE_FACTOR: f64 = 4.0;
-/// The accepted probability that the true slope lies beyond a given end of its confidence interval.
+/// The one-sided significance level of the slope's confidence interval.
 const ERROR_RATE: f64 = 0.002;
 /// Replaces `ERROR_RATE` if the store is never idle and every point is more than `SLOW_SECONDS`
 /// late. Such a store is probably overloaded, so less evidence of a growing lateness is enough.
 const ERROR_RATE_IF_SLOW: f64 = 0.025;
 const SLOW_SECONDS: f64 = 0.5;
-/// The lateness grows if its slope is surely above this.
+/// The lateness counts as growing only if the slope's whole confidence interval is above this
+/// threshold.
 const MIN_GROWING_SLOPE: f64 = 0.01;
-/// The lateness is level if its slope is surely below this.
+/// The lateness counts as level only if the slope's whole confidence interval is below this
+/// threshold.
 const MAX_LEVEL_SLOPE: f64 = 0.05;
-/// Growth by less than this many seconds, or this share of a commit interval, may come from the
-/// scheduler or from polling.
+/// The noise threshold for a change in lateness is the larger of these two: a time in seconds, and
+/// a fraction of the commit interval. A smaller change may come from the scheduler or from polling.
 const JITTER_SECONDS: f64 = 0.05;
 const JITTER_INTERVALS: f64 = 0.125;
 
-/// In a run shorter than this, only a store that is never idle can be behind.
+/// In a run shorter than this, rising lateness counts as a backlog only if the store was never idle
+/// between commits.
 const BRIEF_SECONDS: f64 = 2.5;
 /// The trend is unknown instead of level if the last point's lateness exceeds the mean by this
 /// much. The fitted line alone would hardly show a collapse at the end of a run.
@@ -57,7 +63,7 @@ const CLIMB_HEIGHT_SECONDS: f64 = 1.0;
 /// since a point may average commits from before and after the jump.
 const MIN_RISES: usize = 3;
 
-/// What the commits of a run show.
+/// How the lateness of commits develops during a run.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Trend {
     /// The lateness rises by `slope` seconds every second. `margin` is the uncertainty of the
@@ -81,16 +87,18 @@ impl Trend {
     }
 }
 
-/// The commits that a consumer got, in bounded memory.
+/// A time series of how late commits reached a consumer. Commits are averaged in buckets of time,
+/// so that memory use is bounded.
 #[derive(Clone, Debug)]
 pub(crate) struct Lateness {
     interval_seconds: f64,
     has_uneven_arrivals: bool,
     /// When the first commit was ready.
     origin: Option<f64>,
-    /// The commits of each bucket of this length are averaged into one point.
+    /// The width of a bucket. All commits that were ready within one bucket are averaged into one
+    /// data point.
     bucket_seconds: f64,
-    /// The points by the number of their bucket, counted from `origin`.
+    /// The mean commit of each bucket, by the bucket's index. Bucket 0 contains `origin`.
     points: BTreeMap<i64, Commit>,
 }
 
@@ -116,7 +124,8 @@ impl Lateness {
     fn add_to_bucket(&mut self, commit: Commit) {
         let origin = *self.origin.get_or_insert(commit.ready);
         let position = (commit.ready - origin) / self.bucket_seconds;
-        // The offset keeps commits that are on time away from the edges of the buckets.
+        // Regular commits would fall exactly on the edges of buckets, where jitter would decide
+        // their bucket. An offset of a quarter of a bucket avoids that.
         let bucket = (position + 0.25).floor() as i64;
         self.points
             .entry(bucket)
@@ -124,7 +133,7 @@ impl Lateness {
             .or_insert(commit);
     }
 
-    /// The same commits, in buckets of twice the length.
+    /// Returns a copy with buckets of twice the width.
     fn coarser(&self) -> Self {
         let mut coarser = Self {
             bucket_seconds: 2.0 * self.bucket_seconds,
@@ -137,7 +146,7 @@ impl Lateness {
         coarser
     }
 
-    /// The same commits, at the resolution by which their trend is judged.
+    /// Returns a copy that is downsampled to at most [`MAX_TREND_POINTS`] points.
     fn for_trend(&self) -> Self {
         let mut merged = self.clone();
         while merged.points.len() > MAX_TREND_POINTS {
@@ -166,7 +175,8 @@ impl Lateness {
         if trend != Trend::Level
             && let Some(shift) = self.shift(warmup_end)
         {
-            // Only the commits after a shift show whether the store still keeps up.
+            // A one-time step in the lateness can look like a trend. Fit only the commits after the
+            // step, which show whether the store still keeps up.
             let mut later = self.clone();
             later.points.retain(|_, point| point.ready > shift.at);
             trend = later.fitted_trend(warmup_end, series_count);
@@ -182,7 +192,7 @@ impl Lateness {
         trend
     }
 
-    /// A lasting change of the lateness after the warm-up, if there was one.
+    /// Finds a step change in the lateness after the warm-up, if there was one.
     ///
     /// Short buckets give enough points on each side of a shift, while long buckets average out the
     /// noise. The search therefore doubles the bucket length until the shift is certain, or until
@@ -202,8 +212,9 @@ impl Lateness {
         exceeds_jitter.then_some(shift)
     }
 
-    /// The mean slope of a lateness that rose again and again, and stayed high for the whole second
-    /// half of the run.
+    /// Detects an obvious overload: the lateness rose repeatedly, and stayed high for the whole
+    /// second half of the run. Returns the mean slope of that rise, or `None` if there was no such
+    /// rise.
     ///
     /// This test exists because a line fits an obvious overload badly. Under overload, batches
     /// grow, so there are few commits. Once batches fill whole data files, several uploads share
@@ -232,7 +243,8 @@ impl Lateness {
         }
     }
 
-    /// The trend according to a fitted line. The error rate is divided by `series_count`.
+    /// Classifies the trend by linear regression. The significance level is divided by
+    /// `series_count`, the number of series tested (Bonferroni correction).
     fn fitted_trend(&self, warmup_end: f64, series_count: usize) -> Trend {
         let measured = self.after_warmup(warmup_end);
         let points = measured.independent_points();
@@ -243,8 +255,8 @@ impl Lateness {
             return Trend::Unknown;
         };
         let slope = LineFit::of_lateness(&points).slope;
-        // A few merged points can line up by chance. Merging adds no knowledge, so their slope is
-        // no more certain than that of the points before merging.
+        // A few merged points can line up by chance, and so understate the error. Merging adds no
+        // information, so use at least the standard error of the unmerged points.
         let unmerged_error = self.slope_error(&measured.points());
         let slope_error = self.slope_error(&points).max(unmerged_error);
         let error_rate = self.error_rate(&points) / series_count as f64;
@@ -274,8 +286,9 @@ impl Lateness {
     fn slope_error(&self, points: &[Commit]) -> f64 {
         let line = LineFit::of_lateness(points);
         let mut squared_error = line.squared_error;
-        // A store that is never idle delivers at its own pace. Uneven arrivals then scatter the
-        // lateness, but only the scatter of the deliveries is the store's noise.
+        // A store that is never idle delivers at its own pace. Uneven arrivals then add variance to
+        // the lateness that says nothing about the store. So use the residuals of the delivery
+        // times, if they are smaller.
         if self.has_uneven_arrivals && self.is_never_idle(points) {
             squared_error = squared_error.min(LineFit::of_deliveries(points).squared_error);
         }
@@ -310,7 +323,8 @@ impl Lateness {
         kept
     }
 
-    /// The points, merged until a slow commit hardly affects the next point.
+    /// Merges neighbouring points until they are nearly independent, so that a slow commit hardly
+    /// affects the next point. Stops before fewer than [`MIN_POINTS`] would remain.
     fn independent_points(&self) -> Vec<Commit> {
         let mut kept = self.clone();
         let wanted_seconds = INDEPENDENCE_FACTOR * least_lateness(&kept.points());
@@ -341,7 +355,8 @@ fn least_lateness(points: &[Commit]) -> f64 {
         .fold(f64::INFINITY, f64::min)
 }
 
-/// Whether a flat line through these points can be trusted.
+/// Checks for two kinds of overload that a fitted line would miss: a collapse at the end of the
+/// run, and a saturated link. Returns true if the points show neither.
 fn may_be_level(points: &[Commit]) -> bool {
     let [first, .., last] = points else {
         return false;
@@ -354,12 +369,14 @@ fn may_be_level(points: &[Commit]) -> bool {
     ends_in_time && arrived_while_sending
 }
 
-/// By how many seconds the lateness rose between two points, beyond what a level trend allows.
+/// The rise in lateness between two points, in seconds, minus the rise that [`MAX_LEVEL_SLOPE`]
+/// tolerates.
 fn excess_rise(from: &Commit, to: &Commit) -> f64 {
     to.lateness() - from.lateness() - MAX_LEVEL_SLOPE * (to.ready - from.ready)
 }
 
-/// How often the lateness reached a new peak after `base`, faster than a level trend allows.
+/// Counts the new peaks of the lateness after `base`. A peak counts only if the slope from the
+/// previous peak exceeds [`MAX_LEVEL_SLOPE`].
 fn count_rises(points: &[Commit], base: &Commit) -> usize {
     let mut peak = base;
     let mut rises = 0;

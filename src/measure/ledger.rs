@@ -8,20 +8,20 @@ use rangemap::RangeSet;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The most ranges of received numbers that a consumer reports for one stream. This limit is
-/// exceeded only if a stream is divided among consumers message by message.
+/// The maximum number of ranges of received sequence numbers that a consumer reports for one
+/// stream. It is exceeded only if a stream is divided among consumers message by message.
 const MAX_REPORTED_RANGES: usize = 1_000;
-/// The most ranges of lost messages that a result lists for a stream.
+/// The maximum number of ranges of lost messages that a result lists for a stream.
 const MAX_LISTED_GAPS: usize = 10;
 
-/// The account of one stream.
+/// Tracks which sequence numbers of one producer's stream have been received.
 #[derive(Clone, Debug, Default)]
 struct Stream {
-    /// The first number that is expected.
+    /// The lowest sequence number that this consumer should receive.
     first_expected: u64,
     seen: RangeSet<u64>,
-    /// The messages that were meant for this consumer, but were missing at their place in the
-    /// stream.
+    /// The sequence numbers that this consumer should have received, but had to skip because the
+    /// messages were missing.
     skipped: RangeSet<u64>,
     received: u64,
     duplicated: u64,
@@ -34,7 +34,7 @@ struct Stream {
 }
 
 impl Stream {
-    /// The number after the highest that was received.
+    /// The highest sequence number received, plus one.
     fn seen_end(&self) -> u64 {
         self.seen.last().map_or(0, |range| range.end)
     }
@@ -71,7 +71,7 @@ impl Stream {
         }
     }
 
-    /// The ranges that were skipped and haven't come since.
+    /// The ranges of sequence numbers that were skipped, and weren't received later either.
     fn still_skipped(&self) -> Vec<Range<u64>> {
         self.skipped
             .iter()
@@ -79,14 +79,16 @@ impl Stream {
             .collect()
     }
 
-    /// Messages numbered beyond the count that the stream ended with.
+    /// Counts the received messages whose sequence numbers lie past the announced end of the
+    /// stream.
     fn beyond_end(&self) -> u64 {
         self.ended_with
             .map_or(0, |count| self.count_seen(&(count..u64::MAX)))
     }
 }
 
-/// The account of every stream; `K` names a stream.
+/// Tracks the received sequence numbers of each stream, to detect lost, duplicated and reordered
+/// messages. `K` identifies a stream.
 #[derive(Clone, Debug)]
 pub struct Ledger<K> {
     streams: BTreeMap<K, Stream>,
@@ -99,7 +101,8 @@ pub struct Ledger<K> {
 pub enum Follows {
     /// All messages.
     All,
-    /// All messages from the first one on that is received or known to be lost.
+    /// The consumer joins mid-stream. It expects all messages, starting at the first message that
+    /// it receives or knows to be lost.
     FromTheFirst,
     /// A part of the messages: other consumers get the rest, or have got it. Lost messages can only
     /// be counted over all consumers together.
@@ -107,7 +110,7 @@ pub enum Follows {
 }
 
 impl<K> Ledger<K> {
-    /// Creates a ledger that expects these messages of each stream.
+    /// Creates an empty ledger. `follows` says which messages of each stream it expects.
     pub fn new(follows: Follows) -> Self {
         Self {
             streams: BTreeMap::new(),
@@ -137,7 +140,9 @@ impl<K: Ord + Copy> Ledger<K> {
         stream.committed = stream.committed.max(numbers.end);
     }
 
-    /// Like [`committed`](Self::committed), for messages that no other consumer gets instead.
+    /// Records that this consumer had to skip the messages `numbers`. Unlike with
+    /// [`committed`](Self::committed), they count as lost even if several consumers share the
+    /// stream, since no other consumer will get them.
     pub(crate) fn skipped(&mut self, stream: &K, numbers: Range<u64>) {
         if !numbers.is_empty() {
             self.committed(stream, numbers.clone());
@@ -165,12 +170,13 @@ impl<K: Ord + Copy> Ledger<K> {
             .count()
     }
 
-    /// Whether other consumers get the rest of the streams.
+    /// Whether this consumer shares the streams with other consumers, and so expects only some of
+    /// the messages.
     pub fn is_part(&self) -> bool {
         self.follows == Follows::APart
     }
 
-    /// The account so far.
+    /// Counts the lost, duplicated and reordered messages of each stream so far.
     pub fn integrity(&self) -> Integrity<K> {
         let streams = self
             .streams
@@ -209,8 +215,8 @@ impl<K: Ord + Copy> Ledger<K> {
         }
     }
 
-    /// Returns the account of a stream. A new account begins at `number`, unless the ledger expects
-    /// all messages.
+    /// Returns a stream's entry, and creates it if needed. A new entry expects sequence numbers
+    /// from `number` on, or from 0 with [`Follows::All`].
     fn stream(&mut self, key: &K, number: u64) -> &mut Stream {
         let first_expected = if self.follows == Follows::All {
             0
@@ -232,8 +238,8 @@ pub struct Integrity<K> {
 }
 
 impl<K: Ord + Copy> Integrity<K> {
-    /// Merges the accounts of consumers that each got a part of the streams. A message is lost if
-    /// none of them got it.
+    /// Merges the counts of consumers that shared the streams. A message is lost if no consumer
+    /// received it.
     pub fn of_parts(parts: Self) -> Self {
         let has_drained = true;
         Self::of_group(parts, has_drained)
@@ -256,7 +262,7 @@ impl<K: Ord + Copy> Integrity<K> {
     }
 }
 
-/// Merges the accounts of a stream's parts.
+/// Merges the counts for one stream. `parts` has an entry for each consumer that shared the stream.
 fn merge<K>(key: K, parts: &[StreamIntegrity<K>], has_drained: bool) -> StreamIntegrity<K> {
     let sum = |count: fn(&StreamIntegrity<K>) -> u64| parts.iter().map(count).sum::<u64>();
     let mut whole = replay(parts);
@@ -283,13 +289,15 @@ fn merge<K>(key: K, parts: &[StreamIntegrity<K>], has_drained: bool) -> StreamIn
             merged.first_lost = first_gaps(&gaps);
             merged.duplicated += whole.duplicated;
         }
-        // Without the ranges, only the counts can be compared.
+        // Not every consumer reported which numbers it received, so infer losses and duplicates
+        // from the totals.
         Some(sent) if has_drained => {
             let distinct = merged.received - merged.duplicated;
             merged.lost = sent.saturating_sub(distinct);
             merged.duplicated += distinct.saturating_sub(sent);
         }
-        // A gap may be a message that was still to come, unless a consumer reported it as lost.
+        // The stream hasn't been read to its end, so a missing message may still be on its way.
+        // Count only the losses that a consumer reported.
         _ => {
             let listed: Vec<_> = parts
                 .iter()
@@ -306,8 +314,8 @@ fn merge<K>(key: K, parts: &[StreamIntegrity<K>], has_drained: bool) -> StreamIn
     merged
 }
 
-/// Records the ranges of all parts in one account. Its duplicates are the messages that several
-/// consumers got.
+/// Combines the ranges that all consumers received into one [`Stream`]. Its `duplicated` counts the
+/// messages that more than one consumer received.
 fn replay<K>(parts: &[StreamIntegrity<K>]) -> Stream {
     let mut whole = Stream {
         ended_with: parts.iter().filter_map(|part| part.ended_with).max(),
@@ -338,7 +346,7 @@ fn exclusive(ranges: &[(u64, u64)]) -> impl Iterator<Item = Range<u64>> {
         .filter(|range| !range.is_empty())
 }
 
-/// The first and the last number of a range, as a result has them.
+/// Converts a half-open range into the inclusive pair that a result stores.
 fn inclusive(range: &Range<u64>) -> (u64, u64) {
     (range.start, range.end - 1)
 }
@@ -349,7 +357,7 @@ impl<K> Integrity<K> {
         self.streams.iter().map(|stream| stream.lost).sum()
     }
 
-    /// How often messages were received again.
+    /// The number of duplicate deliveries.
     pub fn duplicated(&self) -> u64 {
         self.streams.iter().map(|stream| stream.duplicated).sum()
     }
@@ -359,7 +367,7 @@ impl<K> Integrity<K> {
         self.streams.iter().map(|stream| stream.out_of_order).sum()
     }
 
-    /// Messages beyond the count that their stream ended with.
+    /// The number of messages whose sequence numbers lie past the announced end of their stream.
     pub fn beyond_end(&self) -> u64 {
         self.streams.iter().map(|stream| stream.beyond_end).sum()
     }

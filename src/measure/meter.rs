@@ -59,14 +59,15 @@ impl Sample {
 /// Collects the latency of each message, and the time that it spent in each stage.
 #[derive(Clone, Debug, Default)]
 pub struct Meter {
-    /// The due times that are measured, in microseconds after the first one that was recorded.
+    /// A message is measured if its due time lies in this range, in microseconds after
+    /// `first_due_us`.
     window: Range<i64>,
     first_due_us: Option<i64>,
     warmup_messages: u64,
     messages_beyond_window: u64,
-    /// The intervals that have ended.
+    /// The merged measurements of all completed intervals.
     ended: Sample,
-    /// The current interval, without `pending`.
+    /// The measurements of the current interval, except those still in `pending`.
     interval: Sample,
     /// The most recent latencies, which all have the same value and are not yet in a histogram.
     pending: Run,
@@ -84,12 +85,13 @@ impl Meter {
         }
     }
 
-    /// Counts the window from the first message of the whole run, which may go to another consumer.
+    /// Sets the due time from which the measurement window is counted. This is needed because the
+    /// run's first message may go to another consumer.
     pub(crate) fn begin_at(&mut self, first_due_us: i64) {
         self.first_due_us = Some(first_due_us);
     }
 
-    /// Measures from the first message on, since the run's warm-up is taken to be over.
+    /// Disables the warm-up, for a consumer that is assumed to have joined after the run's warm-up.
     pub(crate) fn skip_warmup(&mut self) {
         self.window.start = 0;
     }
@@ -153,7 +155,8 @@ impl Meter {
         self.messages_beyond_window
     }
 
-    /// The current row; `None` if nothing was measured yet.
+    /// The cumulative percentiles so far, as a row of `{rate}.csv`; `None` if nothing was measured
+    /// yet.
     pub fn row(&mut self, time_from_start_seconds: f64) -> Option<PercentileRow> {
         PercentileRow::of(self.so_far(), time_from_start_seconds)
     }

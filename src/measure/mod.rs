@@ -1,5 +1,5 @@
-//! Pure calculations: histograms, percentiles, and the account of a run's messages. Nothing here
-//! uses a store, a file or a clock.
+//! Pure calculations: histograms, percentiles, and the counting of lost and duplicated messages.
+//! Nothing here uses a store, a file or a clock.
 
 mod commit;
 mod confidence;

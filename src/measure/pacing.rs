@@ -1,4 +1,4 @@
-//! What the statistics need to know of a schedule.
+//! The arrival pattern of a schedule, as far as it affects the statistics.
 
 /// How messages are spread over time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

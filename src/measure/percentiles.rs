@@ -9,12 +9,12 @@ use serde::{Deserialize, Serialize};
 use super::latency::Latencies;
 use super::meter::REPORTED_PERCENTILES;
 
-/// A choice of percentiles: above 0, at most 100, ascending, each once.
+/// A sorted list of distinct percentiles, each above 0 and at most 100.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Percentiles(Vec<f64>);
 
 impl Percentiles {
-    /// The most percentiles in a choice.
+    /// The maximum number of percentiles in the list.
     pub const MAX: usize = 20;
 
     /// The percentiles in ascending order.
@@ -93,18 +93,18 @@ impl fmt::Display for Percentiles {
     }
 }
 
-/// How many messages must be expected beyond a percentile to support it.
+/// A percentile is reliable only if at least this many messages are expected above it.
 pub(super) const MIN_MESSAGES_BEYOND: f64 = 10.0;
 
-/// Whether `count` values support a percentile, which means that ten of them are expected beyond
-/// it. With fewer, another run may well give a very different value. The 99th needs a thousand
-/// values, the median twenty.
+/// Whether `count` values are enough to estimate a percentile, which requires ten values to be
+/// expected above it. With fewer, another run may well give a very different result. The 99th
+/// percentile needs a thousand values, and the median needs twenty.
 pub(crate) fn is_supported(percentile: f64, count: u64) -> bool {
     // The tolerance is for rounding errors: 99.9 % of 10,000 leave 9.999999999999432.
     count as f64 * (100.0 - percentile) / 100.0 > MIN_MESSAGES_BEYOND - 1e-6
 }
 
-/// The least number of values that support a percentile; infinite for the 100th.
+/// The minimum number of values for a reliable estimate of a percentile; infinite for the 100th.
 pub(crate) fn values_to_support(percentile: f64) -> f64 {
     MIN_MESSAGES_BEYOND * 100.0 / (100.0 - percentile)
 }

@@ -1,7 +1,7 @@
 //! Groups consecutive equal values, so that a histogram is updated once for all of them.
 
-/// The current run of equal values. At a million messages a second, most messages have the same
-/// time in microseconds as a neighbour.
+/// A run-length encoder: the latest value, and how often it has been repeated. At a million
+/// messages a second, most messages have the same time in microseconds as a neighbour.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Run {
     value: i64,
@@ -9,8 +9,8 @@ pub struct Run {
 }
 
 impl Run {
-    /// Adds `value` `count` times. If this ends the run of another value, returns that value and
-    /// its count.
+    /// Adds `count` repetitions of `value`. If `value` differs from the previous value, returns the
+    /// previous value and its count.
     #[inline]
     #[must_use]
     pub fn add(&mut self, value: i64, count: u64) -> Option<(i64, u64)> {
@@ -23,7 +23,7 @@ impl Run {
         ended
     }
 
-    /// Ends the run and returns its value and count; `None` if it is empty.
+    /// Takes the pending value and its count; `None` if nothing is pending.
     pub fn end(&mut self) -> Option<(i64, u64)> {
         let count = std::mem::take(&mut self.count);
         (count > 0).then_some((self.value, count))

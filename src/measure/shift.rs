@@ -1,28 +1,28 @@
-//! Finds a single, lasting change in the lateness of commits.
+//! Detects a step change in the lateness of commits, here called a shift.
 //!
 //! A store that gets slower once raises the latency without falling behind. A line through the
-//! commits before and after that moment has a slope, and would pass for a growing backlog. So we
-//! also fit two levels, and see which of the two describes the commits better.
+//! commits before and after that moment has a slope, and would be mistaken for a growing backlog.
+//! So we also fit a step function with two levels, and check whether it fits better than the line.
 
 use super::commit::Commit;
 use super::fit::{LevelFit, LineFit};
 
-/// The fewest points on each side of a shift.
+/// The minimum number of data points both before and after a shift.
 const MIN_SIDE: usize = 2;
-/// Two levels describe the commits better than a line if they leave at most this share of its
-/// squared error.
+/// A step function is preferred to a line if its squared error is less than this fraction of the
+/// line's.
 const BETTER_FIT: f64 = 0.5;
 /// Stricter versions of `BETTER_FIT` and `MIN_SIDE`. A shift must meet both to count as certain,
 /// and so to be reported to the user.
 const CERTAIN_FIT: f64 = 0.2;
 const MIN_CERTAIN_SIDE: usize = 4;
-/// For a shift to count as certain, each side must also have at least this share of the points. A
-/// shorter level may be temporary.
+/// A shift counts as certain only if at least this fraction of the points lies before it, and
+/// likewise after it. A level that lasts less long may be temporary.
 const MIN_CERTAIN_SIDE_SHARE: f64 = 0.125;
 
-/// How much the lateness may keep rising after a shift, as a share of the shift's height. The rise
-/// is measured between the two halves of the later points. A larger rise is the start of a backlog,
-/// which two levels would also fit well.
+/// How much the lateness may keep rising after a shift, as a fraction of the shift's height. The
+/// rise is measured between the two halves of the later points. A larger rise is the start of a
+/// backlog, which a step function would also fit well.
 const MAX_LATER_RISE: f64 = 0.2;
 
 /// A change from one level of lateness to another. Times are seconds since the clock anchor.
@@ -36,13 +36,15 @@ pub(crate) struct Shift {
 }
 
 impl Shift {
-    /// The shift that describes these points better than a line does, if there is one.
+    /// Fits a step function to the points. Returns the step if it fits clearly better than a line,
+    /// and if the lateness doesn't keep rising after it.
     pub(super) fn find(points: &[Commit]) -> Option<Self> {
         let indexes = MIN_SIDE..points.len().saturating_sub(MIN_SIDE);
         let splits = indexes.map(|index| Split::new(points, index));
         let best = splits.min_by(|a, b| a.squared_error().total_cmp(&b.squared_error()))?;
 
-        // The levels leave out the point between them, so the line must leave it out too.
+        // The step function ignores the point at the step. For a fair comparison, the line must
+        // ignore that point too.
         let mut others = points.to_vec();
         let between = others.remove(best.index);
         let line = LineFit::of_lateness(&others);
@@ -67,7 +69,8 @@ impl Shift {
     }
 }
 
-/// The levels of the points before and after the point with this index.
+/// A candidate step function: one constant for the points before `index`, and another for the
+/// points after it.
 struct Split {
     index: usize,
     before: LevelFit,

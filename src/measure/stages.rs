@@ -1,5 +1,5 @@
-//! The stages of a message's latency. Their times add up to the latency, and their means to the
-//! mean latency. Percentiles do not add up.
+//! The stages of a message's latency. The durations of the stages add up to the latency, and their
+//! means add up to the mean latency. Percentiles do not add up.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -62,14 +62,14 @@ impl Waterfall {
         self.stages[stage as usize].record(us, count);
     }
 
-    /// Adds the times of `other`.
+    /// Adds the durations that `other` has recorded, stage by stage.
     pub fn merge(&mut self, other: &Self) {
         for (times, other_times) in self.stages.iter_mut().zip(&other.stages) {
             times.merge(other_times);
         }
     }
 
-    /// The times of one stage.
+    /// The histogram of the time spent in `stage`.
     pub fn stage(&self, stage: Stage) -> &Latencies {
         &self.stages[stage as usize]
     }

@@ -41,8 +41,8 @@ fn mark_if_interrupted(mut failure: Failure, stop: &CancellationToken) -> Failur
     failure
 }
 
-/// Parses what separates a key from its message. `\t` stands for a tab, which is hard to type in a
-/// shell.
+/// Parses the delimiter between a key and its message. `\t` stands for a tab, which is hard to type
+/// in a shell.
 fn parse_key_delimiter(text: &str) -> Result<String, &'static str> {
     if text.is_empty() || text.contains('\n') {
         return Err("must be one or more characters without a line break, such as : or \\t");

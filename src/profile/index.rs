@@ -1,15 +1,15 @@
-//! Finds offsets by time, also where the broker's answers mislead.
+//! Looks up offsets by timestamp, and corrects the broker's answers where they are misleading.
 //!
 //! Asked for a time, a broker returns the first record whose timestamp is that time or later. A
 //! record that arrived late is therefore counted at the time of its arrival. The broker's answers
 //! hide records in two cases:
 //!
-//! - A stray is a record that is stamped ahead of its time. It is the answer for all times up to
-//!   its timestamp, and so hides the records that follow it.
+//! - A stray is a future-dated record: its timestamp is later than its arrival. The broker returns
+//!   it for all times up to its timestamp, so it hides the records that follow it.
 //! - The broker searches only one segment. If compaction has emptied that segment, the broker finds
 //!   nothing, and the partition is unsearchable.
 //!
-//! In both cases, the index reads some of the hidden records to learn when they came.
+//! In both cases, the index samples the hidden records to learn their timestamps.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -19,51 +19,53 @@ use super::sample::{Median, RECORDS_PER_MEDIAN, Sample};
 use super::{OffsetTime, ReadLimit, Source, length, nonempty_partitions};
 use crate::exit::Failure;
 
-/// How many stretches (short runs of records) are sampled among the records that one stray hides.
-/// All unsearchable partitions share one budget of the same size.
+/// The number of short reads for sampling the records that one future-dated record hides from
+/// look-ups. The partitions that the broker can't search share the same number of reads among them.
 const PROBES: i64 = 400;
-/// The time limit for reading the unsearchable partitions.
+/// The total time limit for sampling the partitions that the broker can't search by timestamp.
 const UNSEARCHABLE_TIMEOUT_MS: i64 = 10_000;
-/// Up to this many strays are treated as isolated cases. More strays mean that a producer's clock
-/// is wrong.
+/// Up to this many future-dated records are treated as isolated cases. More of them mean that a
+/// producer's clock is wrong.
 const MAX_STRAYS: usize = 8;
 
 pub(super) struct Index<'a> {
     pub(super) source: &'a dyn Source,
-    /// The offsets that each partition has.
+    /// The range of offsets that each partition currently holds.
     pub(super) held: &'a [Range<i64>],
-    /// The stretches of hidden records, in the order of their offsets.
+    /// The ranges of records that the broker's look-ups miss, sorted by their first offset.
     hidden: Vec<Hidden>,
-    /// The number of partitions that the broker can't search and that weren't read. Their times are
-    /// extrapolated.
+    /// The number of partitions that the broker can't search, and that weren't sampled before the
+    /// time limit. Their timestamps are extrapolated from another partition.
     pub(super) unread_partitions: usize,
 }
 
-/// Records that look-ups don't find.
+/// A range of records that the broker's look-up by timestamp never returns.
 struct Hidden {
     partition: usize,
     offsets: Range<i64>,
     cause: Cause,
-    /// The offsets and times of some of the hidden records, in order.
+    /// The offsets and timestamps of a sample of these records, in ascending order.
     marks: Vec<OffsetTime>,
     /// The record that follows the hidden records.
     next: Option<OffsetTime>,
 }
 
-/// Why records are hidden.
+/// The reason why look-ups by timestamp miss a range of records.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Cause {
-    /// The first of the records is a stray: its timestamp is later than its arrival.
+    /// The first record of the range is future-dated, so the broker returns it in place of the
+    /// others.
     Stray,
     /// The broker's look-up by time returns no record, although the partition has records.
     Unsearchable,
 }
 
-/// A record that may be a stray, because it is stamped well after sampled records that follow it.
+/// A record that may be future-dated: its timestamp is much later than that of sampled records at
+/// higher offsets.
 struct Suspect {
     partition: usize,
     mark: OffsetTime,
-    /// The offset of the last of those sampled records.
+    /// The highest offset of a sampled record that the suspect seems to hide from look-ups.
     last_hidden_offset: i64,
 }
 
@@ -78,7 +80,8 @@ impl Hidden {
         }
     }
 
-    /// Whether the broker may have given this `answer` in place of one of these records.
+    /// Whether the broker's `answer` to a look-up may be wrong because it missed this range of
+    /// records.
     fn explains(&self, partition: usize, answer: Option<OffsetTime>) -> bool {
         if partition != self.partition {
             return false;
@@ -89,7 +92,8 @@ impl Hidden {
         }
     }
 
-    /// The first hidden record at or after a time. Offsets between two marks are interpolated.
+    /// Estimates the first record at or after `time_ms`, by interpolating between the sampled
+    /// offsets.
     fn first_since(&self, time_ms: i64) -> Option<OffsetTime> {
         let position = self.marks.partition_point(|mark| mark.time_ms < time_ms);
         let Some(to) = self.marks.get(position) else {
@@ -120,8 +124,8 @@ impl<'a> Index<'a> {
         Ok(index)
     }
 
-    /// The partitions that have offsets, but in which the broker finds no record since time 0. The
-    /// fullest comes first.
+    /// Finds the partitions that aren't empty, but in which even a look-up of time 0 returns no
+    /// record. They are sorted by descending size.
     fn unsearchable_partitions(&self) -> Result<Vec<usize>, Failure> {
         let partitions = nonempty_partitions(self.held);
         if partitions.is_empty() {
@@ -139,8 +143,8 @@ impl<'a> Index<'a> {
         Ok(unsearchable)
     }
 
-    /// Learns the times of these partitions by reading them. When the time is up, the remaining
-    /// partitions are extrapolated.
+    /// Samples the timestamps of partitions that the broker can't search. After the time limit, the
+    /// remaining partitions are extrapolated.
     fn read_unsearchable(&mut self, partitions: &[usize]) {
         let deadline_ms = self.source.now_ms() + UNSEARCHABLE_TIMEOUT_MS;
         for (done, &partition) in partitions.iter().enumerate() {
@@ -167,8 +171,8 @@ impl<'a> Index<'a> {
         }
     }
 
-    /// Assumes that these partitions filled at the same times as the partition whose times are
-    /// known best.
+    /// Estimates the timestamps of unread partitions, by assuming that their traffic followed the
+    /// same pattern as in the partition with the most samples.
     fn extrapolate(&mut self, partitions: &[usize]) {
         let Some(known) = self.hidden.iter().max_by_key(|hidden| hidden.marks.len()) else {
             return;
@@ -183,7 +187,8 @@ impl<'a> Index<'a> {
         }
     }
 
-    /// Copies the times of `known` to another partition, at the same relative offsets.
+    /// Copies the sampled timestamps of `known` to another partition, and scales their offsets to
+    /// that partition's range.
     fn scale_to(&self, known: &Hidden, partition: usize) -> Hidden {
         let from = &self.held[known.partition];
         let to = &self.held[partition];
@@ -197,7 +202,8 @@ impl<'a> Index<'a> {
         Hidden::unsearchable(partition, scaled(known.offsets.start)..to.end, marks)
     }
 
-    /// The first record of each partition at or after a time, even if that record is hidden.
+    /// Looks up the first record at or after `time_ms` in each partition, with a correction for
+    /// records that the broker misses.
     pub(super) fn first_in_each_partition(
         &self,
         time_ms: i64,
@@ -218,8 +224,8 @@ impl<'a> Index<'a> {
             .and_then(|answer| self.correct(partition, time_ms, *answer)))
     }
 
-    /// Replaces a misleading answer of the broker. The replacement may be a later stray, which is
-    /// then replaced in turn.
+    /// Corrects the broker's `answer` to a look-up if it missed hidden records. The corrected
+    /// answer may be another future-dated record, which is then corrected in turn.
     fn correct(
         &self,
         partition: usize,
@@ -234,14 +240,15 @@ impl<'a> Index<'a> {
         answer
     }
 
-    /// Whether this answer of the broker hides records.
+    /// Whether the broker's `answer` to a look-up is unreliable, because it may have missed
+    /// records.
     pub(super) fn hides_records(&self, partition: usize, answer: Option<OffsetTime>) -> bool {
         self.hidden
             .iter()
             .any(|hidden| hidden.explains(partition, answer))
     }
 
-    /// What is known of the hidden records of a partition.
+    /// The sampled offsets and timestamps of the records that look-ups miss in `partition`.
     pub(super) fn hidden_marks(&self, partition: usize) -> impl Iterator<Item = &OffsetTime> {
         self.hidden
             .iter()
@@ -249,7 +256,7 @@ impl<'a> Index<'a> {
             .flat_map(|hidden| &hidden.marks)
     }
 
-    /// The number of strays that were found to hide records.
+    /// The number of future-dated records that were found to hide other records from look-ups.
     pub(super) fn strays(&self) -> usize {
         self.hidden
             .iter()
@@ -261,15 +268,15 @@ impl<'a> Index<'a> {
         self.strays() > MAX_STRAYS
     }
 
-    /// Whether there is a partition in which the broker finds nothing for some times.
+    /// Whether the broker's look-up by timestamp fails to find existing records in any partition.
     pub(super) fn has_unsearchable_partitions(&self) -> bool {
         self.hidden
             .iter()
             .any(|hidden| hidden.cause == Cause::Unsearchable)
     }
 
-    /// Looks for strays: records that precede a sampled record, but whose timestamp is more than
-    /// `ahead_ms` later than the sampled record's. Returns whether it found new strays.
+    /// Looks for strays, which are future-dated records. A stray precedes a sampled record, but its
+    /// timestamp is more than `ahead_ms` later. Returns whether any new strays were found.
     pub(super) fn find_strays(&mut self, sample: &Sample, ahead_ms: i64) -> Result<bool, Failure> {
         let known_strays = self.strays();
         for suspect in self.find_suspects(sample, ahead_ms)? {
@@ -281,8 +288,10 @@ impl<'a> Index<'a> {
         Ok(self.strays() > known_strays)
     }
 
-    /// Looks up the time of each of the sample's medians, and returns the answers that may be new
-    /// strays, ordered by partition and offset.
+    /// Finds records that may be future-dated, ordered by partition and offset.
+    ///
+    /// It looks up the timestamps of sampled records. An answer is suspect if it has a lower offset
+    /// than the sampled record, but a much later timestamp.
     fn find_suspects(&self, sample: &Sample, ahead_ms: i64) -> Result<Vec<Suspect>, Failure> {
         let mut suspects = BTreeMap::new();
         for &Median { partition, mark } in &sample.medians {
@@ -306,14 +315,16 @@ impl<'a> Index<'a> {
         Ok(suspects.into_values().collect())
     }
 
-    /// Reads and notes the records that a suspect hides, if it proves to be a stray.
+    /// Checks whether the suspect is really future-dated. If so, samples the records that it hides,
+    /// and adds them to the index.
     fn add_if_stray(&mut self, suspect: &Suspect, ahead_ms: i64) -> Result<(), Failure> {
         let partition = suspect.partition;
         let next = self.next_visible(suspect, ahead_ms)?;
         let end = next.map_or(self.held[partition].end, |next| next.offset);
         let offsets = suspect.mark.offset..end;
         if !offsets.contains(&suspect.last_hidden_offset) {
-            // The suspect is on time, and the sampled record is late.
+            // The suspect's timestamp is correct. It only looked future-dated because the sampled
+            // record arrived late.
             return Ok(());
         }
 
@@ -331,9 +342,8 @@ impl<'a> Index<'a> {
         Ok(())
     }
 
-    /// The first record that a look-up finds beyond the records that a suspect hides. The search
-    /// passes a few more strays on its way, because the same wrong clock may have stamped several
-    /// records.
+    /// Finds the first record after the range that `suspect` hides from look-ups. The search skips
+    /// up to [`MAX_STRAYS`] future-dated records, because one wrong clock may have stamped several.
     fn next_visible(
         &self,
         suspect: &Suspect,
@@ -360,7 +370,7 @@ impl<'a> Index<'a> {
         }
     }
 
-    /// Reads the times of `probes` stretches within these offsets, and the time at their end.
+    /// Samples the timestamps at `probes` places within `offsets`, and at the end of that range.
     fn read_marks(&self, partition: usize, offsets: Range<i64>, probes: i64) -> Vec<OffsetTime> {
         let mut marks = Sample::marks(self.source, partition, offsets.clone(), probes);
 
@@ -375,9 +385,9 @@ impl<'a> Index<'a> {
     }
 }
 
-/// Drops each mark whose time is out of order with its neighbours, or earlier than that of a mark
-/// already kept. Although each mark is a median, it can be wrong, because all records of a stretch
-/// may have wrong timestamps.
+/// Drops each sample whose timestamp is out of order with its neighbours, or earlier than that of a
+/// sample already kept. Each sample is the median of a few consecutive records, but all of those
+/// records may have wrong timestamps.
 fn keep_in_time_order(marks: &[OffsetTime]) -> Vec<OffsetTime> {
     let mut kept = Vec::new();
     for (position, mark) in marks.iter().enumerate() {

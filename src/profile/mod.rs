@@ -1,8 +1,8 @@
 //! Derives the options of a bench from an existing Kafka topic. This module does all the
 //! calculation, and accesses Kafka only through a [`Source`].
 //!
-//! Rates come from offsets by time, and sizes from a sample of records. The number of requests for
-//! each is bounded.
+//! Rates are computed by looking up offsets by timestamp, and sizes from a sample of records. Both
+//! take a bounded number of requests.
 
 mod file;
 mod index;
@@ -33,11 +33,11 @@ pub(crate) trait Source: Send {
 
     fn metadata(&self) -> &TopicMetadata;
 
-    /// The offsets that each partition has.
+    /// Fetches the range of offsets that each partition currently holds.
     fn offsets(&self) -> Result<Vec<Range<i64>>, Failure>;
 
-    /// For each of the times and each of the partitions, the first record that is stamped with that
-    /// time or a later one.
+    /// Looks up the first record whose timestamp is at or after each of `times_ms`, in each of
+    /// `partitions`. The result is indexed by time, and then by partition.
     fn first_since(
         &self,
         times_ms: &[i64],
@@ -55,7 +55,8 @@ pub(crate) trait Source: Send {
     fn groups(&self) -> Groups;
 }
 
-/// A read stops at this many records, or after the record that reaches this many bytes.
+/// The limits of one read. It stops after `records` records, or once their total size reaches
+/// `bytes`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ReadLimit {
     pub(crate) records: usize,
@@ -69,7 +70,8 @@ impl ReadLimit {
     };
 }
 
-/// Records could not be read. The profile goes on without them, and quotes the reason.
+/// A failure to read records. It isn't fatal: the profile is made without those records, and quotes
+/// the reason.
 #[derive(Debug, thiserror::Error)]
 #[error("{reason}")]
 pub(crate) struct ReadError {
@@ -116,7 +118,7 @@ pub(crate) struct Record {
     pub(crate) key: Option<Vec<u8>>,
     /// The value; `None` in a tombstone.
     pub(crate) value: Option<Vec<u8>>,
-    /// The names and values of the record's headers, one after the other.
+    /// The names and values of the record's headers, concatenated.
     pub(crate) headers: Vec<u8>,
 }
 
@@ -148,7 +150,7 @@ pub(crate) struct RecordRange {
     pub(crate) offset_count: i64,
     /// Whether the broker sent markers that end transactions.
     pub(crate) has_markers: bool,
-    /// The codec, if the records were compressed.
+    /// The compression codec; `None` if the records weren't compressed.
     pub(crate) compression: Option<&'static str>,
 }
 
@@ -172,14 +174,18 @@ impl Group {
     /// Whether the group has no member, and either belongs to one of Kafka's tools or has stopped
     /// reading.
     fn is_idle(&self, name: &str, recent_offsets: &[i64]) -> bool {
-        // Kafka's tools never use a group again, because they draw a new name for each run.
+        // Kafka's command-line tools never reuse a group, because they pick a random name for each
+        // run.
         let belongs_to_tool =
             name.starts_with("console-consumer-") || name.starts_with("perf-consumer-");
         self.members == 0 && (belongs_to_tool || self.has_stopped_before(recent_offsets))
     }
 
-    /// Whether the group has passed none of the `recent_offsets`, and lags behind at least one.
-    /// Offsets stand in for time here, because Kafka doesn't tell when a group has last committed.
+    /// Whether the group seems to have stopped reading. `recent_offsets` has each partition's
+    /// offset at a recent time. A stopped group has committed beyond none of them, and lags behind
+    /// at least one.
+    ///
+    /// Offsets are compared because Kafka doesn't tell when a group last committed.
     fn has_stopped_before(&self, recent_offsets: &[i64]) -> bool {
         let mut largest_lag = 0;
         for (partition, committed) in &self.offsets {
@@ -191,7 +197,8 @@ impl Group {
             }
             largest_lag = largest_lag.max(recent - committed);
         }
-        // A lag of one offset may be a transaction's marker, which nobody commits.
+        // Tolerate a lag of one offset, which may be a transaction marker that consumers never
+        // commit.
         largest_lag > 1
     }
 }
@@ -201,25 +208,26 @@ impl Group {
 /// it has read none of them.
 const IDLE_MS: i64 = 2 * DAY_MS;
 
-/// What was found out about a topic.
+/// The traffic, messages and consumer groups of a topic, as measured.
 pub(crate) struct Profile {
     metadata: TopicMetadata,
     is_compacted: bool,
     is_empty: bool,
     window: Window,
-    /// The busiest time; `None` if the window has no records.
+    /// The period with the highest rate; `None` if the window has no records.
     peak: Option<Peak>,
-    /// Offsets a second, while the profile was made.
+    /// The topic's growth during profiling, in offsets a second.
     current_rate: f64,
     sample: Sample,
     /// The consumer groups that are in use.
     groups: Groups,
     idle_groups: Vec<String>,
-    /// How many records hid later records from look-ups, by having a timestamp too far ahead.
+    /// The number of future-dated records that hid later records from look-ups by timestamp.
     strays: usize,
     /// Whether the broker can't find the old records of some partitions by their time.
     has_unsearchable_partitions: bool,
-    /// How many of the partitions that the broker can't search were not read.
+    /// The number of partitions that the broker can't search, and that weren't sampled before the
+    /// time limit.
     unread_partitions: usize,
 }
 
@@ -263,14 +271,14 @@ impl Profile {
         })
     }
 
-    /// The values of the sample in the format `length-prefixed`; `None` if they have no bytes.
+    /// Encodes the sampled values in the format `length-prefixed`; `None` if all of them are empty.
     pub(crate) fn payloads(&self) -> Option<Vec<u8>> {
         self.sample.payloads()
     }
 }
 
-/// Finds the window, and samples its records. The first sample may reveal compaction or records
-/// that are stamped ahead. Both move the window, which is then sought again.
+/// Chooses the time window for the rates, and samples its records. If the sample reveals compaction
+/// or future-dated records, the window is computed again, since both affect it.
 fn find_window_and_sample(index: &mut Index<'_>, now_ms: i64) -> Result<(Window, Sample), Failure> {
     let has_compact_policy = index.source.metadata().has_policy("compact");
     let is_known_to_be_compacted = has_compact_policy == Some(true);
@@ -315,7 +323,7 @@ fn rate_since(
     Ok(per_second(added as f64, elapsed_ms))
 }
 
-/// The numbers of the partitions that have any of these offsets.
+/// The indexes of the partitions whose range in `offsets` isn't empty.
 fn nonempty_partitions(offsets: &[Range<i64>]) -> Vec<usize> {
     (0..offsets.len())
         .filter(|partition| !offsets[*partition].is_empty())

@@ -1,10 +1,10 @@
-//! Finds the busiest time of a window, within a budget of look-ups.
+//! Finds the period with a topic's highest rate, with a limited number of look-ups by timestamp.
 //!
 //! The search has three passes:
 //!
-//! 1. It strides through the whole window, in the fullest partitions.
-//! 2. It goes step by step around the busiest candidates, in the same partitions.
-//! 3. It goes step by step around the best candidate, in all partitions.
+//! 1. A coarse scan of the whole window, in the largest partitions.
+//! 2. A fine scan around the busiest candidates, in the same partitions.
+//! 3. A fine scan around the best candidate, in all partitions.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -16,39 +16,43 @@ use super::window::Window;
 use super::{OffsetTime, length, nonempty_partitions, per_second};
 use crate::exit::Failure;
 
-/// The budget of look-ups by time, each of which reads a batch of an old segment. The peak is
-/// sought in as many of the fullest partitions as the budget allows, and then counted in all
-/// partitions.
+/// The budget of look-ups by timestamp, each of which makes the broker read a batch of an old
+/// segment. The peak is located in as many of the largest partitions as the budget allows, and then
+/// counted in all partitions.
 pub(super) const SEARCH_LOOKUPS: usize = 20_000;
-/// How many steps the length of a peak is divided into.
+/// The resolution of the fine scan, in steps per peak period. For a peak of an hour, a step is five
+/// minutes.
 const STEPS: i64 = 12;
-/// The first pass advances by this many steps between look-ups. One of the intervals that it counts
-/// therefore overlaps at least 7/8 of any peak.
+/// The resolution of the coarse scan, in steps between look-ups. With this stride, some candidate
+/// period overlaps at least 7/8 of the true peak.
 const STRIDE: i64 = 3;
-/// This many of the busiest times are searched again, step by step.
+/// How many of the busiest periods from the coarse scan get a fine scan.
 const CANDIDATES: usize = 3;
-/// How many stretches of the peak are read to check their timestamps.
+/// The number of places within the peak at which records are read, to check their timestamps.
 const SAMPLED_STRETCHES: i64 = 25;
 
 pub(super) struct Peak {
     pub(super) times_ms: Range<i64>,
-    /// Offsets a second.
+    /// The mean rate during the peak, in offsets a second.
     pub(super) rate: f64,
     pub(super) burst: Burst,
-    /// Whether the records that count towards the peak have timestamps near the peak's time.
+    /// Whether the records in the peak's offset ranges have plausible timestamps. If not, `rate` is
+    /// unreliable.
     pub(super) is_in_order: bool,
 }
 
-/// The busiest step within a peak.
+/// The busiest of the [`STEPS`] short intervals into which a peak is divided.
 pub(super) struct Burst {
     pub(super) length_ms: i64,
-    /// Offsets a second.
+    /// The rate during the burst, in offsets a second.
     pub(super) rate: f64,
 }
 
 impl Peak {
-    /// Finds the busiest time. The records that a stray hides look like a peak, so the search is
-    /// repeated whenever it finds a stray.
+    /// Finds the period with the highest rate.
+    ///
+    /// A future-dated record makes the records after it seem to arrive all at once, which looks
+    /// like a peak. So the search is repeated whenever it discovers such a record.
     pub(super) fn find(window: &Window, index: &mut Index<'_>) -> Result<Self, Failure> {
         loop {
             let (mut peak, sample) = Search::new(window, index).run()?;
@@ -69,7 +73,7 @@ struct Search<'a> {
     index: &'a Index<'a>,
     peak_ms: i64,
     step_ms: i64,
-    /// What the look-ups have shown of each partition so far.
+    /// Each partition's offset as a function of time, as far as the look-ups have revealed it.
     curves: Vec<Curve>,
 }
 
@@ -112,8 +116,8 @@ impl<'a> Search<'a> {
         Ok((peak, sample))
     }
 
-    /// Makes the three passes, and returns when the peak starts. `partitions` has the fullest
-    /// first.
+    /// Finds the start time of the peak, by one coarse scan and two fine scans. `partitions` must
+    /// be sorted by descending size.
     fn find_start(&mut self, partitions: &[usize]) -> Result<i64, Failure> {
         let Range { start, end } = self.window.times_ms;
         let stride_ms = STRIDE * self.step_ms;
@@ -128,19 +132,20 @@ impl<'a> Search<'a> {
 
         let best = self.refine(&candidates, fullest)?.unwrap_or(start);
 
-        // The other partitions may have had their share of the peak a little earlier or later.
+        // Refine once more with all partitions, since the smaller ones may have peaked a little
+        // earlier or later.
         Ok(self.refine(&[best], partitions)?.unwrap_or(best))
     }
 
-    /// Tries each start that is less than a stride from one of the `candidates`, and returns the
-    /// start of the busiest peak.
+    /// Scans the start times less than [`STRIDE`] steps from each of the `candidates`, and returns
+    /// the start of the period with the most records.
     fn refine(&mut self, candidates: &[i64], partitions: &[usize]) -> Result<Option<i64>, Failure> {
         let mut starts_ms = Vec::new();
         let mut lookups_ms = Vec::new();
         for candidate_ms in candidates {
             let after_steps = |steps: i64| candidate_ms + steps * self.step_ms;
             starts_ms.extend((1 - STRIDE..STRIDE).map(after_steps));
-            // The look-ups go on to the end of the peak that starts last.
+            // Counting a period needs the offset at its end too, so look up `STEPS` further steps.
             lookups_ms.extend((1 - STRIDE..STRIDE + STEPS).map(after_steps));
         }
         self.look_up(lookups_ms, partitions)?;
@@ -152,8 +157,8 @@ impl<'a> Search<'a> {
         Ok(busiest)
     }
 
-    /// Asks the broker about the times that are within the window, and adds its answers to the
-    /// curves.
+    /// Looks up the offsets at `times_ms`, and adds them to `self.curves`. Times outside the window
+    /// are skipped.
     fn look_up(&mut self, mut times_ms: Vec<i64>, partitions: &[usize]) -> Result<(), Failure> {
         if partitions.is_empty() {
             return Ok(());
@@ -172,8 +177,8 @@ impl<'a> Search<'a> {
         if self.index.hides_records(partition, first) {
             return;
         }
-        // In a compacted topic, the point gets the time of the record that was found. This spreads
-        // the offsets that compaction has emptied evenly, since their own times are unknown.
+        // In a compacted topic, use the timestamp of the record that was found. The timestamps of
+        // removed records are unknown, and this way their offsets are interpolated evenly.
         let time_ms = match first {
             Some(first) if self.window.is_compacted => first.time_ms,
             _ => asked_ms,
@@ -185,7 +190,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// How many offsets these partitions got within `times_ms`.
+    /// Estimates how many offsets were appended to these partitions during `times_ms`.
     fn count(&self, partitions: &[usize], times_ms: Range<i64>) -> f64 {
         partitions
             .iter()
@@ -194,7 +199,8 @@ impl<'a> Search<'a> {
             .sum()
     }
 
-    /// How many offsets these partitions got in a peak that starts at `start_ms`.
+    /// Estimates how many offsets were appended to these partitions in the `peak_ms` after
+    /// `start_ms`.
     fn peak_count(&self, partitions: &[usize], start_ms: i64) -> i64 {
         self.count(partitions, start_ms..start_ms + self.peak_ms) as i64
     }
@@ -220,7 +226,7 @@ impl<'a> Search<'a> {
         Ok(counts.sum())
     }
 
-    /// Samples the records that the curves place within `times_ms`.
+    /// Samples the records that were appended during `times_ms`, according to the look-ups.
     fn sample(&self, times_ms: &Range<i64>) -> Sample {
         let mut offsets = Vec::new();
         for curve in &self.curves {
@@ -232,15 +238,15 @@ impl<'a> Search<'a> {
     }
 }
 
-/// How a partition has grown over time.
+/// A partition's end offset as a piecewise linear function of time.
 struct Curve {
-    /// For some times, the offset that the partition is known to have reached.
+    /// Maps a time in Unix milliseconds to the offset that the partition had reached by then.
     points: BTreeMap<i64, i64>,
 }
 
 impl Curve {
-    /// Creates a curve from the points that are known without a look-up: the hidden records that
-    /// were read, and the start and the end of the window.
+    /// Creates a curve from the points that are known without a look-up: the start and the end of
+    /// the window, and the records that the index has sampled.
     fn new(window: &Window, index: &Index<'_>, partition: usize) -> Self {
         let offsets = &window.offsets[partition];
         let mut points = BTreeMap::new();

@@ -1,4 +1,5 @@
-//! A sample of a topic's records: short stretches that are spread evenly over its offsets.
+//! Samples a topic's records. The offsets are divided into equal ranges, called stretches, and the
+//! first few records of each stretch are read.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Range;
@@ -11,9 +12,11 @@ const STRETCHES: i64 = 100;
 const RECORDS_PER_STRETCH: usize = 200;
 pub(super) const MAX_BYTES: usize = 64 << 20;
 const MAX_MS: i64 = 10_000;
-/// The number of records for a median: enough that a few stray timestamps don't move it.
+/// How many consecutive records are read to estimate the time at an offset. Their median timestamp
+/// is used, so that a few wrong timestamps don't matter.
 pub(super) const RECORDS_PER_MEDIAN: usize = 9;
-/// How much of a sample is compressed to find the ratio: several pages of a data file.
+/// How many bytes of the sample are compressed to estimate the compression ratio. They fill several
+/// pages of a data file.
 const COMPRESSED_BYTES: usize = 8 << 20;
 
 #[derive(Default)]
@@ -21,28 +24,28 @@ pub(super) struct Sample {
     pub(super) records: Vec<Record>,
     /// The size of all `records`.
     pub(super) bytes: usize,
-    /// The median of each stretch that has timestamps.
+    /// The record with the median timestamp from each read. Reads without timestamps have no entry.
     pub(super) medians: Vec<Median>,
-    /// How many offsets the records were found in.
+    /// The number of offsets that the reads covered, including offsets without a record.
     read_offsets: i64,
     /// The total number of offsets in the ranges from which the sample was drawn.
     all_offsets: i64,
     /// The number of partitions with records, divided by the number of partitions that were read.
     partition_scale: f64,
     pub(super) has_markers: bool,
-    /// How many records had each codec.
+    /// The number of sampled records for each compression codec; `None` means uncompressed.
     codecs: BTreeMap<Option<&'static str>, usize>,
-    /// Why reading ended early.
+    /// The error that ended the sampling early, if any.
     pub(super) problem: Option<String>,
 }
 
-/// The record of a stretch that has the median timestamp.
+/// The record with the median timestamp among the consecutive records of one read.
 pub(super) struct Median {
     pub(super) partition: usize,
     pub(super) mark: OffsetTime,
 }
 
-/// How much a sample may read, within [`MAX_BYTES`].
+/// The limits for taking one sample. [`MAX_BYTES`] applies in addition.
 struct Budget {
     stretches: i64,
     records_per_stretch: usize,
@@ -60,13 +63,14 @@ pub(super) struct KeyEstimate {
     pub(super) seen: usize,
     /// How many keys the topic is estimated to have.
     pub(super) estimated: u32,
-    /// Whether the share of the most frequent key is nearer to Zipf's law than to an even
-    /// distribution.
+    /// Whether the frequency of the most common key is closer to a Zipf distribution than to a
+    /// uniform one.
     pub(super) is_skewed: bool,
 }
 
 impl Sample {
-    /// The full sample, for sizes, keys and compression. `offsets` has a range for each partition.
+    /// Reads the main sample, from which sizes, keys and compression are estimated. `offsets` has a
+    /// range for each partition.
     pub(super) fn take(source: &dyn Source, offsets: &[Range<i64>]) -> Self {
         let budget = Budget {
             stretches: STRETCHES,
@@ -76,7 +80,8 @@ impl Sample {
         Self::read(source, offsets, &budget)
     }
 
-    /// A small sample of this many stretches, for their [`medians`](Self::medians).
+    /// Samples timestamps: reads a few records at evenly spaced places in `offsets`. `stretches` is
+    /// the number of places. Each place's median timestamp ends up in [`medians`](Self::medians).
     pub(super) fn for_times(source: &dyn Source, offsets: &[Range<i64>], stretches: i64) -> Self {
         let budget = Budget {
             stretches,
@@ -86,7 +91,8 @@ impl Sample {
         Self::read(source, offsets, &budget)
     }
 
-    /// The medians of up to this many stretches of one partition, by offset.
+    /// Samples the timestamps of one partition, at up to `stretches` evenly spaced places. Returns
+    /// each place's median record, sorted by offset.
     pub(super) fn marks(
         source: &dyn Source,
         partition: usize,
@@ -139,8 +145,9 @@ impl Sample {
             }
         }
 
-        // Stretches that lie within long transactions show no marker. So read a partition's last
-        // offset too, which is a marker unless a transaction is open.
+        // If transactions are long, the sample may miss all their markers. So also read a
+        // partition's last offset, which in a transactional topic is a marker unless a transaction
+        // is open.
         if let Some(&partition) = read_partitions.first() {
             let end = offsets[partition].end;
             if let Ok(last) = source.read(partition, end - 1..end, ReadLimit::ONE_RECORD) {
@@ -153,8 +160,9 @@ impl Sample {
         sample
     }
 
-    /// How much to read of the next stretch. If the records so far were large, fewer records are
-    /// read. Cutting each stretch at its share of the bytes instead would bias the mean size.
+    /// Chooses the limits of the next read. If the records so far were large, fewer records are
+    /// requested. A tight byte limit on each read would also bound the total, but would bias the
+    /// mean record size.
     fn next_limit(&self, budget: &Budget) -> ReadLimit {
         let bytes_per_stretch = MAX_BYTES / budget.stretches as usize;
         let fitting_records = match self.bytes {
@@ -167,7 +175,7 @@ impl Sample {
         }
     }
 
-    /// Adds the records that were read of one stretch.
+    /// Adds the result of one read to the sample.
     fn add(&mut self, partition: usize, range: RecordRange) {
         let mut marks: Vec<_> = range.records.iter().map(|record| record.mark).collect();
         marks.sort_by_key(|mark| mark.time_ms);
@@ -184,7 +192,7 @@ impl Sample {
         self.records.extend(range.records);
     }
 
-    /// The share of the stretches that are mostly stamped with times outside `times_ms`.
+    /// The fraction of the sampled places whose median timestamp lies outside `times_ms`.
     pub(super) fn share_outside(&self, times_ms: Range<i64>) -> f64 {
         let outside = self
             .medians
@@ -194,7 +202,7 @@ impl Sample {
         outside as f64 / self.medians.len().max(1) as f64
     }
 
-    /// The share of offsets that have a record.
+    /// The fraction of the sampled offsets that hold a record.
     pub(super) fn density(&self) -> f64 {
         if self.records.is_empty() {
             1.0
@@ -203,21 +211,21 @@ impl Sample {
         }
     }
 
-    /// Whether more offsets are empty than transactions explain. A transaction has at least one
-    /// record for each marker.
+    /// Whether so many offsets lack a record that the topic must be compacted. Transaction markers
+    /// can explain at most half of all offsets, since each transaction has at least one record.
     pub(super) fn looks_compacted(&self) -> bool {
         let min_density = if self.has_markers { 0.45 } else { 1.0 };
         self.density() < min_density
     }
 
-    /// The codec of most records.
+    /// The most common compression codec in the sample; `None` if that is no compression.
     pub(super) fn compression(&self) -> Option<&'static str> {
         let (codec, _) = self.codecs.iter().max_by_key(|(_, records)| **records)?;
         *codec
     }
 
-    /// By which factor the records shrink in a data file, keys and headers included; `None` if they
-    /// have no bytes.
+    /// Measures the compression ratio of the sampled records in a data file, with their keys and
+    /// headers. Returns `None` if all records are empty.
     pub(super) fn compression_ratio(&self, compression: DataCompression) -> Option<f64> {
         let messages = self.messages_to_compress();
         let bytes: usize = messages.iter().map(Vec::len).sum();
@@ -249,7 +257,7 @@ impl Sample {
         messages
     }
 
-    /// The percentage of records that match, and at least 1; `None` if no record matches.
+    /// The percentage of records that match; `None` if none does. Less than 1 % is returned as 1.
     pub(super) fn percentage(&self, matches: impl Fn(&Record) -> bool) -> Option<usize> {
         let count = self.records.iter().filter(|record| matches(record)).count();
         if count == 0 {
@@ -263,7 +271,8 @@ impl Sample {
         (total as f64 / self.records.len().max(1) as f64).round() as usize
     }
 
-    /// Estimates the topic's keys; `None` unless at least half of the records have a key.
+    /// Estimates the number and the distribution of the topic's keys; `None` unless at least half
+    /// of the records have a key.
     pub(super) fn keys(&self) -> Option<KeyEstimate> {
         let counts = self.records_per_key();
         let keyed_records: usize = counts.iter().sum();
@@ -278,7 +287,8 @@ impl Sample {
         let top_if_even = keyed_records as f64 / counts.len() as f64;
         let is_nearer_to_zipf = top_count as f64 > (top_if_even + top_if_zipf) / 2.0;
         let are_distinguishable = top_if_zipf > 3.0 * top_if_even;
-        // If a producer sends in bursts, one key may fill a stretch without being frequent overall.
+        // If a producer sends in bursts, one key may fill a whole read without being frequent
+        // overall. So the key must occur more often than one read can explain.
         let exceeds_one_stretch = top_count > RECORDS_PER_STRETCH;
         Some(KeyEstimate {
             seen: counts.len(),
@@ -287,7 +297,7 @@ impl Sample {
         })
     }
 
-    /// How many records each key of the sample has, in no order.
+    /// Counts the sampled records of each key. The counts come in arbitrary order.
     fn records_per_key(&self) -> Vec<usize> {
         let mut counts = HashMap::<_, usize>::new();
         for record in &self.records {
@@ -305,15 +315,16 @@ impl Sample {
         let seen_twice = counts.iter().filter(|count| **count == 2).count() as f64;
         // This is the bias-corrected Chao1 estimator, which gives a lower bound.
         let unseen = seen_once * (seen_once - 1.0) / (2.0 * (seen_twice + 1.0));
-        // A key is in one partition only, so the unread partitions have keys of their own.
+        // Each key belongs to one partition, so the unread partitions have different keys. Scale
+        // the estimate up to all partitions.
         let estimated = (seen + unseen) * self.partition_scale;
 
-        // Each unread record adds at most one key.
+        // Cap the estimate: each unread record can add at most one key.
         let unread_records = (self.all_offsets - self.read_offsets).max(0) as f64 * self.density();
         estimated.min(seen + unread_records).round()
     }
 
-    /// The values in the format `length-prefixed`; `None` if they have no bytes.
+    /// Encodes the sampled values in the format `length-prefixed`; `None` if all of them are empty.
     pub(super) fn payloads(&self) -> Option<Vec<u8>> {
         // A tombstone is saved as an empty value, because the rates count tombstones too.
         let values: Vec<_> = self
@@ -349,12 +360,13 @@ fn file_bytes(messages: &[Vec<u8>], compression: DataCompression) -> Option<f64>
     Some(bytes as f64)
 }
 
-/// Lays the offsets of all partitions end to end, and cuts them into equal parts. A part never goes
-/// beyond the partition in which it begins. The parts are ordered so that a sample which ends early
-/// is still spread over the topic.
+/// Concatenates the offset ranges of all partitions, and divides them into `parts` equal ranges. A
+/// range that crosses the end of a partition is cut off there. The ranges are shuffled, so that a
+/// sample which ends early is still spread over the topic.
 fn stretches(offsets: &[Range<i64>], parts: i64) -> impl Iterator<Item = Stretch> {
-    /// The stride is a prime above any number of parts, so that it visits each part once. Modulo
-    /// [`STRETCHES`], it is near the golden section, which spreads the visits evenly.
+    /// A prime larger than any value of `parts`, so that its multiples modulo `parts` visit each
+    /// range once. Modulo [`STRETCHES`], it is near the golden section, which spreads successive
+    /// visits evenly.
     const STRIDE: i64 = 661;
 
     let total: i64 = offsets.iter().map(length).sum();
@@ -366,7 +378,8 @@ fn stretches(offsets: &[Range<i64>], parts: i64) -> impl Iterator<Item = Stretch
     })
 }
 
-/// The stretch at `positions`, which index the offsets of all partitions laid end to end.
+/// Translates `positions` into a partition and its offsets. Positions count through the
+/// concatenated offset ranges of all partitions.
 fn stretch_at(offsets: &[Range<i64>], positions: Range<i64>) -> Option<Stretch> {
     if positions.is_empty() {
         return None;

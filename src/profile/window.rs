@@ -7,7 +7,8 @@ use super::sample::Sample;
 use super::{DAY_MS, HOUR_MS, MINUTE_MS, SECOND_MS, length, per_second};
 use crate::exit::Failure;
 
-/// The longest window. Older traffic may be unlike today's, and reading it takes requests.
+/// The maximum length of the window. Older traffic may differ from today's, and costs more requests
+/// to examine.
 const LONGEST_MS: i64 = 30 * DAY_MS;
 const SHORTEST_MS: i64 = SECOND_MS;
 /// How far a producer's clock may be ahead of ours.
@@ -16,14 +17,17 @@ const CLOCK_SKEW_MS: i64 = MINUTE_MS;
 /// traffic. Such records are test messages, or have wrong timestamps.
 const MAX_EARLY_OUTLIERS: i64 = 100;
 
-/// The period, ending now, for which the topic's offsets account for every record written.
+/// The period over which a topic's rates are calculated. It ends now, and reaches back only as far
+/// as the offsets still show how many records were written.
 pub(super) struct Window {
     pub(super) times_ms: Range<i64>,
-    /// The offsets that each partition got within the window.
+    /// The range of offsets that was appended to each partition during the window.
     pub(super) offsets: Vec<Range<i64>>,
-    /// The time before which records have been removed, if that time is well within the retention.
+    /// The time up to which records have been deleted. It is set only if they were deleted well
+    /// before their age required it.
     pub(super) trimmed_ms: Option<i64>,
-    /// How many earlier records are left out, since they came long before the traffic.
+    /// The number of initial records that are excluded, because they came long before the regular
+    /// traffic.
     pub(super) early_outliers: i64,
     pub(super) is_compacted: bool,
 }
@@ -68,7 +72,8 @@ impl Window {
         window.skip_early_outliers(index)
     }
 
-    /// Starts the window later if the topic's first few records span a large part of its time.
+    /// Moves the window's start past the topic's first few records if they came long before the
+    /// rest, since the idle time in between would lower the average rate.
     fn skip_early_outliers(mut self, index: &Index<'_>) -> Result<Self, Failure> {
         let Range { start, end } = self.times_ms;
         let Some(traffic_start_ms) = self.time_after_first_records(index) else {
@@ -98,7 +103,8 @@ impl Window {
         Ok(self)
     }
 
-    /// Reads the time of the records that follow the first few records of the fullest partition.
+    /// Estimates when regular traffic began, from the timestamps just after the first few records
+    /// of the largest partition.
     fn time_after_first_records(&self, index: &Index<'_>) -> Option<i64> {
         let (partition, offsets) = self
             .offsets
@@ -144,7 +150,7 @@ impl Window {
         per_second(self.count() as f64, length(&self.times_ms))
     }
 
-    /// The length of the peak that is sought in this window.
+    /// The length of the period over which the peak rate is averaged.
     pub(super) fn peak_ms(&self) -> i64 {
         let window_ms = length(&self.times_ms);
         if window_ms >= 2 * HOUR_MS {
@@ -156,7 +162,8 @@ impl Window {
         }
     }
 
-    /// How far ahead a record must be stamped to count as a stray, which would raise the peak.
+    /// The threshold for treating a record as future-dated. A timestamp that is further ahead than
+    /// this would inflate the peak rate.
     pub(super) fn stray_ms(&self) -> i64 {
         self.peak_ms() / 20
     }
@@ -168,21 +175,21 @@ impl Window {
         sample.share_outside(plausible_ms) <= 0.02
     }
 
-    /// How far outside the window a timestamp may be. Clocks differ a little, and events reach
-    /// their producers late.
+    /// The tolerance for timestamps outside the window. It allows for clock skew, and for events
+    /// that reach their producers late.
     pub(super) fn slack_ms(&self) -> i64 {
         (length(&self.times_ms) / 24).clamp(MINUTE_MS, HOUR_MS)
     }
 }
 
-/// The records of a partition from some time on.
+/// The records of a partition from a given time up to its end.
 struct Tail {
     /// The timestamp of the first record; `None` if the tail is empty.
     first_ms: Option<i64>,
     offsets: Range<i64>,
 }
 
-/// Looks up the tail of each partition.
+/// Looks up each partition's range of offsets from `time_ms` to its end.
 fn tails_since(index: &Index<'_>, time_ms: i64) -> Result<Vec<Tail>, Failure> {
     let firsts = index.first_in_each_partition(time_ms)?;
     let tails = firsts
@@ -201,10 +208,11 @@ fn tails_since(index: &Index<'_>, time_ms: i64) -> Result<Vec<Tail>, Failure> {
     Ok(tails.collect())
 }
 
-/// The time from which all partitions are complete. A trimmed partition has lost its old records,
-/// so its traffic before its first remaining record is unknown. Returns the latest timestamp of
-/// these first records. Quiet partitions are ignored, since they would shorten the window
-/// needlessly.
+/// The time from which no partition is missing records; `None` if no partition was trimmed.
+///
+/// A trimmed partition has lost its old records, so its traffic is known only from its first
+/// remaining record on. This returns the latest such timestamp. Partitions with little traffic are
+/// ignored, since they would shorten the window needlessly.
 fn trimmed_until_ms(tails: &[Tail], held: &[Range<i64>], is_compacted: bool) -> Option<i64> {
     let longest = tails.iter().map(|tail| length(&tail.offsets)).max()?;
     let mut latest_ms = None;

@@ -1,5 +1,5 @@
-//! How the [`Instruction`]s of a bench reach a role. A role runs in a bench if, and only if, it has
-//! a [`BenchLink`].
+//! The channel through which a role receives the [`Instruction`]s of a bench. A role runs in a
+//! bench if, and only if, it has a [`BenchLink`].
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -38,21 +38,22 @@ impl InstructionSender {
     }
 }
 
-/// What a role has been told by its bench.
+/// A role's end of the channel through which it receives the bench's instructions.
 pub(crate) struct BenchLink {
     start_us: watch::Receiver<Option<i64>>,
     pub(crate) early_end: EarlyEnd,
 }
 
 impl BenchLink {
-    /// Waits for the time of [`Instruction::StartAt`]. Returns `None` if the bench is gone without
-    /// having sent it.
+    /// Waits for [`Instruction::StartAt`], and returns the start time that it announces. Returns
+    /// `None` if the bench has ended without sending it.
     pub(crate) async fn start_us(&mut self) -> Option<i64> {
         *self.start_us.wait_for(Option::is_some).await.ok()?
     }
 }
 
-/// Ends a paced schedule early, as if it had been that short from the start. It is an atomic
+/// A limit on the number of messages, with which a bench shortens a paced schedule while it runs.
+/// The effect is as if the schedule had been that short from the start. The limit is an atomic
 /// because the pacer's thread reads it at each tick.
 #[derive(Clone, Debug)]
 pub(crate) struct EarlyEnd(Arc<AtomicU64>);
@@ -64,8 +65,8 @@ impl Default for EarlyEnd {
 }
 
 impl EarlyEnd {
-    /// Sets the end, unless an earlier end is set. The pacer may have stopped at the earlier end,
-    /// and the messages between the two would count as unsent.
+    /// Lowers the limit to `messages`. The limit never rises: the pacer may already have stopped at
+    /// the lower limit, and the additional messages would count as unsent.
     pub(super) fn set(&self, messages: u64) {
         self.0.fetch_min(messages, Ordering::Relaxed);
     }

@@ -11,15 +11,15 @@ use crate::model::events::{ConsumerSummary, Event, ProducerSummary, ReceivedInte
 use crate::model::units::grouped;
 use crate::output::console::{eprint_warning, eprint_wrapped, is_terminal};
 
-/// How much older than the consumer a message may be without a warning. Roles that are started
-/// together differ by up to this much.
+/// A message may predate the consumer's start by this much without causing a warning. The tolerance
+/// is for roles that are launched together, but don't start at the same instant.
 const HEAD_START: Duration = Duration::from_secs(1);
 
 /// What a consumer does about messages that were sent before it started.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum OlderMessages {
     Warn,
-    /// A bench or another program runs this consumer, and decides when each role starts.
+    /// Don't warn, because a bench or another program controls when each role starts.
     Ignore,
 }
 
@@ -55,7 +55,8 @@ impl Commentary {
         }
     }
 
-    /// Warns, at most once, if a latency is longer than this consumer has been running.
+    /// Warns once if a latency exceeds the time for which this consumer has been running, which
+    /// shows that the message predates the consumer.
     fn warn_of_older_messages(&mut self, interval: &ReceivedInterval) {
         if self.has_older_messages || self.older_messages == OlderMessages::Ignore {
             return;
@@ -88,7 +89,7 @@ fn describe_producer(summary: &ProducerSummary) -> String {
 }
 
 fn describe_consumer(summary: &ConsumerSummary, has_older_messages: bool) -> String {
-    // The damage has no counts here, because the error that is printed next has them.
+    // Don't say how many messages are affected, because the error that is printed next does.
     let damage = if summary.is_whole() {
         ""
     } else {
@@ -106,8 +107,8 @@ fn describe_consumer(summary: &ConsumerSummary, has_older_messages: bool) -> Str
     )
 }
 
-/// Returns a line break and a line of percentiles. A percentile that rests on too few values is
-/// left out.
+/// Formats the mean, p50, p99 and maximum as a line that begins with a line break. A percentile
+/// with too few samples is left out.
 fn percentile_line(subject: &str, summary: Option<&LatencySummary>) -> String {
     let Some(summary) = summary else {
         return String::new();

@@ -21,12 +21,12 @@ use crate::system::signals;
 use crate::transport::Topic;
 use s3mq_clock::Anchor;
 
-/// How long a role may take to end in order once it was asked to stop: to commit the messages that
-/// were handed over, and to get the answers to its requests.
+/// How long a role may take to shut down gracefully after it was asked to stop. In this time it
+/// commits the messages that were handed over, and waits for its pending requests.
 pub(super) const STOP_GRACE: Duration = Duration::from_secs(3);
 
-/// Connects to a role's topic. The future is boxed, since each layer that passes it on would
-/// otherwise copy it to the stack.
+/// A future that connects to a role's topic. It is boxed, since each function that passes it on
+/// would otherwise copy it to the stack.
 pub(crate) type Connect<'a, T> = BoxFuture<'a, Result<T, Failure>>;
 
 /// The flags of a role that runs without a bench.
@@ -39,19 +39,20 @@ pub(crate) struct StandaloneOptions {
 
 /// A process that watches its signals and its standard input, and is about to run a role.
 pub(crate) struct Process {
-    /// Cancelled when the role is to end.
+    /// Cancelled when the role must stop.
     pub(crate) stop: CancellationToken,
     pub(crate) quiet: bool,
-    /// The bench that has started this process, if one has.
+    /// The channel from the bench that started this process; `None` for a standalone role.
     bench: Option<BenchLink>,
-    /// When a producer starts if it has no bench.
+    /// How a standalone producer learns its start time. Unused in a bench.
     own_start: Start,
     older_messages: OlderMessages,
 }
 
 impl Process {
-    /// The child of a bench. It reads instructions from its standard input, and ends when that is
-    /// closed. It is quiet, since the bench shows the progress and the warnings for all its roles.
+    /// Sets up a child process of a bench. The child reads instructions from standard input, and
+    /// ends when that input closes. It is quiet, since the bench shows the progress and the
+    /// warnings for all its roles.
     pub(crate) fn in_bench() -> Result<Self, Failure> {
         let (line_sender, lines) = mpsc::unbounded_channel();
         let exit_on_stdin_eof = true;
@@ -68,7 +69,7 @@ impl Process {
         })
     }
 
-    /// The process of `s3mq producer` or `s3mq consumer`.
+    /// Sets up the process for `s3mq producer` or `s3mq consumer`.
     pub(crate) fn standalone(options: StandaloneOptions) -> Result<Self, Failure> {
         let mut own_start = Start::WhenReady;
         let stop = if options.start_on_stdin {
@@ -92,7 +93,7 @@ impl Process {
         })
     }
 
-    /// Runs a producer of the topic that `connect` gives.
+    /// Connects to the topic, and runs a producer on it.
     pub(crate) async fn produce<T: Topic>(
         self,
         settings: &ProducerSettings,
@@ -119,7 +120,7 @@ impl Process {
         until_stopped(&self.stop, work).await
     }
 
-    /// Runs a consumer of the topic that `connect` gives.
+    /// Connects to the topic, and runs a consumer on it.
     pub(crate) async fn consume<T: Topic>(
         self,
         settings: &ConsumerSettings,
@@ -139,7 +140,8 @@ impl Process {
         consumer::outcome(settings, topic_name, self.quiet, &summary)
     }
 
-    /// Returns the function that reports the role's events, to programs and to people.
+    /// Returns the callback for the role's events. It prints them for programs, and shows progress
+    /// and warnings to people.
     fn reporter(&self, label: &str, messages: Option<u64>) -> impl FnMut(Event) + use<> {
         let mut progress = Progress::new(label, messages, "messages", self.quiet);
         let mut commentary = Commentary::new(self.older_messages, self.quiet);
@@ -150,8 +152,9 @@ impl Process {
     }
 }
 
-/// Reads the bare numbers of `--start-on-stdin`. The first line has the start time. With
-/// `--exit-on-stdin-eof`, a second line may have the number of messages to end after.
+/// Starts a task that reads the input for `--start-on-stdin`, which is one number per line. The
+/// first line has the start time. With `--exit-on-stdin-eof`, a second line may have the number of
+/// messages after which to stop.
 fn read_schedule(mut lines: UnboundedReceiver<String>, options: StandaloneOptions) -> Start {
     let (start_sender, line) = oneshot::channel();
     let early_end = EarlyEnd::default();
@@ -171,7 +174,8 @@ fn read_schedule(mut lines: UnboundedReceiver<String>, options: StandaloneOption
     start
 }
 
-/// Passes on the instruction in each line. Stops at a line that has none.
+/// Parses each line as an instruction, and forwards it to the role. Stops at the first invalid
+/// line.
 async fn read_instructions(mut lines: UnboundedReceiver<String>, role: InstructionSender) {
     while let Some(line) = lines.recv().await {
         let Ok(instruction) = serde_json::from_str(&line) else {
@@ -209,7 +213,7 @@ pub(crate) async fn until_stopped<T>(
     outcome.map_err(report_failure)
 }
 
-/// Reports a failure as an event too.
+/// Prints `failure` as an [`Event::Failed`], and returns it unchanged.
 pub(crate) fn report_failure(failure: Failure) -> Failure {
     print_json(&Event::Failed {
         error: failure.message.clone(),

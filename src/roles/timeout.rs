@@ -1,15 +1,15 @@
-//! A timeout that doesn't run during an outage of the store.
+//! A timeout that is suspended during an outage of the store.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// A consumer's timeout for a message, for catching up, or for ending. Time in which the store
-/// doesn't answer is not counted, up to a limit.
+/// A timeout for a consumer to receive a message, to catch up, or to end. Outages of the store
+/// extend it, by at most `max_excluded` in total.
 pub(crate) struct Timeout {
     until: Instant,
     max_excluded: Duration,
-    /// How long the store had not answered the consumer in total when the timeout began.
+    /// The store's cumulative outage time at the start of this timeout.
     unanswered_before: Duration,
 }
 
@@ -32,8 +32,8 @@ impl Timeout {
         self.until += pause;
     }
 
-    /// When the timeout passes. `unanswered` is how long the store has not answered the consumer in
-    /// total by now.
+    /// Returns the deadline, extended by the outages since the timeout began. `unanswered` is the
+    /// store's cumulative outage time now.
     pub(crate) fn ends(&self, unanswered: Duration) -> Instant {
         let outage = unanswered.saturating_sub(self.unanswered_before);
         self.until + outage.min(self.max_excluded)

@@ -54,7 +54,8 @@ fn spawn_child() -> io::Result<Pid> {
     Ok(Pid::from_child(&command.spawn()?))
 }
 
-/// Waits for all processes that have ended. Returns the status of `child` if it is one of them.
+/// Reaps all processes that have ended, without blocking. Returns the status of `child` if it is
+/// among them.
 fn reap_children(child: Pid) -> Option<WaitStatus> {
     let mut child_status = None;
     while let Ok(Some((pid, status))) = wait(WaitOptions::NOHANG) {

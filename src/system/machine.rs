@@ -63,7 +63,8 @@ impl ResourceUsage {
     }
 }
 
-/// The share of the periods since [`watch_pauses`] in which the quota was used up.
+/// The fraction of the CPU quota's periods since [`watch_pauses`] in which this process was
+/// throttled.
 fn throttled_share(now: CpuQuota) -> f64 {
     let mut periods = now.periods;
     let mut throttled_periods = now.throttled_periods;
@@ -128,8 +129,9 @@ impl LoadMeter {
         }
     }
 
-    /// Returns the load since the start. The children of this process took `children_seconds` of
-    /// processor time. `None` if the time was too short to tell, or the system doesn't report it.
+    /// Returns the machine's load since the start. `children_seconds` is the processor time of this
+    /// process's children, which counts as our own load. Returns `None` if too little time has
+    /// passed, or if the system doesn't report its load.
     pub(crate) fn stop(self, children_seconds: f64) -> Option<MachineLoad> {
         let seconds = monotonic_ns().saturating_sub(self.started_ns) as f64 / 1e9;
         let (processors, busy_share) = self.machine.stop();

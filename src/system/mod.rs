@@ -1,4 +1,5 @@
-//! This process and its machine. What differs between operating systems is in [`s3mq_system`].
+//! Signals, resource usage and facts about the machine. Code that is specific to an operating
+//! system is in [`s3mq_system`].
 
 pub(crate) mod first_process;
 pub mod machine;

@@ -1,5 +1,5 @@
-//! Measures the times in which this process did not run. A thread sleeps for a fixed interval, and
-//! any time by which it wakes late counts as a pause. Times are those of the monotonic clock.
+//! Measures the pauses in which this process did not run. A thread sleeps for a fixed interval, and
+//! any time by which it wakes late counts as a pause. All times are on the monotonic clock.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -8,7 +8,7 @@ use std::time::Duration;
 use s3mq_clock::monotonic_ns;
 
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
-/// This many samples cover at least a minute.
+/// The number of recent samples that are kept. They cover at least a minute.
 const MAX_SAMPLES: usize = 600;
 
 static PAUSES: Mutex<Pauses> = Mutex::new(Pauses::NONE);
@@ -44,7 +44,7 @@ struct Pauses {
     /// When the sampling thread was last awake.
     last_sample_ns: Option<u64>,
     longest_ns: u64,
-    /// The pause before each of the latest samples, oldest first.
+    /// How late the sampling thread woke for each recent sample, oldest first.
     latest: VecDeque<Pause>,
 }
 
@@ -80,8 +80,8 @@ impl Pauses {
 
     /// The sum of the pauses that ended at most `time` before `now_ns`.
     fn within(&self, now_ns: u64, time: Duration) -> Duration {
-        // An overdue sample counts too: after a pause, the caller may run before the sampling
-        // thread does.
+        // Include a pause that isn't recorded yet. When a pause ends, the caller may run before the
+        // sampling thread does.
         let mut paused_ns = self.overdue_ns(now_ns);
         for pause in &self.latest {
             let age = Duration::from_nanos(now_ns.saturating_sub(pause.end_ns));

@@ -83,8 +83,8 @@ async fn handle_signals(mut signals: StopSignals, stop: CancellationToken) {
     loop {
         let received = signals.recv().await;
         let is_repeated = requests.is_repeated(Instant::now());
-        // SIGHUP never ends the process at once, because the system may send it after the parent
-        // has ended.
+        // SIGHUP never counts as a second request to stop, because the system itself may send it
+        // when the parent ends.
         if is_repeated && received != Signal::HUP {
             exit_now("interrupted a second time, and ended at once");
         }
@@ -92,8 +92,8 @@ async fn handle_signals(mut signals: StopSignals, stop: CancellationToken) {
     }
 }
 
-/// Watches only for SIGTERM. A simulated process is killed when its parent ends, so it can't become
-/// an orphan.
+/// The variant of [`watch_and_read`] for a simulated process. Only SIGTERM cancels the token: a
+/// simulated process is killed when its parent ends, so it needn't watch for the end of its input.
 fn watch_simulated(
     process: Arc<dyn Process>,
     lines: Option<UnboundedSender<String>>,
@@ -155,8 +155,8 @@ fn forward_lines(input: &mut impl BufRead, lines: UnboundedSender<String>) {
 /// Reads standard input to its end. With `stop_at_eof`, the end of the input cancels that token,
 /// and ends the process after [`ORPHAN_GRACE`].
 fn watch_stdin(stop_at_eof: Option<CancellationToken>, lines: Option<UnboundedSender<String>>) {
-    // The process asks to be continued when its parent ends, because a stopped process (SIGSTOP)
-    // can't notice the end of standard input.
+    // Ask for SIGCONT when the parent ends, because a process that SIGSTOP has suspended can't
+    // notice the end of standard input.
     if stop_at_eof.is_some()
         && let Err(error) = s3mq_system::continue_when_parent_ends()
     {

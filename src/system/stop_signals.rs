@@ -8,7 +8,8 @@ use tokio::signal::unix::{self, SignalKind, signal};
 pub(super) struct StopSignals {
     interrupt: unix::Signal,
     terminate: unix::Signal,
-    /// `None` if the process was started with SIGHUP ignored, as `nohup` does.
+    /// The listener for SIGHUP; `None` if the process was started with SIGHUP ignored, as under
+    /// `nohup`.
     hangup: Option<unix::Signal>,
 }
 

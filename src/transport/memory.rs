@@ -1,4 +1,4 @@
-//! A transport within one process, for tests of roles and sweeps.
+//! An in-memory transport, for tests of roles and sweeps.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -17,9 +17,9 @@ use crate::model::events::{Ended, ProducerEpoch};
 #[derive(Clone, Default)]
 pub(crate) struct Memory {
     pub(crate) topics: Arc<Mutex<BTreeMap<String, Log>>>,
-    /// How often the second batch of each producer is delivered, if not once.
+    /// An injected fault: each producer's second batch is delivered this many times.
     pub(crate) copies: Option<usize>,
-    /// The subscription that never gets the second entry of a topic.
+    /// An injected fault: the subscription with this name never receives a topic's second entry.
     pub(crate) unlucky: Option<&'static str>,
 }
 
@@ -58,7 +58,7 @@ impl Transport for Memory {
     }
 }
 
-/// A topic. Its faults are copied from [`Memory`].
+/// An in-memory topic. Its injected faults are copied from [`Memory`].
 #[derive(Clone)]
 pub(crate) struct Log {
     entries: watch::Sender<Vec<Entry>>,

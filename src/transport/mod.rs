@@ -32,16 +32,16 @@ pub(crate) use receiver::{
     Closed, Delivery, Head, Lost, Received, Receiver, Seen, StreamRange, Until,
 };
 pub(crate) use s3mq_queue::command::Batcher;
-// All transports use these types of the Delta queue. They are plain buffers and counts, and sharing
-// them saves that queue a copy.
+// All transports use these types from the Delta queue, which are plain buffers and counters. With
+// separate types, the Delta transport would have to copy each batch.
 pub(crate) use s3mq_queue::{Appended, Batch, Cadence, EndOfStream, Stamps};
 pub(crate) use sender::{Acknowledged, Sender, Sent};
 
-/// Provides the topics of a sweep, and removes them.
+/// Creates and removes the topics or tables that a sweep runs on.
 #[async_trait]
 pub(crate) trait Transport: Send + Sync {
-    /// Checks that the rates can run without harm to the data of others, and keeps other benches
-    /// out until [`release`](Self::release).
+    /// Checks that a sweep of `rates` won't harm anyone else's data, and locks other benches out
+    /// until [`release`](Self::release).
     async fn check(&self, run: &RunSettings, rates: &[Rate]) -> Result<(), Failure>;
 
     /// Checks for problems that would otherwise only show once the roles run: missing permissions,
@@ -55,32 +55,35 @@ pub(crate) trait Transport: Send + Sync {
         std::future::pending().await
     }
 
-    /// Returns the names of a rate's topics, which hold nothing of an earlier run.
+    /// Prepares the topics for the run at `rate`, and returns their names. Consumers will see no
+    /// messages of an earlier run in them.
     async fn prepare(&self, run: &RunSettings, rate: Rate) -> Result<Vec<String>, Failure>;
 
-    /// Removes what a finished rate has left.
+    /// Deletes the data of the run at `rate`, after that run has finished.
     async fn clean_up(&self, run: &RunSettings, rate: Rate) -> Result<(), Failure>;
 
-    /// Removes what it can of a failed rate within a few seconds, and warns about the rest.
+    /// Deletes the data of a failed run, as far as that is possible within a few seconds, and warns
+    /// about the rest.
     async fn abandon(&self, run: &RunSettings, rate: Rate);
 
-    /// Lets other benches in again.
+    /// Releases the lock that [`check`](Self::check) acquired.
     async fn release(self: Box<Self>) {}
 
-    /// How often each injected fault has fired so far. The rules are the same in each call.
+    /// The cumulative number of faults that each injection rule has caused. Every call lists the
+    /// same rules.
     fn faults(&self) -> Vec<FaultCount> {
         Vec::new()
     }
 }
 
-/// Takes the events of a role.
+/// The callback through which a producer or consumer reports events.
 pub(crate) type Report<'a> = &'a mut (dyn FnMut(Event) + Send);
 
-/// The receiver of a topic.
+/// The boxed [`Receiver`] that the topic type `T` opens.
 pub(crate) type ReceiverOf<T> =
     Box<dyn Receiver<Batch = <T as Topic>::Batch, Error = <T as Topic>::Error>>;
 
-/// A table or a topic, as a role uses it.
+/// A Delta table or a Kafka topic, on which a role opens a sender or a receiver.
 #[async_trait]
 pub(crate) trait Topic: Send + Sync {
     type Sender: Sender<Error: Into<Failure>>;
@@ -102,20 +105,20 @@ pub(crate) trait Topic: Send + Sync {
     ) -> Result<ReceiverOf<Self>, Failure>;
 }
 
-/// What a role knows of its server's outages. The default methods suit a client that can't observe
-/// outages.
+/// Reports the outages, backlog and throttling that a role's client has observed. The default
+/// methods suit a client that can't observe them.
 pub(crate) trait Health: Send + Sync {
-    /// The name that the server gives itself.
+    /// The server's name for itself, such as a store's `Server` header.
     fn server(&self) -> Option<String> {
         None
     }
 
-    /// How long requests were left unanswered so far.
+    /// The cumulative outage time, in which the server left requests unanswered.
     fn unanswered(&self) -> Duration {
         Duration::ZERO
     }
 
-    /// A role's timeouts don't count time in which the server doesn't answer, up to this limit.
+    /// The maximum time by which outages of the server may extend a role's timeout.
     fn stall_timeout(&self) -> Duration {
         Duration::ZERO
     }
@@ -126,13 +129,13 @@ pub(crate) trait Health: Send + Sync {
         false
     }
 
-    /// The end times of the stalls that no earlier call has returned, in nanoseconds of the
-    /// monotonic clock.
+    /// Returns the end times of the stalls that have ended since the previous call, in nanoseconds
+    /// of the monotonic clock.
     fn ended_stalls(&self) -> Vec<u64> {
         Vec::new()
     }
 
-    /// What has slowed the client down so far, other than the speed of its server.
+    /// The delays so far from queueing inside the Kafka client, and from throttling by quotas.
     fn limits(&self) -> KafkaLimits {
         KafkaLimits::default()
     }
@@ -147,8 +150,8 @@ pub(crate) struct Traffic {
     pub(crate) requests: Requests,
     pub(crate) running_requests: Requests,
     pub(crate) steady_load: Option<Load>,
-    /// The role's load on the store; `None` without a store.
+    /// The role's request rates, by purpose; `None` for a transport without an object store.
     pub(crate) loads: Option<Box<RoleLoads>>,
-    /// `None` if the role had no large transfers.
+    /// The bytes and duration of the role's large uploads or downloads; `None` if it had none.
     pub(crate) transfers: Option<Transfers>,
 }

@@ -20,28 +20,29 @@ pub(crate) trait Receiver: Send {
 
     fn health(&self) -> &dyn Health;
 
-    /// Which messages of each stream the receiver is to get.
+    /// Which messages of each stream this receiver is expected to deliver.
     fn follows(&self) -> Follows;
 
-    /// Whether the messages of a stream are to come in order.
+    /// Whether this receiver guarantees the order of each stream's messages.
     fn keeps_order(&self) -> bool {
         self.follows() != Follows::APart
     }
 
-    /// Waits for what comes next. Cancel safe.
+    /// Waits for the next batch, loss, end of a stream or other event. Cancel safe.
     async fn next(&mut self) -> Result<Received<Self::Batch>, Self::Error>;
 
     /// Acknowledges the latest batch. The consumer calls this after counting and recording the
     /// batch.
     fn acknowledge(&mut self, _batch: Self::Batch) {}
 
-    /// Drops what was fetched, and reconnects after `pause`. The receiver then yields
-    /// [`Received::Resumed`], and goes on with `batch`. This is only called on a receiver that gets
-    /// all messages.
+    /// Simulates a restart: discards prefetched data, and reconnects after `pause`. The receiver
+    /// then yields [`Received::Resumed`], and delivers again from `batch` on. This is only called
+    /// on a receiver without a subscription.
     fn restart(&mut self, _batch: Self::Batch, _pause: Duration) {}
 
-    /// Asks the server whether there are more messages. If there are none, the receiver then yields
-    /// [`Received::Nothing`]. Returns false if this receiver has no need to ask.
+    /// Starts a last poll of the server before the consumer times out. If the poll finds no
+    /// messages, `next` yields [`Received::Nothing`]. Returns false if this receiver needs no such
+    /// poll.
     fn ask_for_more(&mut self) -> bool {
         false
     }
@@ -51,12 +52,13 @@ pub(crate) trait Receiver: Send {
         None
     }
 
-    /// Whether the receiver waits for another consumer to fail. No timeout limits that wait.
+    /// Whether the receiver is a standby that waits for another consumer to fail. A standby never
+    /// times out.
     fn is_standby(&self) -> bool {
         false
     }
 
-    /// Whether the consumer is done.
+    /// Whether the end condition `until` is met, given the counts in `seen`.
     async fn has_all(&mut self, until: Until, seen: Seen) -> Result<bool, Self::Error> {
         Ok(match until {
             Until::Messages(count) => seen.messages >= count,
@@ -86,7 +88,7 @@ pub(crate) trait Receiver: Send {
     async fn close(self: Box<Self>, ended: Ended) -> Result<Closed, Self::Error>;
 }
 
-/// What a receiver yields.
+/// A result of [`Receiver::next`].
 pub(crate) enum Received<Batch> {
     Batch(Batch),
     End(EndOfStream),
@@ -105,7 +107,7 @@ pub(crate) struct Lost {
     pub(crate) position: u64,
     /// The number of lost messages; 0 if unknown.
     pub(crate) messages: u64,
-    /// The messages' stream and their numbers in it, if an s3mq producer sent them.
+    /// The messages' stream and sequence numbers, if an s3mq producer sent them.
     pub(crate) numbers: Option<StreamRange>,
 }
 
@@ -115,7 +117,7 @@ pub(crate) struct StreamRange {
     pub(crate) numbers: Range<u64>,
 }
 
-/// When a consumer is done.
+/// The condition on which a consumer finishes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Until {
     Messages(u64),
@@ -123,19 +125,20 @@ pub(crate) enum Until {
     Producers(usize),
 }
 
-/// What a consumer has counted.
+/// A consumer's progress, from which [`Receiver::has_all`] decides whether it has finished.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Seen {
     /// The messages that were received or lost.
     pub(crate) messages: u64,
     pub(crate) ended_streams: usize,
-    /// True once a second, for checks that cost requests.
+    /// True about once a second. Checks that cost a request should run only then.
     pub(crate) is_tick: bool,
 }
 
 /// Consecutive messages of one stream.
 pub(crate) trait Delivery: Send {
-    /// The columns that [`write_journal`](Self::write_journal) adds to those of the raw output.
+    /// The names of the extra CSV columns that [`write_journal`](Self::write_journal) writes to the
+    /// raw output, each preceded by a comma.
     const JOURNAL_COLUMNS: Option<&'static str> = None;
 
     fn head(&self) -> Head<'_>;
@@ -147,12 +150,14 @@ pub(crate) trait Delivery: Send {
     /// the messages.
     fn due_us(&self) -> Option<impl Iterator<Item = Option<i64>>>;
 
-    /// The messages' numbers in their stream.
+    /// The messages' sequence numbers in their stream.
     fn numbers(&self) -> impl Iterator<Item = Cow<'_, [i64]>>;
 
-    /// Writes a raw row for each message of a subscription, with its place and how often it was
-    /// delivered. `measured_us` has the time of receipt of each measured message. Redeliveries and
-    /// messages without a due time are not measured, and get `received_us`.
+    /// Writes a row of raw output for each message of a subscription, with its position and its
+    /// redelivery count.
+    ///
+    /// `measured_us` yields the receive time of each measured message. Redeliveries and messages
+    /// without a due time aren't measured, and get the batch's `received_us` instead.
     fn write_journal(
         &self,
         _measured_us: impl Iterator<Item = i64>,
@@ -163,11 +168,11 @@ pub(crate) trait Delivery: Send {
     }
 }
 
-/// What the messages of a delivery have in common.
+/// The metadata that applies to all messages of a [`Delivery`].
 #[derive(Default)]
 pub(crate) struct Head<'a> {
-    /// The table version or Kafka offset. Deliveries that share a position can't be read again
-    /// separately.
+    /// The table version or Kafka offset. Several deliveries may have the same position, and a
+    /// restart there repeats all of them.
     pub(crate) position: u64,
     /// The messages' indexes in the batch that `stamps` describes.
     pub(crate) indexes: Range<usize>,
@@ -175,16 +180,16 @@ pub(crate) struct Head<'a> {
     pub(crate) stream: Option<ProducerEpoch>,
     pub(crate) stamps: Option<&'a Stamps>,
     pub(crate) is_redelivery: bool,
-    /// Rows of the batch that were left out.
+    /// The number of the batch's rows that were skipped because they are retractions.
     pub(crate) retractions: u64,
     pub(crate) nulls: u64,
 }
 
-/// A receiver's own figures. [`ConsumerSummary`](crate::model::events::ConsumerSummary) describes
-/// them.
+/// The statistics that a receiver returns when it is closed.
+/// [`ConsumerSummary`](crate::model::events::ConsumerSummary) documents the fields.
 #[derive(Default)]
 pub(crate) struct Closed {
-    /// Ends of streams that the receiver hadn't yielded yet.
+    /// End-of-stream markers that were still undelivered when the receiver closed.
     pub(crate) ends: Vec<EndOfStream>,
     pub(crate) first_position: u64,
     pub(crate) cold_open: Option<Duration>,

@@ -17,14 +17,14 @@ use crate::model::events::{CheckpointCounts, Mark, ProducerEpoch, Requests};
 pub(crate) trait Sender: Send {
     type Error: Send;
 
-    /// Whether the sender gathers messages into batches by itself. Such a sender is given each
-    /// message as soon as it is due.
+    /// Whether the sender does its own batching, as Kafka's client does with `linger.ms`. Such a
+    /// sender is given each message as soon as it is due.
     const LINGERS: bool = false;
 
     fn health(&self) -> &dyn Health;
 
-    /// Counts the batches that have progressed far enough for the producer to send another. The
-    /// producer keeps adding messages to its next batch until the previous batch is counted here.
+    /// The backpressure signal: a count of the batches that no longer hold up the next batch. The
+    /// producer keeps filling its current batch until all earlier batches are counted here.
     fn backpressure(&self) -> watch::Receiver<u64>;
 
     /// The flag that is set whenever a commit has lost a race against another producer.
@@ -32,32 +32,33 @@ pub(crate) trait Sender: Send {
         Arc::default()
     }
 
-    /// Takes a batch, and waits only if there is no room for it.
+    /// Enqueues a batch. This waits only under backpressure, and not for the acknowledgement.
     async fn send(&mut self, batch: Batch) -> Result<(), Self::Error>;
 
-    /// Returns what was acknowledged since the last call.
+    /// Takes the commit durations and events that have accumulated since the previous call.
     fn acknowledged(&mut self) -> Acknowledged;
 
     /// Ends the stream, and waits until everything is acknowledged.
     async fn finish(&mut self) -> Result<(), Self::Error>;
 
-    /// The figures of what was acknowledged, whether or not the stream was finished.
+    /// Returns the final statistics. They count the acknowledged messages, even if the stream
+    /// wasn't finished.
     fn into_sent(self) -> Sent;
 }
 
-/// How long commits took, and what else happened meanwhile.
+/// The durations of acknowledged commits, and concurrent events such as checkpoints.
 #[derive(Default)]
 pub(crate) struct Acknowledged {
     pub(crate) commit_times: Latencies,
     pub(crate) marks: Vec<Mark>,
 }
 
-/// A sender's own figures. [`ProducerSummary`](crate::model::events::ProducerSummary) describes
-/// them.
+/// The final statistics of a sender. [`ProducerSummary`](crate::model::events::ProducerSummary)
+/// documents the fields.
 pub(crate) struct Sent {
     pub(crate) by: ProducerEpoch,
     pub(crate) appended: Appended,
-    /// What [`Sender::acknowledged`] hasn't returned.
+    /// The commit durations and events since the last call of [`Sender::acknowledged`].
     pub(crate) acknowledged: Acknowledged,
     pub(crate) cold_open: Duration,
     pub(crate) checkpoints: CheckpointCounts,

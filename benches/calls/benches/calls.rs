@@ -22,7 +22,7 @@ const BUCKET: &str = "bench";
 /// producer or consumer.
 const BATCHES: usize = 100;
 
-/// A queue on a server of its own.
+/// A queue, and the embedded server that stores only this queue.
 struct Store {
     queue: Queue,
     _server: Server,

@@ -1,8 +1,8 @@
-//! The calls that users write, one message at a time.
+//! Benchmark workloads that call the library as users do, one message at a time.
 //!
-//! The work must not depend on the machine's speed, so that its instructions can be counted. So
-//! `flush` closes each batch, readers find their table complete, and no timer runs out before the
-//! end.
+//! The work must not depend on the machine's speed, so that its instruction count is repeatable. So
+//! `flush` closes each batch, readers start after all messages are written, and no timer fires
+//! during a run.
 
 use std::hint::black_box;
 use std::time::Duration;

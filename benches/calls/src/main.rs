@@ -1,4 +1,4 @@
-//! Makes the calls in a process of their own, for `just bench-code` to count their instructions.
+//! Runs one workload as a separate process, so that `just bench-code` can count its instructions.
 
 use clap::Parser;
 use s3mq_calls::Calls;
@@ -12,7 +12,7 @@ struct Args {
     batches: usize,
 }
 
-// With more threads, the count would depend on their timing.
+// With more threads, the instruction count would depend on their timing.
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Error> {
     let args = Args::parse();

@@ -131,7 +131,8 @@ impl Args {
         self.rate.per_second() * self.commit_interval().as_secs_f64()
     }
 
-    /// The time at the start of a paced job whose messages don't count for the latency.
+    /// The warm-up of a paced job. Messages that are due during the warm-up are left out of the
+    /// latency.
     pub(super) fn warmup(&self) -> Duration {
         self.seconds.as_duration() / 10
     }
@@ -155,8 +156,8 @@ impl Args {
         Ok(())
     }
 
-    /// Refuses batches so large that the roles would split them. The plain loops never split a
-    /// batch, so the layers would do different work.
+    /// Refuses batches so large that the producer role would split them. The lower layers never
+    /// split a batch, so the layers would do different work.
     fn check_batch_size(&self, flags: &str, messages: f64) -> Result<(), Failure> {
         let bytes = messages * self.message.bytes() as f64;
         if bytes > MAX_BATCH_BYTES as f64 {

@@ -1,6 +1,6 @@
-//! The requests of a raw loop, with either HTTP client. Both clients belong to one [`Store`]: they
-//! have the same endpoint, credentials, deadlines and request counting, and both sign bodies or
-//! neither does.
+//! Plain PUTs and GETs, through the AWS SDK or `object_store`. Both clients come from one
+//! [`Store`], so they have the same endpoint, credentials, timeouts, request counting and payload
+//! signing.
 
 use aws_sdk_s3::operation::get_object::GetObjectError;
 use aws_sdk_s3::primitives::ByteStream;
@@ -27,8 +27,8 @@ pub(super) struct Client {
 }
 
 impl Client {
-    /// The key of an object below `_s3mq/`, where the queue's clean-up recognises it and nothing
-    /// else is stored.
+    /// The key for the object `name`. It is below `_s3mq/`, which holds only s3mq's objects, so the
+    /// queue's cleanup will delete it.
     fn key(&self, name: &str) -> Path {
         self.prefix.join(&format!("_s3mq/{name}"))
     }

@@ -1,5 +1,6 @@
-//! The source of batches for the raw and the queue loop. It has the schedule and batch boundaries
-//! of the producer role, but not its thread, its records and its timeline.
+//! Generates the batches for the raw loop and the queue loop. The schedule and the batch boundaries
+//! are the same as in the producer role, but there is no pacer thread, no file of records and no
+//! timeline.
 
 use std::time::Duration;
 
@@ -57,7 +58,8 @@ impl Feed {
         self.next_message > first_message
     }
 
-    /// Pushes a full batch, or the rest of the job. All of its messages are due now.
+    /// Pushes a full batch, or the job's remaining messages if they are fewer. Their due time is
+    /// now.
     fn push_flood_batch(&mut self, mut push: impl FnMut(&mut Payload, i64)) {
         let now_us = self.job.anchor.now_us();
         let end = (self.next_message + self.job.batch_messages()).min(self.job.messages);
@@ -67,7 +69,8 @@ impl Feed {
         self.next_message = end;
     }
 
-    /// Waits for the end of the next interval that has a message, and pushes all that are due.
+    /// Waits for the end of the next interval in which a message is due, and pushes all due
+    /// messages.
     async fn push_paced_batch(&mut self, mut push: impl FnMut(&mut Payload, i64)) {
         let rate = self.job.args.rate;
         let messages = self.job.messages;

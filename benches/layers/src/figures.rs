@@ -6,7 +6,8 @@ use statrs::distribution::{Binomial, DiscreteCDF};
 
 use super::job::{Layer, Outcome};
 
-/// The metrics of a layer, in the order of the tables. The first two are measured in the flood.
+/// The metrics of a layer, in the order of the tables. The first two come from the flood (the
+/// throughput job), and the others from the paced job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Metric {
@@ -35,7 +36,7 @@ impl Metric {
         matches!(self, Self::MessagesPerSecond | Self::CpuUsPerMessage)
     }
 
-    /// The value of this metric in a run of its job.
+    /// Extracts this metric from the outcome of a run.
     pub(super) fn value(self, run: &Outcome, half_interval_us: f64) -> f64 {
         let latency = run.latency.as_ref();
         let p50_us = latency.map_or(0, |latency| latency.p50_us);
@@ -59,15 +60,16 @@ pub(super) struct Row {
     pub(super) median: f64,
     pub(super) worst: f64,
     rounds: Vec<f64>,
-    /// The share of the median's time that the store's own round trips take.
+    /// The fraction of the median latency, or of the median time per batch, that is spent on round
+    /// trips to the store.
     store_share: Option<f64>,
-    /// Whether the store's share is at least a half.
+    /// Whether `store_share` is at least 0.5, so that the store dominates the figure.
     pub(super) store_bound: bool,
 }
 
 impl Row {
-    /// Summarizes `rounds`, which must not be empty. `store_share` is given their median, and
-    /// returns the store's share of it, if the metric has one.
+    /// Summarizes the values in `rounds`, which must not be empty. The callback `store_share`
+    /// computes the field of the same name from their median.
     pub(super) fn new(
         layer: Layer,
         metric: Metric,
@@ -115,8 +117,8 @@ pub(super) struct Comparison {
     pub(super) paired: Option<PairedRatio>,
 }
 
-/// The ratios of two layers within each round: their median, and its 95 % confidence interval.
-/// Unlike the range of the rounds, the interval narrows with more rounds.
+/// The median of the per-round ratios between two layers, with its 95 % confidence interval. The
+/// interval narrows with more rounds, which the range from best to worst round does not.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct PairedRatio {
     pub(super) median: f64,

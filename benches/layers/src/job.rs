@@ -15,7 +15,7 @@ use s3mq::measure::LatencySummary;
 use s3mq_clock::Anchor;
 use s3mq_queue::{ConsumerOptions, Poll, ProducerOptions};
 
-/// If a reader receives nothing for this long, something was lost.
+/// A reader that receives nothing for this long fails, since messages must have been lost.
 pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What carries the messages, from the lowest layer up.
@@ -53,8 +53,8 @@ impl Layer {
         Self::SingleCalls,
     ];
 
-    /// Whether the layer's figures mean anything in this build. The SDK is optimized only with
-    /// `optimized.toml`.
+    /// Whether this build can measure the layer fairly. `RawSdk` needs an optimized AWS SDK, which
+    /// only a build with `optimized.toml` has.
     pub(super) fn has_figures(self) -> bool {
         self != Self::RawSdk || option_env!("S3MQ_BUILD_OPTIMIZED_SDK").is_some()
     }
@@ -91,7 +91,7 @@ impl Load {
     }
 }
 
-/// The messages that a layer has to carry in one run.
+/// The workload of one run: how many messages a layer must send and receive, and at what pace.
 #[derive(Clone, Debug)]
 pub(super) struct Job {
     pub(super) args: Arc<Args>,
@@ -128,8 +128,8 @@ impl Job {
         ProducerOptions::default().max_inflight_batches
     }
 
-    /// The maximum number of batches that are fetched ahead of the reader, derived from the queue's
-    /// limits.
+    /// The maximum number of batches that the raw reader prefetches, derived from the prefetch
+    /// limits of the queue's consumer.
     pub(super) fn max_ahead(&self) -> usize {
         let options = ConsumerOptions::default();
         let by_messages = options.max_inflight_messages / self.batch_messages() as usize;
@@ -148,8 +148,8 @@ impl Job {
     }
 }
 
-/// The figures of a layer's run, from the first delivery to the last message read. The first batch
-/// opens this window and isn't counted.
+/// The figures of a layer's run, measured from the first delivery until the last message is read.
+/// The first batch only starts the clock, and isn't counted.
 #[derive(Debug)]
 pub(super) struct Outcome {
     pub(super) seconds: f64,
@@ -167,7 +167,7 @@ pub(super) fn incomplete(detail: impl Display) -> Failure {
     }
 }
 
-/// The failure of a reader that has waited for [`IDLE_TIMEOUT`] in vain.
+/// The failure of a reader that has received nothing for [`IDLE_TIMEOUT`].
 pub(super) fn idle_failure() -> Failure {
     incomplete("nothing came any more")
 }

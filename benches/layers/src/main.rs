@@ -150,7 +150,8 @@ async fn measure(
         () = stop.cancelled() => return Err(interrupted()),
     };
 
-    // Check the prefix before taking the lock, because the lock's object stays in the prefix.
+    // Check for foreign objects first, because taking the lock would leave an object in a prefix
+    // that may not be ours.
     let directories = Layer::ALL.map(|layer| layer.name().to_owned());
     let lake = Lake::new(&store, args.prefix.clone())?;
     s3mq_queue::refuse_foreign(&lake, &directories).await?;
@@ -161,7 +162,7 @@ async fn measure(
         measured = rounds::measure(args, &store) => measured,
         () = stop.cancelled() => Err(interrupted()),
     };
-    // A store that no longer answers must not delay the end.
+    // The timeout keeps an unresponsive store from delaying the exit.
     let _ = timeout(GRACE, lock.release()).await;
     measured
 }

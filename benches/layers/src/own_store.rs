@@ -1,5 +1,5 @@
-//! The embedded store as a process of its own (`s3mq serve`), so that its processor time isn't
-//! counted as the clients'.
+//! Runs the embedded store in a child process (`s3mq serve`), so that its processor time isn't
+//! attributed to the clients.
 
 use std::collections::HashMap;
 use std::fmt::Display;

@@ -31,13 +31,13 @@ impl Page {
         })
     }
 
-    /// The whole text of the page, with these tables between its marks.
+    /// Returns the whole text of the page, with `tables` between the [`BEGIN`] and [`END`] lines.
     pub(super) fn with_tables(&self, tables: &str) -> String {
         format!("{}{tables}{}", self.head, self.tail)
     }
 }
 
-/// A page lacks the two lines between which the tables belong.
+/// The error for a page that lacks the [`BEGIN`] or the [`END`] line.
 #[derive(Debug)]
 pub(super) struct MissingMarks;
 

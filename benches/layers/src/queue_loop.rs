@@ -1,5 +1,5 @@
-//! The loop of `raw_loop.rs` over the queue: append replaces the PUTs, the tail or a subscription
-//! replaces the GETs.
+//! The same loop as in `raw_loop.rs`, but on the queue: `append` replaces the PUTs, and a consumer
+//! or a subscription replaces the GETs.
 
 use futures::future::RemoteHandle;
 use tokio::time::timeout;
@@ -17,7 +17,7 @@ use s3mq_queue::{
 /// The number of different keys, if messages have keys.
 const KEYS: usize = 64;
 
-/// Carries the job through the table of `lake`, which doesn't exist yet.
+/// Sends and receives the job's messages through a new table at `lake`.
 pub(super) async fn run(lake: Lake, job: Job, layer: Layer) -> Result<Outcome, Failure> {
     let has_keys = layer == Layer::KeyShared;
     let columns = if has_keys {
@@ -91,7 +91,7 @@ fn push(batch: &mut Batch, payload: &mut Payload, due_us: i64, has_keys: bool) {
     }
 }
 
-/// Reads to the end of the stream, which comes after the window has closed.
+/// Reads to the end of the stream. The measurement stops earlier, at the last message.
 async fn read(mut consumer: Consumer, mut reading: Reading) -> Result<Reading, Failure> {
     loop {
         let Ok(received) = timeout(IDLE_TIMEOUT, consumer.next()).await else {

@@ -1,4 +1,4 @@
-//! The raw loop: what the job costs with neither Delta nor Parquet.
+//! The baseline layer, which sends messages with plain PUTs and GETs, without Delta or Parquet.
 //!
 //! A data object holds the messages of a batch, one after the other. Index objects are numbered.
 //! Each one lists the data objects that were stored since the previous one, one per line. Pipeline
@@ -30,8 +30,8 @@ struct StoredBatch {
 /// The task that uploads a data object.
 type Upload = RemoteHandle<Result<StoredBatch, Failure>>;
 
-/// Carries the job through objects below the prefix of `client`. The prefix must have no objects of
-/// an earlier run.
+/// Sends and receives the job's messages through plain objects below the prefix of `client`. The
+/// prefix must have no objects of an earlier run.
 pub(super) async fn run(client: Client, job: Job) -> Result<Outcome, Failure> {
     let reader = spawn(read(client.clone(), job.clone()));
     let writer = spawn(write(client, job));
@@ -85,8 +85,8 @@ async fn put_data(
     })
 }
 
-/// Creates index objects in order, one at a time. Each one lists the data objects that were stored
-/// meanwhile.
+/// Writes the index objects sequentially. Each lists the data objects that have been uploaded since
+/// the previous index object.
 async fn write_index(client: Client, mut uploads: mpsc::Receiver<Upload>) -> Result<(), Failure> {
     let max_inflight = uploads.max_capacity();
     let uploads = stream::poll_fn(|context| uploads.poll_recv(context));
@@ -123,7 +123,8 @@ async fn read(client: Client, job: Job) -> Result<Reading, Failure> {
     Ok(reading)
 }
 
-/// The data objects in the order of the index, fetched ahead as far as the job allows.
+/// Streams the data objects in the order of the index, and prefetches up to `job.max_ahead()` of
+/// them.
 fn data_objects(client: Client, job: &Job) -> impl Stream<Item = Result<Bytes, Failure>> + use<> {
     let reader = IndexReader {
         client: client.clone(),

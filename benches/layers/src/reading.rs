@@ -1,4 +1,4 @@
-//! How the raw and the queue loop read messages, and the time window in which this is measured.
+//! Measures throughput, processor time and latency as a layer's reader receives messages.
 
 use super::job::{Job, Outcome, incomplete};
 use s3mq::cli::Failure;
@@ -11,7 +11,7 @@ use s3mq_clock::monotonic_ns;
 /// consumer role.
 const MESSAGES_PER_CLOCK_READ: u64 = 1_000;
 
-/// The time, and the processor time that this process has used until then.
+/// A reading of the monotonic clock, with this process's cumulative processor time.
 #[derive(Clone, Copy, Debug)]
 struct Moment {
     monotonic_ns: u64,
@@ -53,12 +53,12 @@ impl Reading {
         }
     }
 
-    /// Notes that something was delivered. The first delivery opens the window.
+    /// Starts the measurement window, if this is the first delivery.
     pub(super) fn note_delivery(&mut self) {
         self.window_start.get_or_insert_with(Moment::now);
     }
 
-    /// Counts messages that were read. The last one closes the window.
+    /// Counts messages that were read. The job's last message ends the measurement window.
     pub(super) fn count(&mut self, messages: u64) {
         self.messages += messages;
         if self.messages == self.job.messages {
@@ -107,8 +107,8 @@ impl Reading {
         self.messages >= self.job.messages
     }
 
-    /// The outcome with the latencies measured here. Fails unless exactly what was sent has
-    /// arrived.
+    /// Computes the run's figures, with the latencies that `read` recorded. Fails if the number of
+    /// messages or bytes differs from what was sent.
     pub(super) fn outcome(self) -> Result<Outcome, Failure> {
         let sent_bytes = self.job.messages * self.job.message_bytes() as u64;
         if self.messages != self.job.messages || self.bytes != sent_bytes {
@@ -120,12 +120,12 @@ impl Reading {
         self.outcome_with(self.latencies.summary())
     }
 
-    /// The outcome of all messages, with the given latencies.
+    /// Computes the run's throughput and processor time, and adds the given `latency`.
     pub(super) fn outcome_with(&self, latency: Option<LatencySummary>) -> Result<Outcome, Failure> {
         let (Some(start), Some(end)) = (self.window_start, self.window_end) else {
             return Err(no_window());
         };
-        // The first batch doesn't count, since it had already arrived when the window opened.
+        // The first batch doesn't count, since it had already arrived when the measurement began.
         let messages = self.messages.saturating_sub(self.job.batch_messages());
         if end.monotonic_ns <= start.monotonic_ns || messages == 0 {
             return Err(no_window());

@@ -18,9 +18,9 @@ pub(super) struct Report {
     pub(super) store_server: Option<String>,
     pub(super) job: JobInfo,
     pub(super) round_trip: Vec<RoundTripRow>,
-    /// A row for each measured layer and metric, in their order.
+    /// A row for each measured layer and metric, ordered by layer and then by metric.
     pub(super) layers: Vec<Row>,
-    /// A row for each pair of measured layers and metric, in their order.
+    /// A row for each pair of measured layers and each metric, ordered by pair and then by metric.
     pub(super) comparisons: Vec<Comparison>,
 }
 
@@ -54,7 +54,7 @@ pub(super) struct JobInfo {
     max_batches_ahead: usize,
 }
 
-/// Round trips of one kind of request, measured one after the other.
+/// The latency of one kind of request, measured with one request at a time.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct RoundTripRow {
     /// `before` or `after` the rounds.
@@ -239,10 +239,12 @@ impl StoreTimes {
         }
     }
 
-    /// The share of a measured time that the store's round trips for one batch account for. The
-    /// measured time is the latency `value`, or the time per batch at the throughput `value`.
-    /// Returns `None` for processor time, since the store uses none of it, and for a latency that
-    /// isn't above zero.
+    /// The fraction of a measured time that one batch's round trips to the store account for. For a
+    /// latency, the measured time is `value`. For throughput, it is the time per batch at `value`
+    /// messages a second.
+    ///
+    /// Returns `None` for processor time, which excludes the store, and for a latency that isn't
+    /// above zero.
     fn share_of(&self, metric: Metric, value: f64) -> Option<f64> {
         match metric {
             Metric::MessagesPerSecond => {

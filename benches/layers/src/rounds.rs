@@ -1,5 +1,5 @@
-//! The sequence of measurements: round trips, a trial that sizes the flood, the rounds of both
-//! jobs, round trips again.
+//! Runs the measurements in this order: the store's round trips, a trial that chooses the size of
+//! the flood, the rounds of the flood and of the paced job, and the round trips again.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -22,7 +22,8 @@ const ROUND_TRIPS: usize = 50;
 const TRIAL_BATCHES: u64 = 8;
 /// A trial that lasts this long is enough to measure a layer's speed.
 const TRIAL_SECONDS: f64 = 0.5;
-/// The factor by which the flood is larger than the measured speed requires.
+/// The safety factor on a flood's number of messages, so that a run lasts at least `--seconds` even
+/// if it is faster than estimated.
 const MARGIN: f64 = 1.2;
 /// The maximum number of attempts at a round of the flood. A round is repeated with more messages
 /// if one of its runs was too short.
@@ -39,7 +40,7 @@ pub(super) async fn measure(args: &Arc<Args>, store: &Store) -> Result<Report, F
     Ok(Report::new(args, store, round_trips, &flood, &paced))
 }
 
-/// One layer's part of a round.
+/// The result of one layer in one round.
 struct Run {
     layer: Layer,
     outcome: Outcome,
@@ -126,7 +127,8 @@ impl Bench<'_> {
         Ok(Rounds { job, outcomes })
     }
 
-    /// Runs a round, again with a larger flood if a run was too short. Later rounds keep that size.
+    /// Runs a round. If a layer finishes a flood in less than `--seconds`, raises `job.messages`
+    /// and repeats the round. Later rounds keep the larger size.
     async fn long_enough_round(&self, round: usize, job: &mut Job) -> Result<Vec<Run>, Failure> {
         let min_seconds = self.args.seconds.as_f64();
         for _ in 0..MAX_TRIES {
@@ -215,7 +217,8 @@ impl Bench<'_> {
         }
     }
 
-    /// Refuses a job that would take more than half of the memory in the embedded store.
+    /// Refuses a job whose messages would make the embedded store use more than half of the
+    /// available memory.
     fn refuse_too_large(&self, job: &Job) -> Result<(), Failure> {
         // The bytes that a batch's Parquet file adds to each message, measured with messages of 17
         // bytes.

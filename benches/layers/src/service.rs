@@ -18,7 +18,7 @@ use s3mq_queue::{Lake, ProducerOptions};
 /// A commit interval longer than any flood, so that batches are cut by their size alone.
 const NEVER: Duration = Duration::from_secs(3_600);
 
-/// Carries the job through the table of `lake`, which doesn't exist yet.
+/// Sends and receives the job's messages through a new table at `lake`.
 pub(super) async fn run(lake: Lake, job: Job) -> Result<Outcome, Failure> {
     let stop = CancellationToken::new();
     let (ready_sender, consumer_ready) = oneshot::channel();

@@ -11,10 +11,10 @@ use s3mq::cli::Failure;
 use s3mq_queue::{Lake, Queue, QueueProducer, QueueSubscription, SubscriptionType};
 
 /// The interval at which due messages are sent, the same as in the bench's pacer. It doesn't decide
-/// the size of batches, since the producer cuts its own.
+/// the size of batches, since the producer does the batching.
 const TICK: Duration = Duration::from_millis(1);
 
-/// Carries the job through the table of `lake`, which doesn't exist yet.
+/// Sends and receives the job's messages through a new table at `lake`.
 pub(super) async fn run(lake: Lake, job: Job) -> Result<Outcome, Failure> {
     let queue = Queue::of_checked(lake);
     let producer = open_producer(&queue, &job).await?;

@@ -1,4 +1,4 @@
-//! What a fleet needs of a store.
+//! The operations on a store that a fleet uses.
 
 use std::time::Duration;
 
@@ -15,7 +15,8 @@ use s3mq_queue::storage::{Requests, Store, one_line};
 pub(crate) trait Bucket: Send + Sync {
     async fn get(&self, key: &Path) -> Result<Option<Bytes>, Failure>;
 
-    /// With [`PutMode::Create`], does nothing if the object exists.
+    /// Writes an object. With [`PutMode::Create`], an existing object is left unchanged, which is
+    /// no error.
     async fn put(&self, key: &Path, body: Bytes, mode: PutMode) -> Result<(), Failure>;
 
     /// The objects below a prefix, sorted.
@@ -23,7 +24,7 @@ pub(crate) trait Bucket: Send + Sync {
 
     async fn delete(&self, keys: Vec<Path>) -> Result<(), Failure>;
 
-    /// Whether a GET may wait while its key is written.
+    /// Whether a GET may block while a write to the same key is in progress.
     fn locks_keys(&self) -> bool;
 
     /// The requests that were sent so far.

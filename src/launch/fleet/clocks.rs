@@ -35,7 +35,7 @@ pub(super) fn read_pause(workers: usize) -> Duration {
     (Duration::from_micros(400) * workers as u32).max(Duration::from_millis(15))
 }
 
-/// A request for a beacon, timed by the host that sent it.
+/// The times of one read or write of a beacon, on the clock of the host that sent the request.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) struct Probe {
     /// The request's position in causal order: 2N for the write of count N, and 2N + 1 for a read
@@ -46,7 +46,8 @@ pub(super) struct Probe {
 }
 
 impl Probe {
-    /// A request that has just been answered. The time of the answer is rounded up.
+    /// Records a request that has just been answered. The time of the answer is rounded up, so that
+    /// rounding can't make the bounds too tight.
     fn answered(place: u64, sent_us: i64, clock: &Anchor) -> Self {
         Self {
             place,
@@ -61,8 +62,8 @@ impl Probe {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Beacon {
     id: Uuid,
-    /// Whether the beacon is read by LIST, which takes no lock. Waiting for MinIO's lock doubles
-    /// the width of the bounds.
+    /// Whether the beacon is read by LIST instead of GET. On MinIO, a GET waits for the key's lock,
+    /// which doubles the uncertainty of the clock offset. A LIST takes no lock.
     is_listed: bool,
 }
 
@@ -94,7 +95,11 @@ impl Beacon {
     }
 }
 
-/// Counts up in a beacon from before `reading` begins until after it has ended.
+/// Keeps incrementing the beacon's count while the future `reading` runs. Returns the timed writes
+/// and the output of `reading`.
+///
+/// The first write ends before `reading` starts, and the last write starts after `reading` has
+/// ended. So every read lies between two writes.
 pub(super) async fn write_during<T>(
     run: &Run,
     beacon: Beacon,
@@ -109,8 +114,8 @@ pub(super) async fn write_during<T>(
     let writing = async {
         while !reading_done.is_cancelled() {
             writes.push(write_count(run, &key, writes.len(), clock).await?);
-            // By now, healthy workers have finished reading. Write less often, because it takes
-            // much longer to detect that a worker is lost.
+            // By now, healthy workers have finished reading, so a worker may be lost. Detecting
+            // that takes much longer, so write less often in the meantime.
             if began.elapsed() > 2 * MIN_READING_TIME {
                 sleep(Duration::from_millis(50)).await;
             }
@@ -134,7 +139,8 @@ async fn write_count(run: &Run, key: &Key, count: usize, clock: &Anchor) -> Resu
     Ok(Probe::answered(2 * count as u64, sent_us, clock))
 }
 
-/// Reads a beacon repeatedly, and times each request. This is the worker's side of a comparison.
+/// Reads a beacon repeatedly, and times each request. A worker runs this while the leader runs
+/// [`write_during`].
 pub(super) async fn read(
     run: &Run,
     beacon: Beacon,
@@ -158,8 +164,8 @@ pub(super) async fn read(
     Ok(reads)
 }
 
-/// The most that our clock can be ahead of their clock; `None` if none of their requests came
-/// before one of ours.
+/// An upper bound on how far the clock that timed `ours` is ahead of the clock that timed `theirs`.
+/// Returns `None` if no request in `theirs` causally precedes a request in `ours`.
 fn max_ahead_us(ours: &[Probe], theirs: &[Probe]) -> Option<i64> {
     let bounds_us = ours.iter().filter_map(|our| {
         let earlier_count = theirs.partition_point(|their| their.place < our.place);
@@ -169,7 +175,7 @@ fn max_ahead_us(ours: &[Probe], theirs: &[Probe]) -> Option<i64> {
     bounds_us.min()
 }
 
-/// One comparison of a worker's clock with the leader's.
+/// One measurement of the offset between a worker's clock and the leader's clock.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ClockSync {
     pub(super) bounds: Bounds,
@@ -178,11 +184,15 @@ pub(super) struct ClockSync {
 }
 
 impl ClockSync {
-    /// Derives the bounds from the writes and reads of a beacon; `None` if no offset explains what
-    /// was read.
+    /// Computes a lower and an upper bound on a worker's clock offset, from the leader's `writes`
+    /// and the worker's `reads` of a beacon.
+    ///
+    /// Returns `None` if the reads give no bounds, or if they contradict the order of the writes,
+    /// as stale reads do.
     pub(super) fn new(beacon: Beacon, writes: &[Probe], mut reads: Vec<Probe>) -> Option<Self> {
         if beacon.is_listed {
-            // During a write, one listing may show the new size and the next one the old.
+            // During a write, one listing may show the new count and the next listing the old
+            // count. Sort the reads, so that they aren't rejected as stale.
             reads.sort_by_key(|read| read.place);
         }
         let min_us = -max_ahead_us(writes, &reads)?;
@@ -197,12 +207,13 @@ impl ClockSync {
         })
     }
 
-    /// Whether the bounds allow that the two clocks have no offset.
+    /// Whether a clock offset of zero lies within the bounds.
     pub(super) fn may_be_exact(&self) -> bool {
         (self.bounds.min_us..=self.bounds.max_us).contains(&0)
     }
 
-    /// The estimate whose worst error is smallest.
+    /// Estimates the clock offset as the midpoint of its bounds, which minimizes the worst-case
+    /// error.
     pub(super) fn middle_us(&self) -> i64 {
         self.bounds.min_us.midpoint(self.bounds.max_us)
     }
@@ -215,15 +226,15 @@ impl ClockSync {
         Duration::from_micros(durations_us.max().unwrap_or(0))
     }
 
-    /// The largest possible error in assuming that this clock is `ahead_us` ahead of `other`, which
-    /// was read at the same time.
+    /// The worst-case error of assuming that this worker's clock is `ahead_us` ahead of another
+    /// worker's. Both offsets must have been measured at the same time.
     pub(super) fn max_error_us(&self, other: &Self, ahead_us: i64) -> u64 {
         let error_if_ahead_us = self.max_ahead_us(other).abs_diff(ahead_us);
         let error_if_behind_us = other.max_ahead_us(self).abs_diff(-ahead_us);
         error_if_ahead_us.max(error_if_behind_us)
     }
 
-    /// The most that this worker's clock can be ahead of the other worker's.
+    /// An upper bound on how far this worker's clock is ahead of the other worker's.
     fn max_ahead_us(&self, other: &Self) -> i64 {
         let by_leader = self.bounds.max_us - other.bounds.min_us;
         // If both workers read the same beacon by GET, their reads can be compared directly. This

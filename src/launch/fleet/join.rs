@@ -4,7 +4,7 @@
 //! the leader then holds a roll call, which live workers answer. It chooses among those workers,
 //! and writes its choice into the manifest. No worker can join later.
 //!
-//! This is the worker's side. [`claim`](super::claim) is the leader's.
+//! This module has the worker's steps, and [`claim`](super::claim) has the leader's.
 
 use std::time::Duration;
 
@@ -21,10 +21,11 @@ use crate::exit::Failure;
 use crate::model::fleet::{Host, Side};
 use crate::system::machine::Machine;
 
-/// The directory of the workers' hellos.
+/// The directory in which each worker writes its registration, called its "hello".
 pub(super) const HELLOS: &str = "fleet/hello";
 
-/// A worker's hello. It replaces the hello of an earlier process with the same name.
+/// The object that a worker writes to register for a run, called its "hello". It overwrites the
+/// hello of an earlier process with the same name.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Registration {
     /// The worker's build of s3mq. Every build must be able to read this field.
@@ -37,7 +38,7 @@ pub(crate) struct Registration {
     pub(crate) host: Host,
 }
 
-/// Whose hello is stored under a worker's name.
+/// The process that wrote the registration which is stored under a worker's name.
 #[derive(PartialEq)]
 enum HelloOwner {
     ThisProcess,
@@ -91,7 +92,8 @@ impl Registration {
         format!("{HELLOS}/{}.json", self.host.name)
     }
 
-    /// The object with the number of the last roll call that this worker has answered.
+    /// The name of the object in which this worker answers the leader's roll calls. It contains the
+    /// number of the latest call that was answered.
     pub(super) fn answer_object(&self) -> String {
         format!("{FLEET}/{}/present.json", self.id)
     }
@@ -108,8 +110,8 @@ impl Registration {
     pub(super) async fn join(&self, run: &Run, timeout: Duration) -> Result<String, Failure> {
         let first = first_manifest(run, timeout).await?;
         if first["phase"] == "gathering" {
-            // The hello is written even if the builds differ, so that the leader can say why the
-            // worker is missing.
+            // Register even if the builds differ, so that the leader can tell the user why this
+            // worker can't join.
             run.write(&self.hello_object(), self).await?;
         }
         if first["build"] != self.build {
@@ -169,8 +171,8 @@ impl Registration {
         Err(Failure::runtime(problem))
     }
 
-    /// Deletes this worker's answer to the roll call. Also deletes its hello, unless another
-    /// process with the same name has overwritten the hello.
+    /// Deletes this worker's answer to the roll call. Also deletes its registration, unless another
+    /// process with the same name has overwritten it.
     pub(super) async fn withdraw(&self, run: &Run) -> Result<(), Failure> {
         let mut objects = vec![run.key(&self.answer_object())];
         if self.hello_owner(run).await? == HelloOwner::ThisProcess {
@@ -180,7 +182,7 @@ impl Registration {
     }
 }
 
-/// The build that wrote a manifest or a hello.
+/// Returns the build of s3mq that wrote a manifest or a worker's registration.
 pub(super) fn build_of(object: &Value) -> &str {
     object["build"].as_str().unwrap_or("of an unknown build")
 }

@@ -1,4 +1,5 @@
-//! Messages between two hosts, in order and exactly once.
+//! A channel between two hosts through the bucket, which delivers messages in order and exactly
+//! once.
 //!
 //! Each host overwrites one object with all messages that the other host hasn't acknowledged, and
 //! polls the other host's object. This needs no listing, and no objects pile up. If a write is
@@ -26,7 +27,7 @@ use crate::model::json;
 struct Envelope {
     /// The host's heartbeat, which counts its writes.
     beat: u64,
-    /// How many messages of the other host were received.
+    /// The number of messages received from the other host, as a cumulative acknowledgement.
     received: usize,
     /// The sequence number of the first entry of `messages`, counted from zero.
     first: usize,
@@ -39,7 +40,7 @@ pub(super) struct Outbox {
     envelope: Mutex<Envelope>,
     /// Wakes the writer before the next heartbeat is due.
     urgent: Notify,
-    /// The beat of the last envelope that was written.
+    /// The heartbeat count of the latest envelope that was successfully written.
     written: watch::Sender<u64>,
 }
 
@@ -82,7 +83,7 @@ pub(super) struct Inbox<T> {
 }
 
 impl<T> Inbox<T> {
-    /// The next message, or why the link is broken. Cancel safe.
+    /// Waits for the next message. Fails if the link is broken. Cancel safe.
     pub(super) async fn next(&mut self) -> Result<T, Failure> {
         self.messages
             .recv()
@@ -95,7 +96,8 @@ impl<T> Inbox<T> {
     }
 }
 
-/// Opens a link over the objects `ours` and `theirs`. `peer` names the other host in errors.
+/// Opens a link that writes the object `ours` and polls the object `theirs`. `peer` names the other
+/// host in errors.
 pub(super) fn open<T: DeserializeOwned + Send + 'static>(
     run: &Run,
     peer: String,
@@ -167,7 +169,7 @@ async fn read_envelopes<T: DeserializeOwned>(
 
 impl Envelope {
     /// Drops our messages that `theirs` acknowledges, and returns the other host's new messages.
-    /// Returns `None` if some of the other host's messages were skipped.
+    /// Returns `None` if there is a gap in the other host's sequence numbers.
     fn merge_reply(&mut self, theirs: Self) -> Option<Vec<Box<RawValue>>> {
         while self.first < theirs.received && !self.messages.is_empty() {
             self.messages.pop_front();
@@ -181,8 +183,8 @@ impl Envelope {
     }
 }
 
-/// Retries a request that hangs, soon enough that the other host doesn't consider this host lost.
-/// Gives up after the stall timeout.
+/// Retries a request that hangs, and gives up after the stall timeout. Each attempt has a short
+/// timeout, so that a retry comes before the other host declares this host lost.
 pub(super) async fn retry_if_hung<T, F: Future<Output = Result<T, Failure>>>(
     run: &Run,
     request: impl Fn() -> F,

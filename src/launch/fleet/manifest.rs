@@ -18,7 +18,7 @@ pub(super) struct Manifest {
     pub(super) leader: String,
     /// The leader's heartbeat, which counts its writes of the manifest.
     pub(super) beat: u64,
-    /// The number of the latest roll call.
+    /// The number of the latest roll call, by which the leader asks which workers are still alive.
     #[serde(default)]
     pub(super) call: u64,
     pub(super) phase: Phase,
@@ -43,13 +43,14 @@ pub(super) async fn is_over(run: &Run) -> bool {
 }
 
 /// Fails if the run's leader is alive. A live leader changes the manifest with each heartbeat, so
-/// this watches the manifest for as long as a host may be silent.
+/// this watches the manifest for changes during the heartbeat timeout, [`SILENCE`].
 pub(super) async fn refuse_live(run: &Run) -> Result<(), Failure> {
     let Some(first) = read_unless_ended(run).await? else {
         return Ok(());
     };
 
-    // Polls are counted instead of time, so that an outage of the store isn't taken for silence.
+    // Count polls instead of elapsed time, so that an outage of the store doesn't make the leader
+    // look dead.
     let mut polls = 1;
     while POLL * polls < SILENCE {
         pause(POLL).await;

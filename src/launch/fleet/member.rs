@@ -27,12 +27,12 @@ pub(super) struct Member {
     task: JoinSet<()>,
 }
 
-/// Where the reports about roles go.
+/// The channels through which a worker's reports reach the handles of its roles.
 #[derive(Default)]
 struct Routes {
     last_id: RoleId,
     running: HashMap<RoleId, mpsc::UnboundedSender<io::Result<WorkerEvent>>>,
-    /// Why the worker is gone; `None` while it is there.
+    /// The reason why the worker was lost; `None` while it is connected.
     why_lost: Option<String>,
 }
 
@@ -71,7 +71,8 @@ impl Member {
         Ok(answer)
     }
 
-    /// Orders the worker to start a role. Its clock is `offset_us` ahead of the role's anchor.
+    /// Orders the worker to start a role. `offset_us` is how far the worker's clock is ahead of the
+    /// leader's clock, `role.anchor`.
     pub(super) fn start(&self, role: &Role, offset_us: i64) -> io::Result<Box<dyn Worker>> {
         let mut routes = locked(&self.routes);
         if let Some(why_lost) = &routes.why_lost {
@@ -103,7 +104,8 @@ impl Member {
     }
 }
 
-/// Passes a worker's reports on until it is gone, and then fails its roles.
+/// Dispatches a worker's reports until the worker leaves or is lost. Then reports an error for each
+/// of its roles that was still running.
 async fn route_reports(
     name: String,
     mut inbox: Inbox<Report>,
@@ -145,7 +147,7 @@ async fn route_reports(
     routes.why_lost = Some(why_lost);
 }
 
-/// A role on a worker.
+/// The leader's handle on a role that runs on a worker.
 struct RemoteRole {
     id: RoleId,
     outbox: Arc<Outbox>,

@@ -35,13 +35,13 @@ const POLL: Duration = Duration::from_millis(500);
 /// The mean pause between two writes of a host that has no urgent message to send.
 const HEARTBEAT: Duration = Duration::from_secs(2);
 
-/// A host that writes nothing for this long is lost.
+/// The heartbeat timeout: a host that writes nothing for this long is considered lost.
 const SILENCE: Duration = Duration::from_secs(20);
 
 /// How long each step of leaving a run may take.
 const GRACE: Duration = Duration::from_secs(4);
 
-/// Sleeps for about `mean`. The jitter keeps hosts out of step with each other and with the
+/// Sleeps for about `mean`. The jitter keeps hosts from synchronizing with each other or with the
 /// commits.
 async fn pause(mean: Duration) {
     tokio::time::sleep(mean.mul_f64(0.8 + 0.4 * s3mq_seam::random::fraction())).await;
@@ -56,8 +56,8 @@ struct HeartbeatMonitor {
 }
 
 impl HeartbeatMonitor {
-    /// Takes the beat that a poll has read, and returns whether the host has been silent for too
-    /// long.
+    /// Records the heartbeat count that a poll has read, and returns whether the count has been
+    /// unchanged for [`SILENCE`].
     fn has_stopped(&mut self, beat: u64) -> bool {
         if beat == self.beat {
             self.polls_without_change += 1;

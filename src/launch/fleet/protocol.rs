@@ -1,5 +1,5 @@
-//! What a leader and a worker tell each other. No order holds a command, a local path, an address
-//! or a secret.
+//! The messages between a leader and its workers. The leader never sends a command line, a local
+//! path, an address or a secret.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -18,14 +18,15 @@ pub(super) type RoleId = usize;
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Order {
-    /// Fetch the payload file. The worker answers.
+    /// Download the payload file, and then send an [`Answer`].
     FetchPayload,
-    /// Read this beacon, with about this pause between reads. The worker answers.
+    /// Read the beacon repeatedly, with about `pause` between reads, and then send an [`Answer`].
     ReadBeacon {
         beacon: Beacon,
         pause: Duration,
     },
-    /// Start a role. The worker's clock is `offset_us` ahead of the role's anchor.
+    /// Start a role. `offset_us` is how far the worker's clock is ahead of the leader's clock,
+    /// `role.anchor`.
     Start {
         id: RoleId,
         role: Box<Role>,
@@ -33,12 +34,12 @@ pub(super) enum Order {
         has_raw_output: bool,
     },
     Tell(RoleId, WorkerCommand),
-    /// Store the files of the consumers. The worker answers.
+    /// Upload the consumers' result files, and then send an [`Answer`].
     SendFiles,
     Leave,
 }
 
-/// The calls of a [`Worker`](crate::launch::Worker), in the form in which they cross the bucket.
+/// A serializable call of a method of [`Worker`](crate::launch::Worker).
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum WorkerCommand {
@@ -54,18 +55,18 @@ pub(super) enum WorkerCommand {
 pub(super) enum Report {
     Answer(Answer),
     Event(RoleId, Box<Event>),
-    /// A role has ended with this wait status, or this problem.
+    /// A role has ended. The result is its raw wait status, or an error message.
     Ended(RoleId, Result<i32, String>),
-    /// The worker ends for this reason.
+    /// The worker is leaving the run, for the given reason.
     Left(String),
 }
 
-/// Says that an order was carried out.
+/// A worker's confirmation that it has carried out an order.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Answer {
-    /// The reads of a beacon, if that was the order.
+    /// The timed reads for [`Order::ReadBeacon`]; empty for other orders.
     pub(super) probes: Vec<Probe>,
-    /// The worker's requests since its last answer.
+    /// The requests that the worker has sent to the store since its previous answer.
     pub(super) requests: Requests,
 }
 
@@ -81,7 +82,8 @@ pub(super) fn reports_of(worker: Uuid) -> String {
 
 /// A result file of a role.
 pub(super) struct RoleFile {
-    /// The file's name in the run, which is the same on every host.
+    /// The name of the file's object in the bucket, relative to the run. It is the same on every
+    /// host.
     pub(super) name: String,
     /// The file's path on this host.
     pub(super) path: PathBuf,
@@ -108,5 +110,5 @@ pub(super) fn files_of(role: &Role) -> Vec<RoleFile> {
     files
 }
 
-/// The directory of files on their way to the leader.
+/// The directory to which workers upload result files, for the leader to download.
 pub(super) const FILES: &str = "fleet/files";

@@ -1,4 +1,4 @@
-//! The copy of a results directory that is stored with a run.
+//! Uploads a fleet's result files to the bucket, and downloads them again for a report.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -49,7 +49,8 @@ impl Published {
         self.files.is_empty()
     }
 
-    /// Makes the stored results equal to those below `directory`.
+    /// Synchronizes the bucket with the results below `directory`: uploads new and changed files,
+    /// and deletes those that no longer exist locally.
     pub(super) async fn update(&mut self, run: &Run, directory: &Path) -> Result<(), Failure> {
         let mut files = results_in(directory, &self.directories).map_err(|error| {
             Failure::runtime(format!("cannot read {}: {error}", directory.display()))
@@ -64,14 +65,14 @@ impl Published {
         }
 
         files.retain(|name, version| !self.is_stored(name, version));
-        // JSON files and summaries go last, because readers take a rate to be finished once its
-        // JSON file is there.
+        // JSON files and summaries are uploaded last, because readers assume that all files of a
+        // rate are complete once its JSON file exists.
         let (last, first): (LocalFiles, LocalFiles) = files
             .into_iter()
             .partition(|(name, _)| name.ends_with(".json") || name.ends_with(SUMMARY));
         for files in [first, last] {
             for (name, file) in upload_all(run, directory, files).await? {
-                // A file that has shrunk leaves parts behind.
+                // If the file has shrunk, the surplus parts of its earlier version must be deleted.
                 if let Some(earlier) = self.files.get(&name) {
                     obsolete_keys.extend(part_keys(run, &name, file.parts..earlier.parts));
                 }
@@ -112,7 +113,7 @@ fn object_name(name: &str) -> String {
     format!("{RESULTS}/{name}")
 }
 
-/// The rate that a file of this name belongs to.
+/// Parses the rate from the name of a result file, such as `1000.raw.csv`.
 fn rate_of(name: &str) -> Option<Rate> {
     let endings = [".intervals.csv", ".raw.csv", ".csv", ".hlog", ".json"];
     let stem = endings
@@ -185,7 +186,7 @@ pub(super) async fn fetch(run: &Run, into: &Path) -> Result<(), Failure> {
         )));
     }
     let downloads = stream::iter(files).map(|name| async move {
-        // A key has no segment `..`, so this is within the directory.
+        // An object key can't contain the segment `..`, so the path can't escape from `into`.
         let path = into.join(&name);
         prepare_file(&path).map_err(unwritable)?;
         run.download(&object_name(&name), &path).await

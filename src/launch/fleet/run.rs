@@ -1,5 +1,5 @@
-//! The objects of a run. All are below its `_s3mq/`, a name that is reserved, so no other objects
-//! are ever touched.
+//! Reads and writes the objects of a fleet's run. All of them are in the reserved directory
+//! `_s3mq/` below the run's prefix, so the user's objects are never touched.
 //!
 //! A listing may lack a key that is being overwritten, and a 404 may be wrong. So an object counts
 //! as absent only if several answers agree.
@@ -26,20 +26,21 @@ use s3mq_queue::storage::{Prefix, Store};
 
 /// The object that names the run's leader and its current phase.
 pub(super) const MANIFEST: &str = "run.json";
-/// The directory of all that is needed only while the run lasts.
+/// The directory for temporary objects, which are needed only while the run lasts.
 pub(super) const FLEET: &str = "fleet";
 pub(super) const PAYLOAD: &str = "fleet/payload";
 pub(super) const RESULTS: &str = "results";
 
-/// A larger file is stored in several objects, since the client holds a whole object in memory.
+/// The size of the parts into which a file is split. Each part is a separate object, since the
+/// client holds a whole object in memory.
 pub(super) const PART_BYTES: u64 = 8 << 20;
 
-/// How many answers must lack an object before it counts as absent.
+/// How many consecutive GETs or listings must miss an object before it counts as absent.
 const ABSENCE_CHECKS: usize = 3;
 /// The pause between two checks for an absent object. It is longer than a write takes.
 const PAUSE_BETWEEN_CHECKS: Duration = Duration::from_millis(200);
 
-/// The name of a file's part. The first has the name of the file.
+/// The object name for one part of a file. Part 0 has the plain name of the file.
 pub(super) fn part_name(name: &str, part: u32) -> String {
     if part == 0 {
         name.to_owned()
@@ -80,7 +81,8 @@ impl Run {
         self.prefix.join(&format!("_s3mq/{name}"))
     }
 
-    /// An object's body; `None` if it is absent.
+    /// Fetches an object's body. A 404 may be wrong, so this returns `None` only after
+    /// [`ABSENCE_CHECKS`] attempts.
     pub(super) async fn get(&self, name: &str) -> Result<Option<Bytes>, Failure> {
         let key = self.key(name);
         for _ in 1..ABSENCE_CHECKS {
@@ -92,7 +94,7 @@ impl Run {
         self.bucket.get(&key).await
     }
 
-    /// Reads an object; `None` if it is absent.
+    /// Like [`Self::get`], but parses the body as JSON.
     pub(super) async fn read<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, Failure> {
         self.parse(name, self.get(name).await?)
     }
@@ -159,7 +161,8 @@ impl Run {
         Ok(names.collect())
     }
 
-    /// The keys that any of several listings of a directory shows.
+    /// Lists a directory several times and returns the union of the keys, since a single listing
+    /// may miss some.
     async fn keys(&self, directory: &Key) -> Result<BTreeSet<Key>, Failure> {
         let mut keys = BTreeSet::new();
         for check in 0..ABSENCE_CHECKS {
@@ -180,8 +183,8 @@ impl Run {
         Ok(count)
     }
 
-    /// Uploads a file in parts, and returns their number. The last part is always shorter than
-    /// `PART_BYTES`, and may be empty. A download recognises the end of the file by this.
+    /// Uploads a file in parts, and returns the number of parts. The last part is always shorter
+    /// than `PART_BYTES`, and may be empty, so that a download can recognise it as the last.
     pub(super) async fn upload(&self, path: &std::path::Path, name: &str) -> Result<u32, Failure> {
         let unreadable =
             |error| Failure::runtime(format!("cannot read {}: {error}", path.display()));
@@ -225,7 +228,8 @@ impl Run {
         if scope == CleanScope::WithResults {
             deleted += self.delete_directory(RESULTS).await?;
         }
-        // The manifest stays as long as results do, so that no other run mixes its results in.
+        // Keep the manifest while results remain. It stops another run from using this prefix and
+        // mixing its results with them.
         if self.list(RESULTS).await?.is_empty() && self.get(MANIFEST).await?.is_some() {
             self.bucket.delete(vec![self.key(MANIFEST)]).await?;
             deleted += 1;
@@ -244,7 +248,7 @@ pub(super) fn unwritable(error: io::Error) -> Failure {
     Failure::runtime(format!("cannot write a file of the run: {error}"))
 }
 
-/// Whether a run has left anything at this place.
+/// Whether a fleet's run has left a manifest or temporary objects below `prefix`.
 pub(crate) async fn is_run(store: &Store, prefix: &Prefix) -> Result<bool, Failure> {
     let run = Run::new(store.clone(), prefix);
     Ok(run.get(MANIFEST).await?.is_some() || !run.list(FLEET).await?.is_empty())

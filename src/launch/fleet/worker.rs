@@ -1,4 +1,4 @@
-//! A worker: carries out the leader's orders with a launcher of its own.
+//! A worker of a fleet, which carries out the leader's orders and starts roles on its host.
 
 use std::collections::HashMap;
 use std::io;
@@ -29,7 +29,7 @@ use crate::model::role::{Instruction, Kind, Paths, Role};
 use crate::output;
 use s3mq_clock::Anchor;
 
-/// Joins a run, and works until its leader ends it. `clock` is this host's.
+/// Joins a run, and carries out orders until the leader ends the run. `clock` is this host's clock.
 pub(crate) async fn work(
     run: &Run,
     hello: &Registration,
@@ -108,9 +108,9 @@ struct Session<'a> {
     outbox: Arc<Outbox>,
     command_senders: HashMap<RoleId, mpsc::UnboundedSender<WorkerCommand>>,
     roles: JoinSet<()>,
-    /// The files that the leader has yet to get.
+    /// The result files that haven't been uploaded for the leader yet.
     files: Vec<RoleFile>,
-    /// The requests that earlier answers have counted.
+    /// The cumulative requests that were already reported to the leader.
     reported_requests: Requests,
 }
 
@@ -162,7 +162,8 @@ impl Session<'_> {
     /// Moves the consumers' files from this host to the bucket.
     async fn upload_files(&mut self) -> Result<(), Failure> {
         for RoleFile { name, path } in std::mem::take(&mut self.files) {
-            // The consumers of a bench leave their files marked as partial.
+            // The consumers of a bench leave their files with the suffix `.partial`, so rename the
+            // file first.
             output::finish_partial(&path).map_err(unwritable)?;
             self.run.upload(&path, &name).await?;
             output::remove_with_partial(&path).map_err(unwritable)?;
@@ -204,7 +205,8 @@ impl Session<'_> {
             results,
         };
         let anchor = match role.kind {
-            // A preload runs before clocks are compared, and measures nothing.
+            // A preload runs before the clock offset is known. It measures no latency, so the local
+            // clock will do.
             Kind::Preload => self.clock.clone(),
             _ => self.anchor_at(role.anchor.origin_us(), offset_us)?,
         };
@@ -297,7 +299,8 @@ async fn apply_command(
 
 /// Sends a role's event to the leader: `Ready` at once, and any other with the next heartbeat.
 fn report_event(id: RoleId, mut event: Event, correction_us: i64, outbox: &Outbox) {
-    // Subtract the clock correction, which the role has mistaken for a jump of the wall clock.
+    // The role's clock was corrected to match the leader's, and the role reports that correction as
+    // a jump of the wall clock. Subtract it, so that only real jumps remain.
     match &mut event {
         Event::Produced(produced) => produced.summary.wall_clock_step_us -= correction_us,
         Event::Consumed(consumed) => consumed.summary.wall_clock_step_us -= correction_us,

@@ -1,4 +1,4 @@
-//! The losses that `receive` meets: a warning for each, and their summary.
+//! Warns of each loss of messages that `receive` detects, and counts the losses for a summary.
 
 use crate::model::units::grouped;
 use crate::output::console::eprint_warning;
@@ -7,7 +7,7 @@ use s3mq_queue::{Error, Loss};
 #[derive(Default)]
 pub(super) struct Losses {
     files: u64,
-    /// The number of lost messages, in the files whose count is known.
+    /// The number of messages in lost files. Files with an unknown number of messages are left out.
     messages: u64,
     /// Whether a file was lost whose number of messages is unknown.
     has_uncounted_files: bool,
@@ -15,8 +15,8 @@ pub(super) struct Losses {
 }
 
 impl Losses {
-    /// Counts the loss that `error` reports and warns of it, so that the consumer can go on.
-    /// Returns any other error.
+    /// If `error` reports a loss, counts it, prints a warning and returns `Ok`, so that the
+    /// consumer can continue. Any other error is returned unchanged.
     pub(super) fn report(&mut self, error: Error) -> Result<(), Error> {
         match error.loss() {
             None => return Err(error),

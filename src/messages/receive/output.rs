@@ -44,7 +44,7 @@ impl Output {
                 && let Some(length_before) = length_before
                 && written > 0
             {
-                // The error of the write is the one to report, even if undoing it fails too.
+                // Ignore a failure to truncate, since the write's error is more useful to the user.
                 let _ = undo_partial_write(file, length_before, written as u64);
             }
             return Err(error);
@@ -52,12 +52,12 @@ impl Output {
         Ok(())
     }
 
-    /// Whether [`Output::sync`] has anything to do.
+    /// Whether standard output is a regular file. Otherwise [`Output::sync`] does nothing.
     pub(super) fn is_file(&self) -> bool {
         self.file.is_some()
     }
 
-    /// Returns once a file's messages are on its disk.
+    /// Syncs the written messages to disk, if standard output is a regular file.
     pub(super) fn sync(&self) -> io::Result<()> {
         let Some(file) = &self.file else {
             return Ok(());
@@ -72,8 +72,8 @@ impl Output {
         }
     }
 
-    /// Ends the file's last line if a crash has torn it, so that the next message gets a line of
-    /// its own.
+    /// Appends a line feed if a crash left the file's last line incomplete, so that the next
+    /// message starts on a new line.
     pub(super) fn end_torn_line(&mut self) -> io::Result<()> {
         let Some(EarlierOutput { file, length }) = self.earlier_output() else {
             return Ok(());
@@ -90,8 +90,8 @@ impl Output {
         self.write(b"\n")
     }
 
-    /// Fails if the file ends within a length-prefixed record. A reader would take a part of the
-    /// next record for the missing bytes.
+    /// Fails if the file ends in the middle of a length-prefixed record. If we appended to such a
+    /// file, a reader would mistake our first bytes for the rest of that record.
     pub(super) fn refuse_torn_record(&self) -> io::Result<()> {
         let Some(EarlierOutput { file, length }) = self.earlier_output() else {
             return Ok(());
@@ -127,8 +127,8 @@ impl Output {
         )))
     }
 
-    /// Opens the output file for reading. Returns `None` if the output is no file, is empty or
-    /// can't be read.
+    /// Opens the output file for reading. Returns `None` if the output isn't a regular file, is
+    /// empty or can't be read.
     fn earlier_output(&self) -> Option<EarlierOutput> {
         let file = self.file.as_ref()?;
         let length = length(file).ok()?;
@@ -156,7 +156,8 @@ struct EarlierOutput {
 
 /// Cuts the `written` bytes of a failed write off the end of `file`.
 fn undo_partial_write(mut file: &File, length_before: u64, written: u64) -> io::Result<()> {
-    // Any other length means that another writer has appended to the file.
+    // Truncate only if the length is as expected. Otherwise another process has appended to the
+    // file, and its data would be lost.
     if length(file)? == length_before + written {
         file.set_len(length_before)?;
         file.seek(SeekFrom::Start(length_before))?;

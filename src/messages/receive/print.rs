@@ -28,7 +28,7 @@ pub(super) enum Format {
     Json,
 }
 
-/// What the bytes of a message are.
+/// Whether a message's bytes are a raw payload or a row in JSON.
 #[derive(Clone, Copy)]
 enum Content {
     /// The value of the column `data`.
@@ -62,7 +62,7 @@ fn rfc3339(time: SystemTime) -> Option<String> {
     Some(time.to_rfc3339_opts(SecondsFormat::Millis, true))
 }
 
-/// Writes messages to standard output. It blocks while the reader is behind.
+/// Writes messages to standard output. Writes block while a pipe is full, which gives backpressure.
 pub(super) struct Printer {
     pub(super) output: Output,
     /// Whole messages that are still to be written.
@@ -83,7 +83,8 @@ impl Printer {
         })
     }
 
-    /// Makes sure that new messages don't merge with one that an earlier process left incomplete.
+    /// Prepares to append to the output file, so that new messages don't run into a message that an
+    /// earlier process left incomplete.
     pub(super) fn resume(&mut self) -> io::Result<()> {
         match self.format {
             Format::Lines | Format::Json => self.output.end_torn_line(),
@@ -91,7 +92,7 @@ impl Printer {
         }
     }
 
-    /// Returns once the operating system has taken all of the messages.
+    /// Formats the batch's messages, and flushes them to the operating system.
     pub(super) fn print(&mut self, batch: &MessageBatch) -> io::Result<()> {
         let is_json = self.format == Format::Json;
         let commit_time = match batch.commit_time() {
@@ -175,7 +176,7 @@ impl Printer {
 
     fn push_json_row(&mut self, envelope: &Envelope<'_>, row: &[u8]) -> io::Result<()> {
         serde_json::to_writer(&mut self.buffer, envelope)?;
-        // The row is JSON already, and goes before the closing brace.
+        // The row is already JSON, so splice it in before the envelope's closing brace.
         self.buffer.pop();
         self.buffer.extend_from_slice(br#","row":"#);
         self.buffer.extend_from_slice(row);

@@ -1,4 +1,4 @@
-//! Finds the messages of a chunk that don't fit the table.
+//! Finds the messages in a chunk of input that don't match the table's schema.
 
 use std::error::Error as _;
 
@@ -12,8 +12,11 @@ pub(super) struct BadMessage {
     pub(super) reason: String,
 }
 
-/// Sends the messages whose indexes are in `unsent`. If the producer refuses a row, returns that
-/// row, and removes the messages that were sent from `unsent`.
+/// Sends the messages whose indexes are in `unsent`, until the producer refuses a row.
+///
+/// Returns `None` if all of them were sent; the caller must then ignore `unsent`. Otherwise returns
+/// the refused row, and leaves in `unsent` the messages that weren't sent. These include the
+/// refused row, and may include rows before it.
 pub(super) async fn send_until_refused(
     producer: &QueueProducer,
     messages: &Batch,
@@ -49,7 +52,8 @@ pub(super) async fn send_until_refused(
     Ok(None)
 }
 
-/// The rows among `indexes` that the producer would refuse.
+/// Validates the rows at `indexes` without sending them, and returns those that the producer would
+/// refuse.
 pub(super) async fn find_bad_rows(
     producer: &QueueProducer,
     messages: &Batch,
@@ -61,7 +65,8 @@ pub(super) async fn find_bad_rows(
     let mut rows = RowBuilder::new(&schema);
     let mut bad_rows = Vec::new();
     for &index in indexes {
-        // A refused row is checked again if the table has got new columns in the meantime.
+        // If a row is refused, the table may have gained columns since its schema was read. In that
+        // case, retry with the newer schema.
         while let Err(refusal) = check_row(&mut rows, messages.message(index)) {
             let Some(newer_schema) = producer.newer_schema(rows.schema(), &refusal).await else {
                 let reason = refusal.to_string();

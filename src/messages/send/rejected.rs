@@ -1,4 +1,4 @@
-//! The file of `send --rejected`: a JSON object for each line that was not sent.
+//! The file to which `send --rejected` appends a JSON object for each line that was not sent.
 
 use std::fs::{File, Metadata};
 use std::io::{self, Write};
@@ -107,13 +107,13 @@ fn open_for_appending(path: &Path) -> io::Result<File> {
     }
 
     if metadata.len() == 0 {
-        // The name of a new file has to reach the disk too. An error is ignored, because not every
-        // file system can sync a directory.
+        // Sync the directory, so that a new file survives a crash. An error is ignored, because not
+        // every file system can sync a directory.
         let _ = sync_parent_directory(path);
     } else if let Ok(last_byte) = read_byte_at(path, metadata.len() - 1)
         && last_byte != b'\n'
     {
-        // A crash or a full disk may have left half a line.
+        // End the incomplete line that a crash or a full disk has left.
         file.write_all(b"\n")?;
     }
     Ok(file)

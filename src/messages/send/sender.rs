@@ -24,10 +24,10 @@ const SIGNAL_WAITS: [Duration; 5] = [Duration::from_millis(50); 5];
 const UPKEEP_GRACE: Duration = Duration::from_secs(1);
 const REJECTED_HINT: &str = "--rejected FILE saves such lines and goes on";
 
-/// Why not all of the input was committed.
+/// An error that stops `send` before all of the input is committed.
 pub(super) enum SendError {
-    /// The input was bad or interrupted, or the file of `--rejected` failed. The messages before
-    /// that point are still committed.
+    /// The input was invalid or interrupted, or the `--rejected` file couldn't be written. The
+    /// messages before that point are still committed.
     Input(Failure),
     /// The queue failed, so nothing more can be committed.
     Queue(Error),
@@ -101,7 +101,7 @@ impl<'a> Sender<'a> {
         result
     }
 
-    /// What has become of the input so far.
+    /// Counts the messages committed so far, and the lines that were blank or rejected.
     pub(super) fn summary(&self) -> SendSummary {
         let producer = self.producer.as_ref();
         SendSummary {
@@ -122,7 +122,7 @@ impl<'a> Sender<'a> {
         };
         let file = RejectedFile::open(path).await.map_err(SendError::Input)?;
         self.rejected = Some(file);
-        // Counting zero lines puts the counter on the metrics page.
+        // Register the counter, so that the metrics show it before the first rejection.
         self.queue.count_rejected(0);
 
         // With a schema, every row is validated, so a truncated first line can be rejected like any
@@ -133,7 +133,7 @@ impl<'a> Sender<'a> {
         Ok(())
     }
 
-    /// Returns the producer, which the first call opens.
+    /// Returns the producer, and opens it on first use.
     async fn producer(&mut self) -> Result<&QueueProducer, Error> {
         let producer = match self.producer.take() {
             Some(producer) => producer,
@@ -142,7 +142,8 @@ impl<'a> Sender<'a> {
         Ok(self.producer.insert(producer))
     }
 
-    /// Waits until all messages are committed. A signal shortens the wait for the table's upkeep.
+    /// Waits until all messages are committed. After a signal, a running checkpoint or round of
+    /// retention gets only [`UPKEEP_GRACE`] to finish.
     async fn close_producer(&mut self) -> Result<(), Error> {
         let stop = self.stop;
         let producer = self.producer().await?;
@@ -165,8 +166,9 @@ impl<'a> Sender<'a> {
             self.send_chunk(&chunk).await?;
         }
 
-        // Ctrl-C also ends the writer of a pipe, maybe within a line. The end of the pipe can
-        // arrive before the signal does, and half a line must not become a message.
+        // Ctrl-C also kills the process that writes to our pipe, maybe in the middle of a line. We
+        // may see the end of the pipe before our own signal arrives. So wait briefly for a signal,
+        // to avoid sending half a line as a message.
         if !is_file && self.splitter.is_within_a_record() {
             for wait in SIGNAL_WAITS {
                 let sleep = tokio::time::sleep(wait);
@@ -218,8 +220,9 @@ impl<'a> Sender<'a> {
         split_result.map_err(SendError::bad_input)
     }
 
-    /// Returns the first row of the input if it doesn't fit `--schema`, so that `send` can fail
-    /// before it creates a table. With `--rejected`, such a row doesn't end `send`.
+    /// Validates the first row of the input against `--schema`, so that `send` can fail before it
+    /// creates a table. Returns the row if it is invalid. The check is skipped with `--rejected`,
+    /// where an invalid row isn't fatal.
     async fn check_first_row(&mut self, messages: &Batch) -> Result<Option<BadMessage>, Error> {
         if messages.is_empty() || self.rejected.is_some() {
             return Ok(None);
@@ -280,8 +283,8 @@ impl<'a> Sender<'a> {
         }
     }
 
-    /// Saves the bad messages of the last chunk to the file of `--rejected`. Fails if there are any
-    /// and that option wasn't given.
+    /// Saves the bad messages of the current chunk to the `--rejected` file. Without that option,
+    /// the first bad message is an error.
     async fn reject(
         &mut self,
         messages: &Batch,
@@ -319,8 +322,8 @@ impl<'a> Sender<'a> {
         Ok(())
     }
 
-    /// Adds the messages that end in `chunk`. With `--rejected`, a message that lacks its key is
-    /// added whole, and noted in `keyless`.
+    /// Splits `chunk` into records, and appends the complete ones to `messages`. With `--rejected`,
+    /// a record without a valid key is appended unchanged, and is also listed in `keyless`.
     fn split(
         &mut self,
         chunk: &[u8],

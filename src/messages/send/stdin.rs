@@ -1,4 +1,4 @@
-//! Reads standard input on a thread of its own, a few chunks ahead of the sender.
+//! Reads standard input on a dedicated thread, a few chunks ahead of the sender.
 
 use std::io::{self, Read};
 
@@ -7,7 +7,7 @@ use tokio::sync::mpsc;
 
 use crate::input::{self, PayloadFormat};
 
-/// The most that is read at a time.
+/// The maximum number of bytes per read.
 const CHUNK_BYTES: usize = 128 << 10;
 /// How many chunks may be read ahead.
 const CHUNKS_AHEAD: usize = 8;

@@ -44,7 +44,7 @@ pub(super) fn number(value: f64) -> String {
     format!("{value:.decimals$}")
 }
 
-/// Formats a duration exactly, in the syntax of an option.
+/// Formats a duration without rounding, as an option would take it: `7d` or `90s`.
 pub(super) fn exact_duration(ms: i64) -> String {
     match UNITS.iter().find(|unit| ms % unit.ms == 0) {
         Some(unit) => format!("{}{}", ms / unit.ms, unit.symbol),
@@ -52,7 +52,8 @@ pub(super) fn exact_duration(ms: i64) -> String {
     }
 }
 
-/// Rounds a duration to a unit that fits into it at least ten times.
+/// Rounds a duration to the largest unit that is at most a tenth of it. For example, 10.4 hours
+/// become 10 hours.
 pub(super) fn round_duration(ms: i64) -> i64 {
     match UNITS.iter().find(|unit| ms >= 10 * unit.ms) {
         Some(unit) => (ms + unit.ms / 2) / unit.ms * unit.ms,

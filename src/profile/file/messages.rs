@@ -1,5 +1,5 @@
-//! Writes the options that the sample gives: the size of messages, their keys and their
-//! compression.
+//! Writes the options that are derived from the sampled records: the size of messages, their keys
+//! and their compression.
 
 use std::path::Path;
 
@@ -70,7 +70,8 @@ fn write_payload_file(file: &mut File, sample: &Sample, path: &Path) {
     file.set("payload-format", "length-prefixed");
 }
 
-/// Writes the size at which a bench's message and its key are as large as a record of the topic.
+/// Writes `message-size`. The size is chosen so that a generated message plus its key is as large
+/// as the topic's average record.
 fn write_message_size(file: &mut File, sample: &Sample) {
     let means = MeanSizes::of(sample);
     let key_bytes = bench_key_bytes(sample);
@@ -102,8 +103,8 @@ fn bench_key_bytes(sample: &Sample) -> usize {
     mean_bytes.round() as usize
 }
 
-/// Says how many records were sampled, and how large they are. `key_remark` ends the sentence about
-/// their keys and headers.
+/// Writes a comment with the number of sampled records and their mean size. `key_remark` ends the
+/// sentence about their keys and headers.
 fn describe_sample(file: &mut File, sample: &Sample, key_remark: &str) {
     let count = grouped(sample.records.len() as u64);
     if let Some(problem) = &sample.problem {
@@ -147,7 +148,7 @@ pub(super) fn write_compression(file: &mut File, sample: &Sample, payload_file: 
         return;
     }
 
-    // The ratio applies only to messages that a bench generates.
+    // `compression-ratio` applies only to generated messages, and not to a payload file.
     if payload_file.is_none() {
         write_compression_ratio(file, sample);
     }

@@ -29,8 +29,8 @@ pub(crate) struct File {
 }
 
 impl File {
-    /// Adds a comment. The text may contain any character, since it quotes names of groups and
-    /// errors of brokers.
+    /// Adds a wrapped comment. Control characters become spaces, since the text may quote group
+    /// names and broker errors.
     fn comment(&mut self, text: &str) {
         let mut line = "#".to_owned();
         for word in text.replace(char::is_control, " ").split_whitespace() {
@@ -86,7 +86,8 @@ impl File {
 }
 
 impl Profile {
-    /// Builds the file. `payload_file` has the [`payloads`](Self::payloads), if they were saved.
+    /// Renders the profile as a configuration file. `payload_file` is the path at which the
+    /// [`payloads`](Self::payloads) were saved, if they were.
     pub(crate) fn file(&self, topic: &str, payload_file: Option<&Path>) -> File {
         let mut file = File::default();
         let now = format::utc(self.window.times_ms.end);
@@ -117,7 +118,7 @@ impl Profile {
         file
     }
 
-    /// Warns of the features that the topic relies on, and a table lacks.
+    /// Warns if the topic uses Kafka features that a table doesn't have.
     fn warn_of_topic_features(&self, file: &mut File) {
         if self.is_compacted {
             let is_guessed = self.metadata.configuration.is_empty();

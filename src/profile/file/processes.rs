@@ -1,4 +1,5 @@
-//! Writes the producers, and turns the topic's groups into subscriptions that one host can run.
+//! Writes the options for producers and consumers. The topic's consumer groups become
+//! subscriptions, scaled down to fit on one host.
 
 use std::cmp::Reverse;
 
@@ -6,7 +7,8 @@ use super::File;
 use crate::model::config::{KAFKA_ACK_INTERVAL, KAFKA_LEASE, MAX_LOCAL_PROCESSES};
 use crate::profile::Profile;
 
-/// How many of a host's processes are left for the producers, whose number is unknown.
+/// How many of a host's processes are reserved for producers. Kafka doesn't tell how many producers
+/// a topic has.
 const ROOM_FOR_PRODUCERS: usize = 8;
 const ROOM_FOR_CONSUMERS: usize = MAX_LOCAL_PROCESSES as usize - ROOM_FOR_PRODUCERS;
 
@@ -52,7 +54,8 @@ impl Profile {
         });
     }
 
-    /// Writes a subscription for each group that fits. There must be at least one group.
+    /// Writes a subscription for each consumer group, up to the number that one host can run. There
+    /// must be at least one group.
     fn write_groups(&self, file: &mut File) {
         let mut groups = self.groups_by_size();
         let most_members = groups[0].members;
@@ -128,7 +131,8 @@ fn warn_of_memberless_groups(file: &mut File, groups: &[GroupSize<'_>]) {
     }
 }
 
-/// Warns if one host can't run all groups or all members. `groups` has the largest first.
+/// Warns if one host can't run all groups or all members. `groups` must be sorted by descending
+/// size.
 fn warn_of_lacking_room(file: &mut File, groups: &[GroupSize<'_>], consumers: usize) {
     let most_members = groups[0].members;
     let left_out = if groups.len() > ROOM_FOR_CONSUMERS {

@@ -1,4 +1,4 @@
-//! Writes `rate` and `average-rate`, with the reasons to doubt them.
+//! Writes `rate` and `average-rate`, with warnings if they may be inaccurate.
 
 use super::File;
 use super::format::{number, rough_duration, utc};
@@ -139,7 +139,8 @@ impl Profile {
         }
     }
 
-    /// Warns if the window begins well before the topic's oldest records.
+    /// Warns if the average rate includes a long time before the topic's oldest record. The topic
+    /// is assumed to have been idle then, which is wrong if records were deleted by hand.
     fn warn_of_assumed_idle_time(&self, file: &mut File) {
         let Some(oldest_ms) = self.window.trimmed_ms else {
             return;
@@ -157,9 +158,11 @@ impl Profile {
         ));
     }
 
-    /// The share of the offsets that count as messages, and not as the markers of transactions.
+    /// The estimated fraction of offsets that hold messages. The other offsets hold transaction
+    /// markers.
     fn message_share(&self) -> f64 {
-        // In a compacted topic, there is no telling which empty offsets were transaction markers.
+        // In a compacted topic, an offset without a record may be a marker or a removed message.
+        // They can't be told apart, so all offsets count as messages.
         if self.sample.has_markers && !self.is_compacted {
             self.sample.density()
         } else {
@@ -187,8 +190,8 @@ impl Profile {
         )
     }
 
-    /// A clause that states the rate observed during profiling, as a hint for filling in a rate. It
-    /// is empty if no record arrived in that time.
+    /// Formats a clause with the rate that was observed during profiling, as a hint for the user.
+    /// The clause is empty if no record arrived in that time.
     fn current_rate_clause(&self) -> String {
         if self.current_rate > 0.0 {
             format!(

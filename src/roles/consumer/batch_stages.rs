@@ -1,22 +1,23 @@
-//! Where the messages of a batch spent their time, stage by stage.
+//! Breaks the latency of a batch's messages down into stages.
 
 use std::ops::Range;
 
 use crate::measure::{Meter, Run, Stage};
 use crate::transport::Stamps;
 
-/// Records the stages of one batch. A time that all its messages share is recorded once for all,
-/// and a time that a run of messages shares is recorded once for the run.
+/// Records how long the messages of one batch spent in each stage. To save histogram updates, a
+/// duration is recorded only once, with a count, if the whole batch or consecutive messages have it
+/// in common.
 pub(super) struct BatchStages<'a> {
     stamps: &'a Stamps,
-    /// The index of the hand-over in the producer's stamps that contains the current message.
+    /// The index of the entry in `stamps.producer.handed_over` that covers the current message.
     hand_over: usize,
     runs: Runs,
-    /// The messages since the last flush.
+    /// The number of messages recorded since the last flush.
     measured: u64,
 }
 
-/// The current runs of the times that differ between the messages of a batch.
+/// Run-length encoders for the durations that vary between the messages of a batch.
 #[derive(Default)]
 struct Runs {
     handed_over: Run,
@@ -35,8 +36,8 @@ impl<'a> BatchStages<'a> {
         }
     }
 
-    /// Records measured messages by their indices in the batch, which ascend from call to call.
-    /// They were all due at `due_us` and received at `received_us`.
+    /// Records the stages of the batch's messages at `indices`, which were all due at `due_us` and
+    /// received at `received_us`. The indices must ascend from call to call.
     pub(super) fn record(
         &mut self,
         meter: &mut Meter,
@@ -72,8 +73,8 @@ impl<'a> BatchStages<'a> {
         }
     }
 
-    /// Moves on to the hand-over that contains the message `index`. Returns the index at which the
-    /// next hand-over begins, or `u64::MAX` if there is none.
+    /// Advances to the entry of `handed_over` that covers the message `index`. Returns the index of
+    /// the next entry's first message, or `u64::MAX` if there is no next entry.
     #[inline]
     fn seek_hand_over(&mut self, index: u64) -> u64 {
         let hand_overs = &self.stamps.producer.handed_over;
@@ -86,8 +87,8 @@ impl<'a> BatchStages<'a> {
         u64::MAX
     }
 
-    /// The time of the current hand-over. If the producer didn't record it, the time at which the
-    /// batch was closed stands in for it.
+    /// When the producer handed the current message over. If that wasn't recorded, this falls back
+    /// on the time at which the batch was closed.
     #[inline]
     fn handed_over_us(&self) -> i64 {
         let producer = &self.stamps.producer;
@@ -97,7 +98,8 @@ impl<'a> BatchStages<'a> {
         }
     }
 
-    /// Records what is still pending. Call it at the end of the batch, and before an interval ends.
+    /// Writes the pending durations to `meter`. Call this at the end of the batch, and before an
+    /// interval of the timeline ends.
     pub(super) fn flush(&mut self, meter: &mut Meter) {
         self.runs.flush(meter);
 
@@ -124,7 +126,7 @@ impl<'a> BatchStages<'a> {
 }
 
 impl Runs {
-    /// Ends and records all runs.
+    /// Writes each encoder's pending duration to `meter`.
     fn flush(&mut self, meter: &mut Meter) {
         for (stage, run) in [
             (Stage::HandedOver, &mut self.handed_over),

@@ -1,5 +1,5 @@
-//! When each producer epoch has committed. This shows whether a producer was still sending when the
-//! consumer ended.
+//! Tracks the first and the last commit of each producer epoch, to tell whether a producer was
+//! still sending when the consumer ended.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,9 +16,9 @@ struct Span {
 
 #[derive(Default)]
 pub(super) struct Epochs {
-    /// The commits of messages of each epoch that has not ended.
+    /// For each epoch that hasn't ended, the times of its first and its latest commit of messages.
     open: BTreeMap<ProducerEpoch, Span>,
-    /// The time from the first commit of the epochs that have ended to the last of their ends.
+    /// The span of all ended epochs together, from their earliest commit to their latest end.
     ended: Option<Span>,
 }
 
@@ -42,7 +42,8 @@ impl Epochs {
         ended.last_us = ended.last_us.max(last_us);
     }
 
-    /// The epochs that had not ended when the last end came.
+    /// Lists the epochs that haven't ended, and judges whether each is still sending. The list is
+    /// empty if no epoch has ended.
     pub(super) fn open_streams(&self, commit_interval: Duration) -> Vec<OpenStream> {
         let Some(ended) = self.ended else {
             return Vec::new();
@@ -52,8 +53,8 @@ impl Epochs {
         let mut streams = Vec::new();
         for (&by, commits) in &self.open {
             let seconds_before_end = ended.last_us.saturating_sub(commits.last_us) as f64 / 1e6;
-            // If an epoch committed nothing since the first commit of the epochs that ended, it is
-            // from a preload, or from a producer that was restarted since.
+            // An epoch whose last commit precedes the first commit of all ended epochs isn't part
+            // of this run. It belongs to a preload, or to a producer that has been restarted since.
             let is_of_this_run = commits.last_us >= ended.first_us;
             streams.push(OpenStream {
                 by,

@@ -1,4 +1,4 @@
-//! Where a consumer's figures go.
+//! Writes a consumer's measurements to result files, and reports its events.
 
 use std::io::{self, Write};
 use std::marker::PhantomData;
@@ -11,25 +11,26 @@ use crate::model::settings::ConsumerSettings;
 use crate::output::{Hlog, HlogRun, PartialFile, RateCsv, prepare_file};
 use crate::transport::Delivery;
 
-/// Takes what a consumer measures. An error ends the run. Times are in Unix microseconds.
+/// The callbacks through which a consumer outputs its measurements. An error from a callback ends
+/// the run. Times are in Unix microseconds.
 pub(crate) trait Sink {
     type Batch: Delivery;
 
     fn report(&mut self, event: Event);
 
-    /// Takes what is only known once a message has arrived. `bytes` is the size of a generated
-    /// message, or 0 for the user's own messages.
+    /// Called when the first message arrives, with facts that aren't known earlier. `bytes` is the
+    /// size of a generated message, or 0 for the user's own messages.
     fn first_message(&mut self, bytes: usize, store_server: Option<String>) -> io::Result<()>;
 
     fn row(&mut self, row: &PercentileRow) -> io::Result<()>;
 
     fn message(&mut self, due_us: i64, received_us: i64) -> io::Result<()>;
 
-    /// Takes a batch whose messages have been counted. What is written about the batch must survive
-    /// a crash once this returns, because the batch is acknowledged next.
+    /// Called after a batch's messages have been counted. The batch is acknowledged when this call
+    /// returns, so by then anything written about it must be able to survive a crash.
     fn delivered(&mut self, batch: &Self::Batch, received_us: i64) -> io::Result<()>;
 
-    /// Takes an interval of the timeline that has ended, without the warm-up.
+    /// Called when an interval of the timeline has ended. `sample` excludes the warm-up.
     fn interval(&mut self, start_us: i64, length_us: i64, sample: &Sample) -> io::Result<()>;
 }
 
@@ -37,8 +38,8 @@ pub(crate) trait Sink {
 pub(crate) struct Files<Batch> {
     rows: Option<RateCsv<PartialFile>>,
     raw: Option<PartialFile>,
-    /// When each measured message of this batch was received, if [`Sink::delivered`] writes the raw
-    /// rows.
+    /// The receive times of the current batch's measured messages, buffered until
+    /// [`Sink::delivered`] writes them to `raw`. `None` if each row is written at once instead.
     journal_us: Option<Vec<i64>>,
     hlog: Option<Hlog<PartialFile>>,
     /// The description of the run in the interval log, without the fields that are only known from
@@ -104,7 +105,7 @@ impl<Batch: Delivery> Files<Batch> {
         Ok(())
     }
 
-    /// Closes the files with what they contain. Their names still mark them as partial.
+    /// Flushes and closes the files, and leaves the suffix `.partial` on their names.
     pub(super) fn close_as_partial(&mut self) -> io::Result<()> {
         for mut file in self.take_files()? {
             file.flush()?;

@@ -1,4 +1,5 @@
-//! How late each commit comes, for the trend that decides the verdict.
+//! Records how far behind schedule each commit is delivered. The trend of this lateness decides the
+//! verdict.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,7 +8,7 @@ use crate::measure::{Commit, Lateness, Pacing};
 use crate::transport::Head;
 use s3mq_clock::Anchor;
 
-/// Which producer has closed a batch, and when.
+/// The producer that closed a batch, and the time at which it did.
 #[derive(Clone, Copy)]
 pub(super) struct Sealed {
     producer: i32,
@@ -24,7 +25,7 @@ impl Sealed {
     }
 }
 
-/// Follows the commits that a consumer of a bench gets.
+/// Records the lateness of each commit that a bench's consumer receives.
 pub(super) struct LatenessTracker {
     interval_us: i64,
     /// When the first batch of each producer was closed. The producer's later commit intervals end
@@ -40,7 +41,8 @@ impl LatenessTracker {
             interval_us: (interval.as_micros() as i64).max(1),
             first_sealed_us: BTreeMap::new(),
             received: 0,
-            // The consumer only collects the points. The bench calculates their trend.
+            // The pacing doesn't matter here. It only affects the trend, which the bench
+            // calculates.
             lateness: Lateness::new(interval, Pacing::Even),
         }
     }
@@ -69,8 +71,9 @@ impl LatenessTracker {
     /// When a batch should have been closed: at the end of the commit interval in which its newest
     /// message was due, unless it was closed earlier.
     ///
-    /// The wait for the end of the interval is no lateness, because it is part of the schedule.
-    /// With few messages, that wait drifts from commit to commit, and would look like a trend.
+    /// The wait for the end of the interval doesn't count as lateness, because it is part of the
+    /// schedule. With few messages, that wait drifts from commit to commit, and would look like a
+    /// trend.
     fn ready_us(&mut self, due_us: i64, sealed: Sealed) -> i64 {
         let first_end_us = *self
             .first_sealed_us

@@ -55,15 +55,17 @@ pub(crate) async fn run<T: Topic>(
     )
     .await;
     if consumed.is_err() {
-        // The files are flushed even now, because a bench goes on without a consumer that lost its
-        // lease, and reads them. A failure to flush is ignored, since the first error says more.
+        // Flush the files despite the error: if this consumer has lost its lease, the bench
+        // continues and still reads them. A failure to flush is ignored, since the first error is
+        // more useful.
         let _ = files.close_as_partial();
     }
     let consumed = consumed.map_err(Into::into)?;
 
     let summary = consumed.summary.clone();
     let is_complete = !matches!(summary.ended, Ended::Interrupted | Ended::StillSending);
-    // A bench gives the files their final names itself, once the whole rate is finished.
+    // In a bench, the files keep the suffix `.partial`. The bench renames them once all roles have
+    // finished this rate.
     let closed = if is_complete && bench.is_none() {
         files.finish()
     } else {
@@ -117,7 +119,7 @@ pub(crate) async fn consume<Batch: Delivery, Error: From<io::Error> + Send>(
     Err(error)
 }
 
-/// What has failed in a consumer's loop.
+/// An error in a consumer's loop, from either the transport or the output.
 enum ConsumeError<Error> {
     Receiver(Error),
     Sink(io::Error),
@@ -200,7 +202,8 @@ impl<Batch: Delivery, Error: Send, S: Sink<Batch = Batch>> Consumer<'_, '_, Batc
         Ok(())
     }
 
-    /// Counts and acknowledges a batch, unless the consumer's pause begins with it.
+    /// Measures and acknowledges a batch. If the consumer's pause is due, starts the pause instead,
+    /// and the batch is read again afterwards.
     async fn on_batch(&mut self, batch: Batch) -> io::Result<()> {
         if let Some(pause) = self.tally.begin_pause(batch.head().position, self.sink)? {
             self.receiver.restart(batch, pause);
@@ -230,8 +233,9 @@ impl<Batch: Delivery, Error: Send, S: Sink<Batch = Batch>> Consumer<'_, '_, Batc
         self.stop.run_until_cancelled(bench.start_us()).await?
     }
 
-    /// Asks the server once more when the timeout has passed. If the receiver needn't ask, this
-    /// returns why the consumer ends.
+    /// Handles the expiry of the idle timeout. Returns the reason to end, or `None` if the consumer
+    /// keeps waiting: either the deadline has moved, or the receiver polls the server one last
+    /// time.
     fn on_deadline(&mut self) -> Option<Ended> {
         // An outage may have extended the deadline meanwhile.
         let deadline = self.idle.deadline(self.receiver.health())?;
@@ -306,7 +310,7 @@ impl<Batch: Delivery, Error: Send, S: Sink<Batch = Batch>> Consumer<'_, '_, Batc
     }
 }
 
-/// Closes the receiver, and sums up what it yielded.
+/// Closes the receiver, reports the final events, and builds the consumer's summary.
 async fn close<Batch: Delivery, Error: From<io::Error> + Send>(
     mut receiver: Box<dyn Receiver<Batch = Batch, Error = Error>>,
     mut tally: Tally<'_>,
@@ -339,10 +343,10 @@ async fn close<Batch: Delivery, Error: From<io::Error> + Send>(
     Ok(tally.into_summary(ended, closed))
 }
 
-/// A consumer's wait for the next message.
+/// The state of a consumer's idle timeout.
 enum Idle {
     Waiting(Timeout),
-    /// The timeout has passed, and the server is asked once more.
+    /// The timeout has expired, and the receiver is polling the server one last time.
     Asking,
     /// The consumer is in its pause, where no timeout applies.
     Paused,

@@ -101,15 +101,16 @@ fn check_integrity(summary: &ConsumerSummary) -> Result<(), Failure> {
         });
     }
 
-    // An interrupted consumer only warns of lost files and versions, because any other gap may be
-    // messages that were still to come.
+    // After an interruption, a missing message may simply not have arrived yet. So warn only if
+    // files or versions are known to be lost.
     if summary.lost_files + removed_versions > 0 {
         eprint_warning(&message);
     }
     Ok(())
 }
 
-/// Warns of streams that have no end. The `silent` streams are known to have no recent commit.
+/// Warns of producers that never ended their streams. `silent` lists those that are known not to
+/// have committed recently.
 fn warn_of_open_streams(summary: &ConsumerSummary, silent: &[&OpenStream]) {
     if !silent.is_empty() {
         eprint_warning(&format!(
@@ -120,7 +121,8 @@ fn warn_of_open_streams(summary: &ConsumerSummary, silent: &[&OpenStream]) {
         return;
     }
 
-    // Without the times of commits, as on Kafka, only the ledger shows other producers.
+    // Kafka has no commit times, so `silent` is always empty there. Look for unfinished streams in
+    // the ledger instead.
     let streams = &summary.integrity.streams;
     let has_open_stream = streams.iter().any(|stream| stream.ended_with.is_none());
     if has_open_stream && summary.ended == Ended::EndOfStream && summary.subscription.is_none() {

@@ -1,14 +1,15 @@
-//! A pause in the middle of a run. Afterwards the consumer continues like one that was redeployed
-//! or had crashed: what its queue had fetched is discarded, the table is opened again, and
-//! everything that was committed meanwhile has to be read.
+//! Measures how a consumer catches up after a pause in the middle of a run. The pause simulates a
+//! redeployment or a crash: prefetched data is discarded, the table is opened again, and the
+//! consumer has to read everything that was committed in the meantime.
 //!
-//! The consumer has caught up after the first batch whose last message has at most the 99th
-//! percentile of the latencies before the pause. Messages until then are late because of the pause,
-//! and are in no latency figure.
+//! The consumer has caught up when its latency is back to normal. The threshold is the p99 latency
+//! from before the pause, and the last message of each batch is compared with it. Messages received
+//! while catching up are excluded from all latency figures, because the pause made them late.
 
 use crate::model::events::PauseSummary;
 
-/// Follows a pause until the consumer has caught up. Times are in Unix microseconds.
+/// Tracks a consumer from the start of its pause until it has caught up. Times are in Unix
+/// microseconds.
 #[derive(Debug)]
 pub(super) struct CatchUp {
     began_us: i64,
@@ -22,7 +23,7 @@ pub(super) struct CatchUp {
     /// When the last received message was due.
     last_due_us: i64,
     last_received_us: i64,
-    /// The part of `messages` that was due by the end of the pause.
+    /// The backlog that the pause caused: how many of `messages` were due by the end of the pause.
     behind_messages: u64,
     /// The messages that were received while catching up.
     messages: u64,
@@ -75,7 +76,7 @@ impl CatchUp {
         self.has_caught_up = self.messages > 0 && latency_us <= self.usual_latency_us as i64;
     }
 
-    /// The summary of the pause; `None` if the consumer ended before the pause did.
+    /// Summarizes the pause; `None` if the consumer ended while it was still paused.
     pub(super) fn summary(&self) -> Option<PauseSummary> {
         let ended_us = self.ended_us?;
         let seconds = |us: i64| us as f64 / 1e6;

@@ -4,7 +4,7 @@
 use crate::transport::Health;
 use s3mq_clock::Anchor;
 
-/// Follows the stalls of a store.
+/// Measures how long the consumer takes to catch up after each stall of the store.
 #[derive(Debug, Default)]
 pub(super) struct Recovery {
     /// When the store first answered after each stall, in Unix microseconds. An entry is removed
@@ -30,7 +30,8 @@ impl Recovery {
         }
     }
 
-    /// Ends the recovery from each stall that was over when a delivered message was due.
+    /// Records the recovery time of each stall that had ended by `due_us`. The delivery of a
+    /// message that was due after a stall shows that the stall's backlog is cleared.
     fn record(&mut self, due_us: i64, now_us: i64) {
         let recovered = self
             .behind_us
@@ -40,8 +41,8 @@ impl Recovery {
         }
     }
 
-    /// The longest recovery in seconds; `None` without a stall, or if the consumer hasn't caught up
-    /// with one.
+    /// The longest recovery time, in seconds. `None` if there was no stall, or if the consumer is
+    /// still catching up after a stall.
     pub(super) fn longest_seconds(&self) -> Option<f64> {
         if !self.behind_us.is_empty() {
             return None;

@@ -1,5 +1,4 @@
-//! Everything that is counted while a consumer runs. It consists of histograms and ranges, and
-//! keeps no message.
+//! A consumer's statistics. They consist of counters, histograms and ranges, so no message is kept.
 
 use std::io;
 use std::ops::Range;
@@ -21,7 +20,7 @@ use crate::system::machine::{ResourceUsage, rss_bytes};
 use crate::transport::{Closed, Delivery, EndOfStream, Head, Health, Lost};
 use s3mq_clock::{Anchor, monotonic_ns};
 
-/// The most messages of a batch that share one reading of the clock.
+/// Within a batch, the clock is read again after at most this many messages.
 const MAX_CHUNK_MESSAGES: u64 = 1_000;
 
 /// Everything that is counted during a run.
@@ -38,26 +37,26 @@ pub(super) struct Tally<'a> {
     pub(super) meter: Meter,
     pub(super) ledger: Ledger<ProducerEpoch>,
     pub(super) received: u64,
-    /// Messages until the next row of percentiles.
+    /// The number of messages that remain until the next row of percentiles is written.
     until_row: u64,
-    /// Messages of s3mq's producers that should have a due time, but have no readable one.
+    /// The number of messages from s3mq's producers whose due time is missing or can't be parsed.
     unreadable: u64,
-    /// Messages without a due time from writers that need not give one.
+    /// The number of messages from other writers that have no due time, which is no error.
     unstamped: u64,
     retractions: u64,
     lost_files: u64,
     /// Messages in the lost data files, according to the log.
     lost_rows: u64,
-    /// The part of `lost_rows` that belongs to no producer epoch.
+    /// How many of `lost_rows` belong to no producer epoch, and so aren't in the ledger.
     lost_untracked: u64,
     epochs: Epochs,
     last_position: Option<u64>,
     first_delivery_ns: Option<u64>,
     last_delivery_ns: u64,
     recovery: Recovery,
-    /// Only the consumer of a bench tracks lateness.
+    /// The lateness of each commit; `None` outside a bench.
     lateness: Option<LatenessTracker>,
-    /// The pause, once it has begun.
+    /// The progress of catching up after the consumer's pause; `None` until the pause begins.
     catch_up: Option<CatchUp>,
 }
 
@@ -95,7 +94,7 @@ impl<'a> Tally<'a> {
         }
     }
 
-    /// Also notes how late each commit comes, which a bench needs for its verdict.
+    /// Enables the tracking of each commit's lateness, which a bench needs for its verdict.
     pub(super) fn track_lateness(&mut self) {
         self.lateness = Some(LatenessTracker::new(self.settings.receiver.commit_interval));
     }
@@ -120,7 +119,8 @@ impl<'a> Tally<'a> {
         sink.delivered(batch, received_us)
     }
 
-    /// Counts messages that were due at these times; `None` is a message without a due time.
+    /// Counts and measures a batch that isn't a redelivery. `due_times_us` yields each message's
+    /// due time, or `None` for a message that has none.
     fn record_first_delivery(
         &mut self,
         batch: &impl Delivery,
@@ -131,7 +131,8 @@ impl<'a> Tally<'a> {
         let head = batch.head();
         self.last_position = Some(head.position);
         let unreadable_before = self.unreadable;
-        // A batch may be delivered in parts. The rows that it left out count with its first part.
+        // A batch may be delivered in several parts. Count its omitted rows (retractions and nulls)
+        // only once, with the first part.
         if head.indexes.start == 0 {
             self.retractions += head.retractions;
             self.unreadable += head.nulls;
@@ -156,7 +157,8 @@ impl<'a> Tally<'a> {
             .stream
             .is_none_or(|by| by.producer == UNSTAMPED_PRODUCER);
         if is_from_other_writer {
-            // Other writers need not stamp their messages, so missing stamps are no damage.
+            // Other writers need not include a due time. So count this batch's messages without one
+            // as unstamped, and not as unreadable.
             self.unstamped += self.unreadable - unreadable_before;
             self.unreadable = unreadable_before;
         }
@@ -164,8 +166,8 @@ impl<'a> Tally<'a> {
         Ok(())
     }
 
-    /// Measures a batch in chunks that each share one reading of the clock. A chunk also ends where
-    /// a row of percentiles is due.
+    /// Measures a batch in chunks, and reads the clock once per chunk. A chunk ends early where a
+    /// row of percentiles must be written.
     fn measure_in_chunks(
         &mut self,
         head: &Head<'_>,
@@ -220,12 +222,14 @@ impl<'a> Tally<'a> {
         );
     }
 
-    /// Records the commit of a batch and the numbers of its messages, if it belongs to a stream.
+    /// Records a batch's commit time and sequence numbers, if the batch belongs to a producer's
+    /// stream.
     fn record_in_stream(&mut self, batch: &impl Delivery, head: &Head<'_>) {
         let Some(stream) = head.stream else {
             return;
         };
-        // With several handlers, the last messages of an epoch may come after its end.
+        // With several handlers, an epoch's last messages may arrive after its end-of-stream
+        // marker. They must not reopen the epoch.
         if let Some(stamps) = head.stamps
             && !self.ledger.has_ended(&stream)
         {
@@ -261,8 +265,8 @@ impl<'a> Tally<'a> {
         if !is_due || self.catch_up.is_some() || self.last_position == Some(position) {
             return Ok(None);
         }
-        // Without any latency from before the pause, it can't be decided when the consumer has
-        // caught up.
+        // Catching up is judged against the p99 from before the pause, so postpone the pause until
+        // a latency has been measured.
         let Some(usual_latency_us) = self.meter.so_far().percentile_us(99.0) else {
             return Ok(None);
         };
@@ -297,13 +301,14 @@ impl<'a> Tally<'a> {
         }
     }
 
-    /// Committed messages that are no longer waited for, because they were received or are lost.
+    /// The number of messages that were either received or are known to be lost.
     pub(super) fn accounted_for(&self) -> u64 {
         self.received.saturating_add(self.lost_rows)
     }
 
-    /// Counts the messages from `first_index` of the batch on, which were all received at
-    /// `received_us`. Each run of messages with the same due time is measured in one step.
+    /// Measures a chunk of messages that were all received at `received_us`. The chunk starts at
+    /// `first_index` of its batch. Consecutive messages with the same due time are recorded
+    /// together.
     fn measure_chunk(
         &mut self,
         first_index: u64,
@@ -364,7 +369,7 @@ impl<'a> Tally<'a> {
         }
     }
 
-    /// Writes a row of percentiles, if the meter has one.
+    /// Writes a row of cumulative percentiles, unless nothing has been measured yet.
     fn write_row(&mut self, sink: &mut impl Sink) -> io::Result<()> {
         let seconds = (monotonic_ns() - self.started_ns) as f64 / 1e9;
         if let Some(row) = self.meter.row(seconds) {
@@ -419,7 +424,7 @@ impl<'a> Tally<'a> {
         sink.interval(start_us, self.interval_us, &sample)
     }
 
-    /// Writes a row with the final values, unless the last message already had one.
+    /// Writes a final row of percentiles, unless no message has arrived since the previous row.
     pub(super) fn write_last_row(&mut self, sink: &mut impl Sink) -> io::Result<()> {
         if self.until_row == self.settings.log_frequency.max(1) {
             return Ok(());
@@ -428,8 +433,8 @@ impl<'a> Tally<'a> {
     }
 
     pub(super) fn into_summary(self, ended: Ended, closed: Closed) -> Consumed {
-        // If the consumer got only a part of the messages, another one may have received the end of
-        // a stream.
+        // A consumer that shares the messages with others can't tell which streams are still open,
+        // since another consumer may have received a stream's end.
         let knows_ends = ended == Ended::EndOfStream && !self.ledger.is_part();
         let open_streams = if knows_ends {
             self.epochs
@@ -498,8 +503,8 @@ fn generated_message_bytes(batch: &impl Delivery) -> usize {
     }
 }
 
-/// Splits sequence numbers into runs of consecutive ones: (first, length). A whole file of an s3mq
-/// producer is one run.
+/// Splits sequence numbers into consecutive ranges, each as `(first, length)`. A whole file from an
+/// s3mq producer gives a single range.
 fn runs(numbers: &[i64]) -> impl Iterator<Item = (u64, u64)> {
     numbers
         .chunk_by(|a, b| a.checked_add(1) == Some(*b))

@@ -1,11 +1,12 @@
-//! Where a consumer's warm-up lies.
+//! Decides which of a consumer's messages belong to the warm-up.
 //!
 //! The warm-up is the start of the whole run. A consumer of a subscription may get its first
 //! message much later, as a standby does when it takes over. A warm-up from that message on would
 //! leave out exactly the messages that waited for the takeover.
 //!
-//! A bench tells its consumers when the run starts. Otherwise the meter begins at the first message
-//! that it records. Without a subscription, that is the first message that the user has asked for.
+//! A bench tells its consumers when the run starts. Without a bench, the warm-up begins by default
+//! at the first message received. That default suits a consumer without a subscription, since the
+//! user has chosen where it starts.
 
 use crate::measure::Meter;
 use crate::transport::Delivery;

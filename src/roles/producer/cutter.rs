@@ -16,7 +16,7 @@ use s3mq_seam::random;
 pub(super) enum Content {
     /// Generated messages, which contain their due time.
     Stamped(Payload),
-    /// The user's messages, whose due time is in a column of its own.
+    /// The user's messages. Their due times are stored in a separate column.
     Records(Arc<Records>),
     /// The user's messages as rows of this table. They were checked against its schema.
     Rows(Arc<Records>, RowTable),
@@ -36,7 +36,7 @@ impl Content {
         }
     }
 
-    /// An empty batch for these messages.
+    /// Creates an empty batch for this kind of content.
     pub(super) fn batch(&self) -> Batch {
         if let Self::Rows(_, table) = self {
             table.batch()
@@ -46,26 +46,28 @@ impl Content {
     }
 }
 
-/// The batch that is being filled, and the channel for closed ones.
+/// Collects messages in a batch, and "cuts" the batch when it is full or due: closes it, and passes
+/// it to the sender.
 pub(super) struct Cutter {
     pub batcher: Batcher,
     /// The hand-over time of the messages that are being pushed, in Unix microseconds.
     pub handed_over_us: i64,
-    /// How long the pacer has waited for room in the queue.
+    /// The cumulative time for which backpressure from the queue has blocked the pacer.
     pub held_up_ns: u64,
     pub anchor: Anchor,
     pub batches: mpsc::Sender<Batch>,
-    /// How many batches were cut.
+    /// The number of batches closed so far.
     pub cut_batches: u64,
-    /// How many batches have progressed far enough for the next cut. The transport decides how far
-    /// that is.
+    /// The transport's backpressure signal: the number of batches that it has started to commit, or
+    /// has otherwise got far enough with. A batch that isn't full stays open until this reaches
+    /// `cut_batches`.
     pub committing: watch::Receiver<u64>,
     /// The messages' keys, if they have any.
     pub keys: Option<Keys>,
     pub policy: CutPolicy,
 }
 
-/// When a batch that isn't full is cut.
+/// When to close a batch that isn't full.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum CutPolicy {
     /// At the end of its commit interval.
@@ -74,7 +76,7 @@ pub(super) enum CutPolicy {
     Eager,
 }
 
-/// The queue takes no more batches. This error has no cause, because the sender reports the cause.
+/// The queue accepts no more batches. The underlying error is reported by the sender.
 pub(super) struct QueueClosed;
 
 impl Cutter {
@@ -119,8 +121,8 @@ impl Cutter {
         Ok(())
     }
 
-    /// Adds one of the user's messages as a row. Like the library's producer, it converts each row
-    /// when it is handed over, and not with its batch.
+    /// Adds one of the user's messages as a typed row. As in the library's producer, each row is
+    /// converted at once, and not when its batch is closed.
     #[inline(never)]
     #[expect(
         clippy::expect_used,
@@ -142,7 +144,7 @@ impl Cutter {
         Ok(())
     }
 
-    /// Cuts the batch if `record` doesn't fit into it.
+    /// Closes the batch and starts a new one, if `record` doesn't fit.
     fn make_room_for(&mut self, record: &[u8]) -> Result<(), QueueClosed> {
         let key_bytes = 0;
         if self.batcher.fits(1, record.len(), key_bytes) {
@@ -151,7 +153,8 @@ impl Cutter {
         self.cut()
     }
 
-    /// When [`cut_if_due`](Self::cut_if_due) has something to do, even without a new message.
+    /// The time at which [`cut_if_due`](Self::cut_if_due) must next be called, even if no message
+    /// arrives; `u64::MAX` if there is no such deadline.
     pub(super) fn next_cut_ns(&self) -> u64 {
         if self.policy == CutPolicy::Eager && self.batcher.batch.is_empty() {
             u64::MAX
@@ -160,7 +163,7 @@ impl Cutter {
         }
     }
 
-    /// Cuts the batch if it is due. Until then, the batch keeps growing.
+    /// Closes the batch and passes it to the sender, if the batch is due.
     pub(super) fn cut_if_due(&mut self, now_ns: u64) -> Result<(), QueueClosed> {
         let has_messages = !self.batcher.batch.is_empty();
         if has_messages && self.batches.is_closed() {
@@ -170,27 +173,29 @@ impl Cutter {
             return Ok(());
         }
 
-        // The channel has room, because no batch is due before the sender has taken the last one.
+        // `try_send` can't find the channel full, because a batch only becomes due after the sender
+        // has taken the previous batch.
         let batch = self.close_batch();
         self.batches.try_send(batch).map_err(|_| QueueClosed)
     }
 
-    /// Whether the policy calls for a cut now, and no earlier batch holds the cut up. This also
-    /// sets the time of the next cut.
+    /// Whether the batch should be closed now, given the policy and the transport's backpressure.
+    /// As a side effect, this schedules the next check.
     fn is_due(&mut self, now_ns: u64) -> bool {
         let is_held_up = self.is_held_up();
         match self.policy {
             CutPolicy::EachInterval => self.batcher.is_due(now_ns, is_held_up),
             CutPolicy::Eager => {
-                // Asking the cadence directly skips the wait for the end of the interval.
+                // Bypass `Batcher::is_due`, which would wait for the end of the interval.
                 let is_empty = self.batcher.batch.is_empty();
                 self.batcher.cadence.closes(now_ns, is_empty, is_held_up)
             }
         }
     }
 
-    /// Whether the transport has yet to start committing an earlier batch. A queue that has ended
-    /// holds nothing up, so that the next append returns the queue's error.
+    /// Whether there is backpressure: the transport hasn't started to commit an earlier batch. This
+    /// is false once the queue has ended, so that the next append is attempted and returns the
+    /// queue's error.
     fn is_held_up(&self) -> bool {
         let is_queue_open = self.committing.has_changed().is_ok();
         is_queue_open && *self.committing.borrow() < self.cut_batches
@@ -226,11 +231,12 @@ impl Cutter {
         sent
     }
 
-    /// Closes and returns the batch, with its stamps.
+    /// Closes the batch, stamps it with the current time, and returns it.
     fn close_batch(&mut self) -> Batch {
         let mut closed = self.batcher.close();
         closed.sealed_at(self.anchor.now_us());
-        // A batch may be full in the middle of a hand-over, which then continues in the next one.
+        // A batch may fill up partway through the messages of one tick. The remaining messages go
+        // into the new batch, and keep the same hand-over time.
         self.batcher.batch.handed_over_at(self.handed_over_us);
         self.cut_batches += 1;
         closed

@@ -1,9 +1,9 @@
 //! The open-loop pacer: hands messages over when they are due and cuts them into batches.
 //!
-//! The pacer has a thread of its own and sleeps to absolute deadlines, so that being late once
-//! doesn't shift the rest. Each millisecond it hands over all messages that have become due;
-//! `send_delay` shows how late. Nothing is re-timed: messages that became due in a pause are handed
-//! over right after it, with their original due times.
+//! The pacer runs on a dedicated thread and sleeps to absolute deadlines, so that one late wake-up
+//! doesn't shift the rest of the schedule. Each millisecond it hands over all messages that have
+//! become due, and records the delay as `send_delay`. Messages that became due during a pause are
+//! handed over right after it, and keep their original due times.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -22,12 +22,12 @@ use crate::transport::{Batch, Batcher, Cadence};
 
 /// How often due messages are handed over.
 const TICK_NS: u64 = 1_000_000;
-/// The tick for a sender that batches by itself. At lower rates, each message is handed over when
-/// it is due.
+/// Replaces [`TICK_NS`] for a sender that does its own batching. If messages are further apart than
+/// this, each is handed over at its due time.
 const EAGER_TICK_NS: u64 = 200_000;
-/// The longest sleep, so that the pacer soon notices that it is to stop.
+/// The maximum length of one sleep, so that the pacer notices a request to stop promptly.
 const LONGEST_SLEEP_NS: u64 = 100_000_000;
-/// Without a schedule, the clock is read once for this many messages.
+/// In a flood, which sends as fast as possible, the clock is read once per this many messages.
 const FLOOD_CHUNK: u64 = 1_000;
 
 pub(super) struct Pacer {
@@ -39,23 +39,24 @@ pub(super) struct Pacer {
     pub content: Content,
     pub stop: CancellationToken,
     pub batches: mpsc::Sender<Batch>,
-    /// How many batches are committed or being committed (with group commit: stored). The next cut
-    /// waits for this.
+    /// The transport's backpressure signal: the number of batches that are committed or being
+    /// committed (with group commit: uploaded). A batch that isn't full is closed only once this
+    /// count includes all earlier batches.
     pub committing: watch::Receiver<u64>,
-    /// Set when a commit has lost a race.
+    /// Set when a commit has lost the race for a version to another writer.
     pub has_collided: Arc<AtomicBool>,
 }
 
-/// What was handed over.
+/// The statistics of a pacer that has finished.
 pub(super) struct Paced {
     pub handed_over: u64,
     /// Whether the whole schedule was handed over.
     pub is_complete: bool,
     /// The time from the start to the last hand-over.
     pub elapsed_ns: u64,
-    /// The time from due to hand-over; empty without a schedule.
+    /// The delay from each message's due time to its hand-over; empty in a flood.
     pub send_delays: Latencies,
-    /// How long the pacer waited for room in the queue.
+    /// The cumulative time for which backpressure from the queue blocked the pacer.
     pub held_up_ns: u64,
 }
 
@@ -101,10 +102,14 @@ impl Pacer {
             }
         };
 
-        // The last messages don't wait for the end of their commit interval, unless they would take
-        // another producer's turn: a consumer that polls once a turn would find that producer's
-        // commit late. The last messages of a sparse schedule wait too, since they are a large part
-        // of the figures.
+        // The last batch is normally closed at once. In two cases it waits for the end of its
+        // commit interval:
+        //
+        // - The producers commit in turns. An early commit would take another producer's turn, and
+        //   a consumer that polls once a turn would find that producer's commit late.
+        //
+        // - The schedule is sparse. The last batch then holds a large fraction of all messages, so
+        //   closing it early would lower the measured latency.
         let keeps_interval = (takes_turns || is_sparse) && paced.elapsed_ns > interval_ns;
         let has_last_messages = paced.is_complete && !cutter.batcher.batch.is_empty();
         if keeps_interval && has_last_messages {
@@ -147,8 +152,9 @@ impl Pacer {
     fn cutter(&self, cadence: Cadence, policy: CutPolicy) -> Cutter {
         let mut batcher =
             Batcher::new(self.content.batch(), cadence, self.settings.max_batch_bytes);
-        // The batcher shifts its intervals after a lost race. Producers that share a schedule must
-        // not do so, because their turns depend on the offsets of their intervals.
+        // After a commit conflict, the batcher shifts the phase of its intervals. That stays
+        // disabled for producers that share a schedule, because their phases are staggered on
+        // purpose.
         if !self.shares_schedule() {
             batcher.has_collided = self.has_collided.clone();
         }
@@ -210,8 +216,8 @@ impl Pacer {
         }
     }
 
-    /// Hands over the messages that are due at `now_ns`, and records how late they are. It returns
-    /// early after a wait for the queue, because `now_ns` is then out of date.
+    /// Hands over the messages that are due at `now_ns`, and records their delays. Returns early if
+    /// backpressure has blocked it, because `now_ns` is then stale.
     #[inline]
     fn hand_over_due(
         &mut self,

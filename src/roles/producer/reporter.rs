@@ -7,11 +7,11 @@ use crate::measure::Latencies;
 use crate::model::events::{Event, SentInterval, progress_ticks};
 use crate::transport::{Acknowledged, Batch, Sender, Traffic};
 
-/// Reports a producer's events, and collects the times of its commits.
+/// Reports a producer's events, and collects the durations of its commits.
 pub(super) struct Reporter<Report> {
     report: Report,
     pub(super) commit_times: Latencies,
-    /// The part of `commit_times` that belongs to the current interval of the timeline.
+    /// The durations of the commits in the current interval of the timeline.
     interval_commit_times: Latencies,
 }
 
@@ -28,7 +28,8 @@ impl<Report: FnMut(Event)> Reporter<Report> {
         (self.report)(event);
     }
 
-    /// Takes the loads and the transfers out of `traffic`, and reports them.
+    /// Moves the request rates and the transfer statistics out of `traffic`, and reports each as an
+    /// event.
     pub(super) fn report_traffic(&mut self, traffic: &mut Traffic) {
         if let Some(loads) = traffic.loads.take() {
             self.report(Event::Loads(loads));
@@ -38,8 +39,8 @@ impl<Report: FnMut(Event)> Reporter<Report> {
         }
     }
 
-    /// Sends the pacer's batches until it ends, and then ends the stream. Meanwhile, it reports the
-    /// intervals of the timeline that have `ended`.
+    /// Sends the pacer's batches until the pacer finishes, and then ends the stream. Meanwhile,
+    /// reports each completed interval of the timeline that arrives on `ended`.
     pub(super) async fn send_all<S: Sender>(
         &mut self,
         sender: &mut S,
@@ -72,8 +73,8 @@ impl<Report: FnMut(Event)> Reporter<Report> {
             .await
     }
 
-    /// Repeats `progress` while the producer waits for a slow store, so that a bench doesn't take
-    /// it for frozen.
+    /// Awaits `work`, and reports `progress` at each tick as a heartbeat. Otherwise a bench would
+    /// mistake a producer that waits for a slow store for a frozen one.
     async fn with_heartbeat<T>(
         &mut self,
         work: impl Future<Output = T>,
@@ -90,7 +91,8 @@ impl<Report: FnMut(Event)> Reporter<Report> {
         }
     }
 
-    /// Records the times of acknowledged commits, and reports their marks.
+    /// Records the durations of acknowledged commits, and reports concurrent events such as
+    /// checkpoints.
     pub(super) fn record(&mut self, acknowledged: Acknowledged) {
         self.commit_times.merge(&acknowledged.commit_times);
         self.interval_commit_times.merge(&acknowledged.commit_times);
@@ -99,7 +101,8 @@ impl<Report: FnMut(Event)> Reporter<Report> {
         }
     }
 
-    /// Adds the commit times to an interval that the pacer has ended, and reports the interval.
+    /// Reports an interval that the pacer has completed, together with the durations of its
+    /// commits.
     pub(super) fn end_interval(&mut self, acknowledged: Acknowledged, interval: SentInterval) {
         self.record(acknowledged);
         let commit_times = std::mem::take(&mut self.interval_commit_times);

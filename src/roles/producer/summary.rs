@@ -1,4 +1,4 @@
-//! Sums up a producer's run.
+//! Builds the summary of a producer's run.
 
 use super::pacer::Paced;
 use crate::measure::Latencies;
@@ -8,11 +8,11 @@ use crate::system::machine::ResourceUsage;
 use crate::transport::Sent;
 use s3mq_clock::Anchor;
 
-/// What is known about a producer at its end.
+/// The raw results of a finished producer, from which its summary is built.
 pub(super) struct FinishedRun {
     /// The schedule, which is shortened if the bench has ended it early.
     pub(super) schedule: Schedule,
-    /// This producer's number of messages in the schedule.
+    /// The number of messages that the schedule assigns to this producer.
     pub(super) planned: u64,
     pub(super) paced: Paced,
     pub(super) sent: Sent,
@@ -71,8 +71,8 @@ impl FinishedRun {
         }
     }
 
-    /// How long the producer has sent. A complete schedule of n messages counts as at least
-    /// n / rate seconds, although its last message is due a little earlier.
+    /// How long the producer was sending. A complete schedule of n messages counts as at least n /
+    /// rate seconds, although its last message is due a little earlier.
     fn sending_seconds(&self) -> f64 {
         let scheduled_seconds = match self.schedule {
             Schedule::Paced { rate, messages, .. } if self.paced.handed_over == self.planned => {

@@ -1,4 +1,4 @@
-//! A producer's timeline: what it handed over in each interval.
+//! A producer's timeline: the number of messages and their send delays in each interval.
 
 use std::time::Duration;
 
@@ -9,18 +9,18 @@ use crate::model::events::SentInterval;
 use crate::system::machine::rss_bytes;
 use s3mq_clock::Anchor;
 
-/// Counts hand-overs and reports each interval when it is over.
+/// Counts the messages that the pacer hands over, and reports them at the end of each interval.
 #[derive(Debug)]
 pub(super) struct Timeline {
     anchor: Anchor,
     interval_us: i64,
-    /// Takes each interval when it has ended.
+    /// The channel to which completed intervals are sent.
     ended: UnboundedSender<SentInterval>,
     /// The number of the current interval, counted from the anchor.
     index: i64,
     messages: u64,
     delays: Latencies,
-    /// The delays of the intervals that have ended.
+    /// The merged send delays of all completed intervals.
     ended_delays: Latencies,
 }
 
@@ -71,7 +71,7 @@ impl Timeline {
         self.messages += count;
     }
 
-    /// All delays so far.
+    /// The send delays of all intervals so far, including the current interval.
     pub(super) fn delays(&self) -> Latencies {
         let mut delays = self.ended_delays.clone();
         delays.merge(&self.delays);
@@ -83,7 +83,7 @@ impl Timeline {
         let delays = std::mem::take(&mut self.delays);
         self.ended_delays.merge(&delays);
         let messages = std::mem::take(&mut self.messages);
-        // If the role has ended, nobody receives the interval.
+        // Sending fails only if the role has ended, and the interval is then no longer needed.
         let _ = self.ended.send(SentInterval {
             index: self.index,
             messages,

@@ -1,4 +1,4 @@
-//! A subscription's backlog as a metric.
+//! Publishes a subscription's backlog as a metric.
 
 use std::time::Duration;
 
@@ -26,7 +26,8 @@ async fn keep_metric_updated(mut monitor: Monitor) {
                 metrics::set_backlog(Some(backlog));
                 BACKLOG_INTERVAL
             }
-            // The subscription doesn't exist yet, but this consumer is about to create it.
+            // Retry soon: the subscription doesn't exist yet, but this consumer is about to create
+            // it.
             Err(error) if error.kind() == ErrorKind::NotFound => Duration::from_millis(500),
             Err(error) => {
                 tracing::warn!("the backlog is not known: {error}");

@@ -34,8 +34,8 @@ impl Rows {
         self.messages().next().is_some()
     }
 
-    /// The sequence numbers of typed rows. Typed rows have no sequence column, so they are counted
-    /// from the number of the file's first row, which the log records.
+    /// Infers the sequence numbers of typed rows, which have no sequence column. The log records
+    /// the number of the file's first row, and the other rows follow consecutively.
     fn numbers_by_log(&self) -> Option<Vec<i64>> {
         let BatchPart { batch, messages } = self.part();
         let first = batch.origin?.first_seq;
@@ -80,7 +80,7 @@ impl Delivery for Rows {
         if column.is_none() && self.has_bytes() {
             return None;
         }
-        // Typed rows without the column have no due times, so each of them gets a `None`.
+        // If typed rows have no column of due times, yield `None` for each row.
         let due_times_us = column.into_iter().flatten().chain(repeat(None));
         Some(due_times_us.take(part.messages.len()))
     }
@@ -130,7 +130,7 @@ impl Delivery for Rows {
     }
 }
 
-/// Logs the loss of a file, and returns it for the ledger.
+/// Logs the loss of a file, and converts it to the form that the consumer's ledger takes.
 pub(super) fn report_loss(file: &LostFile) -> Lost {
     tracing::error!("{file}");
     let numbers = file.origin.map(|origin| {

@@ -24,7 +24,7 @@ pub(crate) fn floor_us(trips: &[RoundTrip]) -> Option<u64> {
         .sum()
 }
 
-/// What to do about round trips that point to a misconfigured store.
+/// Returns advice for the user if the measured round trips suggest that the store is misconfigured.
 pub(crate) fn advice(trips: &[RoundTrip]) -> Option<&'static str> {
     advice_on_slow_gets(median_us(trips, Trip::Get)?, median_us(trips, Trip::Put)?)
 }

@@ -1,5 +1,5 @@
-//! A stand-in for an application's handler: it takes a while for each message of a subscription,
-//! and then acknowledges or refuses it.
+//! Simulates an application's handler, which spends some time on each message of a subscription,
+//! and then acks or nacks it.
 
 use std::time::Duration;
 
@@ -15,10 +15,10 @@ use s3mq_queue::{Delivery, Error, Messages};
 /// The resolution of tokio's timer.
 const TIMER_RESOLUTION: Duration = Duration::from_millis(1);
 
-/// A handler whose wait for a delivery is over.
+/// A handler that has finished waiting, together with the delivery that it received.
 pub(super) struct ReadyHandler {
     pub(super) handler: Handler,
-    /// What the handler got; `None` if it is to get no more.
+    /// The next delivery; `None` if the handler was told to stop.
     pub(super) delivery: Option<Result<Delivery, Error>>,
 }
 
@@ -28,9 +28,9 @@ pub(super) struct Handler {
     work_time: WorkTime,
     nack_rate: f64,
     random: StdRng,
-    /// When the handler has finished all messages so far.
+    /// The time at which the simulated work on all messages so far ends.
     works_until: Instant,
-    /// Cancelled when the handler is to get no more messages.
+    /// Cancelled to make the handler stop receiving messages.
     ending: CancellationToken,
 }
 
@@ -77,7 +77,7 @@ impl Handler {
         }
     }
 
-    /// Sleeps for the time that the work on this many messages takes.
+    /// Sleeps for the simulated processing time of this many messages.
     async fn work(&mut self, messages: usize) {
         let WorkTime {
             mean_us,
@@ -94,8 +94,9 @@ impl Handler {
         };
         let work_time = Duration::from_secs_f64(factor * mean_us * messages as f64 / 1e6);
 
-        // The work begins when the previous work should have ended, which makes up for a timer that
-        // fired late. A longer gap is idle time, and doesn't shorten the work.
+        // Count from when the previous work should have ended, so that late timers don't
+        // accumulate. If the gap is too long for a late timer, the handler was idle, so count from
+        // now.
         let now = Instant::now();
         let was_idle = self.works_until + 2 * TIMER_RESOLUTION < now;
         let begins = if was_idle { now } else { self.works_until };

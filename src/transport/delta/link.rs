@@ -22,7 +22,7 @@ pub(super) struct Link {
     steady: SteadyMeter<COUNTERS>,
     /// An outage that is longer than this counts as a stall.
     stall_threshold: Duration,
-    /// How many outages [`Health::ended_stalls`] has already looked at.
+    /// The number of outages that earlier calls of [`Health::ended_stalls`] have examined.
     seen_outages: AtomicUsize,
 }
 
@@ -38,8 +38,8 @@ impl Link {
         }
     }
 
-    /// Reads the counters of requests. A role calls this for each batch or, if it gets few batches,
-    /// once a second.
+    /// Samples the request counters, for estimating the steady-state request rate. A role calls
+    /// this for each batch or, if it gets few batches, once a second.
     pub(super) fn sample(&mut self) {
         self.steady.sample(s3mq_clock::monotonic_ns(), || {
             let sent = self.queue.store().request_breakdown();
@@ -47,7 +47,7 @@ impl Link {
         });
     }
 
-    /// Leaves the requests so far out of the steady state.
+    /// Discards the samples so far, so that they don't affect the steady-state request rate.
     pub(super) fn restart_steady_state(&mut self) {
         self.steady.restart();
     }
@@ -76,7 +76,8 @@ impl Link {
     }
 }
 
-/// A consumer's large downloads, or another role's large uploads; `None` if there were none.
+/// The bytes and duration of large transfers: downloads for a consumer, and uploads for other
+/// roles. Returns `None` if there were none.
 fn large_transfers(store: &Store, role: Kind) -> Option<Transfers> {
     let [uploads, downloads] = store.transfers();
     let transferred = if role == Kind::Consumer {
@@ -98,18 +99,19 @@ fn large_transfers(store: &Store, role: Kind) -> Option<Transfers> {
     })
 }
 
-/// A role's loads in each third of the run.
+/// A role's request rates in each third of the run. Comparing them shows whether the store's speed
+/// changed.
 fn thirds(role: Kind, steady: Steady<COUNTERS>) -> [Loads; 3] {
     let mut thirds = steady.thirds;
-    // A consumer's first third is replaced by its steady load. The consumer is still learning when
-    // to poll then, so a different load doesn't mean that the store has changed.
+    // For a consumer, replace the first third with the steady-state rate. A new consumer is still
+    // learning when to poll, so a different rate then doesn't mean that the store has changed.
     if role == Kind::Consumer {
         thirds[0] = steady.fitted;
     }
     thirds.map(|third| Counters::from_array(third).by_purpose(role))
 }
 
-/// A role's requests, by the objects that they concern.
+/// A role's requests, grouped by the kind of object that they access.
 #[derive(Clone, Copy)]
 struct Counters {
     all: Load,
@@ -118,9 +120,9 @@ struct Counters {
 }
 
 impl Counters {
-    /// The totals of the requests between two readings.
+    /// Counts the requests that were sent between two snapshots of the counters.
     fn between(earlier: &RequestBreakdown, later: &RequestBreakdown) -> Self {
-        // Dividing by one second leaves the counts unchanged, so these `Load`s hold totals.
+        // A `Load` is normally a rate. With a duration of one second, it holds the plain counts.
         let total = |requests| Load::per_second(&requests, 1.0);
         Self {
             all: total(later.all.since(&earlier.all)),
@@ -142,8 +144,8 @@ impl Counters {
         }
     }
 
-    /// Splits the requests by their purpose. A request that concerns neither a data file nor a
-    /// subscription counts for the log.
+    /// Splits the requests by their purpose. Requests for neither a data file nor a subscription
+    /// are attributed to the log.
     fn by_purpose(self, role: Kind) -> Loads {
         let Self {
             all,

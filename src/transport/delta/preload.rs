@@ -14,7 +14,8 @@ use s3mq_clock::{Anchor, monotonic_ns};
 use s3mq_queue::OptionalColumn;
 use s3mq_queue::{PreloadOptions, Queue, Writers};
 
-/// The message of the next version, which is the time in Unix seconds. `None` ends the preload.
+/// Returns the message for the next commit: the current time in Unix seconds. Returns `None` once
+/// `stop` is cancelled, which ends the preload.
 fn next_message(anchor: &Anchor, stop: &CancellationToken) -> Option<Vec<u8>> {
     if stop.is_cancelled() {
         return None;

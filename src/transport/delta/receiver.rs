@@ -42,7 +42,8 @@ impl TableReceiver {
         options: ConsumerSettings,
         commit_interval: Duration,
     ) -> Result<Self, Error> {
-        // The queue is bound to its table, so that the same table is opened again after a pause.
+        // Pin the queue to this table, so that reopening after a pause can't pick up a different
+        // table at the same path.
         let queue = &queue.bound();
         let consumer = queue.consumer_with(options.clone()).await?;
         if let Some(missing) = consumer.missing_history() {
@@ -89,8 +90,8 @@ impl Receiver for TableReceiver {
             State::Paused(reopening) => {
                 let reopened = reopening.await;
                 self.state = State::Open(Box::new(reopened.consumer?));
-                // The requests of reopening are no part of the steady state, because a consumer
-                // that runs all month opens its table only once.
+                // Exclude the requests for reopening from the steady-state rate. That rate is
+                // extrapolated to a month, in which a real consumer opens its table only once.
                 self.link.restart_steady_state();
                 return Ok(Received::Resumed(reopened.pause_ended_us));
             }
@@ -110,7 +111,8 @@ impl Receiver for TableReceiver {
         let version = batch.head().position;
         let mut options = self.options.clone();
         options.start = Start::Version(version);
-        // Only the first version is read as a snapshot.
+        // `from_snapshot` applies only to the version at which the consumer first started. A
+        // snapshot of a later version would deliver earlier messages again.
         if version != self.first_version {
             options.from_snapshot = false;
         }

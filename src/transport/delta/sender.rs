@@ -19,7 +19,7 @@ pub(crate) struct TableSender {
     producer: PacedProducer,
     link: Link,
     notices: Notices,
-    /// Work that ends with the sender.
+    /// Background tasks, which are aborted when the sender is dropped.
     pub(super) background: JoinSet<()>,
 }
 
@@ -97,7 +97,8 @@ struct Notices {
 }
 
 impl Notices {
-    /// Takes the notices that have come since the last call.
+    /// Drains the pending notices, and returns the commit durations and checkpoints that they
+    /// report.
     fn take(&mut self) -> Acknowledged {
         let mut acknowledged = Acknowledged::default();
         while let Ok(notice) = self.received.try_recv() {

@@ -1,5 +1,5 @@
-//! Measures the load of a role in its steady state: the least-squares slope of its request counters
-//! over time.
+//! Estimates a role's steady-state request rate (its load) as the least-squares slope of its
+//! cumulative request counters over time.
 //!
 //! The counters are read when a batch is handled, so always at the same phase of a commit interval.
 //! The first third of the run is left out, because consumers are still learning when to poll, and
@@ -15,19 +15,19 @@ use crate::model::cost::Load;
 
 /// When this many readings are stored, half of them are dropped.
 const MAX_READINGS: usize = 512;
-/// The fewest readings that show a steady state.
+/// The minimum number of readings for estimating a steady-state rate.
 const MIN_READINGS: usize = 3;
 
-/// The loads of `N` counters.
+/// The request rates that were estimated from `N` counters.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Steady<const N: usize> {
-    /// The loads in the steady state.
+    /// Each counter's steady-state rate, from a least-squares fit.
     pub(crate) fitted: [Load; N],
-    /// The mean loads in each third of the run.
+    /// Each counter's mean rate in each third of the run.
     pub(crate) thirds: [[Load; N]; 3],
 }
 
-/// The totals of `N` counters at some time.
+/// A snapshot of `N` cumulative request counters.
 #[derive(Clone, Copy, Debug)]
 struct Reading<const N: usize> {
     at_ns: u64,
@@ -43,7 +43,7 @@ impl<const N: usize> Reading<N> {
         self.totals[counter].minus(earlier.totals[counter])
     }
 
-    /// The mean loads since an earlier reading; `None` if no time has passed.
+    /// Each counter's mean rate since an earlier reading; `None` if no time has passed.
     fn mean_since(&self, earlier: &Self) -> Option<[Load; N]> {
         let seconds = self.seconds_since(earlier);
         let mean = |counter| self.sent_since(earlier, counter) * seconds.recip();
@@ -51,11 +51,11 @@ impl<const N: usize> Reading<N> {
     }
 }
 
-/// Measures `N` counters over the same time.
+/// Samples `N` cumulative request counters together, to estimate their steady-state rates.
 #[derive(Debug)]
 pub(crate) struct SteadyMeter<const N: usize> {
     commit_interval_ns: u64,
-    /// The least time between two readings.
+    /// The minimum time between two readings.
     gap_ns: u64,
     readings: Vec<Reading<N>>,
 }
@@ -87,7 +87,7 @@ impl<const N: usize> SteadyMeter<N> {
         });
     }
 
-    /// Drops every second reading, and spaces later readings as widely as those that remain.
+    /// Downsamples: drops every second reading, and widens `gap_ns` to match the new spacing.
     fn thin_out(&mut self, now_ns: u64) {
         self.readings = self.readings.iter().copied().step_by(2).collect();
         self.gap_ns = (now_ns - self.readings[0].at_ns) / self.readings.len() as u64;
@@ -98,12 +98,13 @@ impl<const N: usize> SteadyMeter<N> {
         self.readings.clear();
     }
 
-    /// The loads; `None` if there were too few batches, or they came within less than two commit
-    /// intervals.
+    /// Estimates the request rates. Returns `None` if the steady part of the run has too few
+    /// readings, or is shorter than about two commit intervals.
     pub(crate) fn finish(&self) -> Option<Steady<N>> {
         let first = self.readings.first()?;
         let last_ns = self.readings.last()?.at_ns;
-        // Use 90% of the commit interval, so that jitter doesn't decide which batches count.
+        // Readings are about one commit interval apart. If the thresholds below were whole
+        // intervals, jitter would decide which side a reading falls on. So use 90 % of an interval.
         let interval_ns = self.commit_interval_ns / 10 * 9;
         let from_ns = first.at_ns + (last_ns - first.at_ns) / 3;
         let window = from_ns..=last_ns.saturating_sub(interval_ns);
@@ -126,8 +127,8 @@ impl<const N: usize> SteadyMeter<N> {
         ];
         Some(Steady {
             fitted,
-            // A long stall can leave a third without readings. The stall then counts in the
-            // previous third, and the empty third gets the fitted load.
+            // After a long stall, one third of the run may have no readings. That third falls back
+            // on the fitted rate, and the stall shows in the previous third.
             thirds: thirds.map(|third| third.unwrap_or(fitted)),
         })
     }

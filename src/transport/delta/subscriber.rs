@@ -26,22 +26,24 @@ use s3mq_queue::{
     Delivery, Error, ErrorKind, Messages, Queue, SubscriptionHandle, SubscriptionType,
 };
 
-/// How long an interrupted consumer goes on opening its subscription.
+/// How long an interrupted consumer waits for its subscription to finish opening, so that it can
+/// release the lease.
 const OPENING_GRACE: Duration = Duration::from_secs(1);
 
 /// How long an interrupted consumer waits for its handlers.
 const HANDLER_GRACE: Duration = Duration::from_secs(1);
 
-/// How long an interrupted consumer may take to close, including the wait for its handlers. It is
-/// less than the 3 s in which a role has to report.
+/// How long an interrupted consumer may take to close, including the wait for its handlers. This
+/// must be less than the 3 s that a role has for reporting its results after a signal.
 const CLOSING_GRACE: Duration = Duration::from_millis(2_500);
 
 pub(super) struct Subscriber {
     link: Link,
-    /// The open subscription; `None` if the consumer was interrupted while opening it.
+    /// The subscription and its handlers. This is `None` if the consumer was stopped before the
+    /// subscription had opened, and after the subscription has failed.
     active: Option<Active>,
     lease: Duration,
-    /// The consumer's figures, if it has lost the lease.
+    /// The consumer's final statistics, saved when another consumer took over its lease.
     superseded: Option<Closed>,
 }
 
@@ -53,11 +55,12 @@ struct Active {
     first_version: u64,
     /// The handlers that are working, or waiting for a delivery.
     handlers: FuturesUnordered<BoxFuture<'static, ReadyHandler>>,
-    /// The handler whose messages are being counted.
+    /// The handler that received the latest delivery. It is parked here while the consumer measures
+    /// those messages.
     current: Option<Handler>,
-    /// The permits of each handler's inbox, as of its last delivery.
+    /// How many more messages each handler's inbox could accept, as of its latest delivery.
     permits: Vec<u64>,
-    /// Cancelled when the handlers are to get no more messages.
+    /// Cancelled to make the handlers stop receiving messages.
     ending: CancellationToken,
 }
 
@@ -71,7 +74,8 @@ impl Subscriber {
     ) -> Result<Self, Error> {
         let mut link = Link::begin(queue, commit_interval);
         let lease = subscribed.options.lease;
-        // A standby is ready at once, since it only gets the lease when another consumer ends.
+        // A failover consumer reports `Ready` before it opens the subscription, since opening may
+        // block until another consumer ends and frees the lease.
         let is_standby = subscribed.options.subscription_type == SubscriptionType::Failover;
         if is_standby {
             report(Event::Ready);
@@ -84,8 +88,9 @@ impl Subscriber {
             tokio::select! {
                 opened = &mut opening => break opened?,
                 () = stop.cancelled() => {
-                    // The consumer may have its lease by now. Unless it gives the lease back,
-                    // others would think that it has crashed. A standby has no lease.
+                    // The consumer may already have acquired its lease. Finish opening and then
+                    // close, so that the lease is released and others don't assume a crash. A
+                    // standby has no lease to release.
                     if !is_standby
                         && let Ok(Ok(subscription)) = timeout(OPENING_GRACE, &mut opening).await
                     {
@@ -94,8 +99,8 @@ impl Subscriber {
                     return Ok(Self { link, active: None, lease, superseded: None });
                 }
                 _ = tick.tick() => {
-                    // A standby's requests are sampled while it waits, because waiting is its
-                    // steady state. Its takeover at the end of a run is not.
+                    // Sample a standby's requests while it waits. Waiting is its steady state,
+                    // unlike the takeover at the end of a run.
                     if is_standby {
                         link.sample();
                     }
@@ -146,7 +151,8 @@ impl Active {
         }
     }
 
-    /// Lets the current handler work on `messages`, and wait for more.
+    /// Resumes the handler in `self.current`, which processes `messages` and then waits for its
+    /// next delivery.
     fn resume(&mut self, messages: Option<Messages>) {
         if let Some(handler) = self.current.take() {
             self.permits[handler.number] = handler.inbox.permits() as u64;
@@ -172,7 +178,7 @@ impl Active {
     }
 
     async fn close(mut self, ended: Ended) -> Result<Closed, Error> {
-        // Handlers finish their messages, so that these aren't delivered again.
+        // Let the handlers finish their current messages, which would otherwise be redelivered.
         self.ending.cancel();
         let grace = if ended == Ended::Interrupted {
             HANDLER_GRACE
@@ -189,7 +195,8 @@ impl Active {
 
         let mut ends = Vec::new();
         if ended == Ended::EndOfStream {
-            // Every message is acknowledged, so the inboxes can only hold ends of streams.
+            // Every message is acknowledged, so only end-of-stream markers can be left in the
+            // inboxes.
             for inbox in &mut inboxes {
                 while let Some(Ok(Delivery::End(end))) = inbox.receive(1).now_or_never() {
                     ends.push(end);
@@ -286,8 +293,9 @@ impl transport::Receiver for Subscriber {
         let Some(active) = &mut self.active else {
             return Ok(false);
         };
-        // A member's requests are sampled once a second. It follows every commit, but gets too few
-        // of the batches to be sampled at each batch.
+        // A member of a shared subscription reads every commit, but receives only some of the
+        // batches. Sampling its requests per batch would give too few samples, so sample once a
+        // second.
         if active.has_members && seen.is_tick && active.handle.ended_streams() == 0 {
             self.link.sample();
         }
@@ -298,8 +306,8 @@ impl transport::Receiver for Subscriber {
                 if active.handle.ended_streams() < count as u64 {
                     return Ok(false);
                 }
-                // Other members may still have some of the last messages. A member checks that only
-                // once a second, because the check takes requests.
+                // Other members may still be processing the last messages. Checking that costs
+                // requests, so do it only once a second.
                 if active.has_members && !seen.is_tick {
                     return Ok(false);
                 }

@@ -1,4 +1,4 @@
-//! A table as the topic of a role.
+//! Implements [`Topic`] for a Delta table.
 
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ use s3mq_queue::{OptionalColumn, Queue, Start, StartAt};
 
 pub(crate) struct Table {
     pub(crate) queue: Queue,
-    /// The flags that name this table and its store to another command.
+    /// The command-line flags with which a child process opens this table and its store.
     flags: Vec<String>,
 }
 
@@ -51,8 +51,8 @@ impl Table {
         }
     }
 
-    /// Serves the backlog of a consumer's subscription as a metric, until the returned set is
-    /// dropped.
+    /// Publishes the backlog of a consumer's subscription as a metric, until the returned `JoinSet`
+    /// is dropped.
     pub(crate) fn watch_backlog(&self, settings: &ReceiverSettings) -> Option<JoinSet<()>> {
         let name = settings.subscription_name()?.to_string();
         let queue = self.role_queue(settings.uses_notifications);
@@ -65,7 +65,8 @@ impl Table {
         upkeep::checkpoints(&self.flags)
     }
 
-    /// The queue as a role uses it: with notifications, or with polling alone.
+    /// Returns the queue, with the store's notifications disabled unless `uses_notifications` is
+    /// set.
     fn role_queue(&self, uses_notifications: bool) -> Queue {
         if uses_notifications {
             self.queue.clone()
@@ -75,7 +76,7 @@ impl Table {
     }
 }
 
-/// The options of the queue's producer.
+/// Translates the producer role's settings into the queue library's options.
 fn producer_options(settings: &ProducerSettings) -> command::ProducerSettings {
     let mut options = command::ProducerSettings::default();
     options.producer_id = settings.producer_id;
@@ -99,7 +100,8 @@ fn producer_options(settings: &ProducerSettings) -> command::ProducerSettings {
     options
 }
 
-/// The options of the queue's consumer. `start` is where `settings.start` lies in the log.
+/// Translates the consumer role's settings into the queue library's options. `start` is
+/// `settings.start` after [`resolve_start`].
 fn consumer_options(
     settings: &ReceiverSettings,
     start: Start,
@@ -161,11 +163,11 @@ impl Topic for Table {
     }
 }
 
-/// Finds where `start` lies in the log. A snapshot resolves to `Latest`, so the caller has to ask
-/// for the snapshot itself.
+/// Resolves `start` to a position in the log. `StartAt::Snapshot` resolves to `Latest`, so the
+/// caller must also set `from_snapshot`.
 ///
-/// Warns if `start` is a time that the log doesn't reach back to. There is no warning if
-/// `subscription` exists, because an existing subscription ignores `start`.
+/// Warns if `start` is a time before the oldest log entry. There is no warning if `subscription`
+/// exists, because an existing subscription ignores `start`.
 pub(crate) async fn resolve_start(
     start: StartAt,
     queue: &Queue,
@@ -184,7 +186,7 @@ pub(crate) async fn resolve_start(
     Ok(resolved.start)
 }
 
-/// Opens a table, or a subscription of it.
+/// Opens a receiver for `subscription`, or for the whole table if there is no subscription.
 pub(crate) async fn receiver(
     queue: &Queue,
     options: command::ConsumerSettings,

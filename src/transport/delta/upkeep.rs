@@ -18,7 +18,7 @@ use s3mq_queue::{CheckpointOptions, RetentionOptions};
 /// The requests that a checkpoint took, and its outcome, as [`MakeCheckpoint`] returns them.
 type Checkpointed = (Requests, Result<(), String>);
 
-/// The command line of `command`, with the `flags` that name the table and its store.
+/// Builds the arguments for running `command` as a child. `flags` identify the table and its store.
 fn command_line(command: &str, flags: &[String]) -> Vec<String> {
     let mut arguments = vec![command.to_owned(), "--exit-on-stdin-eof".to_owned()];
     arguments.extend_from_slice(flags);
@@ -36,13 +36,14 @@ fn entries_as_json(entries: &BTreeMap<u64, Bytes>) -> String {
     serde_json::to_string(&texts).unwrap_or_default()
 }
 
-/// Makes each checkpoint of a producer in a process of its own.
+/// Returns a callback that writes each of a producer's checkpoints in a new child process.
 pub(super) fn checkpoints(flags: &[String]) -> MakeCheckpoint {
     let arguments = command_line("checkpoint", flags);
     Arc::new(move |version, options| Box::pin(checkpoint(arguments.clone(), version, options)))
 }
 
-/// Makes the checkpoint of `version`. `arguments` are those that all checkpoints have in common.
+/// Writes the checkpoint of `version` in a child process. The checkpoint's options are appended to
+/// the base command line, `arguments`.
 async fn checkpoint(
     mut arguments: Vec<String>,
     version: u64,
@@ -99,8 +100,8 @@ fn failed(problem: String) -> Checkpointed {
     (Requests::default(), Err(problem))
 }
 
-/// Maintains a table beside a producer, each round in a process of its own, until the future is
-/// dropped.
+/// Runs `s3mq maintain` periodically alongside a producer, until the future is dropped. Each round
+/// is a new child process.
 pub(super) async fn retain(flags: Vec<String>, retention: Seconds, keep_unacknowledged: bool) {
     let mut arguments = command_line("maintain", &flags);
     arguments.push(format!("--retention={retention}"));
@@ -117,8 +118,10 @@ pub(super) async fn retain(flags: Vec<String>, retention: Seconds, keep_unacknow
     }
 }
 
-/// Runs a round in a child process and passes its events and warnings on. A round fails if another
-/// process maintains the table, or if the store fails; then the next round has more to do.
+/// Runs one round of retention in a child process, and forwards its events and warnings.
+///
+/// A round fails if another process is maintaining the table, or if the store fails. That only
+/// causes a warning, since the next round makes up for it.
 async fn run_retention_round(arguments: &[String]) -> std::io::Result<()> {
     let mut child = Child::start("maintain".to_owned(), arguments, &[], Stdio::piped())?;
     loop {

@@ -1,4 +1,4 @@
-//! Stands in for Kafka in a build without its client. Making a cluster fails with an error that
+//! A stub for builds without the `kafka` feature. Creating a `Cluster` fails with an error that
 //! says how to build with Kafka.
 
 use super::Transport;

@@ -26,7 +26,8 @@ impl Admin {
         Ok(Self { client })
     }
 
-    /// Asks for a new topic with the partitions and replicas of `info`.
+    /// Creates a topic with the partitions and replicas of `info`, or only validates the request,
+    /// depending on `mode`.
     pub(super) async fn create_topic(
         &self,
         name: &str,
@@ -45,14 +46,14 @@ impl Admin {
     pub(super) async fn delete_topic(&self, name: &str) -> Result<(), Code> {
         match single_result(self.client.delete_topics(&[name], &options()).await) {
             Err(Code::UnknownTopicOrPartition) => Ok(()),
-            // The version of the request that librdkafka sends has no error code for disabled
-            // deletion.
+            // A broker with topic deletion disabled answers `InvalidRequest`, because the protocol
+            // version that librdkafka uses has no specific code for that.
             Err(Code::InvalidRequest) => Err(Code::TopicDeletionDisabled),
             deleted => deleted,
         }
     }
 
-    /// Deletes a group. Waits a moment for members that are still leaving.
+    /// Deletes a consumer group. Retries briefly, because members may still be leaving.
     pub(super) async fn delete_group(&self, name: &str) -> Result<(), Failure> {
         let deadline = Instant::now() + ATTEMPT_TIMEOUT;
         loop {

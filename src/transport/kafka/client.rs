@@ -1,4 +1,4 @@
-//! What all clients share: how they are made and closed, and how their errors are worded.
+//! Helpers for all Kafka clients: creating and closing them, and wording their errors.
 
 use std::fmt;
 use std::ops::Deref;
@@ -74,7 +74,7 @@ pub(super) fn close_all<C: Send>(clients: &mut Vec<C>) {
     });
 }
 
-/// Runs a blocking call of a client.
+/// Runs a client's blocking call on tokio's pool of blocking threads.
 pub(super) async fn blocking<C: Send + Sync + 'static, T: Send + 'static>(
     client: &Arc<C>,
     call: impl FnOnce(&C) -> T + Send + 'static,
@@ -129,7 +129,8 @@ impl From<Code> for Refusal {
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { code, message } = self;
-        // If the broker sent no message, librdkafka's message only describes the code.
+        // If the broker sent no message, librdkafka fills in the code's description. Don't print
+        // that twice.
         if code.to_string().contains(message) {
             code.fmt(f)
         } else {
@@ -138,7 +139,7 @@ impl fmt::Display for Refusal {
     }
 }
 
-/// The failure to do `what`, with advice for the user.
+/// Builds the error "cannot {what}: ...", with advice for the user.
 pub(super) fn cannot(what: &str, refusal: impl Into<Refusal>) -> Failure {
     let refusal = refusal.into();
     Failure::runtime(format!(
@@ -147,7 +148,7 @@ pub(super) fn cannot(what: &str, refusal: impl Into<Refusal>) -> Failure {
     ))
 }
 
-/// What the user can do about an error.
+/// Returns advice on how to fix the error with this code.
 pub(super) fn advice(code: Code) -> &'static str {
     match code {
         Code::Authentication => "check sasl.mechanism, sasl.username and sasl.password",
@@ -180,7 +181,7 @@ pub(super) fn advice(code: Code) -> &'static str {
         }
         Code::InvalidSessionTimeout => "give a session.timeout.ms that the broker allows",
         Code::MessageTimedOut => "check the brokers and min.insync.replicas",
-        // The codes of the client itself are negative.
+        // Codes below `Unknown` (-1) come from librdkafka itself, and not from a broker.
         code if (code as i32) < Code::Unknown as i32 => {
             "check the brokers, --kafka-bootstrap and security.protocol"
         }

@@ -16,7 +16,7 @@ use crate::model::settings::ReceiverSettings;
 use crate::output::console::print_verbatim;
 use crate::system::signals;
 
-/// A topic that grows within this time belongs to a running bench.
+/// How long `clean` watches a topic. If the topic grows in this time, a bench is still using it.
 const IDLE_TIME: Duration = Duration::from_secs(2);
 
 impl Cluster {
@@ -52,7 +52,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Deletes the topics and groups that benches have left, if `confirm` agrees to their list.
+    /// Deletes the topics and groups that benches have left behind. The callback `confirm` gets
+    /// their names first, and can cancel the deletion.
     pub(crate) async fn clean(
         &self,
         confirm: impl FnOnce(&[String]) -> Result<bool, Failure> + Send,
@@ -101,7 +102,8 @@ impl Cluster {
         let mut groups = Vec::new();
         for group in probe.groups().await? {
             if group.has_members {
-                // The name of a bench's group ends with the name of the topic that it reads.
+                // Spare the topic that an active group reads. The name of a bench's group ends with
+                // that topic's name.
                 topics.retain(|topic| !group.name.ends_with(topic));
             } else if is_bench_group(&group.name) {
                 groups.push(group.name);
@@ -111,7 +113,7 @@ impl Cluster {
     }
 }
 
-/// The topics and groups that benches have created, and that no member of a group uses now.
+/// The topics and groups that benches have created, and that have no active group members.
 struct Leftovers {
     topics: Vec<String>,
     groups: Vec<String>,
@@ -129,7 +131,8 @@ async fn end_offsets(probe: &Probe, topics: &[String]) -> BTreeMap<String, Offse
     ends
 }
 
-/// Returns the topics that still have their `earlier_ends`, and prints a line for each other topic.
+/// Returns the topics whose end offsets haven't changed since `earlier_ends`. Prints a notice for
+/// each topic that has grown.
 async fn idle_topics(
     probe: &Probe,
     topics: Vec<String>,

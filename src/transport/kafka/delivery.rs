@@ -15,7 +15,7 @@ use crate::measure::Latencies;
 use crate::model::events::StoreStalls;
 use s3mq_clock::monotonic_ns;
 
-/// The sum of the delivery reports of all clients.
+/// The cumulative results of the delivery reports from all of a producer's clients.
 #[derive(Default)]
 pub(super) struct DeliveryReports {
     pub(super) acknowledged_records: AtomicU64,
@@ -52,8 +52,8 @@ impl ProducerContext for ProducerCallbacks {
                     .fetch_add(bytes, Ordering::Relaxed);
                 reports.acknowledged_records.fetch_add(1, Ordering::Release);
             }
-            // Keep only the code: librdkafka 2.16 has freed the text of
-            // `rd_kafka_message_produce_errstr` by now.
+            // Keep only the error code. Reading the text with `rd_kafka_message_produce_errstr`
+            // would be a use after free in librdkafka 2.16.
             Err((error, _)) => {
                 reports.first_error.get_or_init(|| code_of(error));
             }
@@ -61,7 +61,7 @@ impl ProducerContext for ProducerCallbacks {
     }
 }
 
-/// How long acknowledgements took.
+/// The latencies of the brokers' acknowledgements, and the stalls between them.
 #[derive(Default)]
 pub(super) struct AckTimes {
     pub(super) latencies: Latencies,
@@ -71,8 +71,8 @@ pub(super) struct AckTimes {
 
 impl AckTimes {
     fn record(&mut self, sent_ns: u64) {
-        // Read the clock under the lock, so that this time isn't before the time of another
-        // client's report.
+        // Read the clock while the caller holds the lock. Otherwise another client's thread could
+        // set `last_ack_ns` to a later time than `now_ns`.
         let now_ns = monotonic_ns();
         let latency_us = (now_ns - sent_ns) / 1_000;
         self.latencies.record(latency_us as i64, 1);

@@ -14,8 +14,8 @@ use super::probe::{Offsets, query_offsets};
 use super::progress::{Partitions, to_list};
 use super::record::{RecordHeader, Records};
 
-/// The most records and bytes that are taken from a client at once. The limits are low, because the
-/// first record isn't delivered until the last has been taken.
+/// The maximum number of records, and of bytes, to take from a client at once. The limits are low,
+/// because the first record isn't delivered until the last has been taken.
 const MAX_RECORDS: usize = 256;
 const MAX_BYTES: usize = 256 << 10;
 
@@ -27,8 +27,8 @@ pub(super) struct Fetchers<C: ConsumerContext + 'static> {
     /// The index of each partition's client. The first client fetches the partitions that aren't
     /// listed.
     client_of: Vec<usize>,
-    /// Which client is asked first. They take turns, so that one client's backlog doesn't starve
-    /// the others.
+    /// The index of the client that is polled first. It rotates, so that one client's backlog
+    /// doesn't starve the others.
     turn: usize,
 }
 
@@ -56,14 +56,14 @@ impl<C: ConsumerContext + 'static> Fetchers<C> {
         let requests = self.clients.iter().map(|client| {
             let topic = topic.to_owned();
             blocking(client, move |client| {
-                // The answer doesn't matter. The client has to find the leaders in order to ask.
+                // The result is ignored. The query only forces the client to discover the leaders.
                 let _ = query_offsets(&**client, &topic, 0..partitions as i32, Offset::End);
             })
         });
         join_all(requests).await;
     }
 
-    /// Gives each client its share of `partitions`.
+    /// Assigns each of `partitions` to the client that is responsible for it.
     pub(super) fn assign(&self, topic: &str, partitions: &Partitions) -> KafkaResult<()> {
         for (index, client) in self.clients.iter().enumerate() {
             let mut share = partitions.clone();
@@ -84,7 +84,8 @@ impl<C: ConsumerContext + 'static> Fetchers<C> {
         Ok(())
     }
 
-    /// How far each partition was read. Partitions of which nothing was read are left out.
+    /// The offset of the next record to read in each partition. Partitions from which nothing was
+    /// read are left out.
     pub(super) fn positions(&self) -> Offsets {
         let mut positions = Offsets::new();
         for client in &self.clients {
@@ -97,8 +98,9 @@ impl<C: ConsumerContext + 'static> Fetchers<C> {
         positions
     }
 
-    /// Waits for a record, and appends it to `fetched`, together with the records that the same
-    /// client has ready. Records of another `run` count as another program's. Cancel safe.
+    /// Waits for a record from any client, and appends it to `fetched`, together with further
+    /// records that the same client has ready. A record whose run id isn't `run` is treated as if
+    /// another program had written it. Cancel safe.
     pub(super) async fn fetch(
         &mut self,
         run: u32,

@@ -1,4 +1,5 @@
-//! Finds in librdkafka's statistics what slows a client down, other than the speed of Kafka.
+//! Uses librdkafka's statistics to detect latency that isn't due to Kafka's speed: queueing inside
+//! the client, and throttling by a quota.
 //!
 //! With idempotence on, librdkafka stops sending to a partition that has five unacknowledged
 //! messages, although Kafka's own limit is five requests. If the partition is busy and its broker
@@ -14,19 +15,20 @@ use super::client::lock;
 use super::settings::Settings;
 use crate::model::kafka::{JAVA_BATCH_SIZE, KafkaLimits};
 
-/// A wait in the client counts only if it exceeds this share of the linger plus the round trip.
+/// Queueing in the client is reported only if it exceeds this fraction of the sum of `linger.ms`
+/// and the round-trip time.
 const MIN_WAIT_SHARE: f64 = 0.25;
-/// A wait in the client counts only if it also exceeds this time.
+/// Queueing in the client is reported only if it also exceeds this absolute threshold.
 const MIN_WAIT_US: f64 = 5_000.0;
-/// A connection was busy if the round trips of one report add up to this time, which is half of the
-/// shortest time between two reports.
+/// A connection counts as busy if its round-trip times in one statistics report add up to this
+/// threshold. The threshold is half of the shortest reporting interval.
 const BUSY_US: f64 = 250_000.0;
-/// The most bytes that the Java client has in flight: five batches. With larger requests, the Java
-/// client would have to wait too.
+/// The maximum number of bytes that the Java client has in flight: five batches. If our requests
+/// are larger, the Java client would queue messages too, so librdkafka isn't blamed.
 const JAVA_IN_FLIGHT_BYTES: u64 = 5 * JAVA_BATCH_SIZE as u64;
 
-/// The configuration for each of `clients` clients that report statistics. Each report lists all
-/// `partitions`, so reports come less often if there are many clients or partitions.
+/// Returns a client configuration with statistics enabled. Each report lists all partitions, so the
+/// reporting interval grows with the numbers of `clients` and `partitions`.
 pub(super) fn config_with_statistics(
     settings: &Settings,
     clients: usize,
@@ -48,7 +50,7 @@ fn parse_brokers(statistics: &[u8]) -> serde_json::Result<BTreeMap<String, Broke
 
 #[derive(Deserialize)]
 struct Broker {
-    /// The time from the hand-over of a message until it is in a request, in microseconds.
+    /// How long messages wait in the client before they are put into a request, in microseconds.
     int_latency: Window,
     /// The time that a request waits until it is sent.
     outbuf_latency: Window,
@@ -60,8 +62,9 @@ struct Broker {
 }
 
 impl Broker {
-    /// How long librdkafka's limit held messages back beyond the linger; `None` if the wait was
-    /// short or had another cause. `bytes` were sent since the last report.
+    /// How long messages were queued, beyond `linger.ms`, because of librdkafka's limit of five
+    /// unacknowledged messages per partition. Returns `None` if the wait was short or had another
+    /// cause. `bytes` is the amount sent since the previous report.
     fn held_back_us(&self, bytes: u64, linger_us: f64) -> Option<f64> {
         let rtt = &self.rtt;
         let wait_us = self.int_latency.high() + self.outbuf_latency.high() - linger_us;
@@ -74,7 +77,7 @@ impl Broker {
     }
 }
 
-/// The values since the last report.
+/// Summary statistics of one metric, over the time since librdkafka's previous report.
 #[derive(Deserialize)]
 struct Window {
     cnt: u64,
@@ -92,20 +95,20 @@ impl Window {
     }
 }
 
-/// The sum of the reports about the connection to one broker.
+/// The accumulated statistics of the connection to one broker.
 #[derive(Default)]
 struct Connection {
-    /// The number of reports in which messages were sent.
+    /// The number of reporting intervals in which messages were sent.
     sending_reports: u64,
     sent_messages: u64,
     sent_bytes: u64,
-    /// The number of reports in which the client held messages back.
+    /// The number of reporting intervals in which librdkafka's in-flight limit delayed messages.
     held_reports: u64,
-    /// The sum of the waits in the `held_reports`.
+    /// The sum of the delays in the intervals that `held_reports` counts.
     held_us: f64,
-    /// The longest single pause that a quota imposed.
+    /// The longest single throttle time that a quota imposed.
     longest_pause_ms: u64,
-    /// The sum of a quota's pauses since the last report that had none.
+    /// The cumulative throttle time since the last report without throttling.
     pause_streak_ms: u64,
     longest_pause_streak_ms: u64,
 }
@@ -131,8 +134,8 @@ impl Connection {
 
     fn record_throttling(&mut self, throttle: &Window) {
         self.longest_pause_ms = self.longest_pause_ms.max(throttle.max);
-        // Consecutive pauses add up in a message's latency. A report without a pause resets the
-        // sum, because the client has caught up.
+        // Consecutive throttle times add up in a message's latency. A report without throttling
+        // resets the sum, because the client has caught up.
         if throttle.sum > 0 {
             self.pause_streak_ms += throttle.sum;
         } else {
@@ -141,9 +144,9 @@ impl Connection {
         self.longest_pause_streak_ms = self.longest_pause_streak_ms.max(self.pause_streak_ms);
     }
 
-    /// What has slowed this connection down. A wait is blamed on librdkafka only if most reports
-    /// show it, because any client holds messages back while it connects, during an outage, or
-    /// under a quota.
+    /// Summarizes the queueing and the throttling on this connection. Queueing is blamed on
+    /// librdkafka only if most reports show it, because any client queues messages while it
+    /// connects, during an outage, or under a quota.
     fn limits(&self) -> KafkaLimits {
         let is_usual = self.held_reports > 1
             && 2 * self.held_reports > self.sending_reports
@@ -161,14 +164,14 @@ impl Connection {
     }
 }
 
-/// What a client had sent by its last report.
+/// A client's cumulative messages and bytes sent, as of its latest statistics report.
 #[derive(Default)]
 pub(super) struct SentTotals {
     pub(super) messages: u64,
     pub(super) request_bytes: u64,
 }
 
-/// Sums up the statistics that one client reports.
+/// Accumulates the statistics that one client reports.
 #[derive(Default)]
 pub(super) struct StatsWatcher {
     linger_us: f64,
@@ -183,7 +186,7 @@ impl StatsWatcher {
         }
     }
 
-    /// Adds one report, which is librdkafka's JSON.
+    /// Parses one of librdkafka's JSON statistics reports, and adds it to the totals.
     pub(super) fn record(&self, statistics: &[u8]) {
         let brokers = match parse_brokers(statistics) {
             Ok(brokers) => brokers,

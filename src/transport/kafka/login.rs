@@ -1,6 +1,6 @@
-//! Checks how the user wants to log in, and reads the Java client's `sasl.jaas.config`.
+//! Validates the user's SASL settings, and parses the Java client's `sasl.jaas.config`.
 //!
-//! No error repeats a secret.
+//! Error messages never include a secret.
 
 use std::collections::BTreeMap;
 
@@ -47,7 +47,7 @@ const UNSUPPORTED_MECHANISMS: [Mechanism; 3] = [
     },
 ];
 
-/// Refuses a way of logging in that this client lacks.
+/// Fails if the configured SASL mechanism isn't supported by this build of librdkafka.
 pub(super) fn check_mechanism(properties: &BTreeMap<String, String>) -> Result<(), LoginError> {
     let uppercase = |key: &str| properties.get(key).map(|value| value.to_uppercase());
     let uses_sasl = uppercase("security.protocol").is_some_and(|name| name.starts_with("SASL"));
@@ -68,7 +68,7 @@ pub(super) fn check_mechanism(properties: &BTreeMap<String, String>) -> Result<(
     Ok(())
 }
 
-/// This type isn't `Debug`, since it holds a secret.
+/// A SASL username and password. `Debug` isn't derived, so that the password can't be logged.
 pub(super) struct Credentials {
     pub(super) username: String,
     pub(super) password: String,

@@ -49,7 +49,7 @@ use sender::TopicSender;
 use settings::Settings;
 use topics::Topics;
 
-/// A cluster, and how to talk to it.
+/// The address of a Kafka cluster, and the settings for its clients.
 #[derive(Clone)]
 pub(crate) struct Cluster {
     args: KafkaArgs,
@@ -68,7 +68,8 @@ impl Cluster {
         })
     }
 
-    /// The cluster of a worker. A worker may set only connection options; the bench sets the rest.
+    /// Like [`Self::new`], for a fleet's worker. A worker may set only connection options, since
+    /// the bench sets the rest.
     pub(crate) fn for_worker(args: &KafkaArgs) -> Result<Self, Failure> {
         if let Some(name) = first_bench_option(args) {
             return Err(Failure::usage(format!(
@@ -78,7 +79,7 @@ impl Cluster {
         Self::new(args)
     }
 
-    /// The cluster of a process that was started with
+    /// Rebuilds the settings in a child process, from `info` and the variables of
     /// [`child_environment`](Self::child_environment).
     pub(crate) fn for_child(info: &KafkaInfo) -> Result<Self, Failure> {
         Ok(Self {
@@ -87,7 +88,8 @@ impl Cluster {
         })
     }
 
-    /// The variables that give a child the address and the secrets.
+    /// The environment variables that pass the cluster's address and credentials to a child
+    /// process.
     pub(crate) fn child_environment(&self) -> Vec<(String, String)> {
         vec![self.settings.connection_variable()]
     }
@@ -96,7 +98,8 @@ impl Cluster {
         format!("Kafka at {}", self.settings.bootstrap())
     }
 
-    /// Tries the cluster out for a bench, without changing anything.
+    /// Connects, checks that the cluster can run a bench, and returns the transport. Nothing on the
+    /// cluster is changed.
     pub(crate) async fn open(
         &self,
         info: &RunInfo,
@@ -164,7 +167,7 @@ impl Topic for KafkaTopic {
     type Error = ReceiveError;
 
     async fn sender(&self, producer: &ProducerSettings) -> Result<TopicSender, Failure> {
-        // A bench has already checked the topic, and fitted the settings to it.
+        // In a bench, the parent has already checked the topic and chosen a batch size for it.
         if self.address.belongs_to_bench() {
             return TopicSender::open(self, producer.producer_id).await;
         }

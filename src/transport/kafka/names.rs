@@ -7,16 +7,18 @@ use crate::exit::Failure;
 
 pub(super) const PREFIX: &str = "s3mq-bench-";
 
-/// A topic, and the run whose messages count in that topic. As text, it is `TOPIC` or `TOPIC/RUN`.
+/// A topic and a run id. Consumers ignore the records of other runs in that topic. As text, it is
+/// `TOPIC` or `TOPIC/RUN`.
 #[derive(Clone, Debug)]
 pub(super) struct Address {
     pub(super) topic: String,
-    /// A random number for each rate of a bench; 0 for roles that are started by hand.
+    /// The run id. A bench picks a random id for each rate that it measures, and standalone roles
+    /// use 0.
     pub(super) run: u32,
 }
 
 impl Address {
-    /// A new run, in a topic that is named after the run.
+    /// Picks a new run id, and derives the topic's name from it.
     pub(super) fn in_new_topic() -> Self {
         let run = random_run();
         Self {
@@ -25,7 +27,7 @@ impl Address {
         }
     }
 
-    /// A new run, in a topic of the user.
+    /// Picks a new run id for a topic that the user has provided.
     pub(super) fn in_existing_topic(topic: &str) -> Self {
         Self {
             topic: topic.to_owned(),
@@ -80,7 +82,7 @@ fn random_run() -> u32 {
     rand::random_range(1..=u32::MAX)
 }
 
-/// Parses the number of a run, which is exactly eight hexadecimal digits in lower case.
+/// Parses a run id, which is exactly eight hexadecimal digits in lower case.
 fn parse_run(text: &str) -> Option<u32> {
     u32::from_str_radix(text, 16)
         .ok()

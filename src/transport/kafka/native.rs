@@ -50,8 +50,8 @@ impl<'a> Queue<'a> {
 
 impl Drop for Queue<'_> {
     fn drop(&mut self) {
-        // SAFETY: this is the queue's only owner. A request that is still on its way has a
-        // reference of its own.
+        // SAFETY: this releases our only reference to the queue. A request in flight holds a
+        // separate reference, which keeps the queue alive.
         unsafe { c::rd_kafka_queue_destroy(self.ptr) }
     }
 }
@@ -119,7 +119,7 @@ impl<'a> Request<'a> {
     }
 }
 
-/// What a request to create a topic does.
+/// Whether a request really creates a topic, or is a dry run.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum CreateMode {
     Create,
@@ -127,9 +127,9 @@ pub(super) enum CreateMode {
     ValidateOnly,
 }
 
-/// Asks for a new topic, and blocks until the broker has answered. rdkafka's own call isn't used
-/// because it drops the broker's error message, and only that message explains what the cluster's
-/// policy requires.
+/// Sends a `CreateTopics` request, and blocks until the broker has answered. rdkafka's wrapper
+/// isn't used because it drops the broker's error message, and only that message explains what the
+/// cluster's policy requires.
 pub(super) fn create_topic(
     admin: &AdminClient<DefaultClientContext>,
     name: &str,
@@ -179,8 +179,8 @@ pub(super) fn create_topic(
     }
 }
 
-/// The value of a record's last header with this name. rdkafka's own access panics at a name that
-/// isn't UTF-8.
+/// The value of a record's last header with this name. rdkafka's accessor isn't used, because it
+/// panics on a header name that isn't UTF-8.
 pub(super) fn header<'a>(record: &'a BorrowedMessage<'_>, name: &CStr) -> Option<&'a [u8]> {
     let mut headers = null_mut();
     let mut value = null();
@@ -212,7 +212,8 @@ pub(super) unsafe fn check_error(error: *const c::rd_kafka_error_t) -> Result<()
     check(unsafe { c::rd_kafka_error_code(error) })
 }
 
-/// The array that `get` returns, with the length that it writes.
+/// Makes a slice from a C function that returns a pointer, and writes the length to an out
+/// parameter.
 ///
 /// # Safety
 /// The array's owner outlives the result.

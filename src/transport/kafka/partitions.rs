@@ -1,16 +1,17 @@
-//! Which partition a message goes to, and which clients write and read that partition. A producer
-//! or a consumer uses only one of its clients for a partition, so that the messages stay in order.
+//! Maps messages to partitions, and partitions to clients. A producer or a consumer always uses the
+//! same client for a partition, so that the messages stay in order.
 //!
-//! Where Kafka's Java client needs one client for all partitions, librdkafka needs several to be as
-//! fast.
+//! Several librdkafka clients are needed to match the speed of a single Java client.
 
 use std::collections::BTreeMap;
 
-/// The most clients of a producer. A client has threads of its own, and one more for each broker.
+/// The maximum number of clients per producer. Each client costs a few threads, plus one for each
+/// broker.
 const MAX_WRITERS: usize = 24;
-/// The most connections of a producer, unless a single client needs more to reach every broker.
+/// The maximum number of connections per producer. It is exceeded only if a single client needs
+/// more to reach every broker.
 const MAX_CONNECTIONS: usize = 96;
-/// The most clients of a consumer. Each client has a queue of its own.
+/// The maximum number of clients per consumer. Each client costs a separate prefetch queue.
 const MAX_READERS: usize = 8;
 /// A consumer gets another client if a fetch from one broker would name more partitions than this.
 const PARTITIONS_PER_FETCH: usize = 24;
@@ -28,7 +29,8 @@ pub(super) fn writers(leaders: &[i32], brokers: usize) -> Vec<usize> {
         .collect()
 }
 
-/// Like `writers`, for a consumer outside a group.
+/// For each partition, the index of the consumer's client that reads it. This applies only to
+/// consumers outside a group.
 ///
 /// The Java client's fetch requests list only the partitions that have changed (KIP-227).
 /// librdkafka's requests list all partitions, and long lists make the broker pause often to collect
@@ -52,8 +54,8 @@ fn ranks_by_leader(leaders: &[i32]) -> impl Iterator<Item = usize> {
     })
 }
 
-/// The hash by which Kafka's Java client chooses the partition of a key: MurmurHash2, without its
-/// sign.
+/// The hash by which Kafka's Java client chooses the partition of a key: MurmurHash2, with the sign
+/// bit cleared.
 pub(super) fn hash(key: &str) -> usize {
     const SEED: u32 = 0x9747_b28c;
     const MULTIPLIER: u32 = 0x5bd1_e995;

@@ -20,7 +20,8 @@ use super::names::PREFIX;
 use super::settings::Settings;
 use crate::exit::Failure;
 
-/// How long to wait for a stopped broker to leave the cluster's list. By default, that takes 9 s.
+/// How long to wait for a stopped broker to disappear from the cluster's metadata. With Kafka's
+/// defaults, that takes 9 s.
 const DELISTING_TIMEOUT: Duration = Duration::from_secs(12);
 
 /// An offset for each partition.
@@ -32,8 +33,8 @@ struct ConnectionError {
     reason: String,
 }
 
-/// Keeps the last error of a connection, because the request that needed the connection reports
-/// only a timeout. A later error never replaces a refusal.
+/// Remembers the latest connection error, because the request that needed the connection reports
+/// only a timeout. A permanent error, such as a failed login, is never overwritten.
 #[derive(Default)]
 struct LastError(Mutex<Option<ConnectionError>>);
 
@@ -53,7 +54,7 @@ impl ClientContext for LastError {
 
 impl ConsumerContext for LastError {}
 
-/// The shape of a topic.
+/// A topic's partition leaders and replication factor.
 pub(super) struct Layout {
     /// The broker that leads each partition.
     pub(super) leaders: Vec<i32>,
@@ -86,7 +87,7 @@ impl Broker {
     }
 }
 
-/// A client that only asks questions.
+/// A read-only client for querying metadata and offsets.
 pub(super) struct Probe {
     client: Arc<Client<BaseConsumer<LastError>>>,
     bootstrap: String,
@@ -101,7 +102,8 @@ impl Probe {
         })
     }
 
-    /// Repeats a question until it is answered or refused, for up to [`TIMEOUT`].
+    /// Retries the query `question` until it succeeds or fails permanently, for up to [`TIMEOUT`].
+    /// `what` describes the query in errors.
     async fn ask<T: Send + 'static>(
         &self,
         what: &str,
@@ -138,7 +140,8 @@ impl Probe {
         }
     }
 
-    /// Lets the client report its errors to [`LastError`]. This is also the pause before a retry.
+    /// Polls the client, so that its error callback updates [`LastError`]. The poll's timeout also
+    /// serves as the pause before a retry.
     async fn poll_errors(&self) {
         blocking(
             &self.client,
@@ -151,13 +154,14 @@ impl Probe {
         lock(&self.client.context().0).clone()
     }
 
-    /// The ids of the brokers. Fails unless each takes connections at the address that it
-    /// advertises.
+    /// Returns the ids of the brokers. Fails unless every broker accepts connections at its
+    /// advertised address.
     pub(super) async fn brokers(&self) -> Result<Vec<i32>, Failure> {
         let deadline = Instant::now() + DELISTING_TIMEOUT;
         loop {
             let reached = self.reach_brokers().await?;
-            // The cluster still lists a broker for a while after that broker has stopped.
+            // If only some brokers are unreachable, they may just have stopped. Retry, because the
+            // cluster keeps listing a stopped broker for a while.
             let may_be_down =
                 reached.iter().any(Result::is_ok) && reached.iter().any(Result::is_err);
             if !may_be_down || Instant::now() >= deadline {
@@ -176,7 +180,8 @@ impl Probe {
         Ok(join_all(brokers.into_iter().map(Broker::reach)).await)
     }
 
-    /// The failure to reach a broker at its advertised address, if the last error shows one.
+    /// Returns a more specific failure if the latest connection error was about a broker's
+    /// advertised address.
     ///
     /// The client stops using the bootstrap address as soon as it knows the brokers, which may be
     /// before our first request. In that case, the advertised address appears only in the client's
@@ -206,8 +211,8 @@ impl Probe {
             .await
     }
 
-    /// Where each partition has its [`Offset::Beginning`] or [`Offset::End`]. Waits until each has
-    /// a leader.
+    /// Fetches each partition's first or end offset; `which` is [`Offset::Beginning`] or
+    /// [`Offset::End`]. Waits until every partition has a leader.
     pub(super) async fn offsets(&self, topic: &str, which: Offset) -> Result<Offsets, Failure> {
         let partition_count = self.layout(topic).await?.leaders.len() as i32;
         let name = topic.to_owned();

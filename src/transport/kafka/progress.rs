@@ -1,6 +1,6 @@
-//! How far a partition was read. A member of a group commits the state of the streams together with
-//! the offset, so that the member who takes over knows which streams have ended, and notices
-//! missing messages.
+//! Tracks the read position in a partition, and the state of each producer's stream there. A member
+//! of a group commits both, so that the member that takes over knows which streams have ended, and
+//! can detect missing messages.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -11,8 +11,8 @@ use serde_json::json;
 
 use super::record::{Kind, RecordHeader, Records, WriterId};
 
-/// The most streams whose state is committed. A broker stores only 4 KiB of metadata with an
-/// offset.
+/// The maximum number of streams whose state is committed. A broker stores only 4 KiB of metadata
+/// with an offset.
 const MAX_SAVED_STREAMS: usize = 80;
 
 pub(super) type Partitions = BTreeMap<i32, Progress>;
@@ -22,12 +22,12 @@ pub(super) struct Progress {
     /// The offset of the next record.
     pub(super) offset: i64,
     pub(super) ended_streams: usize,
-    /// The next number of each stream that hasn't ended.
+    /// The next expected sequence number of each stream that hasn't ended.
     pub(super) open_streams: BTreeMap<WriterId, u64>,
 }
 
 impl Progress {
-    /// A start at `offset`, where nothing is known of any stream.
+    /// Starts at `offset`, with no known streams.
     pub(super) fn at(offset: i64) -> Self {
         Self {
             offset,
@@ -35,7 +35,8 @@ impl Progress {
         }
     }
 
-    /// Skips the messages that should have come before `header`, and returns their numbers.
+    /// Checks for a gap before the record with this `header`. If there is a gap, advances the
+    /// stream past it and returns the missing sequence numbers.
     pub(super) fn skip_to(&mut self, header: RecordHeader) -> Option<Range<u64>> {
         let next = self.open_streams.get_mut(&header.writer)?;
         let missing = *next..header.number;
@@ -73,7 +74,8 @@ impl Progress {
 
     /// Reads what [`Self::to_metadata`] has written.
     fn from_metadata(offset: i64, metadata: &str) -> Self {
-        // Kafka's tools leave no metadata when they reset an offset.
+        // Fall back on an empty state, since Kafka's tools leave no metadata when they reset an
+        // offset.
         let (ended_streams, saved_streams): (usize, Vec<_>) =
             serde_json::from_str(metadata).unwrap_or_default();
         let open_streams = saved_streams

@@ -1,6 +1,7 @@
-//! Reads the user's properties: librdkafka's, and those of the Java client that say how to log in.
+//! Parses the user's Kafka properties. It accepts librdkafka's properties, and the Java client's
+//! properties for authentication.
 //!
-//! No error repeats a secret.
+//! Error messages never include a secret.
 
 use std::fmt::Display;
 use std::path::Path;
@@ -19,10 +20,10 @@ use crate::model::kafka::{Property, is_secret, looks_like_property_name, trim_in
 pub(super) struct Entry {
     pub(super) key: String,
     pub(super) value: String,
-    /// Where the property was given.
+    /// The flag, or the file and line, that gave the property. Error messages begin with it.
     origin: String,
-    /// Whether the previous line of the file has a secret, which an editor may have wrapped onto
-    /// this line.
+    /// Whether the previous line of the file has a secret. An editor may have wrapped that secret
+    /// onto this line, so an unknown key must not be printed.
     follows_secret: bool,
 }
 
@@ -86,7 +87,8 @@ impl Entry {
 pub(super) fn from_flags(properties: &[Property]) -> Result<Vec<Entry>, Failure> {
     let mut entries = Vec::new();
     for (number, property) in (1..).zip(properties) {
-        // An error may not show the key, so the user needs the number to find the property.
+        // Number the flags, because an error hides a key that might be a secret, and the user must
+        // still be able to find the property.
         let origin = if properties.len() > 1 {
             format!("--kafka-config number {number}")
         } else {
@@ -173,11 +175,11 @@ fn translate(property: &Property, origin: &str) -> Result<Vec<Entry>, Failure> {
     }
 }
 
-/// The canonical name of a property. If two aliases were both set, chance would decide which value
-/// holds.
+/// Maps an alias to the property's canonical name. Otherwise both names could be set, and it would
+/// be arbitrary which value wins.
 fn canonical(key: &str) -> &str {
-    // kcat takes the properties of topics with the prefix `topic.` too. In `topic.metadata.*` and
-    // `topic.blacklist`, that prefix is part of librdkafka's own name.
+    // Strip the prefix `topic.`, which kcat accepts on topic properties. Keep it in
+    // `topic.metadata.*` and `topic.blacklist`, where it is part of librdkafka's name.
     let key = match key.strip_prefix("topic.") {
         Some(rest) if !rest.starts_with("metadata.") && rest != "blacklist" => rest,
         _ => key,

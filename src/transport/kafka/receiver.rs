@@ -41,10 +41,12 @@ use s3mq_clock::Anchor;
 use s3mq_queue::StartAt;
 
 pub(super) struct TopicReceiver {
-    /// This field must be dropped before `clients`. A client that leaves its group then finds the
-    /// channel closed, and answers the last rebalance itself.
+    /// The rebalances that the client's callback forwards. This field must be dropped before
+    /// `clients`: leaving the group triggers a last rebalance, which the callback handles itself
+    /// only if the channel is closed.
     rebalances: mpsc::UnboundedReceiver<Rebalance>,
-    /// The change that is under way. It is kept here, since `next` may be cancelled.
+    /// An assignment or a pause that is in progress. The future is stored here to make `next`
+    /// cancel safe.
     pending_change: Option<BoxFuture<'static, KafkaResult<Change>>>,
     clients: Fetchers<ConsumerCallbacks>,
     address: Address,
@@ -57,18 +59,19 @@ pub(super) struct TopicReceiver {
     has_joined: bool,
     /// Whether all streams have ended in the partitions that this consumer is assigned.
     has_finished_own_partitions: bool,
-    /// Whether more messages are to come, for the metric of the lag.
+    /// Whether more messages are expected. The lag metric reads this flag.
     expects_messages: Arc<AtomicBool>,
-    /// How many messages were skipped as gaps in their streams.
+    /// The total number of messages missing in gaps of the sequence numbers.
     missed_messages: u64,
     activity: Activity,
     cold_open: Duration,
 }
 
-/// The part of a receiver's state that its [`Health`] is judged by.
+/// The fields of a receiver that are needed to implement [`Health`].
 struct ReadState {
     assigned: Partitions,
-    /// Where the partitions ended when the consumer began, or went on after its pause.
+    /// Each partition's end offset when the consumer started, or resumed after its pause. Records
+    /// before these offsets are the backlog.
     backlog_ends: Offsets,
     stats: Arc<StatsWatcher>,
 }
@@ -96,9 +99,9 @@ impl Health for ReadState {
 
 /// An event after which the clients must be assigned their partitions again.
 enum Change {
-    /// The consumer got these partitions.
+    /// The consumer was assigned these partitions.
     Assigned(Partitions),
-    /// The pause of a restart is over.
+    /// The pause that [`Receiver::restart`] began has ended.
     Resumed { at_us: i64, backlog_ends: Offsets },
 }
 
@@ -132,7 +135,7 @@ impl TopicReceiver {
             to_receiver,
             stats: stats.clone(),
         };
-        // librdkafka wants a group's name even from a consumer that never joins or commits.
+        // librdkafka requires a `group.id` even for a consumer that never joins a group or commits.
         let group_id = group.as_deref().unwrap_or("s3mq");
         // A member of a consumer group uses a single client, because the broker would count each
         // further client as another member.
@@ -182,7 +185,8 @@ impl TopicReceiver {
         Ok(receiver)
     }
 
-    /// Takes all partitions, or joins the group and waits for the first assignment.
+    /// Joins the consumer group and waits for the first assignment. A consumer without a group
+    /// assigns all partitions to itself.
     async fn join(&mut self) -> KafkaResult<()> {
         self.clients
             .find_leaders(&self.address.topic, self.starts.len())
@@ -210,8 +214,11 @@ impl TopicReceiver {
         )
     }
 
-    /// Completes the pending change, or else delivers fetched records, or else waits for a
-    /// rebalance or for more records. Cancel safe.
+    /// Does one step of receiving, and returns `None` if that step has nothing for the consumer.
+    /// Cancel safe.
+    ///
+    /// A pending assignment or pause is completed first. Next, records that were already fetched
+    /// are delivered. Otherwise, this waits for a rebalance or for more records.
     async fn step(&mut self) -> KafkaResult<Option<Received<Records>>> {
         if let Some(change) = &mut self.pending_change {
             let change = change.await;
@@ -234,7 +241,7 @@ impl TopicReceiver {
         Ok(None)
     }
 
-    /// Passes on only the errors from which the client can't recover by itself.
+    /// Ignores a fetch error from which the client recovers by itself, and returns any other error.
     fn tolerate(&self, error: KafkaError) -> KafkaResult<()> {
         match code_of(&error) {
             Code::GroupAuthorizationFailed if !self.is_member() => {}
@@ -343,11 +350,11 @@ impl TopicReceiver {
         Ok(received)
     }
 
-    /// Moves past the markers of other programs' transactions, which have offsets but aren't
-    /// delivered.
+    /// Advances the tracked offsets past other programs' transaction markers, which occupy offsets
+    /// but are never delivered.
     fn skip_transaction_markers(&mut self) {
-        // While records or a change are pending, a client's position may be past records that are
-        // still to be counted.
+        // While records or a reassignment are pending, a client's position may be ahead of records
+        // that we haven't counted. Adopting that position would skip them.
         if !self.fetched.is_empty() || self.pending_change.is_some() {
             return;
         }
@@ -358,7 +365,7 @@ impl TopicReceiver {
         }
     }
 
-    /// The offsets that a member commits; `None` outside a group, and without partitions.
+    /// The offsets to commit; `None` if this consumer is in no group or has no partitions.
     fn offsets_to_commit(&self) -> Option<TopicPartitionList> {
         if !self.is_member() || self.reading.assigned.is_empty() {
             return None;
@@ -366,8 +373,8 @@ impl TopicReceiver {
         to_list(&self.address.topic, &self.reading.assigned).ok()
     }
 
-    /// Commits the offsets without waiting. If that fails, the next commit makes up for it, or the
-    /// ledger counts duplicates.
+    /// Commits the offsets asynchronously. A failure is ignored: either the next commit supersedes
+    /// this one, or messages are redelivered and counted as duplicates.
     fn commit(&mut self) {
         let Some(list) = self.offsets_to_commit() else {
             return;
@@ -389,8 +396,8 @@ impl TopicReceiver {
             return true;
         }
 
-        // The group's progress takes a request to the broker, so it is checked only once a tick.
-        // If the request fails, the next tick tries again.
+        // Fetching the group's progress costs a request, so do it only on the tick that comes once
+        // a second. If the request fails, the next tick retries.
         if !seen.is_tick {
             return false;
         }
@@ -401,7 +408,7 @@ impl TopicReceiver {
         }
     }
 
-    /// Tells the metric of the lag whether more messages are to come.
+    /// Updates the flag that tells the lag metric whether more messages are expected.
     fn update_expects_messages(&self) {
         let has_open_streams = self
             .reading
@@ -429,8 +436,8 @@ impl TopicReceiver {
         }
     }
 
-    /// Asks where this consumer's partitions begin or end. The result is empty if there is no
-    /// answer.
+    /// Queries the first or the end offsets of the assigned partitions. The result is empty if the
+    /// query fails.
     fn offsets(&self, which: Offset) -> impl Future<Output = Offsets> + use<> {
         let client = self.clients.first().clone();
         let topic = self.address.topic.clone();
@@ -448,7 +455,8 @@ impl TopicReceiver {
 /// Whether a consumer starts at the beginning or at the end of its partitions.
 fn start_offset(options: &ReceiverSettings, address: &Address) -> Result<Offset, Failure> {
     match options.start {
-        // A bench starts its consumers before its producers, so no earlier record belongs to it.
+        // A bench starts its consumers before its producers, so all existing records are from other
+        // runs and can be skipped.
         StartAt::Earliest if address.belongs_to_bench() => Ok(Offset::End),
         StartAt::Earliest => Ok(Offset::Beginning),
         StartAt::Latest => Ok(Offset::End),
@@ -479,7 +487,8 @@ fn open_clients(
     })
 }
 
-/// Replaces the progress of each of `partitions` with what the group has committed, if anything.
+/// Fetches the group's committed progress for `partitions`. A partition without a commit keeps the
+/// progress that was passed in.
 async fn committed_progress(
     client: &Fetcher<ConsumerCallbacks>,
     topic: &str,
@@ -604,8 +613,8 @@ impl Receiver for TopicReceiver {
                     "partition {partition}: {records} records from offset {offset} on were \
                      deleted unread"
                 );
-                // The count is unknown, because the deleted records may not all have been our
-                // messages.
+                // Report the count as unknown (0), because some of the deleted records may not have
+                // been our messages.
                 lost.push(Lost {
                     position: offset as u64,
                     messages: 0,
@@ -618,16 +627,16 @@ impl Receiver for TopicReceiver {
 
     async fn close(mut self: Box<Self>, ended: Ended) -> Result<Closed, ReceiveError> {
         if ended == Ended::EndOfStream {
-            // This commit isn't awaited, because `has_all` has seen that the group has committed
-            // the ends of the streams.
+            // An asynchronous commit is enough. `has_all` has already confirmed that the group's
+            // committed offsets are past the ends of the streams.
             self.commit();
             self.warn_of_open_streams();
         } else if let Some(list) = self.offsets_to_commit() {
             commit_last_offsets(self.clients.first(), list).await;
         }
 
-        // Unassigning answers a pending rebalance. Without that answer, the client can't leave its
-        // group.
+        // Unassigning completes any pending rebalance, which would otherwise keep the client from
+        // leaving its group.
         let _ = self.clients.unassign();
         Ok(Closed {
             cold_open: Some(self.cold_open),

@@ -35,8 +35,8 @@ pub(super) struct WriterId {
 }
 
 impl WriterId {
-    /// This writer's stream in a partition. The epoch begins with the nonce and ends with the
-    /// partition.
+    /// The id under which the ledger tracks this writer's messages in `partition`. Its UUID has the
+    /// nonce in the high bits and the partition in the low bits.
     pub(super) fn stream(self, partition: i32) -> ProducerEpoch {
         ProducerEpoch {
             producer: self.producer,
@@ -53,15 +53,16 @@ pub(super) enum Kind {
     End = 2,
 }
 
-/// The content of the header.
+/// The fields of a record's `s3mq` header.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RecordHeader {
     pub(super) run: u32,
     pub(super) writer: WriterId,
     pub(super) kind: Kind,
-    /// How many messages the writer has sent to this partition before.
+    /// The sequence number: how many messages the writer has sent to this partition before.
     pub(super) number: u64,
-    /// The due time. It is set only for the user's own messages, which have no stamp.
+    /// The due time. It is set only for the user's own messages, since a generated message has its
+    /// due time in its value.
     pub(super) due_us: Option<i64>,
 }
 
@@ -106,14 +107,15 @@ impl RecordHeader {
     }
 }
 
-/// A header's value on the stack. The value is the first `length` bytes of `buffer`.
+/// An encoded header value, which needs no heap allocation. The value is the first `length` bytes
+/// of `buffer`.
 pub(super) struct EncodedHeader {
     pub(super) buffer: [u8; 28],
     pub(super) length: usize,
 }
 
-/// Consecutive records of a partition: messages of one writer, one marker, or records of other
-/// programs.
+/// Consecutive records of a partition. They are either messages of one writer, or a single begin or
+/// end marker, or records of other programs.
 pub(crate) struct Records {
     pub(super) partition: i32,
     pub(super) last_offset: i64,

@@ -27,10 +27,10 @@ use crate::model::kafka::KafkaLimits;
 use crate::transport::{Acknowledged, Appended, Batch, Health, Sender, Sent, Traffic};
 use s3mq_clock::{monotonic_ns, wall_us};
 
-/// The clock is read once for this many messages, and only the first of them has its
-/// acknowledgement timed.
+/// Acknowledgement latency is sampled for one in this many messages of a batch, starting with the
+/// first, to save clock reads.
 const MESSAGES_PER_TIMING: usize = 1_000;
-/// How often the sender checks a queue while it waits for room, or for the queue to drain.
+/// The polling interval while the sender waits for a client's queue to have room or to drain.
 const QUEUE_PAUSE: Duration = Duration::from_millis(1);
 
 pub(crate) struct TopicSender {
@@ -43,18 +43,20 @@ pub(crate) struct TopicSender {
     /// How many messages were sent to each partition.
     message_counts: Vec<u64>,
     sticky: StickyPartition,
-    /// The messages and markers that the clients have accepted.
+    /// The cumulative records and bytes that the clients have accepted, including begin and end
+    /// markers.
     enqueued: Amount,
     /// How much of `enqueued` was acknowledged when `reports` was last read.
     acknowledged: Amount,
-    /// How much all clients together may hold.
+    /// The limit on unacknowledged records and bytes, for all clients together.
     capacity: Amount,
     batch_count: watch::Sender<u64>,
     cold_open: Duration,
     compresses: bool,
 }
 
-/// Messages without a key go to one partition for a while, and then to the next partition.
+/// A sticky partitioner: messages without a key go to one partition for `duration_ns`, and then to
+/// the next partition.
 struct StickyPartition {
     /// The current partition is this number modulo the number of partitions.
     turn: usize,
@@ -123,7 +125,8 @@ impl TopicSender {
         };
 
         // A client's first record waits for a producer id from the broker, and for the connection
-        // to the leader. The markers go first, so that no message has this wait in its latency.
+        // to the leader. Sending the begin markers now keeps that wait out of the messages'
+        // latency.
         timeout(TIMEOUT, sender.send_markers(Kind::Begin))
             .await
             .map_err(|_| sender.failure(Code::MessageTimedOut))??;
@@ -131,7 +134,8 @@ impl TopicSender {
         Ok(sender)
     }
 
-    /// The failure to write. If a client has a fatal error, that is the cause, and replaces `code`.
+    /// Builds the error for a failed write. If a client has a fatal error, that root cause is
+    /// reported instead of `code`.
     fn failure(&self, code: Code) -> Failure {
         let fatal = self
             .clients
@@ -153,8 +157,8 @@ impl TopicSender {
         }
     }
 
-    /// The approximate bytes of all requests; 0 without compression, or before the first
-    /// statistics.
+    /// Estimates the total bytes sent after compression, from librdkafka's statistics. Returns 0 if
+    /// compression is off, or if no statistics have arrived yet.
     fn compressed_bytes(&self) -> u64 {
         let mut messages = 0;
         let mut request_bytes = 0;
@@ -170,7 +174,8 @@ impl TopicSender {
         (bytes_per_message * self.enqueued.records as f64) as u64
     }
 
-    /// Whether the clients together are at their capacity, by the reports that were last read.
+    /// Whether the unacknowledged records or bytes have reached `capacity`, as of the last
+    /// `read_reports`.
     fn is_full(&self) -> bool {
         self.enqueued.records - self.acknowledged.records >= self.capacity.records
             || self.enqueued.bytes - self.acknowledged.bytes >= self.capacity.bytes
@@ -180,7 +185,7 @@ impl TopicSender {
         &self.clients[self.client_of[partition]]
     }
 
-    /// Gives the partition's client a record. Returns false if the client's queue is full.
+    /// Enqueues a record with the partition's client. Returns false if the client's queue is full.
     fn try_enqueue(
         &mut self,
         partition: usize,
@@ -209,7 +214,7 @@ impl TopicSender {
         }
     }
 
-    /// Gives the partition's client a record, and waits for room if necessary.
+    /// Enqueues a record with the partition's client, and waits for room if necessary.
     async fn enqueue(
         &mut self,
         partition: usize,
@@ -235,7 +240,8 @@ impl TopicSender {
         Ok(())
     }
 
-    /// Sends a marker to each partition, and waits until everything is acknowledged.
+    /// Sends a begin or an end marker to each partition, and waits until all records so far are
+    /// acknowledged.
     async fn send_markers(&mut self, kind: Kind) -> Result<(), Failure> {
         for partition in 0..self.message_counts.len() {
             self.enqueue(partition, kind, Content::default()).await?;

@@ -1,4 +1,5 @@
-//! The client's properties: our defaults, then the file, then the flags.
+//! The Kafka client's properties. The properties file overrides our defaults, and flags override
+//! both.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -49,8 +50,8 @@ const DEFAULTS: [(&str, &str); 13] = [
     ("socket.nagle.disable", "true"),
 ];
 
-/// The properties that users can't set, since counting messages depends on them. Each comes with
-/// our value if that differs from librdkafka's default.
+/// The properties that users can't set, since counting messages depends on them. Each is paired
+/// with the value that we force, or with `None` for librdkafka's default.
 const RESERVED: [(&str, Option<&str>); 13] = [
     ("allow.auto.create.topics", Some("false")),
     ("auto.offset.reset", Some("earliest")),
@@ -99,8 +100,8 @@ impl Settings {
         Ok(settings)
     }
 
-    /// Sets the `given` numbers in plain digits, and refuses those that librdkafka would misread.
-    /// An entry that a later one overrides is skipped, because no client gets it.
+    /// Rewrites the user's numeric properties as plain digits, and refuses values that librdkafka
+    /// would misread. An entry that a later entry overrides is skipped, because no client gets it.
     fn normalize_numbers(&mut self, given: &[Entry]) -> Result<(), Failure> {
         let latest: BTreeMap<_, _> = given.iter().map(|entry| (&entry.key, entry)).collect();
         for (key, entry) in latest {
@@ -121,8 +122,8 @@ impl Settings {
         }
     }
 
-    /// The settings of a child process. The connection's properties come from this host, whatever
-    /// was `recorded`.
+    /// Builds the settings of a child process. Connection properties come from this host's
+    /// environment, and the other properties from those that the bench has `recorded`.
     pub(super) fn for_child(recorded: &Properties) -> Result<Self, Failure> {
         let connection = std::env::var(CONNECTION_VARIABLE)
             .ok()
@@ -150,10 +151,11 @@ impl Settings {
         (CONNECTION_VARIABLE.to_owned(), object.to_string())
     }
 
-    /// Adds a batch size, unless the user gave one. It is librdkafka's default if the
-    /// `configuration` of the topic or its broker is known to allow that, and otherwise the Java
-    /// client's default. librdkafka needs larger batches, since it sends only one batch in a
-    /// request.
+    /// Returns a copy with `batch.size` set, unless the user has set it.
+    ///
+    /// librdkafka's large default is preferred, since librdkafka sends only one batch per request.
+    /// It is used if the `configuration` of the topic or its broker is known to allow it. Otherwise
+    /// the size is the Java client's default, capped at the topic's limit.
     pub(super) fn for_topic_config(&self, configuration: &Properties) -> Self {
         let limit = configuration
             .get("max.message.bytes")
@@ -177,7 +179,7 @@ impl Settings {
         Some(format!("Kafka's compression.type={codec}"))
     }
 
-    /// The properties that results may show.
+    /// The properties that may be recorded in results. Addresses and credentials are left out.
     pub(super) fn recorded(&self) -> Properties {
         let mut shown = self.0.clone();
         shown.retain(|key, _| {
@@ -239,7 +241,8 @@ fn given_properties(args: &KafkaArgs) -> Result<Vec<Entry>, Failure> {
         Some(path) => properties::from_file(path)?,
         None => Vec::new(),
     };
-    // A reserved property in the file is no error, because the file may serve other programs too.
+    // Ignore reserved properties in the file instead of failing, because other programs may use the
+    // same file.
     given.retain(|entry| !is_reserved(&entry.key));
 
     for entry in properties::from_flags(&args.kafka_config)? {
@@ -274,7 +277,8 @@ fn check_bootstrap(brokers: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The codec that the properties of a client, a topic or a broker name, if they name one.
+/// The compression codec in the properties of a client, a topic or a broker; `None` if they select
+/// no codec.
 fn codec(properties: &Properties) -> Option<String> {
     let name = properties.get("compression.type")?.to_lowercase();
     match name.as_str() {
@@ -287,8 +291,8 @@ fn is_reserved(key: &str) -> bool {
     RESERVED.iter().any(|(reserved, _)| key == *reserved)
 }
 
-/// Whether a property belongs to a host and not to a run: an address, a credential, a file or a
-/// program.
+/// Whether a property is specific to a host, such as an address, a credential, or the path of a
+/// file or a program. Other properties are the same on all hosts of a run.
 pub(super) fn is_connection_property(key: &str) -> bool {
     let words = [
         BOOTSTRAP,

@@ -1,4 +1,4 @@
-//! A producer's client with a handle of its topic.
+//! A producer client that sends through a cached topic handle.
 //!
 //! rdkafka's `send` is avoided because it takes a topic by name. For each record, it copies the
 //! name, and librdkafka looks the name up under the client's write lock, which blocks the client's
@@ -27,8 +27,8 @@ pub(super) struct Content<'a> {
     pub(super) due_us: Option<i64>,
     /// The record's timestamp. With 0, librdkafka reads the clock.
     pub(super) created_ms: i64,
-    /// When the timing of the acknowledgement began; 0 if it isn't timed. The delivery report
-    /// returns this value.
+    /// The send time for measuring the acknowledgement latency, or 0 if this record isn't sampled.
+    /// It is passed to the delivery callback as the opaque value.
     pub(super) timed_from_ns: u64,
 }
 
@@ -65,8 +65,8 @@ impl<C: ProducerContext<DeliveryOpaque = usize>> Writer<C> {
         let key = content.key.map_or(null(), str::as_ptr);
         let key_bytes = content.key.map_or(0, str::len);
         let header = header.encode();
-        // SAFETY: each field is followed by the types that rdkafka.h gives for it, and all bytes
-        // are copied. The context takes the opaque pointer as a number.
+        // SAFETY: each tag is followed by arguments of the types that rdkafka.h specifies, and
+        // librdkafka copies all bytes. The opaque pointer is only used as an integer.
         check(unsafe {
             c::rd_kafka_producev(
                 self.client.client().native_ptr(),

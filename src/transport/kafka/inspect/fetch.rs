@@ -95,9 +95,9 @@ impl Fetcher {
     }
 }
 
-/// Notes markers and the codec, which librdkafka reveals only in its log: `Enqueue 5 message(s) …
-/// (…, 1 ctrl msgs, 0 aborted msgsets, lz4)`. Cargo.lock pins librdkafka's version, and a test on a
-/// broker checks the wording.
+/// Detects transaction markers and the compression codec, which librdkafka reveals only in its
+/// debug log: `Enqueue 5 message(s) … (…, 1 ctrl msgs, 0 aborted msgsets, lz4)`. The wording is
+/// safe to rely on, since Cargo.lock pins librdkafka's version and a test on a broker checks it.
 fn note_markers_and_codec(line: &str, stretch: &mut RecordRange) {
     let Some((before, after)) = line.split_once(" ctrl msgs, ") else {
         return;
@@ -182,7 +182,7 @@ unsafe fn copy_record(message: &c::rd_kafka_message_t) -> Record {
     }
 }
 
-/// The names and values of a record's headers, one after the other.
+/// Concatenates the names and values of a record's headers.
 ///
 /// # Safety
 /// `message` comes from librdkafka, and holds a record and not an error.

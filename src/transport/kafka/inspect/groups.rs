@@ -14,7 +14,7 @@ use crate::transport::kafka::client::TIMEOUT;
 use crate::transport::kafka::names::is_bench_group;
 use crate::transport::kafka::native::{Request, array, check_error, slice, text};
 
-/// How many groups are asked about at once.
+/// The number of groups that are queried concurrently.
 const GROUPS_IN_FLIGHT: usize = 50;
 
 /// Finds the groups of the inspector's topic. A broker lists only the groups that the user may
@@ -60,13 +60,13 @@ pub(super) fn describe(inspector: &Inspector) -> Groups {
     }
 }
 
-/// The two requests about one group.
+/// The pending requests for one group's members and committed offsets.
 struct GroupQuery<'a> {
     description: Request<'a>,
     committed_offsets: Request<'a>,
 }
 
-/// What a [`GroupQuery`] has found. If one request fails, the other may still show the group.
+/// The result of a [`GroupQuery`]. Both fields may be set, if only one of its two requests failed.
 struct GroupAnswer {
     /// The group, if it reads the topic.
     group: Option<Group>,
@@ -121,7 +121,8 @@ impl<'a> GroupQuery<'a> {
 
 struct Listing {
     names: Vec<CString>,
-    /// The first error, if a broker didn't list its groups.
+    /// The first error from a broker that failed to list its groups. `names` may then be
+    /// incomplete.
     error: Option<Code>,
 }
 
@@ -151,7 +152,7 @@ fn list_groups(inspector: &Inspector) -> Result<Listing, Code> {
 
 #[derive(Clone, Copy, Default)]
 struct Members {
-    /// The number of members that have a partition of the topic.
+    /// The number of members that are assigned a partition of the topic.
     reading: usize,
     /// The number of all members while the group is rebalancing, and otherwise 0. The group counts
     /// as rebalancing if no member has any partition.

@@ -1,7 +1,7 @@
-//! Looks at a topic for `s3mq profile`. Every request here only reads.
+//! Read-only access to a topic, for `s3mq profile`.
 //!
-//! This module uses librdkafka's C interface, since rdkafka lacks the times of offsets, the offsets
-//! of other programs' groups, and fetching without a group.
+//! This module uses librdkafka's C interface, since rdkafka can't return the timestamp of an
+//! offset, read the offsets of other programs' groups, or fetch without a group.
 
 #![allow(unsafe_code, reason = "rdkafka doesn't have these calls")]
 
@@ -31,13 +31,13 @@ use crate::profile::{
 
 use fetch::Fetcher;
 
-/// How many look-ups are sent at once. A broker answers one request after the other, so the last of
-/// too many requests would time out.
+/// The maximum number of look-ups in flight. A broker answers requests sequentially, so with too
+/// many, the last would time out.
 const LOOKUPS_IN_FLIGHT: usize = 200;
-/// The most requests that are sent at once. A request has one look-up for each partition.
+/// The maximum number of requests in flight. A request has one look-up for each partition.
 const MAX_REQUESTS_IN_FLIGHT: usize = 16;
 
-/// The record that was found in each of the partitions that a request asked about.
+/// The result of one `ListOffsets` request: the record found in each requested partition, if any.
 type FoundRecords = Vec<Option<OffsetTime>>;
 
 struct Inspector {
@@ -73,7 +73,7 @@ impl Inspector {
         (0..self.metadata.partitions).collect()
     }
 
-    /// A list for a request, with the same `offset` for each of `partitions`.
+    /// Builds the partition list for a request, with the same `offset` for each of `partitions`.
     fn partition_list(
         &self,
         partitions: &[usize],
@@ -104,7 +104,8 @@ impl Inspector {
         Ok(found)
     }
 
-    /// Repeats the look-ups for up to [`TIMEOUT`], since leaders change.
+    /// Retries the look-ups for up to [`TIMEOUT`], since they fail while a partition's leader
+    /// changes.
     fn look_up_with_retries(
         &self,
         targets: &[Offset],
@@ -216,7 +217,7 @@ impl Source for Inspector {
         times_ms: &[i64],
         partitions: &[usize],
     ) -> Result<Vec<FoundRecords>, Failure> {
-        // librdkafka takes a time in the place of an offset.
+        // For a look-up by time, librdkafka expects the timestamp in the offset field.
         let targets: Vec<_> = times_ms.iter().map(|ms| Offset::Offset(*ms)).collect();
         self.look_up(&targets, partitions)
     }
