@@ -265,7 +265,7 @@ impl<K: Ord + Copy> Integrity<K> {
 /// Merges the counts for one stream. `parts` has an entry for each consumer that shared the stream.
 fn merge<K>(key: K, parts: &[StreamIntegrity<K>], has_drained: bool) -> StreamIntegrity<K> {
     let sum = |count: fn(&StreamIntegrity<K>) -> u64| parts.iter().map(count).sum::<u64>();
-    let mut whole = replay(parts);
+    let mut whole = combine_received(parts);
     let mut merged = StreamIntegrity {
         stream: key,
         received: sum(|part| part.received),
@@ -316,7 +316,7 @@ fn merge<K>(key: K, parts: &[StreamIntegrity<K>], has_drained: bool) -> StreamIn
 
 /// Combines the ranges that all consumers received into one [`Stream`]. Its `duplicated` counts the
 /// messages that more than one consumer received.
-fn replay<K>(parts: &[StreamIntegrity<K>]) -> Stream {
+fn combine_received<K>(parts: &[StreamIntegrity<K>]) -> Stream {
     let mut whole = Stream {
         ended_with: parts.iter().filter_map(|part| part.ended_with).max(),
         ..Stream::default()

@@ -31,6 +31,10 @@ const CANDIDATES: usize = 3;
 /// The number of places within the peak at which records are read, to check their timestamps.
 const SAMPLED_STRETCHES: i64 = 25;
 
+/// The peak rate is trusted only if less than this fraction of its sampled timestamps lies long
+/// before the peak, or in the future.
+const MAX_IMPLAUSIBLE_SHARE: f64 = 0.08;
+
 pub(super) struct Peak {
     pub(super) times_ms: Range<i64>,
     /// The mean rate during the peak, in offsets a second.
@@ -103,8 +107,9 @@ impl<'a> Search<'a> {
         let plausible_ms = start_ms - window.slack_ms()..window.times_ms.end + window.slack_ms();
         let future_offsets = self.count_offsets_after(plausible_ms.end)?;
         let sample = self.sample(&times_ms);
-        let is_in_order =
-            future_offsets <= window.count() / 100 && sample.share_outside(plausible_ms) < 0.08;
+        let one_percent_of_offsets = window.count() / 100;
+        let is_in_order = future_offsets <= one_percent_of_offsets
+            && sample.share_outside(plausible_ms) < MAX_IMPLAUSIBLE_SHARE;
 
         let rate = per_second(self.count(&partitions, times_ms.clone()), self.peak_ms);
         let peak = Peak {

@@ -17,6 +17,10 @@ const CLOCK_SKEW_MS: i64 = MINUTE_MS;
 /// traffic. Such records are test messages, or have wrong timestamps.
 const MAX_EARLY_OUTLIERS: i64 = 100;
 
+/// The average rate is trusted only if at most this fraction of the sampled timestamps lies far
+/// outside the window.
+const MAX_IMPLAUSIBLE_SHARE: f64 = 0.02;
+
 /// The period over which a topic's rates are calculated. It ends now, and reaches back only as far
 /// as the offsets still show how many records were written.
 pub(super) struct Window {
@@ -172,7 +176,7 @@ impl Window {
     pub(super) fn is_in_order(&self, sample: &Sample) -> bool {
         let slack_ms = self.slack_ms();
         let plausible_ms = self.times_ms.start - slack_ms..self.times_ms.end + slack_ms;
-        sample.share_outside(plausible_ms) <= 0.02
+        sample.share_outside(plausible_ms) <= MAX_IMPLAUSIBLE_SHARE
     }
 
     /// The tolerance for timestamps outside the window. It allows for clock skew, and for events

@@ -26,7 +26,10 @@ const MIN_READS: usize = 8;
 
 /// How many beacons the workers share. The leader keeps one write in flight for each beacon.
 pub(super) fn beacon_count(workers: usize) -> usize {
-    workers.div_ceil(8).min(16)
+    const WORKERS_PER_BEACON: usize = 8;
+    const MAX_BEACONS: usize = 16;
+
+    workers.div_ceil(WORKERS_PER_BEACON).min(MAX_BEACONS)
 }
 
 /// The mean pause between a worker's reads. It limits all workers together to 2,500 reads a second,
@@ -123,12 +126,12 @@ pub(super) async fn write_during<T>(
         writes.push(write_count(run, &key, writes.len(), clock).await?);
         Ok(writes)
     };
-    let reading = async {
+    let reading_then_stop = async {
         let reads = reading.await?;
         reading_done.cancel();
         Ok(reads)
     };
-    tokio::try_join!(writing, reading)
+    tokio::try_join!(writing, reading_then_stop)
 }
 
 /// Sets the beacon at `key` to `count`, and times the request.

@@ -22,34 +22,42 @@ pub(super) async fn send_until_refused(
     messages: &Batch,
     unsent: &mut Vec<usize>,
 ) -> Result<Option<BadMessage>, Error> {
-    let key_and_message = |at: usize| (messages.key(unsent[at]), messages.message(unsent[at]));
+    let nth_unsent = |n: usize| (messages.key(unsent[n]), messages.message(unsent[n]));
+
+    // Without a schema there are no rows to refuse, so one call sends everything.
     if producer.schema().is_none() {
-        let all = (0..unsent.len()).map(key_and_message);
+        let all = (0..unsent.len()).map(nth_unsent);
         producer.send_all(all).await?;
         return Ok(None);
     }
 
     let mut sent = 0;
     while sent < unsent.len() {
-        let remaining = (sent..unsent.len()).map(key_and_message);
+        let remaining = (sent..unsent.len()).map(nth_unsent);
         let result = producer.send_some(remaining).await;
         match result {
-            Ok((count, _)) => sent += count,
+            Ok((count, _confirmation)) => sent += count,
             Err(error) => {
-                if let Some(row) = error.row()
-                    && let Some(problem) = error.source()
-                {
-                    unsent.drain(..sent);
-                    return Ok(Some(BadMessage {
-                        index: unsent[row],
-                        reason: problem.to_string(),
-                    }));
-                }
-                return Err(error);
+                let Some(refused) = refused_row(&error, &unsent[sent..]) else {
+                    return Err(error);
+                };
+                unsent.drain(..sent);
+                return Ok(Some(refused));
             }
         }
     }
     Ok(None)
+}
+
+/// Returns the row that caused `error`, or `None` if the error isn't about a row. `attempted` has
+/// the indexes of the messages that were passed to the failed call.
+fn refused_row(error: &Error, attempted: &[usize]) -> Option<BadMessage> {
+    let row = error.row()?;
+    let problem = error.source()?;
+    Some(BadMessage {
+        index: attempted[row],
+        reason: problem.to_string(),
+    })
 }
 
 /// Validates the rows at `indexes` without sending them, and returns those that the producer would

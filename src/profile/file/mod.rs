@@ -17,6 +17,9 @@ use super::{Profile, Record, length};
 use crate::model::config::parse_retention;
 use crate::model::units::grouped;
 
+/// The largest value that `--kafka-partitions` accepts.
+const MAX_PARTITIONS: usize = 10_000;
+
 /// The column at which comments are wrapped.
 const WIDTH: usize = 100;
 
@@ -207,7 +210,10 @@ impl Profile {
             "The partitions and replicas of the topics that a bench creates on Kafka. The \
              replicas count in Kafka's cost too.",
         );
-        file.set("kafka-partitions", metadata.partitions.min(10_000) as i64);
+        file.set(
+            "kafka-partitions",
+            metadata.partitions.min(MAX_PARTITIONS) as i64,
+        );
         file.set("kafka-replication-factor", metadata.replicas as i64);
     }
 }

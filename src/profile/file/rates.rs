@@ -6,6 +6,9 @@ use crate::model::units::grouped;
 use crate::profile::peak::Peak;
 use crate::profile::{DAY_MS, Profile, SECOND_MS, length, per_second};
 
+/// A burst is mentioned only if its rate exceeds the peak's mean rate by this factor.
+const NOTABLE_BURST_FACTOR: f64 = 1.5;
+
 impl Profile {
     pub(super) fn write_rates(&self, file: &mut File) {
         let Some(peak) = &self.peak else {
@@ -68,7 +71,7 @@ impl Profile {
         let duration = rough_duration(length(&peak.times_ms));
         let start = utc(peak.times_ms.start);
         let mut comment = format!("Messages a second in the busiest {duration}, from {start}.");
-        if peak.burst.rate > 1.5 * peak.rate && peak.burst.length_ms >= SECOND_MS {
+        if peak.burst.rate > NOTABLE_BURST_FACTOR * peak.rate && peak.burst.length_ms >= SECOND_MS {
             comment += &format!(
                 " For {} of it, there were {} a second.",
                 rough_duration(peak.burst.length_ms),

@@ -187,11 +187,11 @@ impl Pacer {
 
             let taken_before = arrivals.taken;
             let held_up_before_ns = cutter.held_up_ns;
-            let handed_over = self.hand_over_due(cutter, &mut arrivals, start_us, now_ns);
+            let hand_over_result = self.hand_over_due(cutter, &mut arrivals, start_us, now_ns);
             if arrivals.taken > taken_before {
                 last_hand_over_ns = now_ns;
             }
-            if handed_over.is_err() {
+            if hand_over_result.is_err() {
                 break;
             }
             if let Err(QueueClosed) = cutter.cut_if_due(now_ns) {

@@ -105,15 +105,15 @@ impl<const N: usize> SteadyMeter<N> {
         let last_ns = self.readings.last()?.at_ns;
         // Readings are about one commit interval apart. If the thresholds below were whole
         // intervals, jitter would decide which side a reading falls on. So use 90 % of an interval.
-        let interval_ns = self.commit_interval_ns / 10 * 9;
+        let short_interval_ns = self.commit_interval_ns / 10 * 9;
         let from_ns = first.at_ns + (last_ns - first.at_ns) / 3;
-        let window = from_ns..=last_ns.saturating_sub(interval_ns);
+        let window = from_ns..=last_ns.saturating_sub(short_interval_ns);
 
         let mut steady = self.readings.clone();
         steady.retain(|reading| window.contains(&reading.at_ns));
         let start = steady.first()?;
         let end = steady.last()?;
-        if steady.len() < MIN_READINGS || end.at_ns - start.at_ns < 2 * interval_ns {
+        if steady.len() < MIN_READINGS || end.at_ns - start.at_ns < 2 * short_interval_ns {
             return None;
         }
 

@@ -148,10 +148,10 @@ impl Connection {
     /// librdkafka only if most reports show it, because any client queues messages while it
     /// connects, during an outage, or under a quota.
     fn limits(&self) -> KafkaLimits {
-        let is_usual = self.held_reports > 1
+        let is_usually_held_back = self.held_reports > 1
             && 2 * self.held_reports > self.sending_reports
             && self.longest_pause_ms == 0;
-        let held_back_ms = if is_usual {
+        let held_back_ms = if is_usually_held_back {
             (self.held_us / self.held_reports as f64 / 1e3).round() as u64
         } else {
             0

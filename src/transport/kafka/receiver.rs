@@ -234,7 +234,7 @@ impl TopicReceiver {
             Some(rebalance) = self.rebalances.recv() => self.rebalance(rebalance)?,
             fetched = self.clients.fetch(self.address.run, &mut self.fetched) => {
                 if let Err(error) = fetched {
-                    self.tolerate(error)?;
+                    self.ignore_if_transient(error)?;
                 }
             }
         }
@@ -242,7 +242,7 @@ impl TopicReceiver {
     }
 
     /// Ignores a fetch error from which the client recovers by itself, and returns any other error.
-    fn tolerate(&self, error: KafkaError) -> KafkaResult<()> {
+    fn ignore_if_transient(&self, error: KafkaError) -> KafkaResult<()> {
         match code_of(&error) {
             Code::GroupAuthorizationFailed if !self.is_member() => {}
             // Only warn. An earlier handshake succeeded, so this error means that a broker went
