@@ -6,8 +6,8 @@ use arrow_array::{Array, ArrayRef};
 
 use super::position::Position;
 
-/// Where a message of [`Queue::dead_letters`](crate::Queue::dead_letters) is from, and why it is
-/// there.
+/// The origin of a message of [`Queue::dead_letters`](crate::Queue::dead_letters), and the reason
+/// why it was dead-lettered.
 ///
 /// See the example of [`Queue::dead_letters`](crate::Queue::dead_letters).
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]

@@ -31,10 +31,10 @@ use crate::table::deletion_vectors::deleted_rows;
 use crate::table::key_forms::is_data_file;
 use s3mq_clock::{Anchor, thread_cpu_us};
 
-/// How often a file is requested while the listing contradicts the answers.
+/// The most GETs for a file whose listed size or existence disagrees with the GETs' responses.
 const MAX_TRIES: u32 = 4 * LISTED_TRIES;
-/// After the GET of a data file has failed, a GET of the log shows whether the store fails for that
-/// file only. This is the timeout of that GET.
+/// The timeout for reading a log entry after the GET of a data file has failed. The read shows
+/// whether the store fails only for the data file.
 const LAST_LOOK: Duration = Duration::from_secs(2);
 
 /// The most rows that a data file can have. If the log claims more rows, or zero rows, the number
@@ -59,7 +59,7 @@ pub(crate) struct Fetch {
     pub room: Room,
     /// How many of the file's rows were delivered.
     pub rows_delivered: u64,
-    /// The size of the last answer; `None` if the file wasn't there.
+    /// The size of the file as the last GET returned it; `None` if the file wasn't there.
     pub fetched_bytes: Option<u64>,
     pub download: Option<Download>,
     pub decoding: Option<Decoding>,
@@ -70,7 +70,7 @@ pub(crate) struct Fetched {
     pub received: Received,
     /// The columns that were read.
     pub layout: Arc<Layout>,
-    /// Set for a file's first part.
+    /// The size and duration of the file's download. Only the file's first part has them.
     pub download: Option<Download>,
     pub rest: Option<Box<Fetch>>,
 }
@@ -150,7 +150,8 @@ pub(super) async fn confirm_entry(
 }
 
 impl Fetch {
-    /// Returns the messages of the file, or as many as there is room for.
+    /// Fetches and decodes the file. If its messages exceed the in-flight limits, returns the next
+    /// part that fits.
     pub(crate) async fn run(mut self) -> Result<Fetched, CoreError> {
         let key = self
             .lake
@@ -185,7 +186,8 @@ impl Fetch {
             // The size isn't checked again: other writers may log a wrong size for an intact file.
             part = self.part(&key, None).await?;
         }
-        // A lost file must take its turn to decode too, or the next file would never get a turn.
+        // Files are decoded one after another. A lost file must pass through that queue too, or the
+        // next file would wait for ever.
         self.room.decode(Some(0)).await;
         match part {
             Ok(part) => Ok(self.received(part)),
@@ -270,7 +272,7 @@ impl Fetch {
         }))
     }
 
-    /// Fetches the file, and waits for room to decode it.
+    /// Fetches the file, and waits until the in-flight limits allow it to be decoded.
     async fn fetch(&mut self, key: &Path, size: Option<u64>) -> Attempt<Decoding> {
         let asked = tokio::time::Instant::now();
         // A GET that was sent before the commit may have found nothing, or a part of the file.
@@ -337,7 +339,8 @@ impl Fetch {
         }
     }
 
-    /// Returns the error for a GET that failed, and says so if the log is still readable.
+    /// Builds the error for a failed GET of a data file. If the log is still readable, the error
+    /// mentions that.
     ///
     /// MinIO answers 503 for ever for an object that is corrupt on its disks. But it does the same
     /// for an intact object whose drives are offline, so the error must not advise deleting the

@@ -27,10 +27,10 @@ const MAX_LOOKED_AT: usize = 32;
 /// Retention doesn't compact larger files.
 const MAX_COMPACTED_BYTES: u64 = 4 << 20;
 
-/// What a range of log entries says.
+/// A summary of a range of log entries, for choosing between a replay and a snapshot.
 #[derive(Debug, Default)]
 pub(super) struct History {
-    /// The ends of streams in these entries. A snapshot alone doesn't show them.
+    /// The end-of-stream markers in these entries. A snapshot doesn't contain them.
     pub ends: Vec<EndOfStream>,
     /// Whether the table may have rows that are older than its log.
     pub is_cut: bool,
@@ -45,7 +45,7 @@ pub(super) struct History {
 }
 
 impl History {
-    /// Reads up to the first entry that is missing or broken.
+    /// Summarizes the entries of `versions`, and stops at the first missing or unparsable entry.
     pub(super) async fn read(
         lake: &Lake,
         versions: RangeInclusive<u64>,
@@ -94,8 +94,8 @@ impl History {
         // all remaining entries, so a replay works unless another client has changed the table.
         if is_ours && has_all_unexpired {
             let files = survey(lake, table).await?;
-            // If a request fails here, the replay runs into the same failure, and reports what is
-            // undelivered.
+            // A failed request is ignored here. The replay will run into the same failure, and can
+            // report which messages weren't delivered.
             let is_vacuumed = is_first_file_gone(lake, oldest..table.version, &files);
             if !files.has_foreign && !is_vacuumed.await.unwrap_or(false) {
                 return Ok(None);

@@ -1,5 +1,5 @@
-//! Warnings about what a consumer leaves out: the other columns of a table of bytes, and versions
-//! that change rows.
+//! Warnings about data that a consumer doesn't deliver: columns other than `data` in a table that
+//! is read as bytes, and versions that delete or update rows.
 
 use std::sync::{Arc, Once};
 

@@ -39,7 +39,7 @@ pub struct ConsumerOptions {
     pub poll: Poll,
     pub max_inflight_messages: usize,
     pub max_inflight_bytes: usize,
-    /// Whether more bytes may be in flight while that raises the throughput.
+    /// Whether the limit on bytes in flight may grow as long as that raises the throughput.
     pub widens: bool,
     pub ignore_removes: bool,
     /// Whether to deliver nothing of a version that removes rows.

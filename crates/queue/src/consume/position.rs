@@ -74,7 +74,8 @@ impl FromStr for Position {
 /// whether it lies in a snapshot.
 const FIRST_OF_SNAPSHOT: u32 = 1 << 30;
 
-/// Replaces `FIRST_OF_SNAPSHOT` for [`Order::ByTime`], so that a position also names its order.
+/// The number of the first file in a snapshot with [`Order::ByTime`]. It differs from
+/// `FIRST_OF_SNAPSHOT`, so a saved position also shows how its snapshot was sorted.
 const FIRST_OF_SNAPSHOT_BY_TIME: u32 = 1 << 31;
 
 impl Position {
@@ -100,7 +101,7 @@ impl Position {
         }
     }
 
-    /// The order of the snapshot that this position is in.
+    /// The file order of the snapshot that contains this position; `None` outside a snapshot.
     pub(crate) fn snapshot_order(self) -> Option<Order> {
         match self.file {
             FIRST_OF_SNAPSHOT_BY_TIME.. => Some(Order::ByTime),

@@ -1,4 +1,4 @@
-//! What a consumer delivers: batches of messages, ends of streams and lost files.
+//! The items that a consumer delivers: batches of messages, end-of-stream markers and lost files.
 
 use std::fmt;
 use std::ops::Range;
@@ -18,7 +18,7 @@ use crate::data::stamps::Stamps;
 use crate::error::shortened;
 use crate::log::entry::{EndOfStream, Origin};
 
-/// What a consumer receives.
+/// An item that a consumer receives: messages, the end of a stream, or a report of a lost file.
 #[derive(Debug)]
 pub enum Received {
     /// The messages of one data file, or of a part of a large one.
@@ -64,7 +64,8 @@ impl ReceivedBatch {
         self.len() == 0
     }
 
-    /// The messages, unless they are [rows](BatchPart::record_batch).
+    /// The bytes of each message. The iterator is empty if the messages are
+    /// [rows](BatchPart::record_batch).
     pub fn messages(&self) -> impl Iterator<Item = &[u8]> {
         self.part(0..self.len()).messages()
     }
@@ -113,8 +114,9 @@ impl ReceivedBatch {
                 let kept_before = numbers.partition_point(|number| u64::from(*number) < *first);
                 *first = kept_before as u64;
             }
-            // Runs whose messages were all removed now begin at the same index as the next run.
-            // Keep only the last run at each index, since the message there belongs to it.
+            // A run is a range of messages with one hand-over time. If all its messages were
+            // removed, it now begins at the same index as the next run. Drop such empty runs by
+            // keeping only the last run at each index.
             runs.reverse();
             runs.dedup_by_key(|(first, _)| *first);
             runs.reverse();
@@ -136,8 +138,8 @@ impl ReceivedBatch {
         self.position.skip(number)
     }
 
-    /// The bytes and the key of one message, more cheaply than through a [`BatchPart`]. A row has
-    /// no bytes.
+    /// Returns the bytes and the key of one message, more cheaply than a [`BatchPart`] does. The
+    /// bytes are empty if the message is a row.
     #[inline]
     pub(crate) fn bytes_and_key(&self, message: usize) -> (&[u8], Option<&str>) {
         let chunks = &self.chunks.0;
@@ -161,7 +163,7 @@ impl ReceivedBatch {
         DeadLetter::from_row(chunk.dead_letter.as_deref()?, rows.start)
     }
 
-    /// Some of the messages, given by their indexes in this batch.
+    /// A view of the messages in a range of this batch's indexes.
     pub fn part(&self, messages: Range<usize>) -> BatchPart<'_> {
         BatchPart {
             batch: self,
@@ -180,13 +182,14 @@ pub struct BatchPart<'a> {
 }
 
 impl<'a> BatchPart<'a> {
-    /// The messages without a copy, if they are rows ([`crate::Lake::with_rows`]).
+    /// A zero-copy view of the rows ([`crate::Lake::with_rows`]); `None` if the messages are bytes.
     pub fn record_batch(&self) -> Option<RecordBatch> {
         let (rows, range) = self.rows()?;
         Some(rows.0.slice(range.start, range.len()))
     }
 
-    /// The bytes of each message, in order; nothing for [rows](Self::record_batch).
+    /// The bytes of each message, in the order of delivery. The iterator is empty if the messages
+    /// are [rows](Self::record_batch).
     pub fn messages(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
         self.chunks()
             .filter_map(|(chunk, rows)| Some((chunk.bytes()?, rows)))
@@ -199,7 +202,8 @@ impl<'a> BatchPart<'a> {
             })
     }
 
-    /// The chunk of the rows and their range in it; `None` if the messages are bytes.
+    /// All rows of the batch, and the range that this part covers; `None` if the messages are
+    /// bytes.
     pub(crate) fn rows(&self) -> Option<(&'a Rows, Range<usize>)> {
         match &self.batch.chunks.first()?.data {
             Data::Rows(rows) => Some((rows, self.messages.clone())),
@@ -255,7 +259,7 @@ impl<'a> BatchPart<'a> {
             .map(|(chunk, rows)| chunk.copy(rows))
             .collect::<Result<_, _>>()?;
 
-        // The copy counts its messages from its own first message.
+        // Make the message numbers relative to the first copied message.
         let numbers: Option<Vec<u32>> = self.batch.numbers.as_ref().map(|all| {
             let copied = &all[self.messages.clone()];
             copied.iter().map(|number| number - before as u32).collect()
@@ -271,7 +275,7 @@ impl<'a> BatchPart<'a> {
             }),
             numbers,
             stamps: self.batch.stamps.clone().map(|stamps| Stamps {
-                // Stamps go by a message's index in the batch, and not by its number in the file.
+                // The timestamps are indexed by a message's place in the batch, not in the file.
                 producer: stamps.producer.skip(self.messages.start as u64),
                 ..stamps
             }),
@@ -359,7 +363,7 @@ pub struct LostFile {
 }
 
 impl LostFile {
-    /// A file that was committed, and that the log doesn't add.
+    /// Describes a file that was committed, but whose `add` action is missing from the log.
     pub(super) fn missing_from_log(position: Position, origin: Option<Origin>) -> Self {
         let reason = match origin {
             Some(Origin { first_seq, .. }) => {

@@ -1,5 +1,5 @@
-//! Finds messages that were committed and that the log no longer adds, as after an entry has lost a
-//! line.
+//! Detects committed messages whose `add` action is missing from the log, for example because a
+//! damaged entry has lost a line.
 //!
 //! An entry of s3mq records how many files it adds. So a lost line is found even in the first entry
 //! that a consumer reads. Other holes show as gaps in a producer's sequence numbers. Those numbers
@@ -51,7 +51,8 @@ impl Sequences {
         holes
     }
 
-    /// Notes that an epoch has committed `count` messages, and returns those that are missing.
+    /// Records that an epoch has committed `count` messages in total. Returns the range at their
+    /// end that the log hasn't added, if any.
     fn pass_count(&mut self, by: ProducerEpoch, count: u64) -> Option<Origin> {
         self.pass(Origin {
             by,
@@ -60,7 +61,8 @@ impl Sequences {
         })
     }
 
-    /// Notes these messages, and returns those that are missing before them.
+    /// Advances the epoch's next sequence number past `messages`. Returns the gap before them, if
+    /// any.
     fn pass(&mut self, messages: Origin) -> Option<Origin> {
         let Origin {
             by,

@@ -54,7 +54,7 @@ pub(crate) struct Tail {
     /// When the last entry was read, or the table opened.
     read_at: BootInstant,
     schedule: Schedule,
-    /// The entries that are read ahead; `None` at the end of the log.
+    /// The prefetched entries while the consumer catches up; `None` at the end of the log.
     backlog: Option<Backlog>,
     /// When a GET last confirmed that an entry of the backlog is still in the log.
     confirmed_at: BootInstant,
@@ -70,7 +70,7 @@ pub(crate) struct Tail {
     probed: u64,
     /// Notified by `Consumer::ask`, to find out whether the log has anything more.
     asked: Arc<Notify>,
-    /// Whether `asked` was notified and `next` hasn't answered yet.
+    /// Whether `asked` was notified and [`Self::next`] hasn't reported the end of the log since.
     is_asked: bool,
     /// Whether the store has said that the next version isn't there.
     pub is_at_end: watch::Sender<bool>,
@@ -81,7 +81,7 @@ pub(crate) struct Tail {
 /// longer log takes GETs that cost as much as 1.5 LISTs.
 pub const IDLE_LIST_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The shortest pause between two checks. It grows with the time since the last entry.
+/// The shortest pause between two checks of an idle log. The pause grows with the idle time.
 const MIN_CHECK_PAUSE: Duration = Duration::from_secs(5);
 
 /// An idle log is listed only up to this version: for each LIST, MinIO reads all names in the
@@ -164,7 +164,8 @@ impl Tail {
         Ok(())
     }
 
-    /// Reads ahead up to `latest`, a version that exists.
+    /// Starts to prefetch the entries up to `latest`, which must exist, unless there are only a
+    /// few.
     pub(crate) fn read_ahead(&mut self, lake: &Lake, latest: u64) {
         if latest.saturating_sub(self.next) >= MIN_BACKLOG {
             tracing::debug!(version = self.next, latest, "catching up with the log");
@@ -172,7 +173,7 @@ impl Tail {
         }
     }
 
-    /// Whether the last version was read ahead.
+    /// Whether the consumer is catching up, which means that its last entry came from the backlog.
     pub(crate) fn is_behind(&self) -> bool {
         self.backlog.is_some()
     }
@@ -237,7 +238,7 @@ impl Tail {
         }
     }
 
-    /// The next entry if the consumer is behind.
+    /// Returns the next prefetched entry. `None` means that the caller has to poll for the entry.
     async fn next_of_backlog(&mut self) -> Result<Option<Bytes>, CoreError> {
         if self.found_at_once >= self.look_after {
             self.look_after = (2 * self.look_after).min(MAX_LOOK_AFTER);
@@ -253,10 +254,10 @@ impl Tail {
             Err(error) => return Err(self.unreadable_error(self.next, error).await),
         };
         self.look_after = MIN_BACKLOG;
-        // An entry that was read ahead long ago is read again, since the log may have been cleaned
-        // or replaced meanwhile. The normal poll then reports that, instead of each data file being
-        // reported as lost. A cleanup begins with the oldest entries, so checking this entry covers
-        // the later ones.
+        // Read the entry again if it was prefetched long ago, since the log may have been cleaned
+        // or replaced meanwhile. If it has changed or is gone, fall back to polling, which reports
+        // the cause; otherwise each data file would be reported as lost. A cleanup begins with the
+        // oldest entries, so checking this entry covers the later ones.
         if asked.max(self.confirmed_at).elapsed() > TIP_MAY_BE_STALE {
             self.confirmed_at = BootInstant::now();
             return match self.lake.read_entry(self.next).await {
@@ -325,8 +326,8 @@ impl Tail {
     async fn unreadable_error(&self, version: u64, error: CoreError) -> CoreError {
         let detail = match &error {
             CoreError::Request { what, detail, .. } => format!("{what} failed: {detail}"),
-            // If no other requests are sent, one entry that always fails looks like a store that
-            // doesn't answer.
+            // A stall may also be caused by one entry: if the consumer sends no other requests, a
+            // GET that always fails looks like an outage of the whole store.
             CoreError::Stalled {
                 answer,
                 seconds,
@@ -350,12 +351,12 @@ impl Tail {
         }
     }
 
-    /// Returns some versions that exist around the awaited one, from a listing or from GETs. Fails
-    /// if the log has been deleted, or replaced by a shorter log.
+    /// Returns a sample of the existing versions near `self.next`, found by a LIST or by GETs.
+    /// Fails if the log has been deleted, or replaced by a shorter log.
     async fn nearby_versions(&mut self) -> Result<Vec<u64>, CoreError> {
         let awaited = self.next;
-        // The latest version that is known to have existed. It is there unless the log was cleaned
-        // or replaced.
+        // `known` is the latest version that is known to have existed. Its entry can only be
+        // missing if the log was cleaned or replaced.
         let known = self.read.as_ref().map(|(read, _)| *read).max(self.opened);
         let from = known.map_or(awaited, |known| known.min(awaited.saturating_sub(1)));
         let lists = (self.is_asked || awaited <= SHORT_LOG) && self.lake.store().lists_in_order();
@@ -382,7 +383,8 @@ impl Tail {
         Ok(found)
     }
 
-    /// Checks whether the log is idle, or has the awaited version or later ones after all.
+    /// Checks whether the log is really idle after a poll has missed. The log may contain the
+    /// awaited version after all, or a gap followed by later versions.
     async fn probe_log(&mut self) -> Result<LogProbe, CoreError> {
         let awaited = self.next;
         let idle_for = self.read_at.elapsed();
@@ -488,8 +490,8 @@ impl Tail {
         Ok(found.await?.into_iter().flatten().collect())
     }
 
-    /// Checks that the entry that was read last hasn't changed. A log that replaced this one may
-    /// end at the same version.
+    /// Fails if the entry that was read last has changed. This detects a recreated table whose log
+    /// happens to end at the same version.
     async fn verify_last_entry(&self) -> Result<(), CoreError> {
         let Some((known, bytes)) = &self.read else {
             return refuse_replaced(&self.lake).await;

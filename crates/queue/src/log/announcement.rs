@@ -32,7 +32,7 @@ pub(crate) fn directories(versions: &RangeInclusive<u64>) -> impl Iterator<Item 
     numbers.map(|number| directory(number * VERSIONS_PER_DIRECTORY))
 }
 
-/// The directory of the table in which `key` announces a file; `None` if it announces none.
+/// If `key` is an announced data file, returns the directory of its table.
 pub(crate) fn table_of_announced(key: &str) -> Option<&str> {
     let (place, name) = key.rsplit_once('/')?;
     let version = Announcement::parse(name)?.after.version;
@@ -62,8 +62,9 @@ impl After {
         }
     }
 
-    /// The form of `table` that a producer uses if its files must not be committed after its end of
-    /// stream. Releases without this rule see another table's id, and leave the files alone.
+    /// Encodes a table id for a producer whose files must not be committed after its end of stream.
+    /// Older releases don't know that rule. They take the inverted bits for another table's id, and
+    /// so never commit the files.
     pub(crate) fn fenceable(table: u32) -> u32 {
         !table
     }

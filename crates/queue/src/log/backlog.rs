@@ -16,13 +16,13 @@ use super::entries::Entries;
 use super::lake::Lake;
 use crate::error::CoreError;
 
-/// Fewer versions aren't worth reading ahead.
+/// The smallest backlog, in versions, that is worth prefetching.
 pub(crate) const MIN_BACKLOG: u64 = 8;
 
 #[derive(Debug)]
 pub(crate) struct Backlog {
     entries: Entries,
-    /// The versions before this one exist.
+    /// The exclusive end of the versions that are known to exist.
     end: watch::Receiver<u64>,
     /// The task that looks for the end of the log. Dropping the set cancels it.
     _search: JoinSet<()>,

@@ -1,4 +1,5 @@
-//! Data files on their way to a commit: their names, their age and their statistics.
+//! Helpers for uncommitted data files: naming them, uploading old ones again, and reading their
+//! statistics.
 
 use std::time::Duration;
 
@@ -16,7 +17,8 @@ use s3mq_clock::boottime_ns;
 /// hundreds of columns.
 const END_BYTES: u64 = 64 << 10;
 
-/// The name of an epoch's file that begins with this sequence number.
+/// The name of the data file in which the producer epoch `by` stores the batch that begins at
+/// `first_seq`.
 pub(crate) fn predictable_name(by: ProducerEpoch, first_seq: u64) -> String {
     // Multiplying by an odd factor gives each sequence number a name that begins differently, which
     // spreads the keys over S3's partitions.

@@ -14,13 +14,14 @@ use super::entry::Entry;
 use super::lake::Lake;
 use crate::error::CoreError;
 
-/// How many entries are requested ahead at first, and at most. That is more than are in flight, so
-/// that one slow answer doesn't hold up the rest.
+/// The initial and the maximum number of prefetched entries. Fewer GETs than this are in flight at
+/// once; the surplus keeps one slow response from holding up the other GETs.
 const FIRST_AHEAD: usize = 16;
 const MAX_AHEAD: usize = 1024;
-/// About the most bytes of entries that are held.
+/// The approximate limit on the total size of the prefetched entries.
 const MAX_AHEAD_BYTES: usize = 16 << 20;
-/// If the caller takes an entry this long after its GET, the entry was requested too early.
+/// If a prefetched entry is taken more than this long after its GET was sent, the prefetch depth is
+/// reduced.
 const TOO_EARLY: Duration = Duration::from_secs(1);
 /// How many versions each round of a search requests.
 const PROBES: u64 = 16;
@@ -48,8 +49,8 @@ impl ReadEntry {
     }
 }
 
-/// The entries of versions that should exist, in the given order. It reads about as far ahead as
-/// its caller gets in a second. Dropping it cancels its requests.
+/// Reads the entries of versions that should exist, in the given order, and prefetches about one
+/// second's worth. Dropping the reader cancels its requests.
 #[derive(Debug)]
 pub(crate) struct Entries<I = Range<u64>> {
     lake: Lake,
@@ -145,11 +146,13 @@ pub(crate) async fn search(
     Ok(versions.start)
 }
 
-/// The latest version, given one that exists. Sends no LIST, and two GETs if `known` is the latest.
+/// Finds the latest version, starting from the existing version `known`. Sends no LIST, and only
+/// two GETs if `known` is the latest.
 pub(crate) async fn latest_version(lake: &Lake, mut known: u64) -> Result<u64, CoreError> {
     // Ask twice, since a single 404 may be wrong.
     while lake.read_entry(known + 1).await?.is_some() || lake.read_entry(known + 1).await?.is_some()
     {
+        // Probe at exponentially growing distances, from 2^1 to 2^24 versions ahead.
         let probes =
             [1, 4, 8, 12, 16, 20, 24].map(|bits| lake.read_backlog_entry(known + 1 + (1 << bits)));
         // The log ends between the last probe that finds an entry and the probe after it.

@@ -1,4 +1,4 @@
-//! What the store's notifications say about the log, and whether they can be relied on. They are
+//! Tracks the store's notifications of new log entries, and whether they are reliable. They are
 //! reliable if the notification of each recent version had arrived by the time its entry was read.
 
 use tokio::sync::mpsc;
@@ -15,19 +15,20 @@ const PROBATION: u32 = 3;
 #[derive(Debug)]
 pub(crate) struct Hints {
     events: mpsc::Receiver<Created>,
-    /// The start of the keys of the log.
+    /// The key prefix of the log's entries.
     log: String,
     /// The first version that a notification has named.
     first: Option<u64>,
     /// The highest version that a notification has named.
     latest: Option<u64>,
-    /// How many more versions must be named in time.
+    /// How many more notifications must arrive in time before they count as reliable.
     probation_left: u32,
     has_failed: bool,
 }
 
 impl Hints {
-    /// Listens for what is written below `directory`, which contains the table's log.
+    /// Subscribes to notifications of new objects below `directory`, which contains the table's
+    /// log.
     pub(crate) fn listen(lake: &Lake, directory: &Prefix) -> Self {
         Self::of(lake.store().listen(directory), lake.key("_delta_log/"))
     }
@@ -68,14 +69,14 @@ impl Hints {
         }
     }
 
-    /// Notes that `version` was read. Returns whether it had been named by then.
+    /// Records that `version` was read. Returns whether its notification had arrived by then.
     pub(crate) fn found(&mut self, version: u64) -> bool {
         // Take in the notifications that have arrived, without waiting for more.
         let named = tokio::task::unconstrained(self.wait_for_version(version, drop));
         let is_named = futures::FutureExt::now_or_never(named).is_some();
         if !is_named {
-            // The stream can't have named versions from before it began, so a backlog is not a
-            // failure.
+            // Versions that were committed before we subscribed have no notification. So until the
+            // first notification arrives, a missing one doesn't count as a failure.
             let is_backlog = self.latest.is_none() && !self.has_failed;
             if !is_backlog {
                 self.fail();
@@ -92,7 +93,7 @@ impl Hints {
         self.first <= Some(version)
     }
 
-    /// Notes that a version which was named isn't there.
+    /// Records that a GET didn't find the version that a notification had announced.
     pub(crate) fn note_false_hint(&mut self) {
         self.latest = None;
         self.fail();

@@ -1,5 +1,6 @@
-//! Opening a table reads its last checkpoint and the entries since. A consumer keeps them, since it
-//! needs them again to decide where it begins, and to deliver them.
+//! A cache of the log files that are read when a table is opened: the last checkpoint and the
+//! entries after it. A consumer needs these files again, to choose its starting point and to
+//! deliver their messages.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -22,14 +23,14 @@ use tokio::sync::OnceCell;
 use super::entries::ReadEntry;
 use super::file_names::{version_of_checkpoint, version_of_entry};
 
-/// The most bytes of entries that are kept. Further entries are fetched again.
+/// The limit on the total size of the cached entries. Entries that don't fit are fetched again.
 const MAX_BYTES: usize = 16 << 20;
-/// The kernel reads a checkpoint from its end, in up to eleven GETs one after the other. This much
-/// of the end is fetched with the first GET, which covers a whole checkpoint of some thousand data
-/// files.
+/// How many bytes at the end of a checkpoint are fetched and cached by the first GET. The kernel
+/// would otherwise read the file from its end in up to eleven sequential GETs. This size covers a
+/// whole checkpoint of a few thousand data files.
 const CHECKPOINT_END_BYTES: u64 = 1 << 20;
 
-/// A store that fetches each entry of one log only once, and the end of one checkpoint.
+/// A store wrapper that caches the entries of one log and the end of one checkpoint.
 pub(super) struct KeptLog {
     inner: Arc<dyn ObjectStore>,
     kept: Mutex<KeptEntries>,
@@ -50,7 +51,7 @@ struct Part {
 }
 
 impl Part {
-    /// Answers a GET of a range; `None` unless this part has the whole range.
+    /// Serves a range GET from memory; `None` unless the whole range is cached.
     fn get(&self, location: &Path, range: &Range<u64>) -> Option<GetResult> {
         if *location != self.meta.location {
             return None;
@@ -89,7 +90,7 @@ impl KeptLog {
         self.kept.lock().by_version.get(&version).cloned()
     }
 
-    /// GETs a range of a checkpoint, from the kept end if possible. The first range that the kernel
+    /// GETs a range of a checkpoint, from the cache if possible. The first range that the kernel
     /// requests is assumed to be the end of the file.
     async fn get_checkpoint_range(&self, location: &Path, range: Range<u64>) -> Result<GetResult> {
         let end = self
@@ -114,7 +115,7 @@ impl KeptLog {
         })
     }
 
-    /// GETs an entry, and keeps it if there is room.
+    /// GETs an entry, and caches it unless the cache is full.
     async fn fetch(&self, location: &Path, version: u64) -> Result<ReadEntry> {
         let asked = BootInstant::now();
         let object = self.inner.get_opts(location, GetOptions::default()).await?;

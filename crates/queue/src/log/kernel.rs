@@ -1,4 +1,4 @@
-//! delta-rs's kernel, on threads that may block.
+//! Runs delta-rs's kernel, which is synchronous, on threads that may block.
 
 use std::num::NonZero;
 use std::sync::Arc;

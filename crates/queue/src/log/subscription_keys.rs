@@ -1,4 +1,4 @@
-//! The keys of the objects of subscriptions beside the table.
+//! The keys under which subscriptions store their state in the table's directory.
 
 use object_store::path::Path;
 use uuid::Uuid;
@@ -22,7 +22,8 @@ pub(crate) fn is_of_subscription(name: &str) -> bool {
         && (object == CURSOR || member_of(object).is_some())
 }
 
-/// The id of the member whose object this is, by its name within the subscription's directory.
+/// Parses a member's id from an object name that is relative to the subscription's directory.
+/// Returns `None` for any other object.
 pub(crate) fn member_of(object: &str) -> Option<Uuid> {
     object
         .strip_prefix(MEMBERS)?

@@ -11,8 +11,8 @@ use s3mq_clock::monotonic_ns;
 use super::cadence::Cadence;
 use crate::data::batch::Batch;
 
-/// The most bytes of keys in a batch. Keys need a limit of their own, since they don't count
-/// towards the batch's size.
+/// The limit on the total size of the message keys in a batch. It is a separate limit because keys
+/// don't count towards the batch's size.
 pub(crate) const MAX_KEY_BYTES: usize = 32 << 20;
 
 /// Gathers messages into batches.
@@ -59,8 +59,9 @@ impl Batcher {
         self.batch.bytes() + bytes <= self.max_bytes || self.batch.is_empty()
     }
 
-    /// Whether the open batch is to be closed because its interval is over. `is_held_up` says that
-    /// an earlier batch hasn't progressed far enough (see `Cadence::progress`).
+    /// Whether the open batch should be closed because its interval is over. `is_held_up` signals
+    /// backpressure: an earlier batch isn't far enough towards its commit (see
+    /// `Cadence::progress`).
     pub fn is_due(&mut self, now_ns: u64, is_held_up: bool) -> bool {
         if now_ns < self.cadence.boundary_ns() {
             return false;

@@ -1,4 +1,4 @@
-//! When a [`Batcher`](super::batcher::Batcher) closes its batch.
+//! Decides when a [`Batcher`](super::batcher::Batcher) closes its batch.
 //!
 //! Commit intervals follow each other without gaps. A batch is closed when its interval is over and
 //! all earlier batches have progressed far enough towards their commit (see `Cadence::progress`);
@@ -28,16 +28,16 @@ impl Cadence {
     /// batch is committed.
     pub const MIN_INTERVAL: Duration = Duration::from_millis(1);
 
-    /// The default limit of a batch, in bytes. Only a single message may be larger. The limit is
-    /// low, so that one file is stored and fetched while the next fills. At 400 MB/s, p99 was twice
-    /// as high with 32 MiB.
+    /// The default size limit of a batch, in bytes. Only a single message may be larger. The limit
+    /// is low so that one file is stored and fetched while the next fills. At 400 MB/s, a limit of
+    /// 32 MiB doubled the p99 latency.
     pub const MAX_BATCH_BYTES: usize = 8 << 20;
 
-    /// The most messages of a batch. Each message takes memory beside its bytes, so this bounds a
-    /// batch of tiny ones.
+    /// The most messages in a batch. Each message has a fixed memory overhead, so the size limit
+    /// alone wouldn't bound the memory of a batch of tiny messages.
     pub const MAX_BATCH_MESSAGES: usize = 1 << 20;
 
-    /// Intervals from `start_ns` on.
+    /// Creates a schedule whose first interval begins at `start_ns`.
     pub fn new(start_ns: u64, interval_ns: u64) -> Self {
         Self {
             start_ns,
@@ -65,13 +65,13 @@ impl Cadence {
         self.boundary_ns = self.start_ns + (passed + 1) * self.interval_ns;
     }
 
-    /// Delays the end of this interval and of all later intervals, by a random time of up to a
-    /// tenth of an interval. Producers that began together would otherwise race for each version.
-    /// The loser of a race was already the later one, so moving it earlier could just swap winner
-    /// and loser.
+    /// Adds jitter: delays the end of this interval and of all later intervals by up to a tenth of
+    /// an interval. Producers that began together would otherwise race for each version. The jitter
+    /// is never negative, since moving the loser of a race earlier could just swap winner and
+    /// loser.
     pub(crate) fn postpone(&mut self, now_ns: u64) {
-        // The delays must not pile up, although full or flushed batches may lose many races in one
-        // interval.
+        // Don't add a delay while an earlier one still applies. Full or flushed batches may lose
+        // many races in one interval, and their delays would accumulate.
         if self.boundary_ns > now_ns + self.interval_ns {
             return;
         }
@@ -81,8 +81,8 @@ impl Cadence {
         self.start_ns = self.boundary_ns.saturating_sub(self.interval_ns);
     }
 
-    /// Whether a batch whose interval is over is closed now. `is_held_up` says that an earlier
-    /// batch hasn't progressed far enough.
+    /// Decides whether to close a batch whose interval is over, and schedules the next check.
+    /// `is_held_up` signals backpressure: an earlier batch isn't far enough towards its commit.
     pub fn closes(&mut self, now_ns: u64, is_empty: bool, is_held_up: bool) -> bool {
         if is_held_up && !is_empty {
             self.boundary_ns = now_ns + (self.interval_ns / 10).clamp(MIN_RETRY_NS, MAX_RETRY_NS);

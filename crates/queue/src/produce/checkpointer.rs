@@ -1,4 +1,4 @@
-//! Decides when a producer makes a checkpoint, and makes it beside the commits.
+//! Decides when a producer makes a checkpoint, and makes it in the background.
 //!
 //! To save GETs, the producer gives the checkpoint up to 16 MiB of log entries that it already
 //! knows. Writing the checkpoint is left to `table::checkpoint` (`docs/decisions/0005`).
@@ -28,7 +28,7 @@ const FINISH_TIMEOUT: Duration = Duration::from_secs(2);
 /// The checkpoint that was started last.
 #[derive(Debug)]
 struct Running {
-    /// The checkpoint's version and start, for the notice in case it is abandoned.
+    /// The checkpoint's version and start time, which are reported if it is abandoned.
     begun: Checkpoint,
     task: JoinHandle<()>,
 }

@@ -1,11 +1,11 @@
-//! Ends an epoch that has failed, so that another can follow it.
+//! Fences a failed producer epoch, so that a new epoch can safely follow it.
 //!
 //! A failed epoch can still commit in two ways. Its last PUT of an entry may reach the store late.
 //! And with group commit, a leader may commit the files that the epoch has stored.
 //!
-//! Committing the epoch's end of stream prevents both. The end takes the first free version, so
-//! afterwards the late PUT's version is taken. A leader commits no file of an epoch that has ended.
-//! The versions before the end show which messages the epoch has really committed.
+//! Committing the epoch's end-of-stream marker prevents both. The marker takes the first free
+//! version, so the late PUT finds its version taken. A leader commits no file of an epoch that has
+//! ended. The versions before the marker show which messages the epoch has really committed.
 
 use bytes::Bytes;
 use s3mq_clock::Anchor;
@@ -28,19 +28,20 @@ pub(crate) struct Fence {
     end: End,
 }
 
-/// An epoch that can commit nothing more.
+/// The result of fencing an epoch, which can now commit nothing more.
 #[derive(Debug)]
 pub(crate) struct Fenced {
     /// The version of the epoch's end of stream.
     pub tip: Tip,
     /// Commits of the epoch that its producer didn't know had succeeded.
     pub found: Vec<Progress>,
-    /// Whether there may be more such commits, in versions that were cleaned away.
+    /// Whether some versions couldn't be read because they were cleaned away. If so, `found` may be
+    /// incomplete.
     pub has_unread_versions: bool,
 }
 
-/// The commit of the end of stream. While the committer reads its way to the first free version,
-/// this counts the epoch's messages in the entries that are read.
+/// The proposal that commits the end-of-stream marker. It counts the epoch's messages in the
+/// entries that the committer reads on its way to the first free version.
 #[derive(Debug)]
 struct End {
     by: ProducerEpoch,
@@ -81,8 +82,8 @@ impl Fence {
         }
     }
 
-    /// Sets the access that other writers' changes to the table must still allow. The fence has to
-    /// check this, because the next epoch doesn't see changes that precede the end of stream.
+    /// Makes the fence fail if another writer has changed the table so that `access` is no longer
+    /// supported. The next epoch can't check this, because it reads only versions after the fence.
     pub(crate) fn with_access(self, access: Access) -> Self {
         Self {
             committer: self.committer.with_access(access),

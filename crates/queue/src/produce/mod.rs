@@ -3,7 +3,7 @@
 //! A producer commits its messages once and in order. Each run of a producer is an *epoch*, whose
 //! messages have consecutive sequence numbers, so that a consumer can see any loss.
 //!
-//! # The way of a message
+//! # The path of a message
 //!
 //! 1. `batcher` closes batches at the times that `cadence` sets, for the bench and the library
 //!    alike. A batch holds either bytes or rows of one schema, and both take the same path.
@@ -14,8 +14,8 @@
 //!    producer commits the files of all producers.
 //! 5. `checkpointer` makes checkpoints in the background.
 //!
-//! A commit is one conditional PUT. Sending it, checking any answer but success against the log,
-//! and taking turns with other writers are left to `table::commit`.
+//! A commit is one conditional PUT. `table::commit` sends it, reads the log to find out what
+//! happened if the PUT doesn't report success, and takes turns with other writers.
 //!
 //! # The end of a stream
 //!

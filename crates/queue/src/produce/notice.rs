@@ -1,4 +1,4 @@
-//! What a producer reports about its commits and checkpoints.
+//! The events that a producer reports about its commits and checkpoints.
 
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
@@ -12,15 +12,15 @@ pub enum Notice {
     Committed {
         /// The version of the commit.
         version: u64,
-        /// From the start of the commit until its success was known, in microseconds; `None` if
-        /// another producer committed the messages.
+        /// The commit's latency, from its start until its success was known, in microseconds;
+        /// `None` if another producer committed the messages.
         took_us: Option<i64>,
     },
-    /// A checkpoint that was due was made, failed, or was skipped or abandoned.
+    /// The outcome of a checkpoint that was due: made, failed, skipped or abandoned.
     Checkpoint(Checkpoint),
 }
 
-/// A checkpoint that was due.
+/// A report on a checkpoint that was due, whether or not it was made.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Checkpoint {
     /// The checkpoint's version.

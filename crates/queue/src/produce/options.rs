@@ -32,7 +32,7 @@ pub struct ProducerOptions {
     /// The column with the keys of the rows.
     pub key: Option<String>,
     pub max_inflight_batches: usize,
-    /// Whether more batches may be in flight while that raises the throughput.
+    /// Whether the limit on batches in flight may grow as long as that raises the throughput.
     pub(crate) widens: bool,
     pub anchor: Anchor,
     pub checkpoint_interval: u64,

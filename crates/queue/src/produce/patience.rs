@@ -1,4 +1,4 @@
-//! How long a producer that closes waits for its table's upkeep: a checkpoint, or a round of
+//! Limits how long a closing producer waits for background work: a checkpoint, or a round of
 //! retention.
 
 use std::time::Duration;
@@ -6,8 +6,8 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
-/// A deadline for the waits of a closing producer. The first wait sets it to `limit` from then,
-/// unless an earlier deadline is set. Clones share the deadline.
+/// A deadline for the waits of a closing producer. The deadline is `limit` after the first wait
+/// begins, unless an earlier deadline is set. Clones share the deadline.
 #[derive(Clone, Debug)]
 pub(crate) struct Patience {
     limit: Duration,

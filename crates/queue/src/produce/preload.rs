@@ -32,19 +32,19 @@ use s3mq_clock::Anchor;
 pub struct PreloadOptions {
     /// How many versions are added.
     pub versions: u64,
-    /// The least number of versions from one checkpoint to the next; in an old table it is a
-    /// twentieth of its versions. The last version gets a checkpoint too, unless the preload ends
-    /// early. With 0, none are made.
+    /// The minimum number of versions between checkpoints. In a long log, the interval grows to a
+    /// twentieth of the number of versions. The last version gets a checkpoint too, unless the
+    /// preload ends early. Zero turns checkpoints off.
     pub checkpoint_interval: u64,
     /// The optional columns that a new table gets, and that an existing one must have.
     pub columns: Vec<OptionalColumn>,
     /// Whether to write to a table that s3mq didn't create.
     pub append_to_existing: bool,
-    /// The clock of the commits' stamps.
+    /// The clock for the commits' timestamps.
     pub anchor: Anchor,
 }
 
-/// What a preload did.
+/// The result of a preload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Preloaded {
     /// The last version that the preload committed.
@@ -62,7 +62,7 @@ const MAX_KNOWN_FILES: usize = 60_000;
 /// Without checkpoints, versions are written in groups of this many, one group after the other.
 const STRETCH: u64 = 1000;
 
-/// The producers whose table a preload imitates.
+/// The producers whose commits a preload imitates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Writers {
     /// The number of producers.
@@ -92,12 +92,12 @@ pub(crate) async fn preload(
     } else {
         1
     };
-    // Each turn has the producers of one version.
+    // The versions cycle through these groups of producers. Each producer of a group adds one file.
     let turns: Vec<_> = epochs.chunks(files_per_version).collect();
     let before = opened.version;
     let last = before + options.versions;
 
-    // One checkpoint at a time, made while the versions after it are written.
+    // At most one checkpoint runs at a time, while the following versions are written.
     let mut running = None;
     let mut checkpoints = 0;
     let mut done = before;
@@ -192,7 +192,8 @@ fn add_version<'a>(
     })
 }
 
-/// Waits for the running checkpoint, if there is one. Returns how many were made.
+/// Waits for the running checkpoint. Returns the number of checkpoints made: 1, or 0 if none was
+/// running.
 async fn finished(
     lake: &Lake,
     running: Option<JoinHandle<CheckpointAnswer>>,

@@ -40,7 +40,8 @@ pub(crate) struct Producer {
     committed: watch::Receiver<u64>,
     totals: watch::Receiver<Appended>,
     has_collided: Arc<AtomicBool>,
-    /// The pipeline's task, or the text of its failure once a call has returned that failure.
+    /// The pipeline's task. Once a call has returned the pipeline's error, this holds the error's
+    /// text for later calls.
     pipeline: Result<JoinHandle<Result<Appended, CoreError>>, String>,
 }
 
@@ -147,18 +148,18 @@ impl Producer {
         self.committed.clone()
     }
 
-    /// What the producer has committed so far.
+    /// The running totals of the producer's commits.
     pub(crate) fn totals(&self) -> watch::Receiver<Appended> {
         self.totals.clone()
     }
 
-    /// Takes batches with this schema from now on. It must be a later schema of the table that
+    /// Accepts batches with `schema` from now on. It must be a later schema of the table that
     /// includes the current schema.
     pub(crate) fn set_schema(&mut self, schema: Option<&Schema>) {
         self.schema = schema.cloned();
     }
 
-    /// Hands a batch over, which becomes one data file. Cancel safe.
+    /// Queues a batch, which becomes one data file. Cancel safe.
     pub(crate) async fn append(&mut self, mut batch: Batch) -> Result<(), CoreError> {
         if batch.is_empty() {
             return Ok(());
@@ -189,8 +190,8 @@ impl Producer {
         Err(error)
     }
 
-    /// Commits what was appended and the end of the stream, checks that the log still has these
-    /// commits, and returns the totals.
+    /// Commits all appended batches and the end-of-stream marker, checks that the log still has
+    /// these commits, and returns the totals.
     pub(crate) async fn finish(self) -> Result<Appended, CoreError> {
         drop(self.batches);
         self.pipeline
@@ -204,7 +205,8 @@ fn failed_before(failure: &str) -> CoreError {
 }
 
 impl Cadence {
-    /// How many of a producer's batches have progressed far enough for the next batch to be closed.
+    /// Returns the counter of batches that provides backpressure: the next batch is closed only
+    /// when the counter includes all earlier batches.
     pub(crate) fn progress(
         producer: &Producer,
         interval: Duration,
@@ -243,7 +245,7 @@ pub(crate) fn check_batch(
             "of rows also has bytes, keys or due times; use only try_push".to_owned(),
         ));
     }
-    // No reader of the table would see a column that only the file has.
+    // Refuse columns that the table's schema lacks, since readers of the table would ignore them.
     let written = [
         (OptionalColumn::Key, batch.keys.is_some()),
         (OptionalColumn::DueUs, !batch.due_us.is_empty()),

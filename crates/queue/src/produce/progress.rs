@@ -1,11 +1,11 @@
-//! How far a producer and its table have got.
+//! Types that describe a producer's progress and its table's latest version.
 
 use s3mq_clock::BootInstant;
 
 use crate::log::entry::{Entry, ProducerEpoch};
 use crate::table::open::Opened;
 
-/// What a producer has committed.
+/// The totals of a producer's commits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Appended {
     /// The number of messages.

@@ -57,7 +57,7 @@ struct Table {
     committer: Committer,
     /// The latest known version.
     version: u64,
-    /// The current versions of those transaction identifiers that were asked for.
+    /// A cache of the current versions of the transaction identifiers that were looked up.
     last: HashMap<String, Option<i64>>,
 }
 
@@ -94,7 +94,8 @@ impl TransactionalProducer {
         })
     }
 
-    /// Takes the table, which is opened again after an error. The caller puts it back.
+    /// Moves the open table out of `self`, or opens it again if an error has dropped it. The caller
+    /// puts the table back on success.
     async fn take_table(&mut self) -> Result<Table, CoreError> {
         match self.table.take() {
             Some(table) => Ok(table),

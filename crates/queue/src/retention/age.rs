@@ -1,6 +1,6 @@
-//! The age of messages. The log has the time of their commit by the writer's clock, which may be
-//! minutes behind the store's. So where that matters, a file counts as no older than the store
-//! says.
+//! Determines the age of messages. The log records commit times by the writer's clock, which may be
+//! minutes behind the store's clock. So before a file near the cutoff expires, its modification
+//! time on the store is checked too.
 
 use std::collections::BTreeMap;
 
@@ -12,10 +12,11 @@ use crate::log::lake::Lake;
 use crate::storage::MAX_SKEW_MS;
 use crate::table::key_forms::is_data_file;
 
-/// Checking the age of another client's file takes a request. So its time in the log is trusted if
-/// it is this much older than the cutoff.
+/// Another client's file expires without a check if its time in the log is this much older than the
+/// cutoff. This saves one request for each file.
 const AGE_MARGIN_MS: i64 = 4 * MAX_SKEW_MS;
-/// How many streams are checked at once. A table may have many, since each run of `send` is one.
+/// How many producer streams are checked concurrently. A table may have many streams, since each
+/// run of `send` starts a new one.
 const HEADS_AT_ONCE: usize = 64;
 
 /// A table's files, divided by their age.
@@ -110,7 +111,7 @@ pub(super) async fn youngest_ms(lake: &Lake, files: &[&LiveFile]) -> Result<i64,
     Ok(youngest_ms.unwrap_or_default())
 }
 
-/// What the files of one stream have in common.
+/// The key by which files are grouped into streams.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum StreamId<'a> {
     Epoch(ProducerEpoch),
@@ -136,7 +137,8 @@ pub(super) fn streams<'a>(files: impl IntoIterator<Item = &'a LiveFile>) -> Vec<
 
 /// When a file was written, by the store's clock if that can be found out.
 async fn written_ms(lake: &Lake, file: &LiveFile) -> Result<i64, CoreError> {
-    // Our compacted files and dead letters have the store's time in the log.
+    // For our compacted files and dead letters, the time in the log is already from the store's
+    // clock, so no request is needed.
     if file.origin.is_none() && is_data_file(&file.path) {
         return Ok(file.committed_ms);
     }

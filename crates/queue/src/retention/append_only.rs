@@ -26,8 +26,8 @@ pub(super) async fn open_for_removal(lake: &Lake, clear: bool) -> Result<Opened,
         .whole_metadata()
         .map_err(|error| lake.cannot("maintain", error.to_string()))?;
     metadata["configuration"][APPEND_ONLY] = json!("false");
-    // So far, version 0 shows that s3mq created the table. A cleanup of the log may now delete that
-    // version, so record the creator here.
+    // Until now, only version 0 shows that s3mq created the table. A cleanup of the log may soon
+    // delete that version, so record the creator in the table's properties.
     metadata["configuration"][CREATED_BY] = json!(ENGINE_INFO);
     let commit_id = random::id();
     let now_ms = lake.store().now_ms();

@@ -1,6 +1,6 @@
-//! The order in which batches were committed. A checkpoint has only their times, by the clocks of
-//! their producers, and sequence numbers order only the batches of one epoch. So the log is read
-//! backwards until the remaining batches all belong to one epoch.
+//! Recovers the order in which batches were committed. A checkpoint has only their timestamps, from
+//! different producers' clocks, and sequence numbers order batches only within an epoch. So the log
+//! is read backwards until the remaining batches all belong to one epoch.
 
 use std::collections::BTreeMap;
 
@@ -10,14 +10,14 @@ use crate::log::entries::Entries;
 use crate::log::entry::{Entry, LiveFile, ProducerEpoch};
 use crate::log::lake::Lake;
 
-/// Limits how many entries are requested beyond the last one that is needed.
+/// The log is read in chunks of this many entries, which limits how many are prefetched in vain.
 const ENTRIES_AT_ONCE: u64 = 128;
 
 /// The batches of each epoch whose commits haven't been found yet, in the order of their messages.
 type Unplaced<'a> = BTreeMap<ProducerEpoch, Vec<&'a LiveFile>>;
 
-/// Sorts batches that the table has at `version`. Batches whose entries are gone come first, by
-/// their times.
+/// Sorts the table's batches at `version` into commit order. Batches whose log entries are gone
+/// come first, sorted by their timestamps.
 pub(super) async fn sort<'a>(
     lake: &Lake,
     version: u64,
@@ -79,8 +79,8 @@ fn place_batches<'a>(
 fn sort_by_time(unplaced: Unplaced<'_>) -> Vec<&LiveFile> {
     let mut timed = Vec::new();
     for files in unplaced.into_values() {
-        // A producer's files stay in sequence, though their times may come from the clocks of
-        // several leaders.
+        // With group commit, one producer's files may have timestamps from several leaders' clocks.
+        // Sort by the running maximum, so that those files stay in sequence.
         let mut latest_ms = i64::MIN;
         for file in files {
             latest_ms = latest_ms.max(file.committed_ms);

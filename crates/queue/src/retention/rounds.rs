@@ -1,4 +1,4 @@
-//! The rounds of retention beside a producer.
+//! Runs retention periodically in the background of a producer.
 
 use std::time::Duration;
 
@@ -15,10 +15,10 @@ use crate::table::open::Opened;
 
 /// The shortest pause between two rounds of retention.
 const MIN_PAUSE: Duration = Duration::from_secs(5);
-/// The shortest pause to which compaction may speed up the rounds, since each round makes a
+/// Compaction may shorten the pause between rounds, but not below this, since each round makes a
 /// checkpoint and lists the table.
 const MIN_PAUSE_TO_COMPACT: Duration = Duration::from_secs(60);
-/// The pause for compaction is also at least this multiple of the last round's duration, since
+/// Compaction doesn't shorten the pause below this multiple of the last round's duration, since
 /// checkpoints grow with each removed file.
 const PAUSE_IN_ROUNDS: u32 = 20;
 
@@ -26,13 +26,14 @@ impl RetentionOptions {
     /// How long a data file is kept by default after it has left the table.
     pub const DELETED_FILE_RETENTION: Duration = Duration::from_secs(86_400);
 
-    /// The pause between two rounds beside a producer.
+    /// The pause between two rounds of retention that a producer runs in the background.
     pub fn pause_for(retention: Duration) -> Duration {
         (retention / 10).clamp(MIN_PAUSE, Duration::from_secs(3600))
     }
 }
 
-/// The pause after a round that `took` so long, beside a producer with this commit interval.
+/// Computes the pause before the next round. `interval` is the producer's commit interval, and
+/// `took` is the duration of the last round.
 fn pause(options: &RetentionOptions, interval: Duration, took: Duration) -> Duration {
     let until_enough_files = interval.saturating_mul(options.files_a_commit as u32);
     let to_compact = until_enough_files
@@ -46,13 +47,14 @@ fn pause(options: &RetentionOptions, interval: Duration, took: Duration) -> Dura
     }
 }
 
-/// Maintains a table until it is ended or dropped.
+/// A background task that runs rounds of retention until this handle is ended or dropped.
 pub(crate) struct Rounds {
     place: String,
     task: JoinSet<()>,
     /// Tells the task that the producer closes, so that an overdue round begins at once.
     closing: oneshot::Sender<()>,
-    /// Closed once no round is overdue any more.
+    /// The task closes this channel when it has run the round that was overdue at its start, or has
+    /// found that none was.
     caught_up: oneshot::Receiver<()>,
 }
 
@@ -96,8 +98,8 @@ impl Rounds {
         }
     }
 
-    /// Finishes a round that was overdue, since the table's producers may all be as short-lived as
-    /// this one.
+    /// Stops the task. With `patience`, first waits for an overdue round to finish, since a table
+    /// with only short-lived producers would otherwise never be maintained.
     pub(crate) async fn end(mut self, patience: Option<&Patience>) {
         if let Some(patience) = patience {
             let _ = self.closing.send(());
@@ -124,8 +126,8 @@ async fn until_next_round(
     pause(options, interval, Duration::ZERO).checked_sub(elapsed)
 }
 
-/// The time since any process last worked on a round; `None` if none has, or if it was killed in
-/// the round.
+/// The time since any process last worked on a round. Returns `None` if that is unknown, if no
+/// round has run, or if the last round's process was killed.
 async fn since_last_round(lake: &Lake) -> Option<Duration> {
     let lease = LeaseObject::<()>::new(lake.store(), lake.prefix().join(MAINTAINER));
     let (record, version) = lease.read_once().await.ok()??;

@@ -1,5 +1,5 @@
-//! Messages that a subscription hasn't acknowledged. Retention keeps them, or warns that it
-//! doesn't.
+//! Finds messages that a subscription hasn't acknowledged, so that retention can keep them, or warn
+//! when they expire.
 
 use std::time::Duration;
 
@@ -10,7 +10,8 @@ use crate::storage::remedy::Remedy;
 use crate::subscription::{mark_delete_positions, slowest_subscription};
 use crate::table::open::Opened;
 
-/// The most time from a data file's `modificationTime` to the moment when the store has its commit.
+/// The longest assumed delay between a data file's `modificationTime` and the arrival of its commit
+/// at the store.
 const MAX_COMMIT_TIME: Duration = Duration::from_secs(600);
 
 /// The earliest `modificationTime` of data files with messages that a subscription hasn't
@@ -37,8 +38,8 @@ pub(super) async fn since_ms(lake: &Lake, table: &Opened) -> Result<i64, CoreErr
     Ok(written_ms - MAX_COMMIT_TIME.as_millis() as i64)
 }
 
-/// Warns of each subscription with unacknowledged messages that were committed before `before_ms`,
-/// of the store's clock.
+/// Logs a warning for each subscription that has unacknowledged messages which were committed
+/// before `before_ms`. That time is by the store's clock.
 pub(super) async fn warn_if_older(
     lake: &Lake,
     table: &Opened,
@@ -51,7 +52,7 @@ pub(super) async fn warn_if_older(
 
     let oldest = lake.oldest_version().await?.unwrap_or(0);
     for (name, mark) in marks {
-        // A snapshot has the rows of all earlier versions.
+        // A snapshot has the rows of all earlier versions, so any of them may be unacknowledged.
         let mark = if mark.is_in_snapshot() {
             Position::default()
         } else {
@@ -70,7 +71,8 @@ pub(super) async fn warn_if_older(
     Ok(())
 }
 
-/// The version of the first message from `mark` on, if it was committed before `before_ms`.
+/// The version of the first message at or after the position `mark`, if that version was committed
+/// before `before_ms`.
 async fn first_older(
     lake: &Lake,
     mark: Position,

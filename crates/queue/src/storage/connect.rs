@@ -160,8 +160,8 @@ fn sdk_client(
         // Some S3-compatible servers don't know the checksums the SDK adds by default.
         .request_checksum_calculation(RequestChecksumCalculation::WhenRequired)
         .stalled_stream_protection(StalledStreamProtectionConfig::disabled())
-        // A simulated store sends simulated dates, but checks signatures by the machine's
-        // clock.
+        // Don't correct for clock skew in a simulation. The simulated store reports simulated
+        // dates, but checks signatures against the machine's real clock.
         .disable_clock_skew_correction(s3mq_seam::is_simulated().then_some(true))
         .timeout_config(timeouts.build())
         .interceptor(CountingInterceptor(state.clone()));

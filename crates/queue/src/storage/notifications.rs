@@ -1,10 +1,10 @@
 //! MinIO's stream of notifications (`ListenBucketNotification`): a GET of the bucket that stays
 //! open, and gets a line of JSON for each new object. Events are hints. They may be lost, late or
-//! doubled, and a failure of the stream is no outage of the store.
+//! duplicated, and a failure of the stream doesn't count as an outage of the store.
 //!
-//! The stream is also how MinIO and its forks are told from other stores, whatever they or a proxy
-//! call them. MinIO locks a key while it is written, so s3mq assumes that a store locks keys unless
-//! the store says that it has no stream. Finding that out takes one request.
+//! Support for the stream also identifies MinIO and its forks, whatever their `Server` header says.
+//! MinIO locks a key while it is written, so s3mq assumes that a store locks keys unless the store
+//! says that it has no stream. Finding that out takes one request.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -30,13 +30,13 @@ use super::{Prefix, Store, one_line};
 const MAX_UNREAD: usize = 256;
 /// The longest line that is accepted. An event has about a kilobyte.
 const MAX_LINE_BYTES: usize = 1 << 20;
-/// How often the store is asked to send an empty line.
+/// The interval at which the store is asked to send an empty line as a keep-alive.
 const PING_SECONDS: u64 = 10;
 /// A stream that is silent for this long counts as dead.
 const MAX_SILENCE: Duration = Duration::from_secs(3 * PING_SECONDS);
 /// The longest pause before the first attempt to connect again.
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
-/// The longest pause before any later attempt.
+/// The cap on the backoff between attempts to reconnect.
 const MAX_PAUSE: Duration = Duration::from_secs(30);
 /// Servers that aren't asked for notifications, by the start of their `Server` header: they would
 /// answer with a listing, and bill it. All other servers are asked, since a reverse proxy may have
@@ -64,8 +64,8 @@ impl Ended {
 }
 
 impl Store {
-    /// The objects that are written below `directory` from about now on, for as long as the
-    /// receiver lives. The channel is closed if the store sends no notifications.
+    /// Subscribes to notifications of new objects below `directory`, from about now until the
+    /// receiver is dropped. The channel is closed if the store sends no notifications.
     pub(crate) fn listen(&self, directory: &Prefix) -> mpsc::Receiver<Created> {
         let (events, receiver) = mpsc::channel(MAX_UNREAD);
         if self.why_no_notifications().is_none() {
@@ -93,9 +93,10 @@ impl Store {
         }
     }
 
-    /// Whether a GET may sleep while its key is written, as on the servers that have MinIO's
-    /// stream. True until the store has said that it has no stream. Other stores say so at once,
-    /// while MinIO answers only with its first event.
+    /// Whether a GET may block while its key is being written, as on MinIO. Such servers are
+    /// recognized by their notification stream. The result is true until the store says that it has
+    /// no stream, because other stores say so at once, while MinIO responds only with its first
+    /// event.
     pub fn may_lock_keys(&self) -> bool {
         !matches!(self.refusal(), Some(Refusal::NotOffered))
     }
@@ -114,7 +115,8 @@ impl Store {
         }
     }
 
-    /// Asks for the stream until the store accepts or refuses, or the pauses have grown too long.
+    /// Requests the notification stream until the store accepts or refuses it, or the backoff
+    /// reaches `MAX_PAUSE`.
     async fn probe_stream(&self, directory: &str) {
         let mut backoff = Backoff(FIRST_PAUSE);
         loop {

@@ -2,23 +2,23 @@
 
 use std::fmt;
 
-/// No endpoint is configured.
+/// The advice if no endpoint is configured.
 pub const ENDPOINT: &str = "configure an endpoint";
-/// No bucket is configured.
+/// The advice if no bucket is configured.
 pub const BUCKET: &str = "configure a bucket";
-/// The backend needs fixed keys, and there are none.
+/// The advice if the backend needs static credentials, and none are set.
 pub const AWS_BACKEND: &str = "use the S3 backend";
-/// Requests are signed for the wrong region.
+/// The advice if requests are signed for the wrong region.
 pub const REGION: &str = "configure the bucket's region";
-/// The bucket doesn't exist.
+/// The advice if the bucket doesn't exist.
 pub const CREATE_BUCKET: &str = "create the bucket first";
-/// The bucket belongs in the host name.
+/// The advice if the store expects the bucket in the host name.
 pub const VIRTUAL_ADDRESSING: &str = "configure virtual addressing";
-/// The server's certificate has an unknown issuer.
+/// The advice if the server's certificate has an unknown issuer.
 pub const TRUST_AUTHORITY: &str = "trust the authority that signed its certificate";
-/// The limit of one attempt.
+/// How an error names the timeout of one attempt.
 pub const REQUEST_TIMEOUT: &str = "(the request timeout)";
-/// The limit of all attempts of a request.
+/// How an error names the timeout of all attempts of a request together.
 pub const RETRY_TIMEOUT: &str = "(the retry timeout)";
 
 /// A change of settings that removes the cause of an error. It displays as the advice that the
@@ -70,7 +70,7 @@ pub enum Remedy {
     NoDueTimes,
     /// Allow removing messages from an append-only table.
     ClearAppendOnly,
-    /// Use another place in the bucket.
+    /// Use another prefix in the bucket.
     OtherPrefix,
     /// Keep messages that a subscription hasn't acknowledged.
     KeepUnacknowledged,
@@ -78,12 +78,12 @@ pub enum Remedy {
     Rows,
     /// Have the producer add the columns that its table lacks.
     AddColumns,
-    /// Use a store that does what a queue depends on.
+    /// Use a store that gives the guarantees which a queue needs.
     OtherStore,
 }
 
-/// A program's own words for a remedy, such as the name of a flag. Where the function returns
-/// `None`, the default words are used.
+/// A callback with which a program rewords a remedy, for example to name one of its flags. If it
+/// returns `None`, the default text is used.
 pub(crate) type Wording = fn(Remedy) -> Option<&'static str>;
 
 impl Remedy {

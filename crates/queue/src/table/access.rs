@@ -16,16 +16,17 @@ use crate::log::lake::{Creator, Lake};
 
 /// The table property that marks a table as ours. Its value is of the form `s3mq/0.1.0`.
 pub(crate) const CREATED_BY: &str = "s3mq.createdBy";
-/// The table property with the id that s3mq created the table with. It stays when another client
-/// draws a new id.
+/// The table property that records the id with which s3mq created the table. The property survives
+/// if another client gives the table a new id.
 pub(crate) const FIRST_ID: &str = "s3mq.firstId";
-/// The table property that marks a table which a bench or a measuring role has created.
+/// The table property that marks a table of test messages, which was created by a bench or by a
+/// measuring producer or consumer.
 pub(crate) const TEST_MESSAGES: &str = "s3mq.testMessages";
 /// The table property that forbids removing rows if it is `true`.
 pub(crate) const APPEND_ONLY: &str = "delta.appendOnly";
 
-/// Reader features that a table may have. A type that can't be delivered is refused only if a
-/// column that is read has that type.
+/// The supported reader features. Some of them allow column types that can't be delivered; such a
+/// type is refused only in a column that is actually read.
 const READER_FEATURES: &[&str] = &[
     "columnMapping",
     "deletionVectors",
@@ -67,8 +68,9 @@ pub(crate) fn creator_of(metadata: &Metadata) -> Creator {
     }
 }
 
-/// Whether the table has exactly the columns and properties that builds without [`CREATED_BY`] gave
-/// it. The value of [`APPEND_ONLY`] may have been changed since.
+/// Whether an older s3mq created the table, before [`CREATED_BY`] existed. Such a table is
+/// recognized by its exact columns and properties, though the value of [`APPEND_ONLY`] may have
+/// changed.
 fn is_of_an_older_build(metadata: &Metadata) -> bool {
     let columns = declared(metadata).unwrap_or_default().fields;
     let columns = columns
@@ -82,12 +84,12 @@ fn is_of_an_older_build(metadata: &Metadata) -> bool {
         && log_cleanup.is_some_and(|value| value == "false")
 }
 
-/// What s3mq is going to do with a table.
+/// The kind of access that s3mq needs to a table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Access {
-    /// Reading bytes. [`Reading`](super::reading::Reading) has the checks for rows.
+    /// Reading messages as bytes. [`Reading`](super::reading::Reading) has the checks for rows.
     Read,
-    /// Adding bytes.
+    /// Appending messages of bytes.
     Write,
     /// Adding data files with this schema.
     WriteRows(s3mq_rows::Schema),
@@ -96,7 +98,7 @@ pub(crate) enum Access {
 }
 
 impl Access {
-    /// The access of a producer of rows with this schema, or else of bytes.
+    /// The access that a producer needs: for rows if it has a `schema`, and otherwise for bytes.
     pub(crate) fn to_write(schema: Option<&s3mq_rows::Schema>) -> Self {
         match schema {
             Some(schema) => Self::WriteRows(schema.clone()),
@@ -145,8 +147,8 @@ impl Access {
         Ok(())
     }
 
-    /// The protocol with the most features that passes the check, for a table whose own protocol
-    /// isn't known.
+    /// The most permissive protocol that passes the check. It stands in for a table's protocol
+    /// while that is unknown.
     pub(crate) fn widest_protocol(&self) -> Protocol {
         if *self == Self::Read {
             Protocol::legacy(2, 6)
@@ -248,7 +250,8 @@ impl Access {
 
         if let Self::WriteRows(written) = self {
             if !has_rows(metadata) {
-                // Readers would deliver the column `data`, and skip the rows in which it is null.
+                // With a column `data`, consumers treat the table as one of bytes. They would skip
+                // our rows, in which `data` is null.
                 return Err(Unsupported::new("a column `data` was added to it"));
             }
             check_file_schema(metadata, written)?;
@@ -303,7 +306,7 @@ fn refuse_column_rules(protocol: &Protocol, field: &Declared) -> Result<(), Unsu
     Ok(())
 }
 
-/// Fails if a column must not be null although not every file of bytes has it.
+/// Fails for a non-nullable column that a producer of bytes doesn't always write.
 fn refuse_required_extra_column(field: &Declared) -> Result<(), Unsupported> {
     let name = field.name.as_str();
     if field.is_nullable == Some(true) || [DATA, PRODUCER, SEQ].contains(&name) {

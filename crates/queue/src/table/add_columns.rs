@@ -1,6 +1,6 @@
-//! Adding columns to a table. A `metaData` action replaces the whole schema, so it must not follow
-//! another writer's change that it doesn't contain. Appends don't conflict with it: their files
-//! only lack nullable columns.
+//! Adds columns to a table. A `metaData` action replaces the whole schema, so the commit is
+//! abandoned if another writer changes the metadata first. Concurrent appends don't conflict, since
+//! their files only lack nullable columns.
 
 use bytes::Bytes;
 use s3mq_rows::Schema;
@@ -18,7 +18,8 @@ use crate::log::lake::Lake;
 
 const CHANGE_FEED_COLUMNS: [&str; 3] = ["_change_type", "_commit_version", "_commit_timestamp"];
 
-/// The table's `schemaString` with the columns of `given` that it lacks; `None` if it lacks none.
+/// Returns the table's `schemaString`, extended by the new columns in `given`; `None` if there are
+/// no new columns.
 pub(crate) fn with_columns(table: &Opened, given: &Schema) -> Result<Option<String>, Unsupported> {
     if has_change_feed(table) {
         for field in given.arrow().fields() {

@@ -1,5 +1,5 @@
-//! Appends a data file at most once, however many writers try it. The commit sets transaction
-//! identifiers, and is given up if another writer sets one of them first.
+//! An idempotent append: adds a data file at most once, however many writers try it. The commit
+//! sets transaction identifiers, and is abandoned if another writer sets one of them first.
 
 use std::collections::HashMap;
 
@@ -18,12 +18,14 @@ use crate::log::lake::Lake;
 pub(crate) struct AppendedOnce {
     /// The version of the commit.
     pub version: u64,
-    /// The applications whose versions other writers have set since the committer's earlier tip.
+    /// The application ids that other writers have committed meanwhile. They come from the `txn`
+    /// actions in the entries that this append read on its way to a free version.
     pub app_ids_of_others: Vec<String>,
 }
 
-/// Adds a file and sets the versions in `transactions`. Fails with [`CoreError::TxnConflict`], and
-/// adds nothing, if another writer has set one of these versions since the committer's tip.
+/// Commits a file together with the `txn` actions in `transactions`. Fails with
+/// [`CoreError::TxnConflict`], and adds nothing, if an entry that the committer hadn't read yet has
+/// a `txn` action for one of the same applications.
 pub(crate) async fn append_once(
     lake: &Lake,
     committer: &mut Committer,
@@ -72,8 +74,8 @@ impl Proposal for AppIdCollector<'_> {
         for txn in &entry.transactions {
             match txn.value() {
                 Some(_) => self.app_ids.push(txn.app_id.clone()),
-                // A stray commit was taken back, so what is known of the earlier entries no longer
-                // holds.
+                // A `txn` without a value undoes a commit that was meant for an earlier table at
+                // this path. The versions that were read before it may therefore be wrong.
                 None => return Err(conflict(self.proposal.lake, &txn.app_id)),
             }
         }

@@ -18,8 +18,8 @@ use crate::storage::StoreError;
 /// How long the lease lasts without a renewal.
 const BENCH_LEASE: Duration = Duration::from_secs(30);
 
-/// Keeps other benches from using the prefix of `lake` until the lease is released; `holder` is
-/// shown to them.
+/// Locks the prefix of `lake` against other benches until the lease is released. Their error
+/// messages name `holder`.
 pub(crate) async fn lock_prefix(lake: &Lake, holder: &str) -> Result<Lease, CoreError> {
     lock_at(lake, lake.prefix().join(BENCH_LOCK), holder).await
 }
@@ -75,7 +75,8 @@ pub(crate) fn lock_out_benches<'a>(
 
         let mut leases = Vec::new();
         for lock in locks {
-            // A store that is too full for a lock needs none, because no bench can work on it.
+            // Go on without the lock if the store is full, because no bench can run on a full
+            // store.
             if let Some(lease) = lake.store().unless_full(lock_at(lake, lock, holder)).await {
                 leases.push(lease?.released_on_drop());
             }
@@ -110,8 +111,8 @@ async fn add_locks_below(lake: &Lake, locks: &mut BTreeSet<Path>) -> Result<(), 
     Ok(())
 }
 
-/// Whether an object exists and may be read. Credentials for one prefix can't see the locks above
-/// it.
+/// Whether an object exists and may be read. A denial counts as absence, since credentials that are
+/// limited to a prefix can't read the locks in its parent directories.
 async fn is_visible(lake: &Lake, key: &Path) -> Result<bool, CoreError> {
     // Ask twice, since a single 404 may be wrong.
     for _ in 0..2 {

@@ -1,5 +1,5 @@
-//! Deletes what `ownership` says is ours. This needs no free space, and can be continued after an
-//! interruption.
+//! Deletes the objects that `ownership` attributes to s3mq. Deletion needs no free space, and can
+//! be resumed after an interruption.
 
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, future};
@@ -12,8 +12,9 @@ use super::ownership::{Directory, inspect_directory, is_made_by_s3mq};
 use crate::error::{CoreError, Foreign};
 use crate::log::lake::Lake;
 
-/// The most passes of deletion, which take 75 s in all. Producers stop within three passes, but an
-/// idle consumer renews its lease until it next checks the log, which it does once a minute.
+/// The most times that objects are deleted again while other processes still write them. All passes
+/// together take 75 s. Producers stop within three passes, but an idle consumer renews its lease
+/// until it next checks the log, which it does once a minute.
 const MAX_PASSES: u32 = 30;
 
 /// Deletes what s3mq made in the directory of `lake`. Nobody may be using the directory. Returns
@@ -34,7 +35,7 @@ pub(crate) fn delete_tables(tables: &[Lake]) -> BoxFuture<'_, Result<(), CoreErr
     Box::pin(async move {
         let mut in_use = Vec::new();
         for lake in tables {
-            // The first check saves a listing of the whole table.
+            // Try `is_made_by_s3mq` first, since `inspect_directory` lists the whole table.
             if is_made_by_s3mq(lake).await?
                 || matches!(inspect_directory(lake).await?, Directory::Ours { .. })
             {
@@ -46,8 +47,8 @@ pub(crate) fn delete_tables(tables: &[Lake]) -> BoxFuture<'_, Result<(), CoreErr
             if in_use.is_empty() {
                 break;
             }
-            // A writer that has committed nothing for this long looks for its table before it
-            // commits again.
+            // Give writers time to notice the deletion. A writer that has committed nothing for
+            // this long checks its table before it commits again.
             tokio::time::sleep(TIP_MAY_BE_STALE * 5 / 4).await;
             for lake in std::mem::take(&mut in_use) {
                 let is_made_anew = lake.read_entry(0).await?.is_some();

@@ -1,8 +1,8 @@
 //! Reads deletion vectors, which mark rows of a data file as deleted (Delta protocol, "Deletion
 //! Vectors").
 //!
-//! The kernel locates and decodes a vector, but the GET is ours. The kernel would fetch a file of
-//! many vectors whole for each of them, and would follow a URL in the log to any host.
+//! The kernel locates and decodes a vector, but s3mq fetches it. The kernel would download a whole
+//! file of vectors for each vector in it, and would follow a URL in the log to any host.
 //!
 //! The marked rows are dropped before anything counts them, so positions, cursors and backlogs see
 //! only the rows that are left.
@@ -29,7 +29,7 @@ use crate::log::requests::{LISTED_PAUSE, LISTED_TRIES};
 
 /// The first byte of a file of vectors.
 const FORMAT_VERSION: u8 = 1;
-/// In a file, a vector stands between its size and its checksum.
+/// The bytes that frame a vector in a file: its size before it, and its checksum after it.
 const FRAME_BYTES: u64 = 8;
 /// The length of an empty inline vector. The kernel panics on some shorter texts.
 const MIN_INLINE_CHARACTERS: usize = 15;
@@ -40,13 +40,13 @@ type Problem = Box<dyn Error + Send + Sync>;
 
 /// Which rows of a data file are deleted; `None` if the file has no vector.
 ///
-/// A vector that can't be read is an error and not a loss: a subscription would skip the file's
-/// intact rows for good.
+/// An unreadable vector is an error. If it were reported as a lost file, a subscription would skip
+/// the file's intact rows permanently.
 pub(crate) async fn deleted_rows(lake: &Lake, add: &Add) -> Result<Option<IsDeleted>, CoreError> {
     let Some(vector) = &add.deletion_vector else {
         return Ok(None);
     };
-    // The future is boxed, so that fetching a file without a vector needs no room for it.
+    // Box the future, so that it doesn't enlarge the future of every fetch.
     Box::pin(read(lake, add, vector)).await.map(Some)
 }
 
@@ -59,7 +59,8 @@ async fn read(lake: &Lake, add: &Add, vector: &DeletionVector) -> Result<IsDelet
     };
     let bytes = vector.size_in_bytes as u64 + FRAME_BYTES;
     let end = vector.offset.unwrap_or(1) as u64 + bytes;
-    // As with a data file, a store or a proxy may give wrong answers for a while.
+    // Retry a missing or damaged vector, since a store or a proxy may give wrong answers for a
+    // while.
     let mut tries = 1;
     loop {
         let stored = match lake.read_end_of_file(&key, end, bytes).await {
@@ -92,8 +93,8 @@ fn unreadable(lake: &Lake, add: &Add, problem: Problem) -> CoreError {
     Access::Read.refused(lake, reason)
 }
 
-/// Checks what the log says of a vector. Also returns the key of the vector's file, unless the
-/// vector is inline.
+/// Validates a vector's descriptor from the log. Also returns the key of the vector's file, unless
+/// the vector is inline.
 fn locate(
     lake: &Lake,
     vector: &DeletionVector,

@@ -1,6 +1,6 @@
 //! Distinguishes a table that got a new id from a table that was deleted and created again.
-//! deltalake 0.25 draws a new id, and a new time of creation, whenever it changes a schema. The log
-//! goes on in that case, and saved positions stay valid.
+//! deltalake 0.25 generates a new id and creation time whenever it changes a schema. The log
+//! continues in that case, and saved positions stay valid.
 
 use super::access::FIRST_ID;
 use super::open::{Opened, protocol_and_metadata_at};
@@ -8,12 +8,12 @@ use crate::error::CoreError;
 use crate::log::entries::Entries;
 use crate::log::lake::Lake;
 
-/// Whether a table has ever had an id.
+/// Whether a table has ever had a given id.
 pub(crate) enum HadId {
     Yes,
     No,
-    /// The log no longer tells. The table has had its current id from the version `unchanged_since`
-    /// on, if that is known.
+    /// Too little of the log is left to tell. If `unchanged_since` is set, the table has had its
+    /// current id since that version.
     Unknown {
         unchanged_since: Option<u64>,
     },
@@ -59,7 +59,8 @@ pub(crate) async fn had_id(lake: &Lake, table: &Opened, id: &str) -> Result<HadI
         }
     }
 
-    // A complete log overrules the property, since a clone of a table copies its properties.
+    // The log doesn't have `id`. If the log is complete, that settles the question. The property
+    // `FIRST_ID` is only a fallback, since a cloned table inherits it from the original table.
     if is_log_complete {
         Ok(HadId::No)
     } else if first_id == Some(id) {

@@ -2,8 +2,8 @@
 //! messages. So readers and writers are [bound](Lake::bound) to the id of the table that they
 //! opened, and stop when they meet another id.
 //!
-//! Each commit of ours names its table, so that following the log needs no further request for
-//! this.
+//! Each s3mq commit records its table's id, so a reader of the log detects a replaced table without
+//! extra requests.
 
 use std::time::Duration;
 
@@ -22,14 +22,15 @@ use crate::log::lake::{Creator, Lake};
 /// was deleted.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Fails if another table is in the place of the bound one.
+/// Fails if the table that `lake` is bound to was replaced by another table.
 pub(crate) async fn refuse_replaced(lake: &Lake) -> Result<(), CoreError> {
     if lake.table_id().is_none() {
         return Ok(());
     }
     match open(lake).await {
         Err(error) if !error.is_broken_table() => Err(error),
-        // A commit of ours may have put a gap into the new table's log.
+        // The table can't be opened, perhaps because one of our commits has landed in a new table's
+        // log and left a gap. So read the table's id without opening it.
         Err(_) => match metadata_of_broken_log(lake).await? {
             Some(table) => lake.found_table(&table.id, Creator::Unknown, 0),
             None => Ok(()),
@@ -97,10 +98,11 @@ pub(crate) async fn mark_remains(lake: &Lake) {
 #[derive(Debug)]
 pub(crate) struct IdentityCheck {
     version: u64,
-    /// The entry's bytes, if they don't name the table.
+    /// The entry's bytes at the last check. They are kept for comparison only if the entry doesn't
+    /// record the table's id.
     known_entry: Option<Bytes>,
     checked: BootInstant,
-    /// The check that runs beside the commits.
+    /// The check that runs in the background, so that it doesn't delay commits.
     running: JoinSet<Result<Self, CoreError>>,
 }
 
@@ -170,7 +172,8 @@ impl IdentityCheck {
                     mark_remains(lake).await;
                     return Err(lake.made_anew(self.version));
                 }
-                // Opening may have lost a race with retention.
+                // A table exists, so opening may have failed only because retention deleted a file
+                // meanwhile. Check the table's id again.
                 refuse_replaced(lake).await?;
             }
             Err(error) => return Err(error),

@@ -1,4 +1,4 @@
-//! The forms of the keys that s3mq writes.
+//! Recognizes the patterns of the keys that s3mq writes.
 
 use uuid::Uuid;
 
@@ -17,7 +17,8 @@ pub(super) const BENCH_LOCK: &str = ".s3mq-bench.lock";
 /// Who may own an object, judging by the form of its key.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Form<'a> {
-    /// The object belongs to s3mq if this directory does.
+    /// The key matches a pattern that s3mq writes in the given table directory. The object is ours
+    /// if s3mq made that directory.
     Ours(&'a str),
     /// A preflight object or the lock of a bench. Nobody else uses such names.
     Temporary,

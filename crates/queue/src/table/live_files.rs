@@ -33,8 +33,8 @@ pub(crate) struct TimedFile {
 }
 
 impl TimedFile {
-    /// The file's place in [`Order::BatchesLast`]. Files without an origin come first, because
-    /// compacted files hold older rows than the batches that are left.
+    /// The file's sort key for [`Order::BatchesLast`]. Files without an origin come first, because
+    /// compacted files hold older rows than the remaining batches.
     fn sort_key(&self) -> impl Ord {
         let is_batch = self.add.origin.is_some();
         let first_seq = self.add.origin.map(|origin| origin.first_seq);
@@ -55,7 +55,7 @@ pub(crate) enum Order {
 }
 
 impl Order {
-    /// Sorts what [`timed_live_files`] returns.
+    /// Sorts the result of [`timed_live_files`] into this order.
     pub(crate) fn sort(self, files: Vec<TimedFile>) -> Vec<TimedFile> {
         let mut files: Vec<_> = sorting_times(&files).into_iter().zip(files).collect();
         if self == Self::ByTime {
@@ -75,8 +75,8 @@ impl Order {
     }
 }
 
-/// The time by which each file is sorted in [`Order::ByTime`]. A file of ours counts as no older
-/// than our files before it, so that sorting keeps their order.
+/// The sort key of each file for [`Order::ByTime`]. Our own files get the running maximum of their
+/// times, so that sorting keeps their relative order.
 fn sorting_times(files: &[TimedFile]) -> Vec<i64> {
     let mut latest_own_ms = i64::MIN;
     let mut times = Vec::with_capacity(files.len());
@@ -91,7 +91,8 @@ fn sorting_times(files: &[TimedFile]) -> Vec<i64> {
     times
 }
 
-/// The files of a version. Compaction dates its files so that their order is that of the commits.
+/// The table's data files at `version`, sorted by `order`. Compaction sets the times of its files
+/// so that they sort in commit order.
 pub(crate) async fn live_files(
     lake: &Lake,
     version: u64,
@@ -121,8 +122,9 @@ pub(crate) async fn timed_live_files(
     Ok(files)
 }
 
-/// Makes each batch at least as young as the previous batch of its producer epoch. The batches must
-/// stay in sequence, though their times may come from the clocks of several hosts.
+/// Raises each batch's timestamp to at least that of the previous batch of its producer epoch. The
+/// batches must stay in sequence, though their timestamps may come from the clocks of several
+/// hosts.
 fn raise_times_within_epochs(files: &mut [TimedFile]) {
     files.sort_by_key(|file| file.add.origin.map(|origin| (origin.by, origin.first_seq)));
     for index in 1..files.len() {
@@ -139,7 +141,7 @@ fn raise_times_within_epochs(files: &mut [TimedFile]) {
     }
 }
 
-/// What identifies a file in the log: its path together with its deletion vector.
+/// The identity of a file in the log: its path together with its deletion vector.
 #[derive(PartialEq, Eq, Hash)]
 struct FileId {
     path: String,
@@ -188,7 +190,7 @@ fn read_files(lake: &Lake, version: u64) -> Result<Vec<TimedFile>, Box<dyn Error
     Ok(files)
 }
 
-/// What kinds of data files a table has.
+/// A summary of the kinds of data files in a table.
 #[derive(Debug, Default)]
 pub(crate) struct Survey {
     /// Whether another client wrote a file, or gave a file a deletion vector.

@@ -1,5 +1,5 @@
-//! Lists and deletes the objects of a table. A table with a week of commits has millions of
-//! objects, and a request handles a thousand.
+//! Lists and deletes the objects of a table, with concurrent requests. A table with a week of
+//! commits has millions of objects, and one request handles only a thousand.
 
 use futures::stream::{self, BoxStream, TryChunksError};
 use futures::{StreamExt, TryStreamExt, future};
@@ -11,23 +11,24 @@ use crate::log::announcement;
 use crate::log::entries::latest_version;
 use crate::log::lake::Lake;
 
-/// A listing of more objects than this continues in several parts at once. Each part costs one
-/// more request, for which MinIO scans the directory.
+/// After this many objects, a listing is split into key ranges that are listed concurrently.
+/// Shorter listings aren't split, since each range costs another request, for which MinIO scans the
+/// directory.
 const LONG_LISTING: usize = 20_000;
-/// Into how many parts the log and the data files are each divided.
+/// The number of key ranges into which the log and the data files are each split.
 const PARTS: u64 = 16;
 pub(crate) const KEYS_PER_DELETE: usize = 1_000;
 const DELETES_AT_ONCE: usize = 8;
 
 type Objects = BoxStream<'static, object_store::Result<ObjectMeta>>;
 
-/// The objects below the place of `lake` whose keys come after `after`. The objects of a long
-/// listing come in any order.
+/// Lists the objects below the prefix of `lake`, starting after the key `after`. A long listing is
+/// unordered.
 pub(crate) fn list(lake: &Lake, after: Option<&Path>) -> Objects {
     list_in_parts(lake, after, LONG_LISTING)
 }
 
-/// Lists the first `split_after` objects in order, and the rest in several parts at once.
+/// Lists the first `split_after` objects sequentially, and the rest in concurrent key ranges.
 fn list_in_parts(lake: &Lake, after: Option<&Path>, split_after: usize) -> Objects {
     let listing = SingleListing {
         lake: lake.clone(),
@@ -57,8 +58,8 @@ struct SingleListing {
 }
 
 impl SingleListing {
-    /// Returns the next object, and this listing to continue with. When the listing is split, it
-    /// returns all remaining objects instead, and nothing to continue with.
+    /// One step of `stream::unfold`: returns the next object, and `Some(self)` to continue with.
+    /// After `split_after` objects, returns a stream of all remaining objects and `None`.
     async fn advance(mut self) -> Option<(Objects, Option<Self>)> {
         let object = self.objects.next().await?;
         self.count += 1;
@@ -73,9 +74,9 @@ impl SingleListing {
     }
 }
 
-/// The rest of `listing` after the key `last`, listed in several parts at once.
+/// Continues `listing` after the key `last`, in several key ranges concurrently.
 async fn in_parts(lake: &Lake, listing: Objects, last: &Path) -> Objects {
-    // An error is harmless here: without cuts, the listing only takes longer.
+    // Ignore an error: without split points, the listing only takes longer.
     let mut cuts = split_keys(lake).await.unwrap_or_default();
     cuts.retain(|cut| cut > last);
     cuts.sort_unstable();
@@ -103,7 +104,8 @@ async fn split_keys(lake: &Lake) -> Result<Vec<Path>, CoreError> {
     let mut cuts = Vec::new();
     for part in 0..PARTS {
         let version = oldest + versions / PARTS * part;
-        // A cut must not name a directory, because SeaweedFS would leave that directory out.
+        // The trailing `-` keeps the split point from naming a directory, which SeaweedFS would
+        // leave out of the listing.
         let announced = format!("{}/{version:020}-", announcement::DIRECTORY);
         cuts.push(lake.prefix().join(&announced));
         cuts.push(lake.prefix().join(&format!("part-{part:x}-")));

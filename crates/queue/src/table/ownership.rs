@@ -26,13 +26,15 @@ use crate::storage::one_line;
 const THIS_DIRECTORY: &str = "";
 /// Foreign objects are counted up to this number. The message then says "at least".
 const MAX_COUNTED: u64 = 10_000;
-/// After this many foreign directories that have keys of our form, no more directories are checked.
+/// The check stops after finding this many directories whose keys look like ours but aren't.
 const MAX_FOREIGN_DIRECTORIES: usize = 100;
 
-/// More entries than a producer commits before it notices that its table is gone.
+/// An upper bound on the number of entries that a producer commits before it notices that its table
+/// was deleted.
 const MAX_STRAY_ENTRIES: usize = 10_000;
 
-/// What a writer does if s3mq didn't make the table, or the files in the place of a new table.
+/// Whether a writer accepts a table that s3mq didn't create, or a directory that has other
+/// programs' files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum IfForeign {
     Refuse,
@@ -59,9 +61,9 @@ pub(crate) async fn is_deleted(lake: &Lake) -> Result<bool, CoreError> {
 
 /// Checks that everything below the prefix of `lake` was made by s3mq.
 ///
-/// The caller is going to empty the `directories`, which are relative to the prefix. So a table of
-/// ours is refused too if it lies inside one of them or contains one, unless it is the table at the
-/// prefix itself.
+/// The caller is going to empty the `directories`, which are relative to the prefix. So even an
+/// s3mq table is refused if it is nested in one of those directories, or one of them is nested in
+/// it. The table at the prefix itself is exempt.
 pub(crate) fn refuse_foreign<'a>(
     lake: &'a Lake,
     directories: &'a [String],
@@ -115,8 +117,7 @@ pub(crate) fn check_writable<'a>(
 ) -> BoxFuture<'a, Result<(), CoreError>> {
     Box::pin(async move {
         Access::Maintain.check(lake, Some(protocol), Some(metadata))?;
-        // The `metaData` may have been changed since the table was created. Its first version says
-        // who created it.
+        // The current `metaData` may have lost the creator's property, so fall back to version 0.
         if if_foreign == IfForeign::Append
             || is_created_by_s3mq(metadata)
             || is_made_by_s3mq(lake).await?
@@ -127,9 +128,9 @@ pub(crate) fn check_writable<'a>(
     })
 }
 
-/// Checks that a directory in which a table is about to be created has no objects of others: VACUUM
-/// would take every file below the table for one of its data files. Data files with names of our
-/// form are allowed: they are left over from a table whose log is gone.
+/// Checks that the directory for a new table has no foreign objects, since VACUUM would treat every
+/// file below the table as a data file. Data files with s3mq's naming pattern are allowed: they are
+/// left over from a table whose log is gone.
 pub(crate) async fn refuse_foreign_files(lake: &Lake) -> Result<(), CoreError> {
     let mut found = survey(lake).await?;
     found.by_directory.remove(THIS_DIRECTORY);
@@ -169,7 +170,7 @@ pub(crate) fn find_owned(lake: &Lake, nested: bool) -> BoxFuture<'_, Result<Owne
     })
 }
 
-/// What a directory holds.
+/// The result of [`inspect_directory`].
 pub(super) enum Directory {
     Empty,
     /// The directory has objects of s3mq, and perhaps `foreign` objects beside or below them.
@@ -193,8 +194,9 @@ pub(super) async fn inspect_directory(lake: &Lake) -> Result<Directory, CoreErro
     Ok(Directory::Empty)
 }
 
-/// Whether the objects of our form in a directory below `lake` are ours. Leases and announced files
-/// may outlive their table, so in a directory that has nothing else, their names are proof enough.
+/// Whether s3mq owns the objects in `directory` whose keys match its patterns. Leases and announced
+/// files may outlive their table, so if the directory has nothing else, their names are proof
+/// enough.
 async fn is_ours(
     lake: &Lake,
     directory: &str,
@@ -225,7 +227,8 @@ pub(super) async fn is_made_by_s3mq(lake: &Lake) -> Result<bool, CoreError> {
         Err(error) if error.is_broken_table() => {}
         Err(error) => return Err(error),
     }
-    // A stray entry may have put a gap after the checkpoint.
+    // The table can't be opened, perhaps because a stray entry has left a gap after the checkpoint.
+    // So read the checkpoint directly.
     if let Some(metadata) = metadata_of_checkpoint(lake).await?
         && is_created_by_s3mq(&metadata)
     {
@@ -263,15 +266,16 @@ fn add_foreign(found: &mut Option<Foreign>, more: Foreign) {
     };
 }
 
-/// The objects below a prefix, sorted by the forms of their keys.
+/// The objects below a prefix, grouped by the patterns of their keys.
 #[derive(Default)]
 struct Survey {
-    /// Objects whose keys have no form that s3mq writes.
+    /// Objects whose keys match none of s3mq's patterns.
     foreign: Option<Foreign>,
-    /// All other objects, by the directory of their table. They are ours if s3mq made that
-    /// directory.
+    /// Objects whose keys match s3mq's patterns, grouped by their table's directory. They are ours
+    /// only if s3mq made that directory, which the survey doesn't check.
     by_directory: BTreeMap<String, Foreign>,
-    /// The directories in `by_directory` that have more than leases and announced files.
+    /// The directories in `by_directory` that hold parts of a table, such as log entries. The other
+    /// directories hold only objects that may outlive a table: leases and announced files.
     with_tables: BTreeSet<String>,
     /// Paths of empty objects that an S3 console or another client created as folders, without the
     /// trailing slash of their keys.
@@ -288,7 +292,7 @@ impl Survey {
         foreign
     }
 
-    /// Counts a listed object under the form of its key.
+    /// Classifies a listed object by its key, and counts it.
     fn note(&mut self, lake: &Lake, listed: &ObjectMeta) {
         let key = &listed.location;
         let relative = lake.relative(key);
@@ -344,7 +348,8 @@ async fn survey_once(lake: &Lake) -> Result<Survey, CoreError> {
     Ok(survey)
 }
 
-/// Whether a key, relative to its table, has a name that shows it to be ours without the table.
+/// Whether a key, relative to its table, is distinctive enough to prove that s3mq wrote it, even
+/// after the table is gone.
 fn may_outlive_table(key: &str) -> bool {
     [MAINTAINER, CLEANED].contains(&key)
         || table_of_announced(key).is_some()

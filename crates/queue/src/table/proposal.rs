@@ -8,19 +8,20 @@ use crate::log::entry::{Entry, StoredFile};
 
 /// An entry to be committed. Its contents may depend on what others commit before it.
 pub(crate) trait Proposal {
-    /// Why the proposal can't be committed: any [`CoreError`], or a reason of its own.
+    /// The error that stops the commit: a [`CoreError`], or an error specific to the proposal.
     type Error: From<CoreError>;
 
-    /// The commit id in every entry of the proposal. It identifies an entry as ours if the answer
-    /// to the PUT was lost.
+    /// The id that [`Self::entry`] writes into the log entry. If the response to a PUT is lost, the
+    /// committer reads the entry and recognizes its own commit by this id.
     fn commit_id(&self) -> Uuid;
 
-    /// The entry to PUT, given the versions that were passed or skipped so far. The bytes stay the
-    /// same until more versions pass, since the entry may be PUT again.
+    /// Serializes the log entry. The result may change after a call of [`Self::passed`] or
+    /// [`Self::skipped`], but must be the same when a PUT of the same version is retried.
     fn entry(&self) -> Bytes;
 
-    /// Our own files in the entry. Before each version is tried, they are stored again if they have
-    /// got too old, and lose the statistics that the table excludes by then.
+    /// The data files that this writer has uploaded for the entry. Before trying each version, the
+    /// committer uploads again any file that retention might soon delete, and drops the statistics
+    /// of columns that the table now excludes.
     fn files_to_keep(&mut self) -> &mut [StoredFile] {
         &mut []
     }

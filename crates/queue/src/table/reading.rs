@@ -1,5 +1,5 @@
-//! What the messages of a table are. If it has a column `data` of binary or string, the messages
-//! are that column's values. Otherwise they are the table's rows.
+//! Decides whether a table's messages are bytes or rows. If the table has a column `data` of binary
+//! or string, the messages are that column's values. Otherwise they are the table's rows.
 
 use super::access::Access;
 use super::schema::{KEY_COLUMN, has_rows, layout, mapping, schema_string};
@@ -24,12 +24,13 @@ pub(crate) enum Content {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Reading {
     pub content: Content,
-    /// Whether the user asked for rows, so that they are the content even if the table has a column
-    /// `data`.
+    /// Whether the user explicitly asked for rows. Rows are then delivered even if the table has a
+    /// column `data`.
     pub rows_are_chosen: bool,
-    /// The column with the keys of rows, for a table that names none.
+    /// The key column to use if the table's properties don't name one.
     pub key: Option<String>,
-    /// Whether rows are divided by key. Then they need a key column, and it must stay the same.
+    /// Whether rows are distributed among consumers by key. That requires a key column that never
+    /// changes.
     pub needs_key: bool,
 }
 
@@ -46,11 +47,12 @@ impl Reading {
         self.rows_are_chosen = rows;
     }
 
-    /// Where the table's files have the messages. Fails if the messages can't be read.
+    /// Determines which columns of the data files hold the messages. Fails if the messages can't be
+    /// read.
     ///
-    /// The first call decides between bytes and rows for good. If rows became bytes later, the rows
-    /// with a null in `data` would be skipped. If a key is needed, the first call also fixes its
-    /// column.
+    /// The first call decides permanently between bytes and rows, since a later switch to bytes
+    /// would skip the rows whose `data` is null. If a key is needed, the first call also pins the
+    /// key column.
     pub(crate) fn layout(
         &mut self,
         lake: &Lake,

@@ -112,7 +112,7 @@ pub(super) fn mapping(
     }
 }
 
-/// Where the data files of a table of bytes have the columns that consumers read.
+/// Maps the columns that consumers of bytes read to their physical names in the data files.
 pub(crate) fn layout(protocol: &Protocol, metadata: &Metadata) -> Result<Layout, Unsupported> {
     let schema = declared(metadata)?;
     let mapping = mapping(protocol, metadata)?;

@@ -18,8 +18,8 @@ use crate::log::action_columns::{ActionColumn, read_checkpoint};
 use crate::log::file_names::{checkpoint_name, version_of_log_file};
 use crate::log::lake::Lake;
 
-/// Checkpoints are used only if they save reading this many entries. Fewer entries are read as
-/// quickly as two checkpoints.
+/// Checkpoints are used only if that avoids reading at least this many entries. Below this
+/// threshold, reading the entries is as fast as reading two checkpoints.
 const MIN_SAVED: u64 = 1_000;
 
 /// How many messages a range of versions has.
@@ -29,9 +29,9 @@ pub(crate) struct Totals {
     pub messages: u64,
 }
 
-/// The messages in a range of versions that is close to `wanted`: it ends no later, and begins
-/// after a checkpoint or at 0. `None` if checkpoints save little, or if writers other than our
-/// producers have written to the table.
+/// Counts the messages in a range of versions that approximates `wanted`. The range ends no later
+/// than `wanted`, and begins after a checkpoint or at version 0. Returns `None` if checkpoints
+/// would save few reads, or if writers other than our producers have written to the table.
 pub(crate) async fn between_checkpoints(
     lake: &Lake,
     wanted: &Range<u64>,
@@ -76,8 +76,8 @@ async fn totals_before(
     } else {
         last_checkpoint
     };
-    // Checkpoints are a twentieth of their version apart. A search that begins half of that
-    // distance before `start` finds the nearest checkpoint.
+    // The distance between checkpoints is a twentieth of the version number. A search that begins
+    // half of that distance before `start` finds the nearest checkpoint.
     let search_start = start - start / 40;
 
     if let Some(checkpoint) = first_checkpoint(lake, search_start..search_end).await? {
@@ -116,7 +116,8 @@ async fn first_checkpoint(lake: &Lake, versions: Range<u64>) -> Result<Option<u6
     Ok(None)
 }
 
-/// The number of messages up to a checkpoint's version; `None` if the checkpoint doesn't tell.
+/// The cumulative number of messages up to the checkpoint at `version`; `None` if the checkpoint
+/// doesn't allow counting them.
 async fn messages_up_to(lake: &Lake, version: u64) -> Result<Option<u64>, CoreError> {
     let key = lake.checkpoint_key(version);
     let Some(checkpoint) = lake.read_file(&key).await? else {
@@ -141,7 +142,7 @@ fn count_in_checkpoint(checkpoint: Bytes) -> Option<u64> {
     Some(messages)
 }
 
-/// The messages that the `txn` actions in these rows count. The count is unknown if another
+/// Sums the message counts in the `txn` actions of these checkpoint rows. Returns `None` if another
 /// client has written files, or if the table lets `txn` actions expire.
 fn count_messages(rows: &RecordBatch) -> Option<u64> {
     if has_foreign_files(rows)? || lets_transactions_expire(rows)? {
@@ -153,7 +154,8 @@ fn count_messages(rows: &RecordBatch) -> Option<u64> {
     let counts = transactions.longs("version")?;
     let mut messages = 0;
     for row in transactions.rows() {
-        // Other `txn` actions, such as those of dead letters, don't count their messages.
+        // Other `txn` actions, such as those of dead letters, hold no message count, so the total
+        // is unknown.
         if !is_producer_epoch(app_ids.value(row)) {
             return None;
         }

@@ -1,6 +1,6 @@
-//! Commits that are made once, however often they are tried: they set a version of the application
-//! in the table (Delta protocol, "Transaction Identifiers"). Delta only records these versions.
-//! Here, a commit fails if another writer has set the same application's version since it was read.
+//! Idempotent commits, which record a version number for an application in a `txn` action (Delta
+//! protocol, "Transaction Identifiers"). Delta only stores these numbers. s3mq also fails the
+//! commit if another writer has set the same application's number since it was read.
 
 use std::collections::{HashMap, HashSet};
 
@@ -21,8 +21,7 @@ use crate::log::kernel::engine;
 use crate::log::lake::Lake;
 use crate::storage::one_line;
 
-/// The versions that these applications have set, as of this version of the table. Reads the log
-/// once.
+/// The latest `txn` version of each of `app_ids`, as of the table's `version`. Reads the log once.
 pub(crate) async fn last_transactions(
     lake: &Lake,
     version: u64,
@@ -131,13 +130,14 @@ pub(crate) fn conflict(lake: &Lake, app_id: &str) -> CoreError {
     }
 }
 
-/// An entry that is committed unless another writer sets one of its applications' versions before.
+/// A proposal with `txn` actions. It fails if another writer first commits a `txn` action for one
+/// of the same applications.
 pub(crate) struct TxnProposal<'a, P> {
     pub lake: &'a Lake,
     /// The rest of the entry.
     pub inner: P,
     pub transactions: &'a [Txn],
-    /// Known versions of any applications, which are kept up to date with what others commit.
+    /// A cache of `txn` versions by application id, which is updated from other writers' commits.
     pub last: &'a mut HashMap<String, Option<i64>>,
 }
 
@@ -175,8 +175,8 @@ impl<P: Proposal> Proposal for TxnProposal<'_, P> {
     }
 
     fn skipped(&mut self, _next: u64) -> Result<(), CoreError> {
-        // Any application's version may have been set in versions that were removed before they
-        // were read.
+        // Invalidate the cache, since the skipped entries may have changed any application's
+        // version.
         self.last.clear();
         match self.transactions.first() {
             Some(txn) => Err(conflict(self.lake, &txn.app_id)),

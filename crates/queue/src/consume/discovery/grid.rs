@@ -22,7 +22,7 @@ pub(super) struct Grid {
     commits: VecDeque<Sent>,
 }
 
-/// When the next commit is sent.
+/// A prediction of when the next commit will be sent.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Due {
     pub at_ns: f64,
@@ -49,8 +49,8 @@ impl Grid {
         self.commits.front()
     }
 
-    /// The mean time between two commits; `None` while there were too few to tell if they have a
-    /// grid.
+    /// The mean time between two commits; `None` until there are enough commits to tell whether
+    /// they are regular.
     pub(super) fn mean_gap_ns(&self) -> Option<f64> {
         if self.commits.len() < FEWEST_COMMITS {
             return None;
@@ -75,8 +75,9 @@ impl Grid {
         let delays = self.commits.iter().map(|sent| sent.at_ns - sent.sealed_ns);
         let [delay_ns, late_ns] = eighths(delays, [4, 7]);
 
-        // From each recent batch, step whole periods to the first time after the last batch. The
-        // extra quarter skips a time for which the last batch was closed a little early.
+        // Each recent batch predicts when the next batch is sealed: add whole periods to its seal
+        // time until the last batch is passed. The last batch may have been sealed a little early,
+        // so times up to a quarter period after it are skipped too.
         let predictions = self.commits.iter().take(ANCHORS).map(|sent| {
             let periods = ((last.sealed_ns - sent.sealed_ns) / period_ns + 1.25).floor();
             sent.sealed_ns + periods * period_ns

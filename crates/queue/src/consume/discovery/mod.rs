@@ -1,6 +1,6 @@
 //! Decides when a consumer requests the next version (`docs/decisions/0004`): when a notification
-//! names it, and otherwise by polling. All of this only affects how soon a version is found, and
-//! for how many requests. The log alone says what is delivered.
+//! names the version, and otherwise by polling. The schedule affects only latency and the number of
+//! requests. The log alone determines which messages are delivered.
 //!
 //! If a poll finds a commit before its notification arrives, the consumer stops relying on
 //! notifications. It trusts them again once three in a row have arrived in time.
@@ -29,10 +29,11 @@ pub use poll::Poll;
 pub(crate) use poll::RequestTimes;
 pub(crate) use prefetch::Prefetched;
 
-/// The store locks keys if a hedge overtook the GET for this many of the last eight versions.
+/// The store is assumed to lock keys if, for this many of the last eight versions, the hedged GET
+/// was answered before the original GET.
 const OVERTAKEN_OF_EIGHT: u32 = 5;
-/// For how many versions the store is then assumed to lock keys. The assumption expires, since the
-/// hedges may have won by chance.
+/// For how many versions the store is assumed to lock keys once `OVERTAKEN_OF_EIGHT` is reached.
+/// The assumption expires, since the hedged GETs may have won by chance.
 const LOCK_REMEMBERED: u64 = 2_000;
 
 /// Says when to request the next version, from the answers so far and the store's notifications.
@@ -42,17 +43,19 @@ pub(crate) struct Schedule {
     poll: Poll,
     hints: Hints,
     prefetch: Prefetch,
-    /// `None` while notifications are relied on, and for a fixed poll.
+    /// Predicts commit times for the adaptive poll. `None` while notifications are relied on, and
+    /// for a fixed poll.
     predictor: Option<Predictor>,
-    /// One bit for each of the last versions: whether a hedge overtook its GET.
+    /// One bit for each of the last eight versions, set if the hedged GET was answered before the
+    /// original GET.
     overtaken: u8,
     /// The store is taken to lock keys up to this version.
     locks_until: u64,
     /// When to poll, in nanoseconds of the monotonic clock.
     poll_at_ns: u64,
     timer: Timer,
-    /// Unix time minus monotonic time, by the consumer's anchor. Subtracting it converts a
-    /// producer's stamp to the monotonic clock.
+    /// The offset of Unix time from the monotonic clock, according to the consumer's anchor.
+    /// Subtracting it converts a producer's timestamp to the monotonic clock.
     unix_ns: f64,
     /// Whether a notification prompted the current request.
     is_prompted: bool,
@@ -160,7 +163,7 @@ impl Schedule {
         self.has_missed = false;
     }
 
-    /// Notes that `version` isn't there.
+    /// Records that a poll didn't find `version`, and schedules the next poll.
     pub(crate) fn miss(&mut self, version: u64, asked: RequestTimes) {
         if std::mem::take(&mut self.is_prompted) {
             self.hints.note_false_hint();
@@ -197,7 +200,8 @@ impl Schedule {
         })
     }
 
-    /// The predictor, if it is needed now. It starts afresh when notifications fail.
+    /// Returns the predictor, or `None` if the poll is fixed or notifications are reliable. A new
+    /// predictor is created each time that notifications become unreliable.
     fn predictor(&mut self, version: u64) -> Option<&mut Predictor> {
         if self.hints.are_reliable() || matches!(self.poll, Poll::Fixed { .. }) {
             self.predictor = None;

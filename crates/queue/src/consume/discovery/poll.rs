@@ -1,5 +1,5 @@
-//! The ways to poll the log, and what a poll shows. The next version's entry is there (a *hit*) or
-//! not (a *miss*).
+//! Polling policies, and the timestamps of a poll. A poll is a *hit* if it finds the next version's
+//! entry, and a *miss* otherwise.
 
 use std::time::Duration;
 
@@ -54,8 +54,8 @@ impl RequestTimes {
     }
 }
 
-/// The times that an entry records of its commit. They are converted to our monotonic clock, and
-/// are wrong by as much as the producer's clock differs from ours.
+/// The timestamps of a commit, from its log entry. They are converted to our monotonic clock, but
+/// still include the clock offset between the producer and this host.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Sent {
     /// When the commit's first batch was closed.

@@ -28,10 +28,11 @@ const MAX_GUESSES: u32 = 4;
 /// A producer counts as the only producer after this many commits in a row. Two in a row are common
 /// among several producers.
 const ALONE_AFTER: u32 = 5;
-/// On a store whose GETs are faster than this, guessing costs more than it gains.
+/// File names are guessed only if the usual GET latency reaches this threshold. On a faster store,
+/// guessing costs more than it gains.
 const SLOW_GET: Duration = Duration::from_millis(3);
 
-/// A GET that was sent early. It gives `None` if the file wasn't there or the GET failed.
+/// The shared result of a prefetch: the file, or `None` if it wasn't there or the GET failed.
 pub(crate) type Prefetched = Shared<BoxFuture<'static, Option<Bytes>>>;
 
 #[derive(Debug)]
@@ -43,7 +44,7 @@ pub(super) struct Prefetch {
     version: u64,
     /// The producer of the latest data file.
     producer: Option<ProducerEpoch>,
-    /// How many commits in a row that producer has made.
+    /// How many commits in a row `producer` has made.
     in_a_row: u32,
     predicted: Option<Prediction>,
 }
@@ -65,7 +66,7 @@ struct File {
 }
 
 impl Prefetch {
-    /// Holds no more than `max_bytes`; with 0, nothing is prefetched.
+    /// Creates a prefetcher that holds at most `max_bytes`. Zero turns prefetching off.
     pub(super) fn new(lake: Lake, max_bytes: u64) -> Self {
         let max_bytes = max_bytes.min(MAX_BYTES);
         Self {
@@ -126,7 +127,7 @@ impl Prefetch {
         }
     }
 
-    /// Notes a version that was read.
+    /// Records that `version` was read: drops stale prefetches, and predicts the next data file.
     pub(super) fn passed(&mut self, version: u64, entry: &Entry) {
         self.version = version;
         self.files

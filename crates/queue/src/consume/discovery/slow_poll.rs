@@ -7,8 +7,9 @@ use std::time::Duration;
 use super::poll::{RequestTimes, Sent};
 
 const MIN_PAUSE: Duration = Duration::from_millis(100);
-/// One version in this many is audited: it is requested a third of a pause before its notification
-/// is expected. Without audits, notifications that are all equally late would seem timely.
+/// One version in this many is audited: it is requested a third of `pause_ns` before its
+/// notification is expected. Without audits, a constant delay of all notifications would go
+/// unnoticed.
 const AUDIT_EVERY: u64 = 25;
 /// Replaces `AUDIT_EVERY` while the timestamp of the last entry shows that notifications are
 /// prompt. An early GET could then overlap the commit. The audits never stop entirely, because the

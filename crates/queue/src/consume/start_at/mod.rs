@@ -11,7 +11,7 @@ use chrono::{DateTime, NaiveDate, NaiveTime, SecondsFormat};
 use super::options::Start;
 use crate::error::shortened;
 
-/// The names of the units of an age, and their seconds.
+/// The accepted names of each unit of time, and the unit's length in seconds.
 const UNITS: [(&[&str], f64); 6] = [
     (&["ms", "msec"], 1e-3),
     (&["s", "sec", "secs", "second", "seconds"], 1.0),
@@ -49,7 +49,7 @@ pub enum StartAt {
     Snapshot,
 }
 
-/// What a [`StartAt`] means in a table.
+/// A [`StartAt`] that was resolved against a table's log.
 ///
 /// ```no_run
 /// # async fn f(lake: s3mq_queue::Lake) -> Result<(), s3mq_queue::QueueError> {
@@ -226,7 +226,7 @@ fn age(text: &str) -> Option<Duration> {
     Duration::try_from_secs_f64(seconds).ok()
 }
 
-/// The length of the unit with this name, in any letter case.
+/// The length in seconds of the unit with this name, in any letter case.
 fn seconds_of_unit(unit: &str) -> Option<f64> {
     for (names, seconds) in UNITS {
         if names.iter().any(|name| unit.eq_ignore_ascii_case(name)) {

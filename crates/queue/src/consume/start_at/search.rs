@@ -1,4 +1,4 @@
-//! Finds the version of a time.
+//! Finds the first version that was committed at or after a given time.
 //!
 //! An entry has two times, and neither is exact:
 //!
@@ -20,11 +20,13 @@ use crate::log::entries::{Entries, ReadEntry, latest_version, search};
 use crate::log::lake::Lake;
 use crate::storage::MAX_SKEW_MS;
 
-/// The check of earlier versions ends when this many in a row are older than the requested time.
+/// After the search, the versions before its result are checked, until this many in a row are older
+/// than the requested time.
 const LOOK_BACK: u64 = 128;
 
 impl StartAt {
-    /// Searches the log if this is a time or an age, in about 15 round trips for 100,000 versions.
+    /// Resolves this starting point. A time or an age needs a search of the log, which takes about
+    /// 15 round trips for 100,000 versions.
     pub(crate) fn locate(self, lake: &Lake) -> BoxFuture<'_, Result<ResolvedStart, CoreError>> {
         Box::pin(async move {
             let at = |start| {
@@ -43,7 +45,7 @@ impl StartAt {
             let Some(oldest) = oldest else {
                 return at(Start::Earliest);
             };
-            // The store's time is known from its answers so far.
+            // The store's clock is known by now, from the responses to the requests above.
             let time_ms = match self {
                 Self::Time(time) => unix_ms(time),
                 Self::Age(age) => earliest_now_ms(lake).saturating_sub(millis(age)),
@@ -80,8 +82,9 @@ impl StartAt {
     }
 }
 
-/// The store's time, or up to a second earlier. The store's answers have whole seconds, and this
-/// host's clock gives the rest unless it is ahead.
+/// A lower estimate of the store's current time. The store reports only whole seconds, and this
+/// host's clock supplies the fraction. If this host's clock is ahead, the fraction may be too high,
+/// so up to a second is subtracted.
 fn earliest_now_ms(lake: &Lake) -> i64 {
     let now_ms = lake.store().now_ms();
     now_ms - (s3mq_clock::wall_us() / 1_000 - now_ms).clamp(0, 1_000)
@@ -102,8 +105,8 @@ async fn first_since(lake: &Lake, oldest: u64, time_ms: i64) -> Result<u64, Core
         unread = versions.start;
         let mut before = Entries::new(lake, versions.rev());
         while let Some(read) = before.next().await? {
-            // A gap may hide messages since that time. Start at the gap, so that the consumer
-            // reports it.
+            // A gap in the log may hide messages from after `time_ms`. Start at the gap, so that
+            // the consumer reports it.
             if is_since(&read) || (read.bytes.is_none() && read.version + 1 == first) {
                 first = read.version;
                 copied = None;

@@ -68,7 +68,7 @@ pub(crate) struct AddLine {
     deletion_vector: Option<Box<DeletionVector>>,
 }
 
-/// All that a queue needs of the statistics.
+/// The only field of a file's statistics that the queue reads.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct StatsLine {
@@ -94,7 +94,7 @@ struct CommitInfoLine {
     operation: Value,
     /// Unix milliseconds in our commits. Other writers may put anything here.
     timestamp: Option<Value>,
-    /// Takes the place of `timestamp` in tables with that feature.
+    /// Replaces `timestamp` in tables that have Delta's in-commit timestamps enabled.
     #[serde(rename = "inCommitTimestamp")]
     in_commit_timestamp: Option<Value>,
     #[serde(rename = "s3mq.commitId")]
@@ -107,7 +107,7 @@ struct CommitInfoLine {
     end: Option<EndOfStream>,
     #[serde(default, rename = "s3mq.expired")]
     expired: bool,
-    /// One text for each `add`, in the order of the adds.
+    /// The producer's encoded timestamps for each `add` action, in the order of the actions.
     #[serde(default, rename = "s3mq.stamps")]
     stamps: Vec<String>,
 }
@@ -215,8 +215,8 @@ impl Entry {
     }
 }
 
-/// What a `commitInfo` says about the entry's files. It is applied after the last line, since the
-/// actions may come in any order.
+/// The fields of a `commitInfo` that describe the entry's files. They are applied after the last
+/// line is parsed, since the actions may come in any order.
 #[derive(Default)]
 struct FileNotes {
     stamps: Vec<String>,

@@ -1,5 +1,5 @@
-//! The place of a table on the store: its keys, the table that it is bound to, and the errors that
-//! name it.
+//! A table's location on the store. This module builds the table's keys, remembers its identity,
+//! and builds the errors that mention it.
 
 use std::collections::HashSet;
 use std::error::Error;
@@ -22,7 +22,7 @@ use crate::data::stats_columns::StatsColumns;
 use crate::error::{CoreError, Obstacle, shortened};
 use crate::storage::{Cause, Prefix, RequestFailed, Store, one_line};
 
-/// The place of a table: a store and a prefix. The table need not exist yet. Cheap to clone.
+/// A table's location: a store and a prefix. The table need not exist yet. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct Lake {
     store: Store,
@@ -32,8 +32,8 @@ pub(crate) struct Lake {
     /// The table's identity; `None` unless this value is [bound](Lake::bound).
     identity: Option<Arc<OnceLock<Identity>>>,
     kept: Option<Arc<KeptLog>>,
-    /// Whether a table that is created here is marked as one of test messages, which a bench may
-    /// empty.
+    /// Whether a newly created table is marked as holding test messages. A bench may empty a table
+    /// with that marker.
     pub is_for_tests: bool,
 }
 
@@ -42,8 +42,8 @@ pub(crate) struct Lake {
 pub(crate) struct Identity {
     pub id: String,
     pub creator: Creator,
-    /// Other ids that were found in this same log. Some Delta writers draw a new one when they
-    /// change the schema.
+    /// Other table ids that were found in the same log. Some Delta writers generate a new id when
+    /// they change the schema.
     pub aliases: Mutex<HashSet<String>>,
     latest: Mutex<Option<Arc<KnownMetadata>>>,
 }
@@ -137,8 +137,8 @@ impl Lake {
         )
     }
 
-    /// The same place, bound to the first table that is opened with the returned value or its
-    /// clones.
+    /// Returns a handle that remembers the id of the first table that is opened through it or its
+    /// clones. The id lets it detect a table that is later recreated at the same location.
     #[must_use]
     pub(crate) fn bound(&self) -> Self {
         Self {
@@ -156,7 +156,8 @@ impl Lake {
         self.identity.as_ref()?.get()
     }
 
-    /// Notes that the table here has this id at `version`. Fails if this is bound to another table.
+    /// Records that the table has this id at `version`. Fails if the handle is already bound to a
+    /// table with another id.
     pub(crate) fn found_table(
         &self,
         id: &str,
@@ -193,12 +194,12 @@ impl Lake {
         }
     }
 
-    /// The `metaData` of the bound table, as far as its log was read.
+    /// The latest `metaData` that was read from the bound table's log.
     pub(crate) fn known_metadata(&self) -> Option<Arc<KnownMetadata>> {
         self.identity()?.latest.lock().clone()
     }
 
-    /// The columns of the bound table that have statistics, as far as its log was read.
+    /// The columns that get statistics, according to the latest `metaData` that was read.
     pub(crate) fn stats_columns(&self) -> Arc<StatsColumns> {
         self.known_metadata()
             .map(|known| known.stats_columns.clone())
@@ -213,7 +214,7 @@ impl Lake {
         }
     }
 
-    /// The same table, for a writer that leaves no second copies of its files.
+    /// The same table with hedging turned off, so that uploads leave no duplicate files.
     pub(crate) fn without_hedging(&self) -> Self {
         Self {
             store: self.store.clone().with_hedging(false),
@@ -230,8 +231,8 @@ impl Lake {
         }
     }
 
-    /// How the consumers that were opened with this value or its clones have found their versions
-    /// so far.
+    /// Counts of the versions found by notification and by polling, for all consumers that were
+    /// opened through this handle or its clones.
     pub(crate) fn discovery(&self) -> Discovery {
         Discovery {
             why_no_notifications: self.store.why_no_notifications(),
@@ -267,7 +268,7 @@ impl Lake {
         &self.prefix
     }
 
-    /// The place of a directory below this one, or this place itself if `directory` is empty.
+    /// A handle for the subdirectory `directory`, or for the same location if `directory` is empty.
     pub(crate) fn below(&self, directory: &str) -> Result<Self, CoreError> {
         match self.prefix.below(directory) {
             Ok(prefix) => Self::new(&self.store, prefix),
@@ -283,7 +284,7 @@ impl Lake {
         format!("{}-dead-letter", self.prefix).parse()
     }
 
-    /// The place of this table's dead letters.
+    /// A handle for this queue's dead-letter table.
     pub(crate) fn dead_letters(&self) -> Result<Self, CoreError> {
         let prefix = self
             .dead_letter_prefix()
@@ -311,7 +312,7 @@ impl Lake {
         &self.log
     }
 
-    /// An entry that the kernel has read.
+    /// Returns the entry of `version` from the cache of [`Self::keeping_log`], if it is there.
     pub(super) fn kept_entry(&self, version: u64) -> Option<ReadEntry> {
         self.kept.as_ref()?.entry(version)
     }
@@ -341,7 +342,8 @@ impl Lake {
         };
         let key = resolve_dot_segments(&key);
 
-        // The parser drops a slash at either end, and the result would be another key.
+        // `Path::parse` drops a leading or trailing slash, which would address another object. So
+        // refuse any key that it changes.
         match Path::parse(&key) {
             Ok(parsed) if !parsed.is_root() && parsed.as_ref() == key => Ok(parsed),
             _ => Err(UnreachableFile::InvalidKey),
@@ -403,7 +405,7 @@ impl Lake {
         }
     }
 
-    /// The error for a table that can't be opened, created or the like.
+    /// The error for a failed `action` on the table, such as "open" or "create".
     pub(crate) fn cannot(&self, action: &'static str, detail: String) -> CoreError {
         CoreError::Table {
             action,

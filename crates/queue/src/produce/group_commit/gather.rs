@@ -17,8 +17,8 @@ use crate::log::lake::Lake;
 use crate::storage::Created;
 use s3mq_clock::{Anchor, boottime_ns};
 
-/// The wait before the first LIST is adapted so that about one round in this many needs a second
-/// one.
+/// The target frequency of second LISTs: the delay before the first LIST is tuned so that about one
+/// round in this many needs another.
 const LISTED_AGAIN_ONE_IN: u32 = 20;
 /// The shortest pause between two LISTs.
 const MIN_PAUSE: Duration = Duration::from_millis(1);
@@ -43,14 +43,14 @@ pub(super) struct Gatherer {
     table: u32,
     interval: Duration,
     pub peers: Peers,
-    /// Recent files of others, by producer and first sequence number.
+    /// Recent files of other producers, by epoch and first sequence number.
     files: BTreeMap<(ProducerEpoch, u64), Gathered>,
     /// The store's notifications of new files; `None` while another producer leads.
     events: Option<mpsc::Receiver<Created>>,
-    /// The first sequence number of the latest file of our own that a notification has named.
+    /// The first sequence number of this producer's latest file for which a notification arrived.
     heard_own: Option<u64>,
-    /// Whether notifications are used to find files, instead of LISTs. They are if the notification
-    /// of our own file arrived during the last round, and none was found to be lost.
+    /// Whether files are found by notifications instead of LISTs. This is set if the notification
+    /// of our own file arrived during the last round, and no notification is known to be lost.
     relies_on_events: bool,
     list_delay: Duration,
     /// When files were last gathered, on the boot-time clock.
@@ -100,7 +100,8 @@ impl Gatherer {
 
         self.peers.begin_round(own.stamps.sealed_us);
         let deadline = Instant::now() + (self.interval / 2).min(STALE_AFTER / 2);
-        // If an irregular producer has a file at all, its PUT takes about as long as ours.
+        // An irregular producer often has no file, so wait only briefly for it. If it does have a
+        // file, its PUT should take about as long as ours.
         let put = Duration::from_micros(own.stamps.stored_us.abs_diff(own.stamps.encoded_us));
         let grace = (put * 2).min(self.interval / 4);
         if self.relies_on_events {
@@ -137,8 +138,8 @@ impl Gatherer {
         self.files.clear();
     }
 
-    /// Takes notifications until no file is missing, or until the deadline for the kind of producer
-    /// that still owes a file.
+    /// Receives notifications until the files of all producers have arrived. Waits until
+    /// `for_regular` if a regular producer's file is missing, and otherwise until `for_irregular`.
     async fn listen(&mut self, for_regular: Instant, for_irregular: Instant) {
         loop {
             self.take_events();
@@ -218,7 +219,8 @@ impl Gatherer {
         Ok(())
     }
 
-    /// Keeps a file if it is another producer's, of this table, and complete.
+    /// Adds a file to the gathered files if it is complete, belongs to this table, and comes from
+    /// another producer.
     fn note(&mut self, Created { key, size }: Created) {
         let Some(announced) = key.filename().and_then(Announcement::parse) else {
             return;
@@ -234,7 +236,7 @@ impl Gatherer {
             return;
         }
         self.peers.saw(origin.by, sealed_us);
-        // A hedged file has two names. Either will do.
+        // A hedged upload stores the same batch under two names. Keep the first that is seen.
         let id = (origin.by, origin.first_seq);
         if self.files.contains_key(&id) {
             return;

@@ -72,7 +72,7 @@ struct PeerCommit {
     commit_id: Uuid,
 }
 
-/// What one producer knows from the log about the files of all producers.
+/// One producer's state in a group commit, including which files of each producer are committed.
 #[derive(Debug)]
 pub(crate) struct GroupCommit {
     lake: Lake,
@@ -114,7 +114,7 @@ pub(crate) enum CommittedBy {
         version: u64,
         /// The commit id of that producer's entry.
         commit_id: Uuid,
-        /// PUTs of ours that lost their version.
+        /// How many of our PUTs lost the race for their version.
         conflicts: u32,
     },
 }
@@ -298,13 +298,14 @@ impl GroupCommit {
         since_sealed_us.max(since_upload_us)
     }
 
-    /// Waits until the leader has probably committed. The wait delays no delivery, so it is long
-    /// enough for consumers to read the entry first.
+    /// Waits until the leader has probably committed. This wait doesn't add to the messages'
+    /// latency, so it is made long enough for consumers to read the entry first.
     async fn wait_for_the_leader(&mut self) {
         self.gatherer.stop_listening();
         let listen = || Hints::listen(&self.lake, &self.lake.prefix().child("_delta_log"));
         let hints = self.hints.get_or_insert_with(listen);
-        // Don't wake after half an interval: a leader that waits for a late file commits just then.
+        // Sleep for two thirds of an interval. At half an interval, our GET could collide with the
+        // commit of a leader that has waited for a late file.
         tokio::time::sleep(self.interval * 2 / 3).await;
         if hints.are_reliable() {
             // Wait for the notification, since a GET could delay the leader's PUT if the commit is
@@ -346,8 +347,8 @@ impl GroupCommit {
         self.next_seqs.insert(messages.by, next_seq);
     }
 
-    /// The files of the next commit: our own, and those of each other epoch that follow its
-    /// committed messages without a gap.
+    /// Selects the files for the next commit: all our own files, and each other epoch's files that
+    /// continue its committed sequence numbers without a gap.
     fn files(&self) -> Vec<StoredFile> {
         let mut files = self.own.clone();
         let mut last_taken: Option<Origin> = None;
@@ -406,7 +407,8 @@ impl Proposal for GroupCommit {
         }
         if let Some(end) = entry.end {
             self.gatherer.peers.ended(end.by);
-            // No file begins with this number, so no further file of the ended epoch is committed.
+            // No file has `u64::MAX` as its first sequence number, so no further file of the ended
+            // epoch is committed.
             self.next_seqs.insert(end.by, u64::MAX);
             // A leader that has ended its stream commits nothing more.
             if self.leader == Some(end.by) {

@@ -7,10 +7,12 @@ use std::time::Duration;
 
 use crate::log::entry::ProducerEpoch;
 
-/// A producer with more strikes than this is irregular. One missed interval gives two strikes: the
-/// first when the leader waits in vain, and the second when the next file shows the gap.
+/// The threshold of penalty points ("strikes") above which a producer counts as irregular. One
+/// missed interval gives two strikes: the first when the leader's wait times out, and the second
+/// when the producer's next file shows the gap.
 const MAX_STRIKES: f64 = 2.5;
-/// A producer's strikes are multiplied by this whenever it has files in two consecutive intervals.
+/// The decay factor of a producer's strikes. It is applied whenever the producer has files in two
+/// consecutive intervals.
 const FORGIVEN: f64 = 0.9;
 /// A producer is forgotten after this many intervals without a file.
 const FORGOTTEN_AFTER: f64 = 100.0;
@@ -31,7 +33,7 @@ struct Peer {
     has_ended: bool,
 }
 
-/// Which kind of producer still owes a file, ordered by how long the leader waits for it.
+/// The kind of producer whose file hasn't arrived yet. The leader waits longer for later variants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Missing {
     Nobody,
@@ -44,6 +46,8 @@ impl Peer {
         if self.has_ended {
             return Missing::Nobody;
         }
+        // A regular producer has had a file within the last two intervals. The extra half interval
+        // in each bound allows for jitter and clock offsets.
         match round - self.round {
             ..0.5 => Missing::Nobody,
             ..2.5 if self.strikes <= MAX_STRIKES => Missing::Regular,
@@ -61,14 +65,14 @@ impl Peers {
         }
     }
 
-    /// Begins the round of the leader's batch that was sealed at this time.
+    /// Begins a round of gathering for the leader's batch that was sealed at `sealed_us`.
     pub(super) fn begin_round(&mut self, sealed_us: i64) {
         self.round = sealed_us as f64 / self.interval_us;
         self.peers
             .retain(|_, peer| self.round - peer.round < FORGOTTEN_AFTER);
     }
 
-    /// Notes a file of another producer, new or not.
+    /// Records a file of another producer. Recording the same file again has no effect.
     pub(super) fn saw(&mut self, by: ProducerEpoch, sealed_us: i64) {
         let round = sealed_us as f64 / self.interval_us;
         let peer = self.peers.entry(by).or_insert(Peer {
@@ -76,6 +80,7 @@ impl Peers {
             strikes: 0.0,
             has_ended: false,
         });
+        // A gap of 1.5 intervals or more means that the producer has skipped an interval.
         match round - peer.round {
             ..=0.0 => return,
             ..1.5 => peer.strikes *= FORGIVEN,
@@ -104,7 +109,7 @@ impl Peers {
             .any(|peer| peer.missing(self.round) == Missing::Irregular)
     }
 
-    /// Ends the round. Producers that were waited for in vain get a strike.
+    /// Ends the round. Each regular producer whose file didn't arrive gets a strike.
     pub(super) fn end_round(&mut self) {
         for (by, peer) in &mut self.peers {
             if peer.missing(self.round) == Missing::Regular {

@@ -7,8 +7,8 @@ use rustls::{CertificateError, InvalidMessage};
 use super::error_text::chain;
 use crate::storage::remedy::{Remedy, Wording};
 
-/// What Go's server, nginx and Apache answer to plain HTTP on a TLS port. These answers have no
-/// error code, so only their text identifies them.
+/// Phrases with which Go's server, nginx and Apache reject plain HTTP on a TLS port. These
+/// responses have no error code, so only their text identifies them.
 const WANTS_TLS: [&str; 3] = [
     "HTTP request to an HTTPS server",
     "HTTP request was sent to HTTPS port",
@@ -25,12 +25,12 @@ pub(crate) enum Mismatch {
     UnknownIssuer,
     /// The certificate was issued for another host name.
     OtherHost,
-    /// The certificate can't be a server's, usually because it belongs to an authority.
+    /// The certificate isn't valid for a server, usually because it is a CA certificate.
     NotForServers,
 }
 
 impl Mismatch {
-    /// The mismatch that a connection's error shows.
+    /// Recognizes a mismatch in a connection error.
     pub(in crate::storage) fn of(error: &(dyn Error + 'static)) -> Option<Self> {
         chain(error).find_map(Self::of_cause)
     }
@@ -52,13 +52,13 @@ impl Mismatch {
         }
     }
 
-    /// The mismatch that an answer shows.
+    /// Recognizes a mismatch in an HTTP response.
     pub(in crate::storage) fn of_answer(status: u16, body: &str) -> Option<Self> {
         let wants_tls = status == 400 && WANTS_TLS.iter().any(|words| body.contains(words));
         wants_tls.then_some(Self::NoPlainHttp)
     }
 
-    /// What to do about the mismatch.
+    /// Advice to the user on how to fix the mismatch.
     pub(in crate::storage) fn words(self, wording: Wording) -> &'static str {
         match self {
             Self::NoTls => "the endpoint doesn't use TLS: is it http://?",

@@ -1,7 +1,7 @@
-//! Reads what a store's answer, or the failure of a connection, means.
+//! Interprets the store's responses and connection errors.
 //!
 //! An [`outcome`] holds the status and code of an attempt, so that callers needn't parse an error's
-//! text. `error` words the error that the user sees, and `retry` decides what is tried again.
+//! text. The module `error` builds the message for the user, and `retry` decides whether to retry.
 
 pub(super) mod error_text;
 pub(super) mod mismatch;

@@ -14,14 +14,16 @@ pub(in crate::storage) struct ErrorBody {
 impl ErrorBody {
     /// The error in an answer. All fields are `None` if the answer has no error.
     pub(in crate::storage) fn of(body: &str) -> Self {
-        // The search spares a successful listing, which comes through here too, a second parse.
+        // Successful listings come through here too. Search for the tag first, to avoid parsing
+        // them twice.
         let Some(start) = body.find("<Error>").or_else(|| body.find("<Error ")) else {
             return Self::default();
         };
         quick_xml::de::from_str(&body[start..]).unwrap_or_default()
     }
 
-    /// The errors of single keys; `None` unless `body` is a whole `<DeleteResult>`.
+    /// Parses the per-key errors of a DeleteObjects response; `None` unless `body` is a complete
+    /// `<DeleteResult>`.
     pub(in crate::storage) fn from_deletion(body: &str) -> Option<Vec<Self>> {
         #[derive(Deserialize)]
         enum Answer {

@@ -11,12 +11,13 @@ use super::races::{IfMatch, RaceOutcome, check_atomic, races_on};
 use super::scratch::{check_cleanup, delete_all, numbered_keys, scratch_directory};
 use crate::storage::{Prefix, RequestFailed, Store, StoreError};
 
-/// Each race tests one PUT: the first to arrive, which the others must lose against. If the store
-/// mishandles one PUT in twenty, this many races miss that once in 700 times.
+/// The number of races. Each race tests one PUT: the first to arrive, which the others must lose
+/// against. If the store mishandles one PUT in twenty, the chance that all races miss the fault is
+/// 1 in 700.
 const MANY_RACES: usize = 128;
 const RACES_AT_ONCE: usize = 8;
 
-/// What the tests have found out about a store's conditional PUTs.
+/// The results of testing a store's conditional PUTs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Conditions {
@@ -42,7 +43,8 @@ pub(crate) async fn check_conditions(
 
     let mut keys = numbered_keys(&directory, "race", MANY_RACES);
     let objects = store.objects().as_ref();
-    // Races that have begun are finished, so that no object appears after the deletion.
+    // After a stop, running races still finish. A cancelled PUT could otherwise create its object
+    // after the cleanup.
     let races = stream::iter(keys.clone())
         .take_until(stop)
         .map(|key| async move { races_on(objects, &key, if_match).await });
@@ -90,8 +92,8 @@ async fn test_if_match(store: &Store, key: &Path) -> Result<IfMatch, Error> {
     }
 }
 
-/// Whether a request was given up although it might have succeeded later. Such a failure says
-/// nothing about the request's condition.
+/// Whether a request ran out of retries on a transient error. Such a failure doesn't show whether
+/// the store checks the request's precondition.
 fn is_temporary(error: &Error) -> bool {
     RequestFailed::among_causes(error).is_some_and(|failed| failed.is_retryable)
 }

@@ -1,8 +1,8 @@
 //! The form in which a store accepts an ETag in `If-Match`. HTTP puts an ETag in quotes, but
 //! Ceph 16 accepts only a *bare* ETag, without the quotes.
 //!
-//! A refusal alone may be a lost race. So the bare form is used only after a test on an object that
-//! nobody else writes.
+//! A refused `If-Match` may just mean that another writer was first. So the bare form is used only
+//! after a test on an object that nobody else writes.
 
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -28,8 +28,9 @@ fn test_key_beside(key: &Path) -> Path {
 }
 
 impl Store {
-    /// Call this when the store has refused the current ETag of `key`. Returns whether ETags are
-    /// sent bare from now on.
+    /// Tests whether the store needs ETags without quotes, and switches to that form if so. Call
+    /// this when the store has refused the current ETag of `key`. Returns whether the quotes are
+    /// left out from now on.
     pub(crate) async fn switch_to_bare_etags(&self, key: &Path) -> bool {
         if self.state.takes_bare_etags.load(Relaxed) {
             return true;

@@ -7,7 +7,7 @@ use s3mq_seam::random;
 
 use crate::storage::{Store, StoreError};
 
-/// How many PUTs race on a key. Each has a connection of its own.
+/// How many PUTs race on a key. Each PUT uses a separate connection.
 const RACERS: usize = 3;
 
 /// Whether a store's `If-Match` replaces the version that it names, and no other.
@@ -64,8 +64,9 @@ pub(crate) async fn races_on(
     }
 }
 
-/// The versions that simultaneous PUTs with one condition have written. Only successes count:
-/// throttling, conflicts and lost answers can leave a race without a winner, but never give it two.
+/// Sends simultaneous PUTs with the same precondition, and returns the versions written by those
+/// that succeeded. Errors are ignored: throttling, conflicts and lost responses can leave a race
+/// without a winner, but can't produce a second winner.
 async fn race(objects: &dyn ObjectStore, key: &Path, mode: PutMode) -> Vec<UpdateVersion> {
     // Each body is unique. An ETag may be the body's hash, and has to change with each PUT.
     let put = |_| objects.put_opts(key, random::id().to_string().into(), mode.clone().into());

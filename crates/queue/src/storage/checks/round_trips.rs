@@ -1,5 +1,5 @@
-//! Measures the store alone: how long each request of the queue takes, and how soon a reader can
-//! have a new object.
+//! Measures the raw store, without a queue: the latency of each kind of request that the queue
+//! sends, and how soon a reader can get a new object.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use tokio::sync::mpsc;
 use super::scratch::{STOP_GRACE, check_cleanup, create_own, left_below, scratch_directory};
 use crate::storage::{Created, Prefix, Store, StoreError};
 
-/// What can be measured.
+/// A kind of request whose latency can be measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Trip {
@@ -20,16 +20,19 @@ pub enum Trip {
     Put,
     /// A PUT with `If-None-Match: *`.
     ConditionalPut,
-    /// A GET of what [`Trip::Put`] wrote, which must come before it.
+    /// A GET of an existing object. [`Trip::Put`] must be measured first, since it writes the
+    /// objects.
     Get,
     /// A GET of a key that doesn't exist.
     AbsentGet,
-    /// A LIST of what [`Trip::Put`] wrote.
+    /// A LIST of the objects that [`Trip::Put`] wrote.
     List,
-    /// A conditional PUT and a GET of its key that is sent in the first half of the PUT, until both
-    /// are answered. [`Trip::ConditionalPut`] must come before it.
+    /// A conditional PUT that overlaps with a GET of the same key, timed until both are answered.
+    /// The GET is sent during the first half of the PUT. [`Trip::ConditionalPut`] must be measured
+    /// first, to know how long a PUT takes.
     GetDuringPut,
-    /// From sending a conditional PUT to its notification. Left out if none comes.
+    /// The time from sending a conditional PUT until its notification arrives. The results omit
+    /// this trip if no notifications arrive.
     Notification,
 }
 
@@ -47,7 +50,7 @@ impl Trip {
         }
     }
 
-    /// Finds this trip's times among the measured `trips`.
+    /// Finds this trip's latencies among the measured `trips`.
     pub fn among(self, trips: &[RoundTrip]) -> Option<&RoundTrip> {
         trips.iter().find(|trip| trip.request == self.name())
     }
@@ -57,15 +60,16 @@ impl Trip {
 const MAX_COLLISIONS: usize = 20;
 /// How long a notification is waited for after its PUT was sent.
 const EVENT_TIMEOUT: Duration = Duration::from_millis(500);
-/// How many notifications may fail to come. The first PUT may be faster than the stream's start.
+/// How many missing notifications are tolerated. The first PUT may finish before the notification
+/// stream is open.
 const MAX_MISSED_EVENTS: usize = 3;
 
-/// The round trips of one kind of request, in microseconds, sorted.
+/// The measured latencies of one kind of request.
 #[derive(Clone, Debug)]
 pub struct RoundTrip {
-    /// The [name](Trip::name) of what was measured.
+    /// The [name](Trip::name) of the kind of request.
     pub request: &'static str,
-    /// Each measured time, ascending.
+    /// The latencies in microseconds, in ascending order.
     pub sorted_us: Vec<u64>,
 }
 
@@ -233,7 +237,7 @@ impl TripSender<'_> {
                 let offset = directory.join("put--0");
                 let mut listing = objects.list_with_offset(Some(directory.path()), &offset);
                 listing.try_next().await?;
-                // Freeing the listed objects is no part of the trip.
+                // Read the clock before the listing is dropped, so that freeing it isn't measured.
                 return Ok(Some(monotonic_ns()));
             }
             Trip::GetDuringPut => {

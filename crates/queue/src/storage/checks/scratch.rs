@@ -11,7 +11,7 @@ use crate::storage::{Prefix, Store, StoreError};
 
 /// The directory below a prefix for the objects of the checks.
 pub(crate) const PREFLIGHT: &str = ".s3mq-preflight";
-/// How long it may take to clean up after a stop, or to count what is left.
+/// The timeout for deleting the test objects after a stop, and for counting the remaining objects.
 pub(super) const STOP_GRACE: Duration = Duration::from_secs(2);
 
 /// A new directory for one run of a check, with a UUID as its name.
@@ -36,8 +36,8 @@ pub(super) async fn create(
     objects.put_opts(key, body.into(), options).await.map(drop)
 }
 
-/// Creates an object whose key nobody else uses. If the object exists, an earlier attempt wrote it
-/// and the answer was lost.
+/// Creates an object whose key nobody else uses. `AlreadyExists` counts as success, since it means
+/// that an earlier attempt wrote the object and its response was lost.
 pub(super) async fn create_own(
     objects: &dyn ObjectStore,
     key: &Path,

@@ -61,12 +61,13 @@ impl CountingService {
         } else {
             None
         };
-        // The other half of the stall timeout is left for a retry.
+        // The upload's timeout is extended by at most half the stall timeout, which leaves time for
+        // a retry.
         let max_grace = self.stall_timeout / 2;
         Some(bandwidth.begin_upload(bytes, turn, max_grace))
     }
 
-    /// Learns what an answer's headers say about the store.
+    /// Updates the connection's state from the headers of a response.
     fn note_answer(&self, method: &http::Method, headers: &http::HeaderMap, asked_us: i64) {
         self.state.inspect_headers(headers, asked_us);
         if method == http::Method::PUT {
@@ -148,8 +149,8 @@ impl HttpService for CountingService {
         let received = content_length(response.headers()).unwrap_or(0);
         let (response, outcome) = inspect_response(response, &method, purpose).await;
 
-        // If the body broke off, the outcome has no status, so that the request is retried. It is
-        // counted with the status that came before the body.
+        // If the body was cut off, `outcome` has no status, so that the request is retried. The
+        // request counters still use the status from the response's head.
         let counted = Outcome {
             status: outcome.status.or(Some(status)),
             ..outcome.clone()
@@ -161,7 +162,7 @@ impl HttpService for CountingService {
     }
 }
 
-/// Ends a large upload, and notes what its result shows about the bandwidth.
+/// Ends a large upload, and updates the bandwidth estimate if it succeeded or timed out.
 fn end_upload(upload: Uploading<'_>, response: &Result<HttpResponse, HttpError>) {
     match response {
         Ok(answer) if answer.status().is_success() => upload.succeeded(),
@@ -201,8 +202,8 @@ async fn inspect_response(
         Outcome::from_deletion(status, &body)
     };
 
-    // S3 may answer a listing with 200 and then fail. `object_store` would read that as an empty
-    // listing, so the answer gets an error's status.
+    // S3 may answer a listing with status 200 and an error in the body. `object_store` would read
+    // that as an empty listing, so replace the status by an error status.
     if is_listing && parts.status.is_success() && outcome.code.is_some() {
         parts.status = if outcome.is_temporary() {
             http::StatusCode::INTERNAL_SERVER_ERROR

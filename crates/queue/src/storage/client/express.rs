@@ -74,7 +74,7 @@ impl Session {
                 bucket's name may end in --x-s3";
             return Err(failed(std::io::Error::other(problem)));
         };
-        // The key's id goes into a header too, when a request is signed.
+        // Check now that the key's id is a valid header value, since signing puts it into a header.
         HeaderValue::try_from(&credentials.access_key_id).map_err(failed)?;
         let mut token = HeaderValue::try_from(credentials.session_token).map_err(failed)?;
         token.set_sensitive(true);
@@ -93,7 +93,7 @@ impl Session {
 
 /// The answer to a request that needed a session.
 enum Reply {
-    /// The answer goes to the caller.
+    /// A response that is returned to the caller as it is.
     Final(HttpResponse),
     /// The answer says that the session has ended.
     SessionEnded(HttpResponse),
@@ -153,7 +153,7 @@ impl SessionSigner {
         Ok(usable)
     }
 
-    /// Creates a session, unless another task just has.
+    /// Creates a session, unless another task has just renewed it.
     async fn renew(&self) -> Result<Arc<Session>, NoSession> {
         if let Some(fresh) = self.younger_than(RENEW_AFTER) {
             return Ok(fresh);
@@ -188,8 +188,9 @@ impl SessionSigner {
             return Err(NoSession::Refused(Box::new(answer)));
         }
 
-        // The success of CreateSession is not the outcome of the request that waits. If the body
-        // breaks off, that request has had no answer, and is retried.
+        // Reset the outcome, so that the success of CreateSession isn't attributed to the request
+        // that needs the session. If the body is cut off, that request then counts as unanswered,
+        // and is retried.
         note(Outcome::default());
         let body = answer
             .into_body()

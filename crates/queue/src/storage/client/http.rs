@@ -1,5 +1,5 @@
-//! The HTTP clients of both S3 clients. They connect to the endpoint directly, without the
-//! environment's proxies, and trust the same certificates.
+//! Builds the HTTP clients for `object_store` and for the AWS SDK. Both connect to the endpoint
+//! directly, without the environment's proxies, and trust the same certificates.
 //!
 //! The SDK uses its own HTTP client where it can, because `just layers` measures that client. But
 //! that client can't skip the check of a certificate, so it is used only with the system's
@@ -31,7 +31,7 @@ use super::transfer::timed;
 use crate::storage::config::{Config, Settings, Trust};
 use crate::storage::error::StoreError;
 
-/// The client of the simulated world; `None` in the real one.
+/// The simulation's HTTP client; `None` outside a simulation.
 fn simulated(read_timeout: Duration) -> Option<HttpClient> {
     let client = s3mq_seam::world()?.http_client(read_timeout);
     Some(*client.downcast().ok()?)
@@ -64,7 +64,7 @@ impl HttpClients {
     }
 }
 
-/// The HTTP client for notifications, whose answers have no end.
+/// Builds the HTTP client for notification streams, whose responses stay open indefinitely.
 pub(in crate::storage) async fn stream_client(
     config: Arc<Settings>,
     read_timeout: Duration,

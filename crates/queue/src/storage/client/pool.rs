@@ -1,17 +1,17 @@
-//! Bounds the sockets of the whole process. All stores with the same host and settings share one
-//! [`Pool`].
+//! Limits the number of sockets in the whole process. All stores with the same host and settings
+//! share one [`Pool`].
 //!
 //! A pool keeps a few connections for steady traffic, whose requests never wait. Further requests
 //! are a *burst*, as when a backlog is read. Each of them needs one of the permits that the whole
 //! process shares, and their connections are closed soon afterwards.
 //!
-//! delta-rs's kernel and cancelled calls leave futures that nobody polls, and such a future must
-//! not keep a permit from others. So each request of a burst runs in a task, which reads the whole
-//! answer.
+//! delta-rs's kernel and cancelled calls leave futures that nobody polls. If such a future held a
+//! permit, it would block other requests. So each request of a burst runs in a spawned task, which
+//! reads the whole response.
 //!
-//! A pool also has reserved permits for bursts, so that it goes on while another host hangs or
-//! another runtime stands still. The reserved permits are divided into [`lane`]s, so that a commit
-//! or a lease never waits behind data files.
+//! Each pool also has reserved permits, so that it makes progress when a hanging host or a blocked
+//! runtime holds all shared permits. The reserved permits are divided into [`lane`]s, so that a
+//! commit or a lease never waits behind data files.
 
 use std::sync::{Arc, LazyLock, OnceLock, Weak};
 use std::time::Duration;
@@ -36,9 +36,9 @@ use crate::storage::connection::purpose::Target;
 use crate::storage::error::StoreError;
 use crate::storage::flow::throttle::share_of_open_files;
 
-/// How long a connection of a burst is kept without a request.
+/// The idle timeout of connections that were opened for a burst.
 const BURST_IDLE: Duration = Duration::from_secs(2);
-/// How many permits for bursts a pool has to itself, in each lane.
+/// The number of burst permits that are reserved for each lane of each pool.
 const RESERVED: usize = 4;
 const LANES: usize = 6;
 
@@ -71,7 +71,7 @@ fn lane(request: &HttpRequest) -> usize {
     2 * objects + usize::from(is_read)
 }
 
-/// What stores must have in common to share connections.
+/// Identifies a pool. Stores with equal keys share their connections.
 #[derive(PartialEq)]
 struct Key {
     /// A connection works only while the runtime that opened it is running.
@@ -183,12 +183,14 @@ impl Pool {
 
     async fn build_burst_client(&self) -> Result<HttpClient, HttpError> {
         let config = self.config.clone();
-        // Idle connections need a limit of their own. If a connection becomes free while a request
-        // opens another, the request takes the free connection and leaves the new one idle.
+        // The permits don't bound the idle connections, so limit those separately. If a connection
+        // becomes free while a request opens another, the request takes the free connection and
+        // leaves the new one idle.
         let builder = reqwest::Client::builder()
             .pool_idle_timeout(BURST_IDLE)
             .pool_max_idle_per_host(max_burst_connections());
-        // Reading the system's certificates takes many milliseconds.
+        // Build on a blocking thread, since reading the system's certificates takes many
+        // milliseconds.
         let built = spawn_blocking(move || build(&config, builder)).await;
         let client = built.map_err(unsent)?.map_err(unsent)?;
         Ok(timed(client, self.config.request_timeout))

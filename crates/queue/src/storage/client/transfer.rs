@@ -1,11 +1,11 @@
-//! The request timeout, which doesn't count the time in which a body is moving.
+//! Enforces the request timeout, and extends it while a body is being transferred.
 //!
 //! Each byte of a body postpones the deadline by the time that the byte would take on the slowest
 //! network that we support. So a stuck transfer times out, and a slow transfer doesn't.
 //!
-//! The end of an upload can't be watched, since sockets and proxies buffer megabytes. So an upload
-//! gets extra time, its *grace*. The grace follows at first from the speed of the previous upload,
-//! and later from the upload's own speed.
+//! The progress of an upload's last bytes can't be observed, since sockets and proxies buffer
+//! megabytes. So an upload gets extra time, its *grace*. The grace is estimated at first from the
+//! speed of the previous upload, and later from the upload's own speed.
 
 use std::io;
 use std::pin::Pin;
@@ -29,16 +29,17 @@ use crate::storage::flow::bandwidth::{Direction, MIN_BYTES_PER_SECOND, is_large}
 
 /// An upload is handed to its connection in pieces of this size.
 const PIECE_BYTES: usize = 64 << 10;
-/// Buffers take the first pieces of an upload within this time, even if the store is frozen.
+/// Bytes that are sent within this time of an upload's start are assumed to sit in network buffers,
+/// which accept them even if the store is frozen.
 const FILLING_BUFFERS: Duration = Duration::from_secs(1);
 
-/// An extension of a request: a function that wraps the body so that its progress is seen. The HTTP
-/// client applies it, since `object_store`'s own type of body can't be watched. The test kit's
-/// client knows this type too.
+/// A request extension with a callback that wraps the body to report upload progress. The HTTP
+/// client calls it, since `object_store`'s own body type can't report progress. The test kit's
+/// client uses this type too.
 pub(in crate::storage) type WatchBody =
     Arc<dyn Fn(HttpRequestBody) -> HttpResponseBody + Send + Sync>;
 
-/// An extension of a request: the connection that sends it, and the grace of its upload.
+/// A request extension with the state of the sending connection, and the upload's grace period.
 #[derive(Clone, Default)]
 pub(in crate::storage) struct RequestContext {
     pub(in crate::storage) state: Option<Arc<ConnectionState>>,
@@ -74,7 +75,8 @@ impl HttpService for Timed {
             error = timeout => return Err(error),
         };
         if answer.status().is_success() {
-            // Only the answer shows that the buffers have drained.
+            // Count the buffered bytes as uploaded now, since only the response proves that they
+            // have reached the store.
             attempt.note_uploaded(attempt.buffered.load(Relaxed));
         }
 
@@ -115,12 +117,13 @@ fn watch_upload(attempt: Arc<Attempt>) -> WatchBody {
 struct Attempt {
     state: Option<Arc<ConnectionState>>,
     began: Instant,
-    /// The time from which the timeout counts, which the body's bytes move forward. It is never in
-    /// the future, so that a fast start doesn't prolong the wait for a connection that dies later.
+    /// The start of the timeout, which moves forward as bytes are transferred. It is never in the
+    /// future, so that a fast start doesn't prolong the wait for a connection that dies later.
     timeout_from: Mutex<Instant>,
-    /// The bytes of the upload that the buffers took at once.
+    /// The number of bytes that were sent during `FILLING_BUFFERS`, as an estimate of the size of
+    /// the network's buffers.
     buffered: AtomicUsize,
-    /// The grace with which the upload began. The grace never falls below this.
+    /// The upload's initial grace period, which is also its minimum.
     first_grace: Duration,
     grace: Option<Grace>,
     timeout: Duration,
@@ -143,7 +146,7 @@ impl Attempt {
 
     /// Postpones the deadline because `bytes` of the body have moved.
     fn moved(&self, direction: Direction, bytes: usize) {
-        // Large transfers share the bandwidth, so each of them may be that many times slower.
+        // With n large transfers sharing the bandwidth, each may be n times slower.
         let sharing = self
             .state
             .as_ref()
@@ -162,8 +165,8 @@ impl Attempt {
         }
     }
 
-    /// Notes that the store is receiving the upload. Sets the grace to the time in which the
-    /// buffers drain at half the speed so far.
+    /// Records that the store is receiving the upload. Sets the grace period to the time needed to
+    /// send the buffered bytes at half the speed measured so far.
     fn note_speed(&self, carried: usize, buffered: usize) {
         let (Some(state), Some(grace)) = (&self.state, &self.grace) else {
             return;
@@ -215,7 +218,8 @@ struct Upload {
     body: HttpRequestBody,
     /// The rest of the body's current frame.
     left: Bytes,
-    /// The bytes that the buffers took after they were full. The network has carried as many.
+    /// The number of bytes that were sent after the network's buffers had filled. The same number
+    /// must have left the buffers and reached the store.
     carried: usize,
     attempt: Arc<Attempt>,
 }
@@ -259,7 +263,8 @@ struct Download {
     body: HttpResponseBody,
     attempt: Arc<Attempt>,
     timer: Pin<Box<Sleep>>,
-    /// The connection that counts this download, if it is large.
+    /// The connection state in which this download's bandwidth is recorded; `None` for a small
+    /// download.
     state: Option<Arc<ConnectionState>>,
 }
 

@@ -18,11 +18,11 @@ use s3mq_clock::monotonic_ns;
 
 /// Only outages that are longer than this are recorded.
 const MIN_OUTAGE_NS: u64 = 1_000_000_000;
-/// An outage of this length is logged while it lasts. It counts as a stall, however long the commit
-/// interval is.
+/// An outage that reaches this length is logged as a warning before it ends. It also counts as a
+/// stall, however long the commit interval is.
 pub(in crate::storage) const WARN_AFTER: Duration = Duration::from_secs(5);
-/// The shortest sleep between two readings of an [`AvailableTime`], which stands still during an
-/// outage.
+/// The shortest sleep while waiting on an [`AvailableTime`]. That stopwatch is paused during an
+/// outage, so a tiny remaining time would cause a busy loop.
 pub(in crate::storage) const MIN_PAUSE: Duration = Duration::from_millis(20);
 
 /// The outages of one [`crate::storage::Store`].
@@ -38,8 +38,8 @@ impl std::panic::UnwindSafe for Availability {}
 #[derive(Debug, Default)]
 struct State {
     waiting_requests: u32,
-    /// If requests are waiting: since when there has been no answer, in nanoseconds of the
-    /// monotonic clock.
+    /// The start of the current period without a response, in nanoseconds of the monotonic clock.
+    /// Only valid while requests are waiting.
     unanswered_since_ns: u64,
     /// Whether a warning about the current outage has been logged.
     is_warned_of: bool,
@@ -51,11 +51,12 @@ struct State {
     ended_total_ns: u64,
     /// The large uploads that are under way.
     uploads: Vec<RunningUpload>,
-    /// The freezes of this process that happened while a request waited.
+    /// The periods in which this process was suspended while a request waited.
     freezes: Freezes,
 }
 
-/// A large upload, whose silence is no outage until its grace has passed.
+/// A large upload in progress. The wait for its response doesn't count as an outage until its grace
+/// period is over.
 #[derive(Debug)]
 struct RunningUpload {
     began_ns: u64,
@@ -86,10 +87,11 @@ pub(crate) struct OutageText {
 /// clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Outage {
-    /// When the last answer before the outage came, or when the first request was sent that was not
-    /// answered.
+    /// The start of the outage: the last response before it, or the sending of the first unanswered
+    /// request.
     pub from_ns: u64,
-    /// When the first answer after the outage came, or when the last waiting request was given up.
+    /// The end of the outage: the next response, or the moment when the last waiting request was
+    /// abandoned.
     pub until_ns: u64,
 }
 
@@ -141,8 +143,8 @@ impl Drop for Excused<'_> {
 }
 
 impl Availability {
-    /// Calls `use_it` with the state and the current time, after taking any freeze out of the
-    /// current outage.
+    /// Calls `use_it` with the state and the current time. First subtracts from the current outage
+    /// any time in which this process was suspended.
     fn with_state<T>(&self, use_it: impl FnOnce(&mut State, u64) -> T) -> T {
         let mut state = self.state.lock();
         let now_ns = monotonic_ns();
@@ -153,15 +155,15 @@ impl Availability {
         use_it(&mut state, now_ns)
     }
 
-    /// Marks a request that waits for an answer from now on. Meanwhile its caller must
-    /// [`sleep`](Self::sleep), or the wait is taken for a freeze.
+    /// Registers a request that is waiting for a response. While it waits, the caller must keep
+    /// calling [`sleep`](Self::sleep), or the process will seem to have been suspended.
     pub(in crate::storage) fn begin_request(&self) -> PendingRequest<'_> {
         self.with_state(State::begin_request);
         PendingRequest(self)
     }
 
-    /// Leaves up to `grace` of an upload's silence out of the current outage. If the upload fails,
-    /// that time counts after all.
+    /// Excludes up to `grace` of the wait for an upload's response from the current outage. If the
+    /// upload fails, the excluded time counts after all.
     pub(in crate::storage) fn excuse(&self, grace: Grace) -> Excused<'_> {
         self.state.lock().uploads.push(RunningUpload {
             began_ns: monotonic_ns(),
@@ -173,7 +175,8 @@ impl Availability {
         }
     }
 
-    /// Sleeps, but looks at the clock often enough that the sleep isn't taken for a freeze.
+    /// Sleeps, and reads the clock often enough that the process doesn't seem to have been
+    /// suspended.
     pub(in crate::storage) async fn sleep(&self, time: Duration) {
         let end = Instant::now() + time;
         while Instant::now() < end {
@@ -235,8 +238,8 @@ impl Availability {
         !std::mem::replace(&mut self.state.lock().is_warned_of, true)
     }
 
-    /// The total length of all outages of more than a second so far, plus the current one, however
-    /// short it is.
+    /// The cumulative outage time: all past outages of more than a second, plus the current outage
+    /// of any length.
     pub fn unanswered(&self) -> Duration {
         self.with_state(|state, now_ns| state.unanswered(now_ns))
     }
@@ -246,8 +249,8 @@ impl Availability {
         self.with_state(|state, now_ns| state.stalls(threshold, now_ns))
     }
 
-    /// Returns how many outages have ended, and which of them after the first `seen` were longer
-    /// than `threshold`.
+    /// Returns the total number of past outages, and the new outages that were longer than
+    /// `threshold`. `seen` is the total from the previous call.
     pub fn ended_since(&self, seen: usize, threshold: Duration) -> (usize, Vec<Outage>) {
         let state = self.state.lock();
         let new = state
@@ -294,7 +297,8 @@ impl State {
         was_warned_of.then_some(outage)
     }
 
-    /// The time since the last answer, less the most grace that a running upload has used.
+    /// The time since the last response, minus the longest grace period that any running upload has
+    /// used so far.
     fn silence_ns(&self, now_ns: u64) -> u64 {
         let excused = self.uploads.iter().map(|upload| {
             let running_ns = now_ns.saturating_sub(upload.began_ns);
@@ -353,18 +357,18 @@ impl State {
     }
 }
 
-/// What an [`AvailableTime`] reads at one moment.
+/// A reading of the two counters from which an [`AvailableTime`] is computed.
 #[derive(Clone, Copy, Debug, Default)]
 struct Reading {
-    /// The monotonic clock, less the freezes of this process.
+    /// The monotonic clock, minus the time in which this process was suspended.
     running_ns: u64,
     /// The total length of the outages so far.
     unanswered: Duration,
 }
 
-/// A stopwatch that stands still while the store doesn't answer. It leaves out outages up to a
-/// maximum in total, so that every wait comes to an end. It also leaves out the freezes of this
-/// process during requests.
+/// A stopwatch that is paused during outages of the store. The total pause is capped, so that every
+/// wait ends eventually. The stopwatch also excludes the time in which this process was suspended
+/// during requests.
 #[derive(Clone, Copy, Debug)]
 pub struct AvailableTime<'a> {
     availability: &'a Availability,

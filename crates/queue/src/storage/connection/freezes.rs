@@ -1,13 +1,14 @@
-//! Finds *freezes*: the times in which this process didn't run, because it was stopped, or paused
-//! between two invocations of a serverless function. No clock leaves such times out. So waiting
-//! code looks at the clock often, and takes a long gap between two looks for a freeze.
+//! Detects *freezes*: periods in which this process didn't run, because it was stopped, or paused
+//! between two invocations of a serverless function. No system clock excludes such periods. So
+//! waiting code reads the clock often, and treats a long gap between two readings as a freeze.
 
 use std::time::Duration;
 
-/// The longest sleep between two looks.
+/// The longest sleep between two readings of the clock.
 pub(crate) const LOOK_INTERVAL: Duration = Duration::from_millis(200);
 const LOOK_INTERVAL_NS: u64 = LOOK_INTERVAL.as_nanos() as u64;
-/// The shortest gap that counts as a freeze. The scheduler may cause shorter gaps.
+/// The threshold above which a gap between clock readings counts as a freeze. The scheduler may
+/// cause shorter gaps.
 const MIN_FREEZE_NS: u64 = 3 * LOOK_INTERVAL_NS;
 
 /// Sleeps for `time`. A freeze of any length counts as one [`LOOK_INTERVAL`] of the sleep.
@@ -19,7 +20,7 @@ pub(in crate::storage) async fn sleep_unfrozen(mut time: Duration) {
     }
 }
 
-/// The freezes that were found. Times are those of the monotonic clock.
+/// Accumulates the time in which this process was frozen, by the monotonic clock.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Freezes {
     looked_ns: u64,
@@ -27,13 +28,13 @@ pub(crate) struct Freezes {
 }
 
 impl Freezes {
-    /// Resumes looking at the clock after an idle time, which doesn't count as a freeze.
+    /// Restarts the detection after an idle period, so that the period doesn't count as a freeze.
     pub(crate) fn resume(&mut self, now_ns: u64) {
         self.looked_ns = now_ns;
     }
 
-    /// Returns for how long the process was frozen since the last look. One interval of a gap
-    /// counts as running time, so that the waits of a starved process end too.
+    /// Returns how long the process was frozen since the last clock reading. One [`LOOK_INTERVAL`]
+    /// of each gap counts as running time, so that timeouts still expire in a CPU-starved process.
     pub(crate) fn look(&mut self, now_ns: u64) -> u64 {
         let gap_ns = now_ns.saturating_sub(self.looked_ns);
         let frozen_ns = if gap_ns > MIN_FREEZE_NS {

@@ -1,7 +1,8 @@
-//! What a connection learns of its store from what its clients send and receive.
+//! The state of a connection: request counts, and facts about the store that are inferred from its
+//! responses.
 //!
 //! Each attempt is counted in [`requests`], and tells [`availability`] whether the store answers.
-//! Nothing here sends a request: `retry` and `flow` act on what is noted.
+//! This module only records; `retry` and `flow` act on the records.
 
 pub(super) mod availability;
 pub(super) mod freezes;
@@ -25,20 +26,21 @@ use super::flow::bandwidth::Bandwidth;
 use super::flow::hedge::Hedging;
 use super::flow::throttle::Throttle;
 
-/// The lengths of an attempt's two bodies.
+/// The lengths of an attempt's request body and response body.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct BodyBytes {
     pub(super) sent: u64,
     pub(super) received: u64,
 }
 
-/// What is known about a store. The clients and the clones of one [`super::Store`] share it.
+/// The observed properties and counters of a store. The clients and the clones of one
+/// [`super::Store`] share them.
 #[derive(Debug, Default)]
 pub(super) struct ConnectionState {
     pub(super) requests: Mutex<RequestBreakdown>,
     /// The `Server` header of the first answer that had one.
     pub(super) server: OnceLock<String>,
-    /// Whether the first object that was stored encrypted needs KMS for each access.
+    /// Whether each access to an object calls KMS, as inferred from the first encrypted PUT.
     pub(super) calls_kms: OnceLock<bool>,
     pub(super) clock: Mutex<OffsetBounds>,
     pub(super) date: Mutex<LastDate>,
@@ -47,7 +49,8 @@ pub(super) struct ConnectionState {
     pub(super) is_unsorted: AtomicBool,
     /// Whether a listing was seen whose first two pages were sorted by key.
     pub(super) has_sorted_pages: AtomicBool,
-    /// Whether a plain GET has fetched a file whose ranges had failed.
+    /// Whether the store seems not to support range GETs: they failed for a file that a plain GET
+    /// then fetched.
     pub(super) lacks_ranges: AtomicBool,
     /// Whether listings can't begin after a given key.
     pub(super) lacks_start_after: AtomicBool,
@@ -56,9 +59,10 @@ pub(super) struct ConnectionState {
     pub(super) sends_no_such_key: AtomicBool,
     /// Whether `If-Match` works only without quotes.
     pub(super) takes_bare_etags: AtomicBool,
-    /// Each GET of a Parquet file holds a clone until it ends.
+    /// Counts the running GETs of Parquet files through its reference count: each GET holds a
+    /// clone.
     pub(super) downloads: Arc<()>,
-    /// Notified of each write that was refused for lack of room.
+    /// Notified whenever a write is refused because the store is full.
     pub(super) full: tokio::sync::watch::Sender<()>,
     pub(super) hedging: Hedging,
     pub(super) throttle: Throttle,
@@ -185,8 +189,9 @@ fn header_text(headers: &http::HeaderMap, name: impl AsHeaderName) -> Option<&st
 pub(super) enum Refusal {
     #[error("the store offers none")]
     NotOffered,
-    /// The store denied the request, with this error code. So it has a stream: any other store
-    /// would have taken the request for a listing, which the credentials allow.
+    /// The store denied the request, with this error code. The denial shows that the store supports
+    /// notifications: a store without them would have treated the request as a listing, which the
+    /// credentials allow.
     #[error("the store refuses them ({0}); allow s3:ListenBucketNotification")]
     Denied(String),
 }

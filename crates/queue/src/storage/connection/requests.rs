@@ -75,7 +75,7 @@ impl Requests {
             .sum()
     }
 
-    /// What has been sent since `earlier`, an older reading of the same counters.
+    /// The counts of the attempts since `earlier`, an older snapshot of the same counters.
     pub fn since(&self, earlier: &Self) -> Self {
         let mut since = self.clone();
         for row in &mut since.rows {

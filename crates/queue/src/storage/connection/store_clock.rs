@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 /// The largest clock skew. Stores refuse requests from a host whose clock is further off.
 pub(crate) const MAX_SKEW_MS: i64 = 15 * 60_000;
 
-/// The Unix microseconds between which the store's clock was, according to a `Date` header.
+/// The range of times that a `Date` header stands for, in Unix microseconds of the store's clock.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::storage) struct Date {
     earliest_us: i64,
@@ -35,11 +35,12 @@ impl Date {
     }
 }
 
-/// Where the offset may lie; `None` before the first answer.
+/// The bounds on the store's clock offset; `None` before the first response.
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::storage) struct OffsetBounds(Option<Bounds>);
 
-/// The lowest and the highest possible offset. They cross if no offset fits all answers.
+/// The lowest and the highest possible clock offset. `lower_us` exceeds `upper_us` if no offset is
+/// consistent with all responses.
 #[derive(Clone, Copy, Debug)]
 struct Bounds {
     lower_us: i64,
@@ -47,8 +48,8 @@ struct Bounds {
 }
 
 impl OffsetBounds {
-    /// Narrows the bounds with an answer: its `Date` header, and when its request was sent and the
-    /// answer was received by our wall clock.
+    /// Narrows the bounds with a response's `Date` header. `asked_us` and `received_us` are the
+    /// times of the request and the response by our wall clock.
     pub(in crate::storage) fn observe(&mut self, date: Date, asked_us: i64, received_us: i64) {
         let lower_us = date.earliest_us - received_us;
         let upper_us = date.latest_us - asked_us;
@@ -73,7 +74,7 @@ impl OffsetBounds {
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::storage) struct LastDate {
     date: Option<Date>,
-    /// When that answer came, on the boot-time clock.
+    /// When the response with `date` arrived, on the boot-time clock.
     received_us: i64,
 }
 
@@ -83,8 +84,8 @@ impl LastDate {
         self.received_us = boottime_us();
     }
 
-    /// The store's time in Unix microseconds. A date has whole seconds, and our wall clock gives
-    /// the fraction if it agrees with the date.
+    /// Estimates the store's current time in Unix microseconds. A `Date` header has only whole
+    /// seconds, so this returns our wall clock, clamped to the range that the header allows.
     pub(in crate::storage) fn now_us(self) -> i64 {
         let wall_us = s3mq_clock::wall_us();
         let Some(date) = self.date else {

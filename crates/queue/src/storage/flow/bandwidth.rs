@@ -1,5 +1,5 @@
-//! What large transfers show of the bandwidth to the store: how much of it is in use, and how long
-//! the next upload may take.
+//! Measures large transfers, to estimate how much of the bandwidth to the store is in use and how
+//! long the next upload may take.
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
@@ -12,7 +12,8 @@ use super::upload_speeds::{Upload, UploadSpeeds};
 
 /// A network that carries less than this counts as broken.
 pub(in crate::storage) const MIN_BYTES_PER_SECOND: f64 = 4_000.0;
-/// An upload may be this many times slower than the previous upload, as when more uploads start.
+/// An upload's timeout allows it to be this many times slower than the previous upload, since more
+/// uploads may start meanwhile.
 const SLOWDOWN: f64 = 8.0;
 
 /// Whether a transfer is so large that the bandwidth may matter more than the round trip.
@@ -26,7 +27,7 @@ pub(crate) enum Direction {
     Down,
 }
 
-/// The right to upload a data file while data files are uploaded one at a time.
+/// The lock guard that an upload holds while data files are uploaded one at a time.
 type Turn<'a> = tokio::sync::MutexGuard<'a, ()>;
 
 #[derive(Debug, Default)]
@@ -34,8 +35,9 @@ pub(in crate::storage) struct Bandwidth {
     uploads: Mutex<Usage>,
     downloads: Mutex<Usage>,
     upload_speeds: Mutex<UploadSpeeds>,
-    /// Whether data files are uploaded one at a time, as they are from a timeout until an upload
-    /// succeeds. Uploads that share the bandwidth might time out again and again.
+    /// Whether data files are uploaded one at a time. A timeout sets this flag, and a successful
+    /// upload clears it. Concurrent uploads would share the bandwidth, and might all time out
+    /// again.
     takes_turns: AtomicBool,
     turn: tokio::sync::Mutex<()>,
 }
@@ -50,17 +52,18 @@ struct Usage {
     busy_since: Option<Instant>,
     /// The total length of the earlier busy periods.
     busy_before: Duration,
-    /// The time in which a window was too narrow and couldn't widen.
+    /// The cumulative time in which the limit on bytes in flight was too low and couldn't be
+    /// raised.
     held_back: Duration,
     /// When `transfers` last changed.
     changed: Option<Instant>,
-    /// The times of all transfers up to that change, added up.
+    /// The sum of the durations of all transfers, up to the time `changed`.
     summed_before: Duration,
     /// The throughput, which is measured only for uploads.
     throughput: Throughput,
 }
 
-/// The large uploads or downloads of a connection.
+/// Totals of a connection's large transfers in one direction.
 #[derive(Clone, Copy, Debug)]
 #[doc(hidden)]
 #[non_exhaustive]
@@ -68,10 +71,11 @@ pub struct Transferred {
     pub bytes: u64,
     /// The time in which at least one transfer was under way.
     pub busy: Duration,
-    /// The time in which a window was too narrow and couldn't widen.
+    /// The cumulative time in which the limit on bytes in flight was too low and couldn't be
+    /// raised.
     pub held_back: Duration,
-    /// The bytes a second of a single transfer, if that speed is the same however many are under
-    /// way.
+    /// The speed of a single transfer in bytes per second, if it is independent of the number of
+    /// concurrent transfers.
     pub connection_speed: Option<f64>,
 }
 
@@ -80,13 +84,13 @@ impl Usage {
         self.busy_before + self.busy_period()
     }
 
-    /// For how long some transfer has been under way without a break.
+    /// The length of the current busy period, in which at least one transfer was always running.
     fn busy_period(&self) -> Duration {
         self.busy_since
             .map_or(Duration::ZERO, |since| since.elapsed())
     }
 
-    /// The times of all transfers so far, added up.
+    /// The sum of the durations of all transfers so far, including the running ones.
     fn summed_time(&self) -> Duration {
         let since_change = self.changed.map_or(Duration::ZERO, |at| at.elapsed());
         self.summed_before + since_change * self.transfers
@@ -138,13 +142,13 @@ impl Bandwidth {
         }
     }
 
-    /// Adds to the time in which a window was too narrow and couldn't widen.
+    /// Adds to the time in which the limit on bytes in flight was too low and couldn't be raised.
     pub(in crate::storage) fn held_back(&self, direction: Direction, time: Duration) {
         self.usage(direction).held_back += time;
     }
 
-    /// The bytes a second of one connection, if more connections carry more. This is measured only
-    /// for uploads.
+    /// The speed of one connection in bytes per second, if throughput grows with the number of
+    /// connections. This is measured only for uploads.
     pub(in crate::storage) fn connection_speed(&self, direction: Direction) -> Option<f64> {
         match direction {
             Direction::Up => self.upload_speeds.lock().connection_speed(),
@@ -171,7 +175,8 @@ impl Bandwidth {
         self.uploads.lock().throughput.add(bytes);
     }
 
-    /// The bytes a second of all uploads together; `None` unless they ran long enough to tell.
+    /// The combined throughput of all uploads in bytes per second; `None` until they have run long
+    /// enough to measure it.
     pub(in crate::storage) fn upload_throughput(&self) -> Option<f64> {
         let usage = self.uploads.lock();
         usage.throughput.bytes_per_second(usage.busy_period())
@@ -181,13 +186,15 @@ impl Bandwidth {
         self.uploads.lock().summed_time()
     }
 
-    /// Waits for a data file's turn. Returns `None` if data files don't take turns.
+    /// While data files are uploaded one at a time, waits for the upload lock. Otherwise returns
+    /// `None`.
     pub(in crate::storage) async fn wait_for_turn(&self) -> Option<Turn<'_>> {
         if !self.takes_turns.load(Relaxed) {
             return None;
         }
         let turn = self.turn.lock().await;
-        // The upload that had the turn may have succeeded meanwhile.
+        // Check again: the upload that held the lock may have succeeded, which allows concurrent
+        // uploads again.
         self.takes_turns.load(Relaxed).then_some(turn)
     }
 
@@ -226,7 +233,7 @@ pub(in crate::storage) struct Uploading<'a> {
     /// buffers. This first value follows from the previous upload's speed.
     pub(in crate::storage) grace: Duration,
     began: Instant,
-    /// The times of all uploads until this one began, added up.
+    /// The sum of the durations of all uploads at the moment when this upload began.
     summed_time_before: Duration,
     _turn: Option<Turn<'a>>,
 }

@@ -3,7 +3,7 @@
 //! has put to sleep on a locked key.
 //!
 //! Hedges have a budget, and none is sent while the store fails or throttles. They are counted
-//! under purposes of their own.
+//! separately, as `HedgedGet` and `HedgedPut`.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -17,8 +17,9 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::storage::Store;
 
-/// The largest body of each size class. A request is compared only with others of its class. Larger
-/// bodies aren't hedged: bandwidth limits them, and a second transfer would only share it.
+/// The largest body of each size class. Latency percentiles are kept for each class. Larger bodies
+/// aren't hedged, since they are limited by bandwidth, for which a second transfer would only
+/// compete.
 const SIZE_CLASSES: [u64; 3] = [64 << 10, 256 << 10, 1 << 20];
 /// How many recent response times are kept.
 const WINDOW: usize = 64;
@@ -28,7 +29,8 @@ const UPDATE_EVERY: usize = 8;
 const BURST: f64 = 10.0;
 /// No hedge is sent for this long after an attempt failed or was throttled.
 const PAUSE_AFTER_A_FAILURE: Duration = Duration::from_secs(10);
-/// How long a GET may go on after another has won. Cancelling it would close its connection.
+/// How long a GET may keep running after another copy of it was answered. Cancelling the GET would
+/// close its connection.
 const LOSER_GRACE: Duration = Duration::from_millis(500);
 
 tokio::task_local! {
@@ -45,7 +47,8 @@ pub(in crate::storage) fn is_hedge() -> bool {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Hedge {
     Get,
-    /// One of many GETs in flight. No message waits for it unless it is very slow.
+    /// A GET that prefetches a backlog. Many are in flight, so only a very slow one delays
+    /// messages.
     BacklogGet,
     Put,
 }
@@ -81,7 +84,7 @@ impl Hedge {
     }
 }
 
-/// Which copy of a hedged request is meant.
+/// Distinguishes the original request from a hedge.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RequestCopy {
     Original,
@@ -101,13 +104,14 @@ pub(crate) struct Hedged<T> {
     pub winner: RequestCopy,
 }
 
-/// What all requests to one store share.
+/// The hedging state that all requests to one store share.
 #[derive(Debug, Default)]
 pub(in crate::storage) struct Hedging {
     /// Recent response times, by [`Hedge`] and size class.
     recent: [[Mutex<Recent>; SIZE_CLASSES.len()]; 3],
     failed_at: Mutex<Option<Instant>>,
-    /// Each PUT that has lost and is still running holds a receiver of this channel.
+    /// Tracks the PUTs that are still running after another copy was answered. Each holds a
+    /// receiver of this channel.
     losing_puts: watch::Sender<()>,
 }
 
@@ -123,8 +127,8 @@ impl Hedging {
             .is_some_and(|at| at.elapsed() < PAUSE_AFTER_A_FAILURE)
     }
 
-    /// Lets the requests that have lost go on in a task: PUTs until they end, and GETs for
-    /// [`LOSER_GRACE`].
+    /// Lets the slower copies of a request continue in the background: PUTs until they end, and
+    /// GETs for [`LOSER_GRACE`].
     fn finish_losers(&self, hedge: Hedge, losers: BoxFuture<'static, ()>) {
         if hedge == Hedge::Put {
             let running = self.losing_puts.subscribe();
@@ -147,12 +151,12 @@ struct Percentiles {
     p90: Duration,
 }
 
-/// Recent requests of one kind and size.
+/// The recent latencies and the hedge budget for requests of one kind and size class.
 #[derive(Debug, Default)]
 struct Recent {
     times: VecDeque<Duration>,
     count: usize,
-    /// `None` while there are too few times.
+    /// `None` until enough latencies were recorded.
     percentiles: Option<Percentiles>,
     /// How much of the budget is used. Each hedge adds 1, and each request takes off
     /// [`Hedge::budget`].
@@ -257,13 +261,13 @@ impl Store {
         })
     }
 
-    /// Waits for the PUTs that lost to another one, so that no object appears after the caller has
+    /// Waits for the slower copies of hedged PUTs, so that no object appears after the caller has
     /// ended.
     pub(crate) async fn hedged_puts_ended(&self) {
         self.state.hedging.losing_puts.closed().await;
     }
 
-    /// The median time of recent small GETs; `None` while there were too few.
+    /// The median latency of recent small GETs; `None` until enough were recorded.
     pub(crate) fn usual_get(&self) -> Option<Duration> {
         let small_gets = &self.state.hedging.recent[Hedge::Get as usize][0];
         let percentiles = small_gets.lock().percentiles?;

@@ -1,4 +1,5 @@
-//! Decides how much is in flight. This affects when a message arrives, and never whether it does.
+//! Flow control for requests. It affects the latency of messages, but never whether they are
+//! delivered.
 //!
 //! [`bandwidth`] knows how busy and how fast the network is. [`hedge`] sends a slow request again.
 //! [`throttle`] sends fewer GETs of a backlog when the store throttles, but doesn't limit the GETs

@@ -1,6 +1,6 @@
-//! Limits the GETs in flight that read a backlog. The limit is halved when the store throttles, and
-//! grows by one for each round of answers, like TCP's congestion window. The limit doesn't apply to
-//! the requests that follow the end of the log.
+//! Limits the concurrency of the GETs that read a backlog. The limit is halved when the store
+//! throttles, and grows by one for each round of responses, like TCP's congestion window. It
+//! doesn't apply to a consumer that has caught up with the log.
 
 use parking_lot::Mutex;
 use rustix::process::{Resource, getrlimit};
@@ -9,9 +9,11 @@ use tokio::time::Instant;
 
 use crate::storage::Store;
 
-/// At 30 ms a GET, this is more than the 5,500 GETs a second that S3 allows for a prefix.
+/// The highest concurrency. At 30 ms for each GET, it is enough to exceed S3's limit of 5,500 GETs
+/// per second for a prefix.
 const MAX_IN_FLIGHT: usize = 256;
-/// With two GETs in flight, a key that is throttled for long doesn't hold up all others.
+/// The lowest concurrency. With two GETs in flight, a key that is throttled for a long time doesn't
+/// block all other keys.
 const MIN_IN_FLIGHT: usize = 2;
 
 /// This process's limit of open files, divided by `parts`.
@@ -31,8 +33,8 @@ pub(in crate::storage) struct Throttle {
 struct State {
     /// How many GETs may be in flight. Each answer raises it by a fraction.
     limit: f64,
-    /// The permits that exist, taken or not. Permits beyond `limit` are given up as their requests
-    /// end.
+    /// The number of permits, whether in use or free. Permits in excess of `limit` are discarded as
+    /// their requests end.
     issued: usize,
     shrunk_at: Option<Instant>,
 }
@@ -101,8 +103,9 @@ impl Throttle {
 }
 
 impl Store {
-    /// Runs a GET of a backlog once it has a permit. The GET keeps the permit while it is retried.
-    /// Poll the future without pauses, as a task does, because other GETs wait for the permit.
+    /// Runs a GET of a backlog within the concurrency limit. The GET keeps its permit during
+    /// retries. Keep polling the future, for example in a spawned task, because other GETs wait for
+    /// the permit.
     pub(crate) async fn in_turn<T>(&self, request: impl Future<Output = T>) -> T {
         self.state.throttle.run(request).await
     }

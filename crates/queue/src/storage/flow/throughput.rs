@@ -1,7 +1,7 @@
-//! How many bytes a second all uploads carry together, measured while they are under way.
+//! Measures the combined throughput of all uploads while they are still running.
 //!
-//! On a slow network, the first upload takes minutes. A producer has to decide before its end how
-//! many more uploads to start.
+//! On a slow network, the first upload takes minutes. A producer can't wait for it to finish before
+//! deciding how many more uploads to start.
 
 use std::time::Duration;
 
@@ -27,14 +27,15 @@ impl Throughput {
         self.bytes = 0;
     }
 
-    /// The speed of the current period, which has lasted for `length`, or else that of the previous
-    /// period. `None` if both are too short to tell.
+    /// The throughput of the current busy period, which has lasted for `length`. Falls back to the
+    /// previous period, and returns `None` if neither could be measured.
     pub(in crate::storage) fn bytes_per_second(&self, length: Duration) -> Option<f64> {
         self.current_speed(length).or(self.previous_speed)
     }
 
     fn current_speed(&self, length: Duration) -> Option<f64> {
-        // A body that fits into the buffers shows no progress, which doesn't mean a speed of 0.
+        // Zero bytes means that the speed is unknown, since a body that fits into the network's
+        // buffers reports no progress.
         if length < MIN_PERIOD || self.bytes == 0 {
             return None;
         }

@@ -1,20 +1,20 @@
 //! How fast recent uploads were, and why they are slow: because they saturate the network, or
 //! because each connection is slow.
 //!
-//! On a saturated network, more uploads at once only delay each other. On slow connections, more
-//! uploads carry more. One upload can't tell the two cases apart, so we compare uploads that ran at
-//! different concurrencies.
+//! On a saturated network, concurrent uploads only delay each other. If each connection is slow,
+//! they raise the throughput. One upload can't tell the two cases apart, so we compare uploads that
+//! ran at different concurrencies.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// Shorter uploads aren't compared: their speed shows the round trip rather than the bandwidth.
+/// The minimum duration of an upload that is compared. The speed of a shorter upload reflects
+/// latency rather than bandwidth.
 const MIN_TIME: Duration = Duration::from_secs(1);
 /// Two uploads are compared only if one had at least this many times the concurrency of the other.
 const MIN_CONCURRENCY_RATIO: f64 = 1.5;
-/// Two speeds count as equal if their ratio is below the ratio of their concurrencies, raised to
-/// this exponent. On a saturated network the exponent would be 1: twice the uploads get half the
-/// speed each.
+/// Two uploads count as equally fast if `speed_ratio < concurrency_ratio ^ MAX_EXPONENT`. On a
+/// saturated network the two ratios would be equal: twice as many uploads get half the speed each.
 const MAX_EXPONENT: f64 = 0.3;
 
 /// A finished upload.
@@ -22,7 +22,7 @@ const MAX_EXPONENT: f64 = 0.3;
 pub(in crate::storage) struct Upload {
     pub(in crate::storage) bytes: u64,
     pub(in crate::storage) took: Duration,
-    /// How many uploads were under way meanwhile, on average, including this one.
+    /// The mean number of concurrent uploads during this upload, including itself.
     pub(in crate::storage) concurrency: f64,
 }
 
@@ -61,13 +61,14 @@ impl UploadSpeeds {
         self.latest_speed = None;
     }
 
-    /// The bytes a second of the latest upload; `None` before the first, and after a timeout.
+    /// The speed of the latest upload in bytes per second; `None` before the first upload, and
+    /// after a timeout.
     pub(in crate::storage) fn latest_speed(&self) -> Option<f64> {
         self.latest_speed
     }
 
-    /// The bytes a second of one connection, if that speed doesn't depend on how many uploads are
-    /// under way. `None` if it does, or if that isn't known.
+    /// The speed of one connection in bytes per second. Returns `None` unless that speed is known
+    /// to be independent of the number of concurrent uploads.
     pub(in crate::storage) fn connection_speed(&self) -> Option<f64> {
         let newest = self.by_concurrency.front()?;
         let earlier = self

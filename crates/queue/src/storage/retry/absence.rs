@@ -17,7 +17,8 @@ use object_store::{Error, GetOptions, GetResult, Result};
 use super::RetryingStore;
 use crate::storage::answers::outcome::{NO_SUCH_KEY, OUTCOME, Outcome, note};
 
-/// How many listings have to lack a key below `_s3mq`, where objects are overwritten.
+/// How many listings must lack a key below `_s3mq` before it counts as absent. Those objects are
+/// overwritten, and a MinIO cluster may omit a key that was just overwritten.
 const LISTINGS: u32 = 5;
 /// The pause between two of these listings.
 const LISTING_PAUSE: Duration = Duration::from_millis(100);

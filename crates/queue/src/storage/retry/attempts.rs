@@ -19,7 +19,7 @@ use crate::storage::connection::availability::{
 
 /// The longest pause before the first retry.
 const FIRST_BACKOFF: Duration = Duration::from_millis(10);
-/// For how long a doubtful 404 is retried while no request has succeeded yet.
+/// How long a 404 that may come from a gateway is retried, if no request has succeeded yet.
 const RETRY_FIRST_404_FOR: Duration = Duration::from_secs(3);
 
 tokio::task_local! {
@@ -141,8 +141,8 @@ impl<'a> Request<'a> {
         let is_retryable = failure::is_retryable(self.method, &error, outcome)
             || (is_doubtful_404 && self.retries_doubtful_404());
 
-        // An attempt uses up at most one request timeout of the retry timeout, so that a long
-        // transfer that breaks off is retried too.
+        // Charge each attempt at most one request timeout. Otherwise a long transfer that fails
+        // near its end would use up the retry timeout, and never be retried.
         let took = self.timer.elapsed().saturating_sub(elapsed_before);
         let overtime = took.saturating_sub(config.request_timeout);
         self.retry_timeout = self.retry_timeout.saturating_add(overtime);
@@ -151,7 +151,8 @@ impl<'a> Request<'a> {
             return Ok(());
         }
 
-        // Such a failure may have the status of "not found" or "exists" without meaning that.
+        // These failures may look like "not found" or "already exists" without meaning that. They
+        // become generic errors, so that no caller acts on the status.
         let may_mislead = is_retryable || outcome.is_kms_failure() || is_doubtful_404;
         let failed = |error: &Error| RequestFailed {
             text: self.with_attempts(failure::describe(config, self.method, error, outcome)),
@@ -168,8 +169,8 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// Whether a doubtful 404 is worth a retry. Until a request has succeeded, the endpoint may be
-    /// wrong, and the user should learn that soon.
+    /// Whether to retry a 404 that may come from a gateway. Until a request has succeeded, retries
+    /// are brief: the endpoint may be wrong, and the user should learn that soon.
     fn retries_doubtful_404(&self) -> bool {
         self.store.has_succeeded.load(Relaxed) || self.timer.elapsed() < RETRY_FIRST_404_FOR
     }
@@ -230,8 +231,8 @@ pub(in crate::storage) async fn wait_for_stall(
 ) -> Duration {
     let mut time_left = WARN_AFTER.min(timeout);
     loop {
-        // An outage doesn't grow during an upload's grace, so the pause needs a minimum. The outage
-        // jumps ahead if that upload fails, so the pause needs a maximum too.
+        // The minimum avoids a busy loop during an upload's grace period, when the outage doesn't
+        // grow. The maximum is needed because the outage jumps ahead if that upload fails.
         let pause = time_left.clamp(MIN_PAUSE, WARN_AFTER);
         availability.sleep(pause).await;
         let outage = availability.outage();

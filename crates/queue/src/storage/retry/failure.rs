@@ -1,4 +1,4 @@
-//! Judges a failed attempt: whether a retry may help, and what to tell the user if not.
+//! Classifies a failed attempt as retryable or permanent, and builds the error for the user.
 
 use object_store::Error;
 use object_store::client::{HttpError, HttpErrorKind};
@@ -29,7 +29,8 @@ pub(super) fn is_retryable(method: &str, error: &Error, outcome: &Outcome) -> bo
     match outcome.status {
         None => !outcome.is_out_of_files,
         // The store answered with success, but the client reports an error. A retry helps if the
-        // body broke off. That is noted for a GET, and assumed for an answer in XML.
+        // body was cut off. For a GET, `is_cut_off` records that; for an XML response, it is
+        // assumed.
         Some(200..=299) => {
             let is_xml = !matches!(method, "GET" | "PUT");
             outcome.code.is_none() && (outcome.is_cut_off || is_xml)
@@ -47,8 +48,8 @@ pub(super) fn is_timeout(error: &(dyn std::error::Error + 'static)) -> bool {
 
 /// Says why a request failed for good, and what helps. `last` is its last attempt's outcome.
 pub(super) fn describe(config: &Settings, method: &str, error: &Error, last: &Outcome) -> String {
-    // The store's own words come first, since the client reports every 409 as an object that
-    // exists.
+    // Prefer the store's own code and message, since `object_store` reports every 409 as "already
+    // exists".
     if let Some(status) = last.status
         && last.is_temporary()
     {
@@ -79,7 +80,7 @@ pub(super) fn describe(config: &Settings, method: &str, error: &Error, last: &Ou
     one_line(error) + &advice
 }
 
-/// What to do if attempts time out before the whole answer has come.
+/// The advice to the user if attempts time out before the response is complete.
 fn timeout_advice(config: &Settings) -> String {
     let request_seconds = config.request_timeout.as_secs_f64();
     let retry_seconds = config.retry_timeout.as_secs_f64();

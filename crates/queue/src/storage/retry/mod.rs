@@ -6,7 +6,8 @@
 //! concerns the whole store, so an answer to any request ends it.
 //!
 //! A 404 without the code `NoSuchKey` may come from a gateway, so [`absence`] confirms or retries
-//! it. Whether a retried conditional PUT met its own object is left to the caller.
+//! it. A retried conditional PUT may conflict with its own earlier attempt; the caller has to check
+//! for that.
 
 mod absence;
 mod attempts;
@@ -53,8 +54,8 @@ const MAX_KEYS_PER_DELETE: usize = 1_000;
 /// A request is retried until the retry timeout, or until an outage has lasted for the stall
 /// timeout. The retry timeout counts only the time in which the store answers other requests.
 ///
-/// A PUT whose answer was lost is sent again. So a conditional PUT may be answered "exists" because
-/// of its own object, and the caller has to read what is there.
+/// A PUT whose response was lost is sent again. So a conditional PUT may fail with "already exists"
+/// because its first attempt succeeded. The caller has to read the object to find out.
 #[derive(Clone, Debug)]
 pub(super) struct RetryingStore {
     pub(super) inner: Arc<dyn ObjectStore>,
@@ -112,7 +113,7 @@ impl RetryingStore {
             return get.await;
         };
 
-        // The GET runs in a task of its own. The kernel may start one GET and not poll it again
+        // Spawn the GET to avoid a deadlock. The kernel may start one GET and not poll it again
         // until it has read another file, whose GET would wait for the first GET's permit.
         let task = tokio::spawn(with_outcome(async move {
             let _permit = permits.acquire_owned().await;
@@ -140,8 +141,8 @@ impl RetryingStore {
         let Err(error) = deleted.await else {
             return Ok(());
         };
-        // The noted outcome decides, because `object_store` reports a key that didn't exist as an
-        // error, and returns only the first error.
+        // Use the recorded outcome instead of `error`. `object_store` reports a key that didn't
+        // exist as an error, and returns only the first error.
         OUTCOME.with(|noted| noted.borrow().deletion_result(error))
     }
 }

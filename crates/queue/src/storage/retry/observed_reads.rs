@@ -1,6 +1,9 @@
-//! The GETs that are sent to write a checkpoint. Few are in flight at once, and an observer sees
-//! what they read, to count the data files. Log entries are kept in memory after the first read,
-//! since delta-rs's kernel reads each of them twice (`docs/decisions/0005`).
+//! A concurrency limit, a callback and a cache for the GETs that read the log while a checkpoint is
+//! made.
+//!
+//! The callback receives each object that was read, and uses it to count the table's data files.
+//! The cache holds log entries, since delta-rs's kernel reads each entry twice
+//! (`docs/decisions/0005`).
 
 use std::collections::HashMap;
 use std::fmt;
@@ -16,29 +19,30 @@ use tokio::sync::Semaphore;
 
 /// Observes the objects that are read.
 pub(crate) trait ReadObserver: fmt::Debug + Send + Sync {
-    /// Called after an object was read whole. Returns whether to keep the object for the next read.
-    /// Only an object that never changes may be kept.
+    /// Called after a whole object was read. Returns whether to cache the object for the next read.
+    /// Only immutable objects may be cached.
     fn read(&self, location: &Path, body: &[u8]) -> bool;
 }
 
-/// Limits how many GETs are in flight, and shows an observer what they read.
+/// Limits the number of concurrent GETs, and passes each fetched object to an observer.
 #[derive(Clone, Debug)]
 pub(crate) struct ObservedReads {
     pub(in crate::storage) permits: Arc<Semaphore>,
     observer: Arc<dyn ReadObserver>,
     kept: Arc<Mutex<Kept>>,
-    /// Objects that needn't be fetched. The observer sees them when they are read.
+    /// Objects whose contents were supplied in advance. Reading one sends no GET, but still calls
+    /// the observer.
     prefilled: Arc<Mutex<HashMap<Path, Bytes>>>,
 }
 
-/// Objects that were read once and will be read once more.
+/// A cache of objects that were read once and will be read once more.
 #[derive(Debug, Default)]
 struct Kept {
     objects: HashMap<Path, CachedObject>,
     bytes: usize,
 }
 
-/// The most bytes that are kept. Objects beyond that are fetched again.
+/// The cache's capacity. Objects that don't fit are fetched again.
 const MAX_KEPT_BYTES: usize = 64 << 20;
 
 /// An object that was read whole.
@@ -51,7 +55,7 @@ pub(in crate::storage) struct CachedObject {
 }
 
 impl CachedObject {
-    /// An object of which only the content is known.
+    /// Wraps `body` with placeholder metadata.
     fn from_body(location: Path, body: Bytes) -> Self {
         let size = body.len() as u64;
         let meta = ObjectMeta {
@@ -96,7 +100,7 @@ impl ObservedReads {
         self.prefilled.lock().extend(objects);
     }
 
-    /// Shows an object to the observer, and keeps it if the observer says so.
+    /// Passes an object to the observer, and caches it if the observer asks for that.
     pub(in crate::storage) fn note(&self, location: Path, read: &CachedObject) {
         if !self.observer.read(&location, &read.body) {
             return;
@@ -116,8 +120,7 @@ impl ObservedReads {
         }
     }
 
-    /// Returns an object that needn't be fetched, because it was prefilled or kept. A kept object
-    /// is returned only once.
+    /// Returns a prefilled or cached object. A cached object is evicted by this read.
     pub(in crate::storage) fn take(&self, location: &Path) -> Option<CachedObject> {
         if let Some(body) = self.prefilled.lock().remove(location) {
             let object = CachedObject::from_body(location.clone(), body);

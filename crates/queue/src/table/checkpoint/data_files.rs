@@ -20,7 +20,7 @@ use crate::log::file_names::{version_of_entry, versions_of_compaction};
 use crate::log::lake::Lake;
 use crate::storage::{Cause, ReadObserver};
 
-/// What a log entry does to a data file, which is identified by a hash of its path.
+/// The addition or removal of a data file, which is identified by a hash of its path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Change {
     Add(u64),
@@ -30,7 +30,8 @@ enum Change {
 /// The changes in one file of the log.
 #[derive(Debug)]
 struct LogFile {
-    /// A log compaction combines several entries, so its last version differs from its first.
+    /// The last version that the file covers. It differs from the first only for a log compaction,
+    /// which combines several entries.
     last_version: u64,
     changes: Vec<Change>,
 }
@@ -94,7 +95,8 @@ impl EntriesRead {
             }
         }
 
-        // Of two files that begin with the same version, the one that reaches further counts.
+        // If an entry and a log compaction begin with the same version, keep the file that covers
+        // more versions.
         let (first_version, last_version) = versions.into_inner();
         let mut log_files = self.log_files.lock();
         let known = log_files.get(&first_version);

@@ -1,6 +1,7 @@
-//! Durations in table properties. The kernel understands only the form `interval 30 days`. Spark
-//! allows other spellings, which the kernel ignores or reads only up to their first unit. The
-//! kernel would then drop the `remove` actions that keep VACUUM from deleting files early.
+//! Normalizes the durations in table properties. The kernel understands only the form
+//! `interval 30 days`. Spark allows other spellings, which the kernel ignores or reads only up to
+//! their first unit. The kernel would then drop the `remove` actions that keep VACUUM from deleting
+//! files early.
 
 use std::error::Error;
 
@@ -73,7 +74,7 @@ fn seconds(text: &str) -> Option<f64> {
     total.filter(|total| *total >= 0.0)
 }
 
-/// The seconds of a number and its unit, such as `30 days`.
+/// Converts a number and its unit, such as `30 days`, to seconds.
 fn seconds_of_term(words: &[&str]) -> Option<f64> {
     let [number, unit] = words else { return None };
     let unit = unit.trim_end_matches('s');

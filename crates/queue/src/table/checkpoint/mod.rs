@@ -1,6 +1,6 @@
-//! Checkpoints: the state of the table as of one version in one file, so that opening the table
-//! needs no older entry. They are made beside the commits (`docs/decisions/0005`), at most one at a
-//! time by each producer.
+//! A checkpoint stores the table's state at one version in one file, so that opening the table
+//! needs no older entry. Each producer makes at most one checkpoint at a time, in the background
+//! (`docs/decisions/0005`).
 //!
 //! `_last_checkpoint` is written after the checkpoint file, and that file appears whole or not at
 //! all, so a checkpoint that is interrupted at any moment is harmless.
@@ -32,13 +32,13 @@ pub(crate) type CheckpointAnswer = (Requests, Result<(), CoreError>);
 /// How a checkpoint is made.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CheckpointOptions {
-    /// The most GETs in flight. With 1, the default, the checkpoint also has a lower priority and
-    /// one thread for requests, so as not to delay commits.
+    /// The most concurrent GETs. The default is 1, which also runs the checkpoint at a lower
+    /// priority and with one thread for requests, so that it doesn't delay commits.
     pub requests_at_once: usize,
     /// Whether a table that s3mq didn't create may get a checkpoint.
     pub append_to_existing: bool,
-    /// Log entries that are already known, by version. They aren't fetched, except for the first,
-    /// which is compared with the store's.
+    /// Cached log entries, by version. Only the first is fetched, to check that the log wasn't
+    /// replaced.
     pub entries: BTreeMap<u64, Bytes>,
 }
 

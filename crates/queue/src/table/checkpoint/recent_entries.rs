@@ -1,5 +1,5 @@
-//! The log entries since the last checkpoint that a producer has written or read. The next
-//! checkpoint needn't fetch them.
+//! A cache of the log entries that a producer has written or read since the last checkpoint, so
+//! that the next checkpoint needn't fetch them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,11 +9,11 @@ use parking_lot::Mutex;
 
 use super::next_due;
 
-/// The most bytes that are kept; the checkpoint fetches entries beyond that. A thousand entries of
-/// one producer are about a megabyte.
+/// The cache's capacity; the checkpoint fetches the entries that don't fit. A thousand entries of
+/// one producer take about a megabyte.
 const MAX_BYTES: usize = 16 << 20;
 
-/// Shared by the committer, which notes the entries, and the checkpointer, which takes them.
+/// A cache of recent log entries. The committer fills it, and the checkpointer drains it.
 #[derive(Clone, Debug)]
 pub(crate) struct RecentEntries {
     checkpoint_interval: u64,

@@ -20,8 +20,8 @@ use crate::table::proposal::{Fixed, Proposal};
 const BACKLOG_VERSIONS: u64 = 64;
 
 impl Committer {
-    /// Reads what others have committed, so that the next PUT is for a version that is free as far
-    /// as is known.
+    /// Reads other writers' commits, so that the next PUT is for the first version that isn't known
+    /// to be taken.
     ///
     /// # Errors
     /// The errors of [`Committer::commit`], which would fail in the same way.
@@ -45,8 +45,8 @@ impl Committer {
         Ok(self.tip())
     }
 
-    /// Reads the log from `next` on, up to the first version that is ours or doesn't exist, which
-    /// becomes `next`.
+    /// Reads the log from `next` on, and advances `next` to the first version that has our entry or
+    /// no entry.
     pub(crate) async fn read_to_tip<P: Proposal>(
         &mut self,
         proposal: &mut P,
@@ -55,7 +55,8 @@ impl Committer {
             .await
     }
 
-    /// Reads the log outside of a commit, and withdraws any request for a pause afterwards.
+    /// Reads the log outside of a commit. If it had to ask other producers to pause, it withdraws
+    /// that request afterwards.
     async fn read_without_commit<P: Proposal>(
         &mut self,
         proposal: &mut P,
@@ -116,7 +117,8 @@ impl Committer {
                 }
             }
             if at_once == MAX_READS_AT_ONCE {
-                // The log may grow faster than a distant writer can read it.
+                // The log may grow faster than a writer with high latency can read it. Count this
+                // round as a lost race, so that the other producers are eventually asked to pause.
                 Box::pin(asking.lost(&self.lake, asked.elapsed())).await;
             }
             at_once = next_at_once;
@@ -124,8 +126,9 @@ impl Committer {
         }
     }
 
-    /// Moves past the entry of `next`, which a GET sent at `asked` has found. Returns `Some`
-    /// without moving if the reading ends here, because the entry is ours or may be late.
+    /// Processes the entry of version `next`, which a GET sent at `asked` has returned. If it is
+    /// another writer's commit, advances `next` and returns `None`. Returns `Some` to stop the
+    /// reading if the entry is ours, or may be [late](super::late).
     async fn pass<P: Proposal>(
         &mut self,
         bytes: &Bytes,
@@ -174,8 +177,8 @@ impl Committer {
             self.access
                 .check(&self.lake, Some(protocol), Some(metadata))?;
         } else if entry.protocol.is_some() || entry.metadata.is_some() {
-            // The entry has only one of the two, but the check needs both: whether a property
-            // counts depends on the protocol.
+            // The entry changes only the protocol or only the metadata, so open the table to get
+            // both. Whether a property has any effect depends on the protocol.
             let opened = open(&self.lake).await?;
             self.access
                 .check(&self.lake, Some(&opened.protocol), Some(&opened.metadata))?;
@@ -185,8 +188,8 @@ impl Committer {
 
     /// Tells the proposal about the versions `first..next`, of which a cleanup has deleted some.
     ///
-    /// Another producer may have committed our files in one of the remaining versions. It does so
-    /// within a few versions or never, so at most the last few are read.
+    /// Another producer may have committed our files in a version that still exists. A leader
+    /// commits a file within a few versions or never, so only the last few versions are read.
     pub(super) async fn pass_remaining<P: Proposal>(
         &self,
         first: u64,

@@ -18,17 +18,17 @@ use crate::log::requests::Written;
 use crate::storage::{Backoff, MAX_BACKOFF};
 use crate::table::proposal::Proposal;
 
-/// The weight of the latest count in the moving average `mean_rival_versions`.
+/// The weight of the newest sample in the exponential moving average `mean_rival_versions`.
 const LATEST_COUNT_WEIGHT: f64 = 0.25;
 
 /// A commit fails after this many refusals in a row, even if other writers have won each version.
 ///
-/// Such a refusal may have been a conflict, but the other writer may also have taken the version
-/// afterwards. Only the refusal of a version that stays free would settle the question, and no
-/// version stays free while others keep committing.
+/// If another writer has the version, a refusal is ambiguous: it may have been a conflict, or a
+/// real error after which the other writer took the version. Only the refusal of a version that
+/// stays free proves an error, and no version stays free while others keep committing.
 const MAX_REFUSALS: u32 = 5;
 
-/// What has happened in the attempts of one commit so far.
+/// The retry state of one commit.
 struct Attempts {
     start: BootInstant,
     /// The number of PUTs beyond the first.
@@ -44,7 +44,7 @@ struct AnsweredPut {
     round_trip: Duration,
 }
 
-/// What became of an attempt.
+/// The outcome of an attempt to commit one version.
 enum Outcome {
     /// The log has our entry.
     Won,
@@ -150,8 +150,9 @@ impl Committer {
     ) -> Result<AnsweredPut, CoreError> {
         // The entry must not change while an earlier PUT of it may have been applied.
         if attempts.earlier_put == EarlierPut::NotApplied {
-            // A freeze after this is harmless: retention deletes a file only once later versions
-            // exist.
+            // It is harmless if this process is suspended between here and the PUT. Retention
+            // deletes a file only once later versions exist, so this version would be taken by
+            // then.
             store_again_if_old(&self.lake, proposal.files_to_keep()).await?;
             restrict_stats(&self.lake, proposal.files_to_keep());
         }
@@ -232,8 +233,8 @@ impl Committer {
         proposal: &mut P,
         asking: &mut Asking,
     ) -> Result<Found, P::Error> {
-        // The first lost PUT needs no pause, since the log was just read to its end. Only producers
-        // that lose more often are competing with each other.
+        // Retry the first lost PUT at once, since the log was just read to its end. Only repeated
+        // losses indicate contention.
         if self.lost_puts <= 1 {
             return Ok(Found::Nothing);
         }
@@ -292,8 +293,8 @@ impl Committer {
 
     /// Adds the number of others' versions since our previous commit to its moving average.
     fn update_mean_rival_versions(&mut self) {
-        // The count is capped, since the many versions that come during a long pause say nothing
-        // about how many usually come between two of ours.
+        // Cap the sample, so that the many versions from a long idle period don't distort the
+        // average.
         let count = std::mem::take(&mut self.rival_versions);
         let capped = f64::from(count).min(MAX_READS_AT_ONCE as f64);
         self.mean_rival_versions += LATEST_COUNT_WEIGHT * (capped - self.mean_rival_versions);

@@ -1,6 +1,7 @@
-//! Late entries. A writer that was frozen for longer than the log is kept may PUT a version that
-//! retention has deleted, and the store accepts it. Such an entry is no part of the table. Its
-//! writer deletes it again, and until then no other writer may mistake it for the end of the log.
+//! Handles *late* entries. A writer that was suspended for longer than the log's retention may PUT
+//! a version that was already deleted, and the store accepts it. Such an entry isn't part of the
+//! table. Its writer deletes it again, and until then other writers must not mistake it for the end
+//! of the log.
 
 use std::time::Duration;
 
@@ -15,10 +16,10 @@ use crate::table::objects::delete_one;
 /// differ.
 pub(super) const LONG_PAUSE: Duration = Duration::from_secs(MIN_RETENTION.as_secs() / 2);
 
-/// Whether a version lies before the checkpoint that a cleaned log begins with, whether it has an
-/// entry or not.
+/// Whether retention has cleaned the log up to a checkpoint after `version`. If so, any entry that
+/// `version` has now isn't part of the table.
 pub(crate) async fn is_cleaned(lake: &Lake, version: u64) -> Result<bool, CoreError> {
-    // This GET usually saves the LIST.
+    // Check `_last_checkpoint` first, since that GET usually makes the LIST below unnecessary.
     if last_checkpoint(lake).await? <= Some(version) {
         return Ok(false);
     }
@@ -26,14 +27,15 @@ pub(crate) async fn is_cleaned(lake: &Lake, version: u64) -> Result<bool, CoreEr
         return Ok(false);
     };
 
-    // A cleaned log has no entry of version 0, unless that entry is late itself.
+    // A cleaned log has no version 0, unless a suspended writer has written it after the cleanup.
     if lake.read_entry(0).await?.is_none() {
         return Ok(true);
     }
     was_written_long_after(lake, 0, oldest).await
 }
 
-/// Deletes an entry of ours if it is late. Consumers would begin with it and meet a gap.
+/// Deletes our entry of `version` if it was written after retention had cleaned that version away.
+/// Otherwise consumers would start at the entry, and then find a gap.
 pub(crate) async fn take_back_if_late(lake: &Lake, version: u64) -> Result<(), CoreError> {
     if let Some(oldest) = oldest_checkpoint_if_after(lake, version).await?
         && was_written_long_after(lake, version, oldest).await?

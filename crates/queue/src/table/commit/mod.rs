@@ -1,9 +1,9 @@
 //! Commits: one conditional PUT each, and finding out whether it was applied
 //! (`docs/decisions/0001`, `0002`).
 //!
-//! Any answer except success is checked against the log. The next version is tried only if the
-//! entry of this one was read and is another writer's, or if no PUT of ours can have been applied
-//! and a listing shows later versions.
+//! After any response except success, the log is read to find out what happened. The committer
+//! moves on to a later version in only two cases: it has read another writer's entry for this
+//! version, or none of its PUTs can have been applied and a listing shows later versions.
 //!
 //! The work of a [`Committer`] is divided among three submodules:
 //!
@@ -11,7 +11,7 @@
 //! - `catch_up` reads the entries of other writers.
 //! - `tip` checks that the end of the log hasn't been cleaned away.
 //!
-//! Four more deal with writers that compete or freeze:
+//! Four more submodules deal with writers that compete or are suspended:
 //!
 //! - `turns`: a producer that commits without a break pauses now and then, so that other producers
 //!   can win a version.
@@ -58,7 +58,7 @@ pub(crate) struct Committed {
     pub retries: u32,
     /// PUTs that lost their version to another writer.
     pub conflicts: u32,
-    /// From the start of the commit until its success was known, in microseconds.
+    /// The commit's latency, from its start until its success was known, in microseconds.
     pub took_us: i64,
 }
 
@@ -66,7 +66,8 @@ pub(crate) struct Committed {
 #[derive(Debug)]
 pub(crate) struct Committer {
     lake: Lake,
-    /// The access that other writers' changes to the table must still allow.
+    /// The access that our commits need. A commit fails if another writer changes the table so that
+    /// this access is no longer supported.
     access: Access,
     /// The version that the next PUT is for.
     next: u64,
@@ -77,16 +78,16 @@ pub(crate) struct Committer {
     /// Whether this writer has paused for long since its last commit. The entries that it has read
     /// since may be so old that retention deletes them at any moment.
     was_paused: bool,
-    /// How old `tip_seen` may be when a PUT is sent.
+    /// If `tip_seen` is older than this, the tip is checked again before a PUT.
     stale_after: Duration,
     identity_check: IdentityCheck,
     /// The latest entry that we committed.
     last_own_entry: Bytes,
     /// How long one version is tried, not counting outages of the store.
     timeout: Duration,
-    /// Number of versions that others commit between two of ours, as a moving average.
+    /// A moving average of how many versions other writers commit between two of our commits.
     mean_rival_versions: f64,
-    /// Number of versions of others that were read since our last commit.
+    /// How many versions of other writers were read since our last commit.
     rival_versions: u32,
     /// Number of PUTs that lost their version to another writer since our last commit.
     pub(crate) lost_puts: u32,
@@ -95,9 +96,9 @@ pub(crate) struct Committer {
     turns: Turns,
 }
 
-/// How long after the end of the log was seen the next version may be PUT without checking again.
-/// If the log was cleaned beyond that version in the meantime, the store accepts the PUT all the
-/// same, and no reader finds the entry.
+/// How long a writer trusts its knowledge of the log's end. After this time, it checks again before
+/// a PUT. If the log was cleaned beyond the version meanwhile, the store would accept the PUT, but
+/// no reader would find the entry.
 pub(crate) const TIP_MAY_BE_STALE: Duration = Duration::from_secs(2);
 
 /// The most entries that are requested at once.
@@ -105,7 +106,8 @@ const MAX_READS_AT_ONCE: u64 = 16;
 
 /// The first pause of the backoff between two PUTs of a commit.
 pub(crate) const FIRST_PAUSE: Duration = Duration::from_millis(2);
-/// The longest pause after losing to another producer. It is short because the store works.
+/// The cap on the backoff after losing a version to another producer. It is short, because a
+/// conflict doesn't mean that the store is in trouble.
 const MAX_PAUSE_AFTER_A_CONFLICT: Duration = Duration::from_millis(100);
 
 impl Committer {
@@ -141,8 +143,8 @@ impl Committer {
         Self { access, ..self }
     }
 
-    /// Commits files with this schema from now on. Fails if the table is known to have lost one of
-    /// its columns again.
+    /// Commits files with `schema` from now on. Fails if the latest known metadata no longer has
+    /// one of its columns.
     pub(crate) fn set_schema(&mut self, schema: Schema) -> Result<(), CoreError> {
         if let Some(known) = self.lake.known_metadata() {
             check_file_schema(&known.metadata, &schema)
@@ -201,7 +203,7 @@ impl Committer {
         committed
     }
 
-    /// Pauses if our commits have left other producers no chance for a while.
+    /// Pauses if we have committed back to back for so long that other producers may be starved.
     pub(crate) async fn give_way(&mut self) {
         self.turns.give_way().await;
     }
@@ -216,14 +218,13 @@ impl Committer {
         self.next - 1
     }
 
-    /// Whether others commit as well, so that some of their versions usually come between two of
-    /// ours.
+    /// Whether other writers usually commit between two of our commits.
     pub(crate) fn is_contended(&self) -> bool {
         self.mean_rival_versions >= 0.5
     }
 }
 
-/// What was found at the first version that isn't another writer's.
+/// The state of the first version after other writers' entries: it has our entry, or no entry.
 #[derive(Debug)]
 pub(crate) enum Found {
     Ours,

@@ -55,13 +55,14 @@ impl Committer {
         self.tip_seen = asked;
     }
 
-    /// Whether an entry that was just found may be a [late](super::late) one.
+    /// Whether the entry of `version` may be [late](super::late): written after retention had
+    /// cleaned that version away.
     pub(super) async fn may_be_late(&self, version: u64) -> Result<bool, CoreError> {
         Ok(self.tip_seen.elapsed() > LONG_PAUSE && is_cleaned(&self.lake, version).await?)
     }
 
-    /// Whether the log continues after our version. Then the cleanup that removed the version
-    /// before ours may have included ours.
+    /// Whether the log has an entry after our version, or a checkpoint at or after it. If so, the
+    /// cleanup that removed the previous version may have covered our version too.
     pub(super) async fn log_continues(&self) -> Result<bool, CoreError> {
         let before = Some(self.tip());
         let checkpoints = self.lake.list_checkpoints(before).await?;
@@ -105,7 +106,8 @@ impl Committer {
         earlier_put: EarlierPut,
     ) -> Result<bool, CoreError> {
         if listed.starts_with(&[self.tip(), self.next]) && !self.may_be_late(self.tip()).await? {
-            // One GET missed the tip, but nothing was cleaned, so no entry may be skipped.
+            // The listing has the tip, so the GET's 404 was wrong. Nothing was cleaned, and no
+            // entry may be skipped.
             return Ok(true);
         }
         if earlier_put == EarlierPut::MayBeApplied && listed.contains(&self.next) {

@@ -1,6 +1,6 @@
-//! Keeps a producer from winning every version. The winner of a version can PUT the next one at
-//! once, while a loser has to read the winner's entry first. So no way of retrying beats a producer
-//! that commits without a break: it has to pause.
+//! Keeps one producer from starving the others. The winner of a version can PUT the next version at
+//! once, while a loser has to read the winner's entry first. No retry strategy overcomes that lead,
+//! so a producer that commits back to back has to pause.
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -12,9 +12,9 @@ use super::waiting::PauseListener;
 use crate::log::entry::{Entry, ProducerEpoch};
 use crate::log::lake::Lake;
 
-/// A turn lasts at least this long.
+/// The shortest *turn*: the time for which a producer may commit without pausing for others.
 const MIN_TURN: Duration = Duration::from_millis(500);
-/// A turn only ends after this many commits without a break.
+/// A producer pauses for others only after this many back-to-back commits.
 const MIN_STREAK: u32 = 4;
 /// A loser needs about this many round trips to read the log to its end and commit.
 const ROUND_TRIPS_TO_COMMIT: u32 = 4;
@@ -30,7 +30,8 @@ pub(super) struct Turns {
     turn_began: Instant,
     /// How long after `turn_began` the next pause is due.
     turn_length: Duration,
-    /// The streak rises with each commit that closely follows the last, and falls after each gap.
+    /// A score of back-to-back commits. It rises with each commit that closely follows the previous
+    /// one, and falls after each idle gap.
     streak: u32,
     last_commit_ended: Instant,
     /// How long a commit usually takes; zero before the first commit.
@@ -62,7 +63,8 @@ impl Turns {
             self.rivals.remove(&end.by);
         } else if let Some(origin) = entry.adds.first().and_then(|add| add.origin) {
             self.rivals.insert(origin.by);
-            // If the rival has won a version although we didn't pause, our turn may stay longer.
+            // A rival that won without a pause from us needs pauses less, so our turn may stay up
+            // to three times the minimum.
             self.turn_length = if self.has_paused {
                 MIN_TURN
             } else {
@@ -122,7 +124,7 @@ impl Turns {
         );
         tokio::time::sleep_until(self.last_commit_ended + pause).await;
         self.has_paused = true;
-        // Pauses that nobody uses get rarer, since the rivals may be idle or dead.
+        // Back off exponentially until a rival commits, since the rivals may be idle or dead.
         self.turn_length = 2 * self.turn_began.elapsed();
     }
 }

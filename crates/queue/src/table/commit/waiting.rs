@@ -1,10 +1,10 @@
-//! How a writer that can't get a version asks the busy producers for a pause. The log shows nothing
-//! of such a writer.
+//! Lets a starved writer ask the busy producers to pause. They can't learn of that writer from the
+//! log, since it never wins a version.
 //!
-//! The request is an object that says how long a pause its writer needs, since only that writer
-//! knows how far it is from the store. Each further request asks for twice as long, so that the
-//! pauses of several producers overlap in the end. The writer deletes the request as soon as it
-//! has committed, which ends the pauses.
+//! The *pause request* is an object that states the length of the pause, since only the waiting
+//! writer knows its latency to the store. Each further request asks for twice as long, so that the
+//! pauses of several producers eventually overlap. The writer deletes the request as soon as it has
+//! committed, which ends the pauses.
 //!
 //! The request is a hint, so errors are ignored. Its key has the form of a preflight's object,
 //! which all releases know as temporary. If its writer is killed, it causes one pause at most.
@@ -22,30 +22,36 @@ use uuid::Uuid;
 use crate::log::lake::Lake;
 use crate::storage::PREFLIGHT;
 
-/// How often a waiting writer asks, and how often a busy producer checks for a request.
+/// How often a waiting writer renews its pause request, and how often a busy producer checks for
+/// one.
 const INTERVAL: Duration = Duration::from_secs(4);
 /// A writer warns after waiting for this long. A request of this age counts as abandoned.
 const WARN_AFTER: Duration = Duration::from_secs(20);
-/// A writer may lose this many races by chance, or while the store has an outage.
+/// A writer asks for a pause only after more lost races than this. A few losses happen by chance,
+/// or during an outage of the store.
 const TOLERATED_LOSSES: u32 = 3;
-/// The first request allows this many round trips to read the log to its end and to commit.
+/// The length of the first pause that is requested, in round trips. It has to suffice to read the
+/// log to its end and to commit.
 const ROUND_TRIPS_TO_COMMIT: u32 = 12;
 const MIN_PAUSE: Duration = Duration::from_millis(500);
-/// Producers begin their pauses up to one interval apart, so the longest pause has to exceed that.
+/// The longest pause. It exceeds `INTERVAL`, because producers begin their pauses up to that far
+/// apart, and the pauses have to overlap.
 const MAX_PAUSE: Duration = Duration::from_secs(8);
-/// Pauses can't help beside a busy writer that never pauses, such as another Delta client. After
-/// this many of the longest pauses in vain, a producer looks only once in [`RARE_INTERVAL`].
+/// After this many pauses of the maximum length that didn't help, a producer checks for requests
+/// only once in [`RARE_INTERVAL`]. Pauses can't help if another busy writer, such as another Delta
+/// client, never pauses.
 const MAX_FUTILE_PAUSES: u32 = 2;
 const RARE_INTERVAL: Duration = Duration::from_secs(300);
-/// How often a pausing producer looks whether the request is withdrawn.
+/// How often a paused producer checks whether the pause request was withdrawn.
 const WITHDRAWAL_POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// With fewer versions a second, even a distant writer soon finds a gap between two of them.
+/// The commit rate from which the log counts as crowded. Below it, even a writer with high latency
+/// soon finds a gap between two commits.
 const CROWDED_VERSIONS_PER_SECOND: f64 = 2.5;
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Request {
-    /// Gives each request another ETag.
+    /// A random id, so that each pause request has a different ETag.
     id: Uuid,
     pause_ms: u64,
 }
@@ -79,8 +85,8 @@ impl Asking {
         }
     }
 
-    /// Notes that others have committed faster than this writer, whose last request took
-    /// `round_trip`. Asks for a pause if that has gone on for long.
+    /// Records a lost race, and asks for a pause if this writer has been losing for a while.
+    /// `round_trip` is the latency of its last request to the store.
     pub(super) async fn lost(&mut self, lake: &Lake, round_trip: Duration) {
         self.lost_races += 1;
         let waiting_since = self.asked.unwrap_or(self.began);
@@ -117,18 +123,19 @@ impl Asking {
     }
 }
 
-/// Checks for requests on behalf of a busy producer, and grants them.
+/// Checks for pause requests on behalf of a busy producer, and grants them.
 #[derive(Debug, Default)]
 pub(super) struct PauseListener {
-    /// When the present interval began.
+    /// The start of the current interval between two checks for a pause request.
     began: Option<BootInstant>,
     /// How many versions anyone has committed in the present interval.
     versions: u32,
-    /// The GET of the request that runs in the background, if there is one.
+    /// The background GET of the pause request, if one was started.
     lookup: JoinSet<Option<StoredRequest>>,
     /// The ETag of the last request that was granted.
     granted: Option<String>,
-    /// How many of the longest pauses have run out since a request was last seen to be gone.
+    /// How many pauses of the maximum length have ended without the request being withdrawn. The
+    /// count is reset when no request is found.
     futile_pauses: u32,
 }
 
@@ -186,7 +193,8 @@ impl PauseListener {
         } else if request.pause == MAX_PAUSE {
             self.futile_pauses += 1;
         }
-        // The producer gets a whole interval before its next pause.
+        // Restart the interval, so that the producer can commit for that long before its next
+        // pause.
         self.began = Some(BootInstant::now());
     }
 }
@@ -201,7 +209,7 @@ async fn find_request(lake: Lake) -> Option<StoredRequest> {
     let body = object.bytes().await.ok()?;
     let pause = match serde_json::from_slice::<Request>(&body) {
         Ok(request) => Duration::from_millis(request.pause_ms).min(MAX_PAUSE),
-        // A request of release 0.1.6 has only an id.
+        // Release 0.1.6 writes only an id and no length, so grant the longest pause.
         Err(_) => MAX_PAUSE,
     };
     Some(StoredRequest { e_tag, pause })

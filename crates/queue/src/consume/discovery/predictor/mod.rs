@@ -11,46 +11,48 @@
 use super::grid::{Due, Grid};
 use super::poll::{MIN_PAUSE, RequestTimes, Sent};
 
-/// How long a GET may be delayed to make a hit more likely, as a share of the time between two
-/// commits. A store that locks keys has a higher limit.
+/// The longest delay that is added to a GET to make a hit more likely, as a fraction of the time
+/// between two commits. On a store that locks keys, the delay may be longer.
 const UNNOTICED: f64 = 0.04;
 /// The longest pause between polls if commits can't be predicted. Polling at this pace costs about
 /// a quarter as much as one PUT a second.
 const WAIT_NS: f64 = 300e6;
-/// `WAIT_NS` is kept between these two shares of the expected interval. The lower share is used
-/// until enough commits were seen to know their mean gap.
+/// `WAIT_NS` is clamped between these two fractions of the expected commit interval. The lower
+/// bound is used until enough commits were seen to know the mean time between them.
 const LEAST_WAIT: f64 = 0.1;
 const MOST_WAIT: f64 = 0.4;
-/// The pause is also limited to this many mean gaps between commits. Most polls hit with such a
-/// pause, so a longer one would save little.
+/// The longest pause between polls, as a multiple of the mean time between commits. Most polls hit
+/// after such a pause, so a longer pause would save few requests.
 const WAIT_COMMITS: f64 = 2.0;
 /// After this many intervals without a commit, one GET is sent per interval.
 const IDLE_INTERVALS: f64 = 10.0;
-/// How long a commit may keep its key locked, in response times.
+/// How long a commit may keep its key locked, as a multiple of the usual GET latency.
 const LOCKED_ANSWERS: f64 = 4.0;
 /// A GET that takes this many times the usual response time has probably waited for a lock. This
 /// holds even if its hedge was answered first.
 const SLEPT_ANSWERS: f64 = 3.0;
 /// If the first GET comes too early for this many commits in a row, the lag is measured anew.
 const EARLY_IN_A_ROW: usize = 3;
-/// The lowest lag is tried again this many commits after it has failed, since hits alone never show
-/// that a lag is too long. Each further failure multiplies the number by four.
+/// After the lowest observed lag has proved too short, it is tried again this many commits later.
+/// The retry is needed because hits never show that the current lag is too long. Each further
+/// failure multiplies the number of commits by four.
 const RETRY_AFTER: u32 = 8;
 /// How fast two clocks may drift apart. The lag shrinks at this rate while polls hit.
 const DRIFT: f64 = 1e-4;
 /// One miss makes the lag grow by as much as this many hits have shrunk it.
 const HITS_A_MISS: f64 = 10.0;
 
-/// Says after each hit and each miss when to send the next GET. It reads no clock.
+/// Computes the time of the next GET after each hit and each miss. The caller supplies all times.
 #[derive(Debug)]
 pub(super) struct Predictor {
     expected_ns: f64,
     /// Whether the store may lock keys.
     pub locks: bool,
     grid: Grid,
-    /// `None` before the first commit.
+    /// The estimated time from sending a commit until a GET finds it; `None` before the first
+    /// commit.
     lag: Option<Lag>,
-    /// About the median response time; `None` before the first answer.
+    /// A running estimate of the median GET latency; `None` before the first response.
     answer_ns: Option<f64>,
     /// Whether a GET missed although the awaited version was due.
     was_early: bool,
@@ -59,7 +61,8 @@ pub(super) struct Predictor {
     is_measured: bool,
     /// When the last commit was found. Before the first commit, it is the time of the first miss.
     found_ns: Option<f64>,
-    /// `None` if the time of the awaited version can't be predicted.
+    /// The planned time of the GET for the awaited version; `None` if its commit can't be
+    /// predicted.
     aim: Option<Aim>,
 }
 
@@ -86,8 +89,8 @@ impl Predictor {
         }
     }
 
-    /// Notes a hit; `sent` is `None` for a commit that says nothing of the producers' pace. Returns
-    /// when to request the next version.
+    /// Records a hit, and returns when to request the next version. `sent` is `None` for a commit
+    /// that doesn't help to predict the producers' commits.
     pub(super) fn hit(&mut self, asked: RequestTimes, sent: Option<Sent>) -> u64 {
         let now_ns = asked.answered_ns as f64;
         let answer_ns = self.answered(asked);
@@ -256,20 +259,20 @@ impl Lag {
         }
     }
 
-    /// The first GET hit.
+    /// Records that the first GET for a commit hit, and shortens the lag by `drift_ns`.
     fn hit(&mut self, seen_ns: f64, drift_ns: f64) {
         self.early_ns.clear();
         self.step_to(self.ns - drift_ns, seen_ns);
     }
 
-    /// A GET hit after another had missed.
+    /// Records that a GET hit after an earlier GET had missed, and lengthens the lag by `step_ns`.
     fn missed(&mut self, seen_ns: f64, step_ns: f64) {
         self.early_ns.push(seen_ns);
         self.step_to(self.ns + step_ns, seen_ns);
     }
 
-    /// A GET hit slowly, probably because it had met the commit's lock. The GET may also have been
-    /// slow for another reason, so repeated calls raise the lag only once.
+    /// Records a slow hit, whose GET probably waited for the commit's lock. The GET may also have
+    /// been slow for another reason, so repeated calls raise the lag only once.
     fn slept(&mut self, seen_ns: f64, answer_ns: f64) {
         let unlocked_ns = seen_ns + LOCKED_ANSWERS * answer_ns;
         self.early_ns.push(unlocked_ns);
@@ -284,6 +287,7 @@ impl Lag {
         self.lowest_ns = self.lowest_ns.min(seen_ns);
 
         self.since_failure = self.since_failure.saturating_add(1);
+        // The wait for a retry quadruples with each failure, up to the fifth.
         let retry_at = RETRY_AFTER << (2 * self.failures.clamp(1, 5) - 2);
         if self.early_ns.len() == EARLY_IN_A_ROW {
             self.ns = self.early_ns.drain(..).fold(f64::INFINITY, f64::min);

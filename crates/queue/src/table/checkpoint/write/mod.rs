@@ -42,8 +42,8 @@ struct Job {
     is_deleted: IsDeleted,
 }
 
-/// Makes the checkpoint of an existing version, on a thread, a runtime and connections of its own,
-/// which end with it.
+/// Makes the checkpoint of an existing version. The work uses a dedicated thread, runtime and
+/// connections, which are shut down afterwards.
 pub(crate) fn make_checkpoint(
     lake: &Lake,
     version: u64,
@@ -95,8 +95,8 @@ async fn on_own_runtime(work: BoxFuture<'static, ()>, is_beside_commits: bool) -
         .name("checkpoint".to_owned())
         .spawn(move || {
             if is_beside_commits {
-                // Where threads have no priority of their own, the checkpoint may delay commits,
-                // but still works.
+                // Ignore a failure. On a system without per-thread priorities, the checkpoint may
+                // delay commits, but still works.
                 let _ = s3mq_system::set_thread_nice(NICE);
             }
             // The kernel blocks the thread that calls it while the workers send its requests.
@@ -130,8 +130,8 @@ async fn write_and_answer(lake: Lake, job: Job, done: oneshot::Sender<Checkpoint
     let answer = connect_and_write(lake, job, kernel_guard).await;
     let _ = done.send(answer);
 
-    // A kernel call that was given up still waits for its request, and would panic if the runtime
-    // were gone.
+    // Keep the runtime alive until the kernel returns. A call that we stopped waiting for is still
+    // blocked on its request, and would panic without the runtime.
     kernel_returned.recv().await;
 }
 
@@ -204,8 +204,8 @@ async fn prefill_known_entries(
     let Some((&first_version, first_entry)) = options.entries.first_key_value() else {
         return Ok(());
     };
-    // The table may have been replaced since the entries were noted. Then the first of them differs
-    // from the store's, and none is used.
+    // The table may have been replaced since the entries were cached. So use them only if the first
+    // entry still matches the store's copy.
     if lake.read_entry(first_version).await?.as_ref() != Some(first_entry) {
         return Ok(());
     }
@@ -254,8 +254,7 @@ async fn take_back_if_stray(
     )))
 }
 
-/// An error of the queue, or of the kernel, which may report a failed request as an error of its
-/// own.
+/// A [`CoreError`] or a kernel error. The kernel may wrap a failed request in its own error type.
 type AnyError = Box<dyn Error + Send + Sync>;
 
 /// Writes the checkpoint with delta-rs's kernel. Blocks the thread. Unlike delta-rs's
@@ -312,7 +311,8 @@ fn write_counted(
         let stats = LastCheckpointHintStats::from_reconciliation_state(counted, size_bytes, 0)?;
         return Ok(writer.finalize(engine, &stats)?);
     }
-    // The kernel's `_last_checkpoint` would count the actions that were left out.
+    // Write `_last_checkpoint` ourselves, since the kernel's count would include the actions that
+    // were left out.
     let hint = json!({
         "version": version,
         "size": actions,
@@ -344,7 +344,8 @@ fn check_file_count(
     Err(lake.cannot("checkpoint", format!("{problem}; nothing was written")))
 }
 
-/// A writer of a compressed file with the schema of `actions`. The kernel's writer can't compress.
+/// Creates a compressing Parquet writer for the schema of `actions`. The kernel's writer can't
+/// compress.
 fn new_file(actions: &RecordBatch) -> parquet::errors::Result<ArrowWriter<Vec<u8>>> {
     let properties = WriterProperties::builder()
         .set_compression(Compression::ZSTD(Default::default()))
@@ -355,8 +356,8 @@ fn new_file(actions: &RecordBatch) -> parquet::errors::Result<ArrowWriter<Vec<u8
     ArrowWriter::try_new_with_options(Vec::new(), actions.schema(), options)
 }
 
-/// Why the checkpoint failed, if `version` doesn't exist. The kernel's own error doesn't make that
-/// clear.
+/// Returns a clear explanation if the table or `version` doesn't exist. The kernel's own error
+/// doesn't make that clear.
 async fn why_absent(lake: &Lake, version: u64) -> Option<String> {
     match lake.list_versions(None, usize::MAX).await.ok()?.last() {
         None => Some("there is no table".to_owned()),
