@@ -35,7 +35,7 @@ use s3mq_clock::{Anchor, thread_cpu_us};
 const MAX_TRIES: u32 = 4 * LISTED_TRIES;
 /// The timeout for reading a log entry after the GET of a data file has failed. The read shows
 /// whether the store fails only for the data file.
-const LAST_LOOK: Duration = Duration::from_secs(2);
+const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The most rows that a data file can have. If the log claims more rows, or zero rows, the number
 /// of lost rows counts as unknown.
@@ -351,7 +351,8 @@ impl Fetch {
                 && failed.outcome.status >= Some(500)
                 && !failed.outcome.is_throttled()
         });
-        let entry = tokio::time::timeout(LAST_LOOK, self.lake.read_entry(self.next.version));
+        let entry =
+            tokio::time::timeout(DIAGNOSIS_TIMEOUT, self.lake.read_entry(self.next.version));
         if !is_refused || !matches!(entry.await, Ok(Ok(_))) {
             return self.lake.failed_file(key, &error);
         }

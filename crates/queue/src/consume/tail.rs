@@ -91,7 +91,7 @@ const SHORT_LOG: u64 = 1_000;
 const MAX_LOOK_AFTER: u64 = 64;
 
 /// The timeout of the listing that shows whether an unreadable entry exists.
-const LAST_LOOK: Duration = Duration::from_secs(2);
+const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How many later versions a check requests if a LIST would be too expensive. Each of them is about
 /// twice as far ahead of the awaited version as the previous one.
@@ -342,7 +342,7 @@ impl Tail {
         // The listing has a short timeout. If the store is down, the failed GET has already waited
         // long enough.
         let listed = self.lake.list_versions(version.checked_sub(1), usize::MAX);
-        match tokio::time::timeout(LAST_LOOK, listed).await {
+        match tokio::time::timeout(DIAGNOSIS_TIMEOUT, listed).await {
             Ok(Ok(versions)) if versions.first() == Some(&version) => CoreError::Unreadable {
                 lost: version..=versions[versions.len() - 1],
                 detail,

@@ -134,11 +134,11 @@ pub(crate) async fn preload(
             break;
         }
         if options.checkpoint_interval > 0 {
-            checkpoints += finished(lake, running.take()).await?;
+            checkpoints += wait_for_checkpoint(lake, running.take()).await?;
             running = Some(start_checkpoint(lake.clone(), &options, done, entries));
         }
     }
-    checkpoints += finished(lake, running).await?;
+    checkpoints += wait_for_checkpoint(lake, running).await?;
     Ok(Preloaded {
         last_version: done,
         checkpoints,
@@ -194,7 +194,7 @@ fn add_version<'a>(
 
 /// Waits for the running checkpoint. Returns the number of checkpoints made: 1, or 0 if none was
 /// running.
-async fn finished(
+async fn wait_for_checkpoint(
     lake: &Lake,
     running: Option<JoinHandle<CheckpointAnswer>>,
 ) -> Result<u64, CoreError> {

@@ -32,11 +32,25 @@ pub(super) struct Due {
     pub period_ns: f64,
 }
 
-/// The quantiles of `values` at the given eighths: 4 gives the median. `values` must not be empty.
-fn eighths<const N: usize>(values: impl Iterator<Item = f64>, eighths: [usize; N]) -> [f64; N] {
-    let mut sorted: Vec<_> = values.collect();
-    sorted.sort_unstable_by(f64::total_cmp);
-    eighths.map(|eighths| sorted[((sorted.len() - 1) * eighths + 3) / 8])
+/// A sorted sample, which must not be empty.
+struct Sample(Vec<f64>);
+
+impl Sample {
+    fn new(values: impl Iterator<Item = f64>) -> Self {
+        let mut sorted: Vec<_> = values.collect();
+        sorted.sort_unstable_by(f64::total_cmp);
+        Self(sorted)
+    }
+
+    /// The value nearest to the quantile `fraction`, or the lower of two equally near values.
+    fn quantile(&self, fraction: f64) -> f64 {
+        let rank = (self.0.len() - 1) as f64 * fraction;
+        self.0[(rank - 0.5).ceil() as usize]
+    }
+
+    fn median(&self) -> f64 {
+        self.quantile(0.5)
+    }
 }
 
 impl Grid {
@@ -65,28 +79,48 @@ impl Grid {
         if self.commits.len() < FEWEST_COMMITS {
             return None;
         }
-        let last = self.last()?;
-        let pairs = self.commits.iter().zip(self.commits.iter().skip(1));
-        let gaps = pairs.map(|(later, earlier)| later.sealed_ns - earlier.sealed_ns);
-        let [short_ns, period_ns, long_ns] = eighths(gaps, [2, 4, 6]);
-        if long_ns - short_ns >= period_ns / 3.0 {
+
+        // Batches are regular if the gaps between them vary by less than a third of the median.
+        let gaps = self.gaps_between_batches();
+        let period_ns = gaps.median();
+        let long_gap_ns = gaps.quantile(0.75);
+        let interquartile_range_ns = long_gap_ns - gaps.quantile(0.25);
+        if interquartile_range_ns >= period_ns / 3.0 {
             return None;
         }
-        let delays = self.commits.iter().map(|sent| sent.at_ns - sent.sealed_ns);
-        let [delay_ns, late_ns] = eighths(delays, [4, 7]);
 
-        // Each recent batch predicts when the next batch is sealed: add whole periods to its seal
-        // time until the last batch is passed. The last batch may have been sealed a little early,
-        // so times up to a quarter period after it are skipped too.
-        let predictions = self.commits.iter().take(ANCHORS).map(|sent| {
-            let periods = ((last.sealed_ns - sent.sealed_ns) / period_ns + 1.25).floor();
-            sent.sealed_ns + periods * period_ns
-        });
-        let [sealed_ns] = eighths(predictions, [4]);
+        let delays = self.commit_delays();
+        let median_delay_ns = delays.median();
+        let extra_delay_ns = delays.quantile(0.875) - median_delay_ns;
         Some(Due {
-            at_ns: sealed_ns + delay_ns,
-            spread_ns: late_ns - delay_ns + long_ns - period_ns,
+            at_ns: self.next_seal_ns(period_ns)? + median_delay_ns,
+            // Both a long delay and a long gap can make the commit later than predicted.
+            spread_ns: extra_delay_ns + long_gap_ns - period_ns,
             period_ns,
         })
+    }
+
+    /// The times from sealing one batch to sealing the next.
+    fn gaps_between_batches(&self) -> Sample {
+        let pairs = self.commits.iter().zip(self.commits.iter().skip(1));
+        Sample::new(pairs.map(|(later, earlier)| later.sealed_ns - earlier.sealed_ns))
+    }
+
+    /// The times from sealing a batch to sending its commit.
+    fn commit_delays(&self) -> Sample {
+        Sample::new(self.commits.iter().map(|sent| sent.at_ns - sent.sealed_ns))
+    }
+
+    /// Predicts when the next batch is sealed; `None` before the first commit.
+    fn next_seal_ns(&self, period_ns: f64) -> Option<f64> {
+        let last = self.last()?;
+        // Each recent batch gives one prediction, a whole number of periods after its own time.
+        let predictions = self.commits.iter().take(ANCHORS).map(|sent| {
+            let periods_to_last = (last.sealed_ns - sent.sealed_ns) / period_ns;
+            // Add one period, and a quarter more in case the last batch was sealed a little early.
+            let periods_to_next = (periods_to_last + 1.25).floor();
+            sent.sealed_ns + periods_to_next * period_ns
+        });
+        Some(Sample::new(predictions).median())
     }
 }

@@ -215,8 +215,8 @@ impl GroupCommit {
         let stored = Instant::now();
         // Our files may have been committed together with earlier files of ours.
         self.drop_committed()?;
-        let is_listed_before = self.own_announced_after() + MAX_VERSIONS_AGO;
-        while self.leader.is_some() && self.tip.get().version < is_listed_before {
+        let listed_until_version = self.own_announced_after() + MAX_VERSIONS_AGO;
+        while self.leader.is_some() && self.tip.get().version < listed_until_version {
             self.wait_for_the_leader().await;
             committer.read_to_tip(self).await?;
             if self.leader.is_some() && stored.elapsed() > self.interval * LEADER_TIMEOUT_INTERVALS

@@ -13,7 +13,7 @@ use crate::log::entry::ProducerEpoch;
 const MAX_STRIKES: f64 = 2.5;
 /// The decay factor of a producer's strikes. It is applied whenever the producer has files in two
 /// consecutive intervals.
-const FORGIVEN: f64 = 0.9;
+const STRIKE_DECAY: f64 = 0.9;
 /// A producer is forgotten after this many intervals without a file.
 const FORGOTTEN_AFTER: f64 = 100.0;
 
@@ -83,7 +83,7 @@ impl Peers {
         // A gap of 1.5 intervals or more means that the producer has skipped an interval.
         match round - peer.round {
             ..=0.0 => return,
-            ..1.5 => peer.strikes *= FORGIVEN,
+            ..1.5 => peer.strikes *= STRIKE_DECAY,
             _ => peer.strikes = (peer.strikes + 1.0).min(4.0 * MAX_STRIKES),
         }
         peer.round = round;

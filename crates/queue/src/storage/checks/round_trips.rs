@@ -107,38 +107,48 @@ pub(crate) async fn measure_round_trips(
 ) -> Result<Option<Vec<RoundTrip>>, StoreError> {
     let directory = scratch_directory(prefix);
     let stop = stop.shared();
-    let given_up = async {
+    // After a stop, `measure` finishes its current request. This limits the wait for that request.
+    let stop_timeout = async {
         stop.clone().await;
         tokio::time::sleep(STOP_GRACE).await;
     };
     let measuring = measure(trips, store, &directory, count, body_bytes, stop.clone());
-    let measured = tokio::select! {
+    let result = tokio::select! {
         biased;
-        measured = measuring => measured.transpose(),
-        () = given_up => None,
+        result = measuring => result,
+        () = stop_timeout => Ok(None),
     };
 
-    let listing = store.objects().list(Some(directory.path()));
-    let written = listing.map_ok(|object| object.location).boxed();
-    let deletion = store
-        .objects()
-        .delete_stream(written)
-        .try_for_each(|_| future::ready(Ok(())));
-    let Some(measured) = measured else {
-        // The user has asked to stop, so the deletion gets little time.
-        let deleted = tokio::time::timeout(STOP_GRACE, deletion).await;
-        if !matches!(deleted, Ok(Ok(())))
-            && let Some(left) = left_below(store, &directory).await
-        {
-            tracing::warn!("{left}");
-        }
+    let was_stopped = matches!(result, Ok(None));
+    if was_stopped {
+        clean_up_after_stop(store, &directory).await;
         return Ok(None);
-    };
-    let deleted = deletion.await;
-    let deleted = check_cleanup(store, &directory, deleted).await;
-    let trips = measured?;
-    deleted?;
-    Ok(Some(trips))
+    }
+
+    // Clean up after a failure too. If both steps fail, report the measurement's error.
+    let deleted = delete_directory(store, &directory).await;
+    let cleanup = check_cleanup(store, &directory, deleted).await;
+    let round_trips = result?;
+    cleanup?;
+    Ok(round_trips)
+}
+
+/// Deletes all objects below `directory`.
+async fn delete_directory(store: &Store, directory: &Prefix) -> object_store::Result<()> {
+    let listing = store.objects().list(Some(directory.path()));
+    let keys = listing.map_ok(|object| object.location).boxed();
+    let deleted = store.objects().delete_stream(keys);
+    deleted.try_for_each(|_| future::ready(Ok(()))).await
+}
+
+/// Deletes the test objects with a short timeout, since the user is waiting. Warns if any are left.
+async fn clean_up_after_stop(store: &Store, directory: &Prefix) {
+    let deleted = tokio::time::timeout(STOP_GRACE, delete_directory(store, directory)).await;
+    if !matches!(deleted, Ok(Ok(())))
+        && let Some(left) = left_below(store, directory).await
+    {
+        tracing::warn!("{left}");
+    }
 }
 
 /// Measures each kind of trip `count` times. Returns `None` if `stop` completes first.
@@ -169,33 +179,21 @@ async fn measure(
             events: None,
         };
 
-        let mut times_us = Vec::with_capacity(count + 1);
-        let mut missed = 0;
-        while times_us.len() <= count && missed <= MAX_MISSED_EVENTS {
-            let number = times_us.len() + missed;
-            let start_ns = monotonic_ns();
-            let ended_ns = sender.send(trip, number, start_ns).await;
-            match ended_ns.map_err(|error| store.request_error(trip.name(), &error))? {
-                Some(ended_ns) => times_us.push((ended_ns - start_ns) / 1_000),
-                None => missed += 1,
-            }
-            // Stop only between requests: a PUT that is dropped might still be applied after the
-            // objects were deleted.
-            if stop.clone().now_or_never().is_some() {
-                return Ok(None);
-            }
-        }
-        if times_us.len() > count {
-            // The first round trip is left out, since it only warms up the connection.
-            let mut sorted_us = times_us.split_off(1);
-            sorted_us.sort_unstable();
-            all.push(RoundTrip {
-                request: trip.name(),
-                sorted_us,
-            });
+        match sender.repeat(trip, count, stop.clone()).await? {
+            Series::Complete(round_trip) => all.push(round_trip),
+            Series::NoNotifications => {}
+            Series::Stopped => return Ok(None),
         }
     }
     Ok(Some(all))
+}
+
+/// The outcome of measuring one kind of trip repeatedly.
+enum Series {
+    Complete(RoundTrip),
+    /// More than `MAX_MISSED_EVENTS` notifications didn't arrive.
+    NoNotifications,
+    Stopped,
 }
 
 /// Sends the requests for one kind of trip.
@@ -210,6 +208,44 @@ struct TripSender<'a> {
 }
 
 impl TripSender<'_> {
+    /// Measures `trip` `count` times, after one extra trip that warms up the connection.
+    async fn repeat(
+        &mut self,
+        trip: Trip,
+        count: usize,
+        stop: impl Future<Output = ()> + Clone,
+    ) -> Result<Series, StoreError> {
+        let count_with_warm_up = count + 1;
+        let mut times_us = Vec::with_capacity(count_with_warm_up);
+        let mut missed_events = 0;
+        while times_us.len() < count_with_warm_up {
+            let number = times_us.len() + missed_events;
+            let start_ns = monotonic_ns();
+            match self.send(trip, number, start_ns).await {
+                Ok(Some(ended_ns)) => times_us.push((ended_ns - start_ns) / 1_000),
+                Ok(None) => missed_events += 1,
+                Err(error) => return Err(self.store.request_error(trip.name(), &error)),
+            }
+
+            // Stop only between requests: a PUT that is dropped might still be applied after the
+            // objects were deleted.
+            if stop.clone().now_or_never().is_some() {
+                return Ok(Series::Stopped);
+            }
+            if missed_events > MAX_MISSED_EVENTS {
+                return Ok(Series::NoNotifications);
+            }
+        }
+
+        // Leave out the warm-up.
+        let mut sorted_us = times_us.split_off(1);
+        sorted_us.sort_unstable();
+        Ok(Series::Complete(RoundTrip {
+            request: trip.name(),
+            sorted_us,
+        }))
+    }
+
     /// Makes one trip, and returns when it ended on the monotonic clock. Returns `None` if a
     /// notification didn't come.
     async fn send(

@@ -13,7 +13,7 @@ use super::poll::{MIN_PAUSE, RequestTimes, Sent};
 
 /// The longest delay that is added to a GET to make a hit more likely, as a fraction of the time
 /// between two commits. On a store that locks keys, the delay may be longer.
-const UNNOTICED: f64 = 0.04;
+const MAX_MARGIN_FRACTION: f64 = 0.04;
 /// The longest pause between polls if commits can't be predicted. Polling at this pace costs about
 /// a quarter as much as one PUT a second.
 const WAIT_NS: f64 = 300e6;
@@ -151,7 +151,7 @@ impl Predictor {
         let margin_ns = if self.locks {
             safe_ns.min(period_ns / 4.0)
         } else {
-            spread_ns.min(period_ns * UNNOTICED)
+            spread_ns.min(period_ns * MAX_MARGIN_FRACTION)
         };
         let aim = Aim {
             at_ns: at_ns + lag_ns + margin_ns,
