@@ -94,7 +94,7 @@ async fn test_if_match(store: &Store, key: &Path) -> Result<IfMatch, Error> {
 
 /// Whether a request ran out of retries on a transient error. Such a failure doesn't show whether
 /// the store checks the request's precondition.
-fn is_temporary(error: &Error) -> bool {
+pub(super) fn is_temporary(error: &Error) -> bool {
     RequestFailed::among_causes(error).is_some_and(|failed| failed.is_retryable)
 }
 

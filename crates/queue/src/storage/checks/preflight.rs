@@ -10,13 +10,14 @@ use object_store::path::Path;
 use object_store::{Error, ObjectStoreExt, PutMode, PutPayload, UpdateVersion};
 use s3mq_clock::monotonic_ns;
 
+use super::conditions::is_temporary;
 use super::races::{IfMatch, RaceOutcome, check_atomic, races_on};
 use super::scratch::{
     check_cleanup, create, create_own, delete_all, numbered_keys, scratch_directory,
 };
 use crate::storage::config::lake_path::Prefix;
 use crate::storage::error::{Cause, StoreError};
-use crate::storage::{RequestFailed, Store};
+use crate::storage::{RequestFailed, Store, one_line};
 
 /// How many objects are written: enough to see in which order the store lists them.
 const KEYS: usize = 4;
@@ -174,13 +175,35 @@ async fn check_absent(store: &Store, key: &Path) -> Result<(), StoreError> {
     }
 }
 
-/// Replaces `version` of an object twice. `If-Match` works if only the first PUT succeeds.
+/// Tests `If-Match` on an object that has `version`. An inconclusive test only causes a warning,
+/// since commits don't need `If-Match`.
 async fn check_replacing(
     store: &Store,
     key: &Path,
     version: UpdateVersion,
     report: &mut impl FnMut(&'static str),
 ) -> IfMatch {
+    match replace_twice(store, key, version, report).await {
+        Ok(if_match) => if_match,
+        Err(error) => {
+            tracing::warn!(
+                "it is unknown whether PUT with If-Match works, since its test failed: {}",
+                one_line(&error)
+            );
+            IfMatch::Unusable
+        }
+    }
+}
+
+/// Tries twice to replace `version` of an object, and reports the result. `If-Match` works if the
+/// first PUT is applied and the second fails its precondition. An error means that the test was
+/// inconclusive.
+async fn replace_twice(
+    store: &Store,
+    key: &Path,
+    version: UpdateVersion,
+    report: &mut impl FnMut(&'static str),
+) -> Result<IfMatch, Error> {
     let objects = store.objects().as_ref();
     let mode = PutMode::Update(version);
     let replace = |body: &'static str| objects.put_opts(key, body.into(), mode.clone().into());
@@ -190,17 +213,30 @@ async fn check_replacing(
         report("If-Match works only without quotes, as on Ceph 16, so s3mq leaves them out");
         replaced = replace("third").await;
     }
-    let replaced_again = replace("fourth").await;
 
-    if replaced.is_err() {
-        report("PUT with If-Match is refused: only one bench can ever lock a prefix");
-        IfMatch::Unusable
-    } else if replaced_again.is_ok() {
-        report("PUT with If-Match replaces any object: a bench can't lock its prefix reliably");
-        IfMatch::Unusable
-    } else {
-        report("PUT with If-Match replaces that object, and no other");
-        IfMatch::Works
+    if let Err(error) = replaced {
+        if is_temporary(&error) {
+            return Err(error);
+        }
+        // If the PUT was applied and its response lost, the store rightly refuses the retry. So
+        // only the content shows whether the object was replaced.
+        let content = objects.get(key).await?.bytes().await?;
+        if content != "third" {
+            report("PUT with If-Match is refused: only one bench can ever lock a prefix");
+            return Ok(IfMatch::Unusable);
+        }
+    }
+
+    match replace("fourth").await {
+        Ok(_) => {
+            report("PUT with If-Match replaces any object: a bench can't lock its prefix reliably");
+            Ok(IfMatch::Unusable)
+        }
+        Err(Error::Precondition { .. }) => {
+            report("PUT with If-Match replaces that object, and no other");
+            Ok(IfMatch::Works)
+        }
+        Err(error) => Err(error),
     }
 }
 

@@ -14,7 +14,8 @@ const RACERS: usize = 3;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum IfMatch {
     Works,
-    /// The store ignores or refuses the condition, so it isn't tested in a race.
+    /// The store ignores or refuses the condition, or its test was inconclusive. The condition
+    /// isn't tested in a race then.
     Unusable,
 }
 
