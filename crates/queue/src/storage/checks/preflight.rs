@@ -21,12 +21,14 @@ use crate::storage::{RequestFailed, Store, one_line};
 
 /// How many objects are written: enough to see in which order the store lists them.
 const KEYS: usize = 4;
-/// On how many keys conditional PUTs race.
+/// The number of keys on which conditional PUTs are raced.
 const RACES: usize = 4;
 
 /// Size of the object that is read back. Some servers buffer small answers to find out their
 /// `Content-Length`; this is more than they buffer.
 const BODY_BYTES: usize = 4 << 10;
+/// The text that is repeated to make a body of about `BODY_BYTES`.
+const FILLER: &str = "first ";
 /// Pause between two attempts to reach the store.
 const PAUSE: Duration = Duration::from_millis(100);
 
@@ -41,8 +43,11 @@ pub enum Needs {
     Delete,
 }
 
-/// Reports each check that succeeds, and returns whether the bucket is versioned. It is no failure
-/// if the store denies what isn't needed.
+/// Runs the preflight, and calls `report` for each check that passes. The store may deny requests
+/// that `needs` doesn't include.
+///
+/// Returns whether the bucket was seen to be versioned. That takes a write, so the result is false
+/// for a reader that may not write.
 pub(crate) fn check_store<'a>(
     needs: Needs,
     store: &'a Store,
@@ -58,7 +63,7 @@ pub(crate) fn check_store<'a>(
         // Producers and subscriptions start often, so they run only one race.
         let races = if needs == Needs::Delete { RACES } else { 1 };
         let race_keys = numbered_keys(&directory, "race", races);
-        let content = "first ".repeat(BODY_BYTES / 6);
+        let content = FILLER.repeat(BODY_BYTES / FILLER.len());
         let result = match create_own(store.objects().as_ref(), &keys[0], content.clone()).await {
             Ok(()) => {
                 report("PUT with If-None-Match: * creates an object");
@@ -73,18 +78,37 @@ pub(crate) fn check_store<'a>(
             }
         };
 
-        let deleted = delete_all(store, [keys, race_keys].concat()).await;
-        let may_stay =
-            needs != Needs::Delete && matches!(deleted, Err(Error::PermissionDenied { .. }));
-        let deleted = check_cleanup(store, &directory, deleted).await;
+        // Clean up after a failed check too. If both steps fail, report the check's error.
+        let cleanup = clean_up(store, &directory, [keys, race_keys].concat()).await;
         let is_versioned = result?;
-        match deleted {
-            Ok(()) => report("DELETE works"),
-            Err(error) if may_stay => tracing::warn!("the preflight's test objects stay: {error}"),
-            Err(error) => return Err(error),
+        match cleanup {
+            Cleanup::Done => report("DELETE works"),
+            Cleanup::Denied(error) if needs != Needs::Delete => {
+                tracing::warn!("the preflight's test objects stay: {error}");
+            }
+            Cleanup::Denied(error) | Cleanup::Failed(error) => return Err(error),
         }
         Ok(is_versioned)
     })
+}
+
+/// The outcome of deleting the test objects.
+enum Cleanup {
+    Done,
+    /// The credentials lack the permission to delete.
+    Denied(StoreError),
+    Failed(StoreError),
+}
+
+/// Deletes the test objects `keys`, which are in `directory`.
+async fn clean_up(store: &Store, directory: &Prefix, keys: Vec<Path>) -> Cleanup {
+    let deleted = delete_all(store, keys).await;
+    let is_denied = matches!(deleted, Err(Error::PermissionDenied { .. }));
+    match check_cleanup(store, directory, deleted).await {
+        Ok(()) => Cleanup::Done,
+        Err(error) if is_denied => Cleanup::Denied(error),
+        Err(error) => Cleanup::Failed(error),
+    }
 }
 
 /// Lists the bucket until the store answers without a temporary error, or the retry timeout ends.
@@ -133,8 +157,8 @@ async fn run_checks(
     Ok(is_versioned)
 }
 
-/// Creates an object that exists, and fails unless the store refuses that and keeps `content`.
-/// Returns the object's version.
+/// Sends a second PUT with `If-None-Match: *` to `key`, which already has `content`. Fails unless
+/// the store refuses the PUT and leaves the object unchanged. Returns the object's version.
 async fn check_second_create(
     store: &Store,
     key: &Path,
