@@ -199,3 +199,21 @@ fn options_that_conflict_with_proxy_are_refused() {
     texts.push(proxy().arg("--faults").arg(&path).run().refusal());
     snapshot!(texts);
 }
+
+#[test]
+fn the_debug_log_names_slow_and_broken_requests_but_no_message() {
+    let (_directory, path) = toml_file(
+        "[[rule]]\nkey = '*.parquet'\naction = 'delay'\ndelay_ms = 600\n\
+         [[rule]]\nmethod = 'PUT'\nkey = '*01.json'\nnth = [1]\naction = 'apply-then-reset'",
+    );
+    let store = Store::with(&format!("--faults {}", path.display()));
+    let command = store.s3mq("send --lake-path orders").stdin_of("private\n");
+    let finished = command.env("RUST_LOG", "s3mq=debug").run();
+    finished.exits(0);
+
+    let slow = lines_with(&finished.stderr, "a request was slow");
+    finished.check(slow.contains(".parquet"), "the slow file is named");
+    let retried = lines_with(&finished.stderr, "retrying a request");
+    finished.check(retried.contains("network_error="), "the retry has a cause");
+    finished.check(!finished.stderr.contains("private"), "no message is logged");
+}

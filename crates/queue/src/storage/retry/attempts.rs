@@ -21,6 +21,9 @@ use crate::storage::connection::availability::{
 const FIRST_BACKOFF: Duration = Duration::from_millis(10);
 /// How long a 404 that may come from a gateway is retried, if no request has succeeded yet.
 const RETRY_FIRST_404_FOR: Duration = Duration::from_secs(3);
+/// An attempt that takes this long is logged. S3 answers nearly all requests sooner, even those
+/// for a full data file.
+const SLOW_ATTEMPT: Duration = Duration::from_millis(500);
 
 tokio::task_local! {
     /// How many attempts were made within [`counting_attempts`].
@@ -117,6 +120,7 @@ impl<'a> Request<'a> {
         };
 
         let (result, outcome) = with_outcome(attempt()).await;
+        self.log_if_slow(sent.elapsed());
         // Every 503 counts as throttling, since a proxy may have dropped its code.
         if self.method == "GET" && (outcome.is_throttled() || outcome.status == Some(503)) {
             self.store.state.throttle.throttled(sent);
@@ -147,7 +151,7 @@ impl<'a> Request<'a> {
         let overtime = took.saturating_sub(config.request_timeout);
         self.retry_timeout = self.retry_timeout.saturating_add(overtime);
         if is_retryable && self.timer.elapsed() < self.retry_timeout {
-            self.log_retry(took);
+            self.log_retry(&error, took);
             return Ok(());
         }
 
@@ -175,13 +179,25 @@ impl<'a> Request<'a> {
         self.store.has_succeeded.load(Relaxed) || self.timer.elapsed() < RETRY_FIRST_404_FOR
     }
 
-    fn log_retry(&self, took: Duration) {
+    fn log_if_slow(&self, took: Duration) {
+        if took >= SLOW_ATTEMPT {
+            tracing::debug!(
+                method = self.method,
+                key = self.key,
+                took_ms = took.as_millis(),
+                "a request was slow"
+            );
+        }
+    }
+
+    fn log_retry(&self, error: &Error, took: Duration) {
         tracing::debug!(
             method = self.method,
             key = self.key,
             attempts = self.attempts,
             status = self.last_outcome.status,
             code = self.last_outcome.code.as_deref(),
+            network_error = failure::network_error(error).map(tracing::field::debug),
             took_ms = took.as_millis(),
             max_pause_ms = self.backoff.0.as_millis(),
             "retrying a request"

@@ -39,6 +39,13 @@ pub(super) fn is_retryable(method: &str, error: &Error, outcome: &Outcome) -> bo
     }
 }
 
+/// How an attempt's connection failed, if it did. Unlike the error's text, this holds no URL.
+pub(super) fn network_error(error: &(dyn std::error::Error + 'static)) -> Option<HttpErrorKind> {
+    std::iter::successors(Some(error), |cause| (*cause).source())
+        .find_map(|cause| cause.downcast_ref::<HttpError>())
+        .map(HttpError::kind)
+}
+
 /// Whether an attempt timed out.
 pub(super) fn is_timeout(error: &(dyn std::error::Error + 'static)) -> bool {
     std::iter::successors(Some(error), |cause| (*cause).source())
