@@ -27,23 +27,26 @@ pub(crate) trait Launcher: Send + Sync {
     /// Starts a role, without waiting for it.
     fn start(&self, role: &Role) -> io::Result<Box<dyn Worker>>;
 
-    /// Called before the first consumer of a rate starts. All roles of the rate get this anchor.
+    /// Called before the first consumer starts for each rate. `anchor` is the clock that all roles
+    /// use while that rate is measured.
     async fn begin_rate(&self, _anchor: &Anchor) -> Result<(), Failure> {
         Ok(())
     }
 
-    /// How long it may take until all producers know when their schedule starts.
+    /// How far in the future the start of the schedule must be set, so that all producers learn the
+    /// start time before it has passed.
     fn start_lead(&self) -> Duration {
         Duration::from_millis(50)
     }
 
-    /// Starts to measure the load of this machine, if the roles are processes on it.
+    /// Starts to measure the load of this machine. Returns `None` if the roles don't run as
+    /// processes on this machine.
     fn load_meter(&self) -> Option<LoadMeter> {
         None
     }
 
-    /// Called when the roles of a rate have ended. Afterwards, the consumers' files are on this
-    /// host.
+    /// Called after each rate, when its roles have ended. The consumers' files are on this host
+    /// when the call returns.
     async fn end_rate(&self) -> Result<Option<FleetReport>, Failure> {
         Ok(None)
     }
@@ -53,17 +56,18 @@ pub(crate) trait Launcher: Send + Sync {
         Ok(())
     }
 
-    /// Releases the hosts.
+    /// Dismisses the remote workers, if there are any.
     async fn end(self: Box<Self>) {}
 }
 
-/// A role that was started.
+/// A handle on a running role.
 #[async_trait]
 pub(crate) trait Worker: Send {
     /// Returns the role's next event, or its exit status after the last event. Cancel safe.
     async fn next(&mut self) -> io::Result<WorkerEvent>;
 
-    /// Sends an instruction to the role. If the role has ended, [`next`](Self::next) says so.
+    /// Sends an instruction to the role. A role that has ended causes no error here, since
+    /// [`next`](Self::next) reports its end.
     async fn instruct(&mut self, instruction: Instruction);
 
     /// Asks the role to shut down cleanly. Its remaining events can still be read.

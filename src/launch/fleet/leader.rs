@@ -84,8 +84,10 @@ impl PlacementCost {
 }
 
 impl Leader {
-    /// Takes the lead of a run, and waits for its workers. The results count all requests of
-    /// `store` as the fleet's own, apart from those of the queue.
+    /// Becomes the leader of a run, and waits for its workers to join.
+    ///
+    /// Every request through `store` is reported as the fleet's coordination overhead, separately
+    /// from the queue's requests.
     pub(crate) async fn assemble(
         store: Store,
         args: &FleetArgs,
@@ -222,12 +224,13 @@ impl Leader {
         let pause = clocks::read_pause(members.len());
         let comparisons = members
             .chunks(group_size)
-            .map(|group| self.read_beacon(group, pause));
+            .map(|group| self.measure_clock_offsets(group, pause));
         Ok(try_join_all(comparisons).await?.concat())
     }
 
-    /// Compares the clocks of a group of members that share one beacon.
-    async fn read_beacon(
+    /// Measures the clock offset of each worker in `group`: the leader writes a beacon while the
+    /// workers read it. If any worker's reads are stale, retries with a new beacon.
+    async fn measure_clock_offsets(
         &self,
         group: &[&Member],
         pause: Duration,
@@ -236,22 +239,25 @@ impl Leader {
         let mut stale_worker = "";
         for _ in 0..CLOCK_ATTEMPTS {
             let beacon = Beacon::new(&self.run);
-            let reading = try_join_all(
+            let workers_reading = try_join_all(
                 group
                     .iter()
                     .map(|member| self.ask(member, Order::ReadBeacon { beacon, pause })),
             );
-            let (writes, reads) = clocks::write_during(&self.run, beacon, &anchor, reading).await?;
+            let (writes, reads_by_worker) =
+                clocks::write_during(&self.run, beacon, &anchor, workers_reading).await?;
 
-            // Collecting stops at the first member whose reads fit no clock offset.
-            let readings: Vec<_> = reads
-                .into_iter()
-                .map_while(|reads| ClockSync::new(beacon, &writes, reads))
-                .collect();
-            if readings.len() == group.len() {
-                return Ok(readings);
+            let mut offsets = Vec::new();
+            for (member, reads) in group.iter().zip(reads_by_worker) {
+                let Some(offset) = ClockSync::new(beacon, &writes, reads) else {
+                    stale_worker = &member.hello.host.name;
+                    break;
+                };
+                offsets.push(offset);
             }
-            stale_worker = &group[readings.len()].hello.host.name;
+            if offsets.len() == group.len() {
+                return Ok(offsets);
+            }
         }
         Err(Failure::runtime(format!(
             "cannot compare clocks with worker {stale_worker}: it reads stale objects; is a \
@@ -365,9 +371,11 @@ impl Launcher for Leader {
             .map(|share| share.clock_before.slowest_read())
             .max()
             .unwrap_or_default();
-        // Allow for four requests: an order may wait for a write and a read that are under way, and
-        // then needs a write and a read of its own.
-        4 * (POLL + slowest_read.min(Duration::from_secs(5)))
+        let request_time = slowest_read.min(Duration::from_secs(5));
+
+        // The start time may take four requests to reach a worker: a write and a read that are
+        // already in flight, and then the write and the read that carry it.
+        4 * (POLL + request_time)
     }
 
     async fn end_rate(&self) -> Result<Option<FleetReport>, Failure> {
