@@ -3,9 +3,12 @@
 use std::error::Error;
 
 use clap::Arg;
-use clap::error::ContextKind;
+use clap::error::{ContextKind, ErrorKind};
 
-use s3mq_queue::command::user_text::{printable, redact_address, redact_url};
+use s3mq_queue::command::user_text::{
+    ends_with_secret_name, printable, redact_address, redact_refused, redact_secrets,
+    trim_file_marks,
+};
 
 /// The options that name a server or a bucket.
 const ADDRESSES: [&str; 4] = ["bucket", "endpoint", "kafka-bootstrap", "proxy"];
@@ -15,7 +18,7 @@ pub(super) fn redact_value(option: &Arg, value: &str) -> String {
     if ADDRESSES.contains(&option.get_long().unwrap_or_default()) {
         redact_address(value)
     } else {
-        redact_url(value)
+        redact_secrets(value)
     }
 }
 
@@ -30,12 +33,43 @@ pub(super) fn hidden_in_help(option: Arg) -> Arg {
     option
 }
 
-/// A message without the credentials of its URLs.
+/// A message without the secrets in the values that it repeats.
 pub(super) fn redact_message(message: &str) -> String {
-    message
-        .split_inclusive(char::is_whitespace)
-        .map(redact_url)
+    // A secret may have spaces, and only the command line shows where such a secret ends.
+    let mut message = message.to_owned();
+    for word in typed_words() {
+        let value = match word.split_once('=') {
+            Some((flag, value)) if flag.starts_with("--") => value,
+            _ => word.as_str(),
+        };
+        message = message.replace(value, &redact_secrets(value));
+    }
+
+    let mut redacted = String::new();
+    for piece in message.split_inclusive(char::is_whitespace) {
+        let word = piece
+            .trim_end()
+            .trim_end_matches([':', ';', ',', '`', '\'', '"', ')']);
+        let (_, punctuation) = piece.split_at(word.len());
+        redacted.push_str(&redact_secrets(word));
+        redacted.push_str(punctuation);
+    }
+    redacted
+}
+
+fn typed_words() -> Vec<String> {
+    std::env::args_os()
+        .map(|word| trim_file_marks(&word.to_string_lossy()).to_owned())
         .collect()
+}
+
+/// Whether a `rejected` word was typed after the name of a secret, as in `sasl.password WORD`.
+fn follows_secret_name(rejected: &str) -> bool {
+    let words = typed_words();
+    let mut pairs = words.iter().zip(words.iter().skip(1));
+    pairs.any(|(name, word)| {
+        word.starts_with(rejected) && ends_with_secret_name(name.trim_end_matches('='))
+    })
 }
 
 /// The text to print in place of an error of clap, if the word that clap has rejected has
@@ -46,6 +80,9 @@ pub(super) fn rewritten_error(error: &clap::Error) -> Option<String> {
         .or(error.get(ContextKind::InvalidSubcommand))
         .or(error.get(ContextKind::InvalidArg))?
         .to_string();
+    if error.kind() == ErrorKind::UnknownArgument && follows_secret_name(&rejected) {
+        return Some("unexpected argument '***' found; give KEY=VALUE without spaces".to_owned());
+    }
     let shown = printable(&rejected);
     if shown == rejected {
         return None;
@@ -71,7 +108,7 @@ pub(super) fn why_invalid(error: &clap::Error, value: &str) -> String {
     let reason = reason.replace(value, &printable(value));
 
     // A parser may also repeat a part of the value, such as its beginning.
-    if redact_address(value) != value && !reason.contains("***") && reason.contains(['`', '"']) {
+    if redact_refused(value) != value && !reason.contains("***") && reason.contains(['`', '"']) {
         return "this option takes no credentials; see its help".to_owned();
     }
     reason

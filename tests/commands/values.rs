@@ -308,3 +308,45 @@ fn a_refused_value_is_shown_without_secrets_and_with_escapes() {
         refusal("plan", "\r"),
     ]);
 }
+
+#[test]
+fn a_misplaced_secret_is_not_repeated() {
+    for secret in [
+        "sasl.password=a Hunter2",
+        "MINIO_S3_SECRET_ACCESS_KEY=Hunter2",
+        "http://127.0.0.1:1/a?X-Amz-Signature=Hunter2",
+    ] {
+        for command in [
+            "plan",
+            "report",
+            "plan --rate",
+            "plan --config",
+            "plan --rate 1 --payload-file",
+            "bench --print-config --transport kafka --kafka-properties",
+        ] {
+            assert_no_password(&s3mq(command).arg(secret).run());
+        }
+    }
+    for flags in [
+        "--kafka-config sasl.password Hunter2",
+        "--endpoint 127.0.0.1:1?a=Hunter2",
+        "--endpoint http://me:12/Hunter2@127.0.0.1:1",
+    ] {
+        assert_no_password(&s3mq(&format!("bench --print-config {flags}")).run());
+    }
+    let warning = path_warning("me:Hunter2@bucket/q").unwrap();
+    assert!(warning.contains("credentials in `***@bucket/q`"));
+}
+
+#[test]
+fn a_value_that_only_resembles_a_secret_is_shown() {
+    for value in [
+        "img=docker://app:1.2@sha256:ab",
+        "p99:1s@1000",
+        "p99:1s@20k",
+        "a/12:00/ann@home ",
+        "key=id",
+    ] {
+        assert_eq!(printable(value), value);
+    }
+}

@@ -30,6 +30,7 @@ pub mod prometheus {
 /// How text from a user is read, and repeated in messages.
 pub mod user_text {
     pub use crate::storage::user_text::{
-        parse_switch, path_warning, printable, redact_address, redact_url, trim_file_marks,
+        ends_with_secret_name, parse_switch, path_warning, printable, redact_address,
+        redact_refused, redact_secrets, trim_file_marks,
     };
 }

@@ -3,7 +3,7 @@
 use url::Url;
 
 use super::aws::AwsSettings;
-use super::user_text::printable;
+use super::user_text::{printable, redact_address};
 use super::{ConfigError, Credentials, Overrides};
 use crate::storage::remedy::Remedy;
 
@@ -85,7 +85,7 @@ fn aws_credentials(variable: impl Fn(&str) -> Option<String>) -> Result<Credenti
 
 pub(super) fn parse_endpoint(text: &str) -> Result<Url, ConfigError> {
     let refusal =
-        |problem: &str| ConfigError::Endpoint(printable_endpoint(text), problem.to_owned());
+        |problem: &str| ConfigError::Endpoint(printable(&redact_address(text)), problem.to_owned());
     if !text.contains("://") {
         return Err(refusal("has no scheme"));
     }
@@ -105,18 +105,6 @@ pub(super) fn parse_endpoint(text: &str) -> Result<Url, ConfigError> {
         return Err(refusal("has a query or fragment"));
     }
     Ok(url)
-}
-
-/// A refused endpoint as an error repeats it. Everything between the scheme and the last `@` is
-/// hidden, because a malformed URL doesn't show where its password begins.
-fn printable_endpoint(text: &str) -> String {
-    let Some((_, host)) = text.rsplit_once('@') else {
-        return printable(text);
-    };
-    let scheme = ["http://", "https://"]
-        .into_iter()
-        .find(|scheme| text.starts_with(scheme));
-    printable(&format!("{}***@{host}", scheme.unwrap_or_default()))
 }
 
 /// Checks a bucket's name against S3's rules:

@@ -4,6 +4,20 @@
 const BYTE_ORDER_MARK: char = '\u{feff}';
 const QUOTES: [char; 6] = ['"', '\'', '“', '”', '‘', '’'];
 
+/// How the names of properties and variables end if their value is a secret.
+const SECRET_NAME_ENDINGS: [&str; 10] = [
+    "password",
+    ".secret",
+    "_secret",
+    "secret_key",
+    "access_key",
+    ".token",
+    "_token",
+    "jaas.config",
+    "key.pem",
+    "user.info",
+];
+
 /// Removes line endings and byte order marks from both ends of a value. They come from the file
 /// that the value was kept in, such as a `.env` file that was saved on Windows.
 pub fn trim_file_marks(value: &str) -> &str {
@@ -28,6 +42,8 @@ pub fn path_warning(path: &str) -> Option<String> {
         "spaces"
     } else if path.contains(is_invisible) {
         "invisible characters"
+    } else if starts_with_login(path) {
+        "credentials"
     } else {
         return None;
     };
@@ -40,7 +56,7 @@ pub fn path_warning(path: &str) -> Option<String> {
 /// A value as an error repeats it: without secrets, and with invisible characters as escapes.
 pub fn printable(value: &str) -> String {
     let mut text = String::new();
-    for character in redact_address(value).chars() {
+    for character in redact_refused(value).chars() {
         if is_invisible(character) {
             text.extend(character.escape_default());
         } else {
@@ -63,12 +79,14 @@ fn is_invisible(character: char) -> bool {
 /// Replaces the credentials in `SCHEME://USER:PASSWORD@HOST` with `***`. Other text is unchanged.
 ///
 /// A URL parser wouldn't find all credentials, because a secret key may contain slashes.
-pub fn redact_url(text: &str) -> String {
-    if let Some((scheme, rest)) = text.split_once("://")
+pub(super) fn redact_url(text: &str) -> String {
+    // The `@` before the digest of a container image doesn't end any credentials.
+    let (url, digest) = text.split_at(text.rfind("@sha256:").unwrap_or(text.len()));
+    if let Some((scheme, rest)) = url.split_once("://")
         && let Some((before_at, host)) = rest.rsplit_once('@')
         && may_be_credentials(scheme, before_at)
     {
-        return format!("{scheme}://***@{host}");
+        return format!("{scheme}://***@{host}{digest}");
     }
     text.to_owned()
 }
@@ -91,20 +109,88 @@ fn may_be_credentials(scheme: &str, before_at: &str) -> bool {
     !is_port
 }
 
-/// Like [`redact_url`], for text that is meant as the address of a server. Its scheme may be
-/// missing. Its query is hidden too, because a presigned URL has a signature and a token there.
-pub fn redact_address(text: &str) -> String {
-    let before_scheme_end = text.split("://").next().unwrap_or_default();
-    if let Some((credentials, _)) = before_scheme_end.rsplit_once('@')
-        && credentials.contains(':')
-    {
-        let host = text.rsplit('@').next().unwrap_or_default();
-        return format!("***@{host}");
+/// Hides what is a secret in any text: the credentials of a URL, the query of a presigned URL, and
+/// the value in an assignment such as `sasl.password=VALUE`.
+pub fn redact_secrets(text: &str) -> String {
+    let mut text = redact_url(text);
+    if is_presigned(&text) {
+        text = redact_query(&text);
     }
+    for (offset, _) in text.match_indices('=') {
+        let (name, _value) = text.split_at(offset);
+        if ends_with_secret_name(name) {
+            return format!("{name}=***");
+        }
+    }
+    text
+}
 
-    let redacted = redact_url(text);
-    match redacted.split_once('?') {
-        Some((url, _query)) if url.contains("://") => format!("{url}?***"),
-        _ => redacted,
+/// Whether a text ends with the name of a property or a variable that holds a secret.
+pub fn ends_with_secret_name(text: &str) -> bool {
+    let text = text.trim_end().to_ascii_lowercase();
+    SECRET_NAME_ENDINGS
+        .iter()
+        .any(|ending| text.ends_with(ending))
+}
+
+fn is_presigned(text: &str) -> bool {
+    let Some((_url, query)) = text.split_once('?') else {
+        return false;
+    };
+    let query = query.to_ascii_lowercase();
+    ["signature=", "sig=", "credential=", "security-token="]
+        .iter()
+        .any(|parameter| query.contains(parameter))
+}
+
+fn redact_query(text: &str) -> String {
+    match text.split_once('?') {
+        Some((url, _query)) => format!("{url}?***"),
+        None => text.to_owned(),
     }
+}
+
+/// Like [`redact_secrets`], for a value that is wrong where it stands. It may be a misplaced
+/// address, so a login without a scheme and any query of a URL are hidden too.
+pub fn redact_refused(text: &str) -> String {
+    let redacted = redact_secrets(text);
+    if starts_with_login(&redacted) {
+        return redact_address(&redacted);
+    }
+    if redacted.contains("://") {
+        return redact_query(&redacted);
+    }
+    redacted
+}
+
+/// Whether a text has the form `USER:PASSWORD@HOST`. There is no login in a path such as
+/// `a/12:00/ann@home`, or before a rate as in `p99:1s@20k`.
+fn starts_with_login(text: &str) -> bool {
+    let before_scheme_end = text.split("://").next().unwrap_or_default();
+    let Some((login, host)) = before_scheme_end.rsplit_once('@') else {
+        return false;
+    };
+    let Some((user, _password)) = login.split_once(':') else {
+        return false;
+    };
+    let digits = host
+        .trim_end_matches(['k', 'K', 'M'])
+        .replace(['_', ','], "");
+    let is_rate = digits.parse::<f64>().is_ok();
+    !user.contains('/') && !is_rate
+}
+
+/// Like [`redact_secrets`], for text that is meant as the address of a server. Its query is hidden.
+/// So is everything between the scheme and the last `@`, because a malformed URL doesn't show where
+/// its password begins.
+pub fn redact_address(text: &str) -> String {
+    let text = redact_secrets(text);
+    let Some((_, host)) = text.rsplit_once('@') else {
+        return redact_query(&text);
+    };
+    let scheme = ["http://", "https://"]
+        .into_iter()
+        .find(|scheme| text.starts_with(scheme));
+    let host = redact_query(host);
+    format!("{}***@{host}", scheme.unwrap_or_default())
 }
