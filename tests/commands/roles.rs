@@ -253,7 +253,7 @@ fn a_producer_that_is_not_told_a_start_has_none() {
     let store = Store::start();
     let producer = "producer --lake-path queue --rate 1 --messages 1 --start-on-stdin --quiet";
     snapshot!(
-        ["", "soon\n", "-5\n"].map(|line| store.s3mq(producer).stdin_of(line).run().failure(2))
+        ["", "soon\n", "-5\n"].map(|line| store.s3mq(producer).stdin_of(line).run().failure(1))
     );
 }
 

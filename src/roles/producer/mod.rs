@@ -61,7 +61,7 @@ impl Start {
                 let text = line.trim_start_matches('\u{feff}').trim();
                 let start_ns = text.parse().ok().and_then(|us| anchor.ns_at(us));
                 start_ns.ok_or_else(|| {
-                    Failure::usage(format!(
+                    Failure::runtime(format!(
                         "--start-on-stdin: `{text}` is not a time in Unix microseconds, or is \
                          before this host booted"
                     ))
