@@ -22,12 +22,14 @@ pub(super) fn redact_value(option: &Arg, value: &str) -> String {
     }
 }
 
-/// Keeps the help from showing the value of an option's variable, if that value has credentials.
+/// Keeps the help from showing the value of an option's variable, if that value has credentials or
+/// control characters.
 pub(super) fn hidden_in_help(option: Arg) -> Arg {
-    if let Some(name) = option.get_env()
-        && let Ok(value) = std::env::var(name)
-        && redact_value(&option, &value) != value
-    {
+    let Some(value) = option.get_env().and_then(std::env::var_os) else {
+        return option;
+    };
+    let value = value.to_string_lossy();
+    if value.contains(char::is_control) || redact_value(&option, &value) != value {
         return option.hide_env_values(true);
     }
     option

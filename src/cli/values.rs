@@ -2,10 +2,11 @@
 //! [`crate::model::units`].
 
 use std::any::TypeId;
+use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 
-use clap::Arg;
-use clap::builder::{PathBufValueParser, TypedValueParser};
+use clap::builder::{PathBufValueParser, PossibleValue, TypedValueParser};
+use clap::{Arg, Command};
 
 use super::definition::variable_of;
 use super::options::is_switch;
@@ -28,7 +29,7 @@ const OUTPUTS: [&str; 8] = [
 /// Makes an option read its value like all other options of its kind.
 pub(super) fn with_common_parser(mut option: Arg) -> Arg {
     if is_boolean(&option) {
-        option = option.value_parser(parse_switch);
+        option = option.value_parser(SwitchParser);
     }
     if is_output(&option) {
         option = option.value_parser(PathBufValueParser::new().try_map(refuse_dash));
@@ -57,6 +58,28 @@ fn is_output(option: &Arg) -> bool {
 
 fn has_type<T: 'static>(option: &Arg) -> bool {
     option.get_value_parser().type_id() == TypeId::of::<T>()
+}
+
+/// Accepts all spellings of a boolean, and offers the usual two in the help and in completions.
+#[derive(Clone)]
+struct SwitchParser;
+
+impl TypedValueParser for SwitchParser {
+    type Value = bool;
+
+    fn parse_ref(
+        &self,
+        command: &Command,
+        option: Option<&Arg>,
+        value: &OsStr,
+    ) -> Result<bool, clap::Error> {
+        TypedValueParser::parse_ref(&parse_switch, command, option, value)
+    }
+
+    fn possible_values(&self) -> Option<Box<dyn Iterator<Item = PossibleValue> + '_>> {
+        let values = ["true", "false"].map(PossibleValue::new);
+        Some(Box::new(values.into_iter()))
+    }
 }
 
 pub(super) fn parse_switch(text: &str) -> Result<bool, &'static str> {

@@ -350,3 +350,10 @@ fn a_value_that_only_resembles_a_secret_is_shown() {
         assert_eq!(printable(value), value);
     }
 }
+
+#[test]
+fn the_help_has_the_values_of_a_boolean_and_no_escape_sequences() {
+    let helps = helps_with_variables("\u{1b}[31mPainted").concat();
+    assert!(!helps.contains("Painted"));
+    assert!(helps.contains("[possible values: true, false]"));
+}
