@@ -1,10 +1,11 @@
 //! Removes line endings and byte order marks from the ends of flags and variables. A script or a
-//! `.env` file that was saved on Windows leaves them there.
+//! `.env` file that was saved on Windows leaves them there. Spaces around a choice go too.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 
 use super::options::name_in;
+use super::values::trim_choice;
 use s3mq_queue::command::user_text::trim_file_marks;
 
 /// The beginnings of the names of the variables that configure s3mq.
@@ -33,6 +34,9 @@ pub fn corrected_variables() -> BTreeMap<String, String> {
         if name != DELIMITER_VARIABLE {
             value = trim_file_marks(value);
         }
+        if let Some(option) = name.strip_prefix("S3MQ_") {
+            value = trim_choice(option, value);
+        }
         if name != given_name || value != given_value {
             corrected.insert(name.to_owned(), value.to_owned());
         }
@@ -51,19 +55,23 @@ pub(super) fn corrected_line(line: &[OsString]) -> Vec<OsString> {
         if is_delimiter || trim_file_marks(text).is_empty() {
             corrected.push(word.clone());
         } else {
-            corrected.push(corrected_word(text).into());
+            corrected.push(corrected_word(previous, text).into());
         }
         previous = text;
     }
     corrected
 }
 
-fn corrected_word(word: &str) -> String {
-    match word.split_once('=') {
-        Some((flag, value)) if flag.starts_with("--") => {
-            format!("{flag}={}", trim_file_marks(value))
-        }
-        _ => trim_file_marks(word).to_owned(),
+fn corrected_word(previous: &str, word: &str) -> String {
+    if let Some((flag, value)) = word.split_once('=')
+        && let Some(name) = name_in(flag)
+    {
+        return format!("{flag}={}", trim_choice(name, trim_file_marks(value)));
+    }
+    let value = trim_file_marks(word);
+    match previous.strip_prefix("--") {
+        Some(name) => trim_choice(name, value).to_owned(),
+        None => value.to_owned(),
     }
 }
 

@@ -5,6 +5,7 @@ use clap::{Args as ClapArgs, ValueEnum};
 use super::failure::Failure;
 use super::interrupt::unless_interrupted;
 use super::storage::StorageArgs;
+use super::values::parse_start;
 use crate::exit::Exit;
 use crate::output::console::print_verbatim;
 use crate::system::signals;
@@ -67,7 +68,7 @@ fn parse_target(text: &str) -> Result<Target, String> {
             .map(Target::Position)
             .map_err(|error| error.to_string())
     } else {
-        text.parse()
+        parse_start(text)
             .map(Target::Start)
             .map_err(|error| format!("{error}; a position (17/0/3) works too"))
     }

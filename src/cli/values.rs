@@ -6,11 +6,14 @@ use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 
 use clap::builder::{PathBufValueParser, PossibleValue, TypedValueParser};
-use clap::{Arg, Command};
+use clap::{Arg, Command, CommandFactory};
 
+use super::Cli;
 use super::definition::variable_of;
 use super::options::is_switch;
 use super::storage::variable;
+use crate::model::units::parse_count;
+use s3mq_queue::StartAt;
 use s3mq_queue::command::user_text;
 use s3mq_queue::storage::{LakePath, Prefix};
 
@@ -30,6 +33,9 @@ const OUTPUTS: [&str; 8] = [
 pub(super) fn with_common_parser(mut option: Arg) -> Arg {
     if is_boolean(&option) {
         option = option.value_parser(SwitchParser);
+    }
+    if has_type::<StartAt>(&option) {
+        option = option.value_parser(parse_start);
     }
     if is_output(&option) {
         option = option.value_parser(PathBufValueParser::new().try_map(refuse_dash));
@@ -93,6 +99,41 @@ pub(super) fn is_switched_off(option: &Arg) -> bool {
     }
     let name = variable_of(option.get_long().unwrap_or_default());
     variable(&name).is_some_and(|value| parse_switch(&value) == Ok(false))
+}
+
+/// Parses a place in a queue. A version is spelled like any count, but without a suffix, because
+/// `5m` is an age.
+pub(super) fn parse_start(text: &str) -> Result<StartAt, String> {
+    if !text.contains(char::is_alphabetic)
+        && let Some(version) = parse_count(text)
+    {
+        return Ok(StartAt::Version(version));
+    }
+    text.parse::<StartAt>().map_err(|error| error.to_string())
+}
+
+/// Removes the spaces around a value, if the option of this `name` takes a choice. This happens
+/// before parsing, because clap has no way to wrap the parser of an option.
+pub(super) fn trim_choice<'a>(name: &str, value: &'a str) -> &'a str {
+    let trimmed = value.trim();
+    if trimmed != value && takes_choice(name) {
+        trimmed
+    } else {
+        value
+    }
+}
+
+fn takes_choice(name: &str) -> bool {
+    let name = name.to_lowercase().replace('_', "-");
+    // `Cli::definition` would keep the variables as they are before their correction.
+    let definition = Cli::command();
+    definition
+        .get_subcommands()
+        .flat_map(Command::get_arguments)
+        .filter(|option| option.get_long() == Some(name.as_str()))
+        .any(|option| {
+            option.get_action().takes_values() && !option.get_possible_values().is_empty()
+        })
 }
 
 /// Refuses `-` as an output. Other programs take it for standard output, where our commands print

@@ -61,7 +61,8 @@ impl CommandOption {
     }
 
     fn is_number(&self) -> bool {
-        self.is::<u16>()
+        self.is::<u8>()
+            || self.is::<u16>()
             || self.is::<u32>()
             || self.is::<u64>()
             || self.is::<usize>()
@@ -70,6 +71,24 @@ impl CommandOption {
             || self.is::<NonZeroU16>()
             || self.is::<Rate>()
             || self.is::<Seconds>()
+            || self.has_numeric_value_name()
+    }
+
+    /// Finds the numbers whose type is private to s3mq.
+    fn has_numeric_value_name(&self) -> bool {
+        let numeric = [
+            "BYTES",
+            "COUNT",
+            "MS",
+            "MS|auto",
+            "MS,MS...|auto",
+            "RATIO",
+            "SHARE",
+            "USD",
+            "WHERE",
+        ];
+        let names = self.definition.get_value_names().unwrap_or_default();
+        names.iter().any(|name| numeric.contains(&name.as_str()))
     }
 
     fn takes_value(&self) -> bool {
@@ -151,12 +170,17 @@ fn every_number_has_the_same_spellings() {
 }
 
 #[test]
-fn every_choice_may_have_capital_letters() {
+fn every_choice_may_have_capital_letters_and_spaces() {
     for option in options_where(CommandOption::takes_value) {
         if let Some(choice) = option.definition.get_possible_values().first() {
-            option.assert_accepts(&format!("{}\r", choice.get_name().to_uppercase()));
+            option.assert_accepts(&format!(" {} \r", choice.get_name().to_uppercase()));
         }
     }
+    s3mq("plan --rate 1 --arrival")
+        .arg("poisson ")
+        .env("S3MQ_DATA_COMPRESSION", "zstd ")
+        .run()
+        .exits(0);
     s3mq("plan --rate 1 --prices R2 --store-model S3-Express")
         .run()
         .exits(0);
@@ -174,6 +198,18 @@ fn every_switch_is_the_same_in_a_variable_and_in_a_file() {
             ] {
                 printed.check(printed.stdout == expected, &option.name);
             }
+        }
+    }
+}
+
+#[test]
+fn the_switches_of_all_commands_have_one_parser() {
+    for option in options_where(CommandOption::is::<bool>) {
+        if option.takes_value() {
+            option.assert_accepts("Yes ");
+        } else {
+            let command = s3mq(&option.command).env(&option.variable(), "perhaps");
+            command.run().refuses(&["must be true or false"]);
         }
     }
 }
