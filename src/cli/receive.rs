@@ -5,7 +5,7 @@ use super::storage::{StorageArgs, connect_for};
 use crate::exit::{Exit, Failure};
 use crate::messages::{ReceiveOptions, receive};
 use crate::system::signals;
-use crate::transport::delta::connect_store;
+use crate::transport::delta::connect_offering_creation;
 use s3mq_queue::storage::{Config, LakePath, Needs, Store};
 use s3mq_queue::{Queue, StartAt};
 
@@ -47,7 +47,7 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
 async fn connect(args: &Args, config: Config) -> Result<Store, s3mq_queue::Error> {
     let create_bucket = args.storage.create_bucket;
     if args.options.subscription.is_none() && !create_bucket {
-        return connect_store(config).await;
+        return connect_offering_creation(config).await;
     }
     let prefix = &args.lake_path.prefix;
     connect_for(Needs::Read, config, prefix, create_bucket, |_| {}).await

@@ -10,7 +10,7 @@ use super::failure::Failure;
 use super::given_file::{self, cannot_use};
 use crate::model::config::{DeadlineArgs, value_name};
 use crate::output::console::eprint_warning;
-use crate::transport::delta::connect_store;
+use crate::transport::delta::{connect_offering_creation, connect_store};
 use s3mq_queue::command::{check_store, ensure_bucket};
 use s3mq_queue::storage::{
     Addressing, Backend, Config, ConfigError, LakePath, Needs, Overrides, Prefix, Store, Trust,
@@ -281,7 +281,7 @@ pub async fn connect_for(
         );
     }
 
-    let preflight_store = connect_store(config.with_timeouts(
+    let preflight_store = connect_offering_creation(config.with_timeouts(
         config.request_timeout.min(PREFLIGHT_REQUEST_TIMEOUT),
         config.retry_timeout.min(PREFLIGHT_RETRY_TIMEOUT),
         config.stall_timeout.min(PREFLIGHT_RETRY_TIMEOUT),

@@ -29,6 +29,13 @@ fn a_missing_bucket_is_named() {
 }
 
 #[test]
+fn a_command_that_creates_no_bucket_does_not_offer_to() {
+    let store = Store::start();
+    let stats = store.s3mq("stats --lake-path s3://missing/queue").run();
+    stats.check(stats.stderr.contains("or check its name"), "the advice");
+}
+
+#[test]
 fn a_missing_bucket_is_created_where_asked() {
     let store = Store::start();
     let command =

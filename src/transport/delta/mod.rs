@@ -20,6 +20,6 @@ pub(crate) use delivery::Rows;
 pub(crate) use preload::Preload;
 pub(crate) use queue_errors::{ReceiveError, consumer_failure, failure};
 pub(crate) use sender::TableSender;
-pub(crate) use store_errors::connect_store;
+pub(crate) use store_errors::{connect_offering_creation, connect_store};
 pub(crate) use table::{Table, receiver, resolve_start};
 pub(crate) use tables::{Tables, fault_counts};

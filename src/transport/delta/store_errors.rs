@@ -11,6 +11,18 @@ pub(crate) async fn connect_store(config: Config) -> Result<Store, Error> {
     command::connect(config, wording).await
 }
 
+/// Like [`connect_store`], for a caller that obeys `--create-bucket`. Its errors advise it.
+pub(crate) async fn connect_offering_creation(config: Config) -> Result<Store, Error> {
+    command::connect(config, wording_with_creation).await
+}
+
+fn wording_with_creation(remedy: Remedy) -> Option<&'static str> {
+    match remedy {
+        Remedy::CreateBucket => Some("create it, or give --create-bucket"),
+        _ => wording(remedy),
+    }
+}
+
 /// Words a remedy in terms of the command line's options; `None` if there is no such wording.
 fn wording(remedy: Remedy) -> Option<&'static str> {
     Some(match remedy {
@@ -21,7 +33,7 @@ fn wording(remedy: Remedy) -> Option<&'static str> {
         Remedy::Bucket => "give --bucket",
         Remedy::AwsBackend => "use --s3-backend s3 for the AWS default chain",
         Remedy::Region => "give --region",
-        Remedy::CreateBucket => "create it, or give --create-bucket",
+        Remedy::CreateBucket => "create it, or check its name",
         Remedy::VirtualAddressing => "give --addressing virtual",
         Remedy::TrustAuthority => "give the certificate of the store's CA as --ca-cert",
         Remedy::RequestTimeout => "(--request-timeout-seconds)",

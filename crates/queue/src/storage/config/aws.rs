@@ -91,6 +91,7 @@ pub(in crate::storage) fn login_command(
 ) -> Option<String> {
     let profiles = profiles(variable).ok()?;
     for profile in source_profiles(&profiles) {
+        // The name needs no quotes. The SDK ignores a profile whose name a shell would misread.
         let name = profile.name();
         if profile.get("login_session").is_some() {
             return Some(format!("aws login --profile {name}"));

@@ -366,12 +366,15 @@ fn r2_gets_no_region_that_is_meant_for_aws() {
 fn the_login_is_that_of_the_profile_which_has_the_session() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let profiles = "[default]\nlogin_session = me\n[profile work]\nsso_session = ours\n\
-                    [profile role]\nsource_profile = work\n[profile keys]\nsource_profile = keys\n";
+                    [profile role]\nsource_profile = work\n[profile keys]\nsource_profile = keys\n\
+                    [profile a b]\nlogin_session = me\n[profile $a]\nlogin_session = me\n";
     std::fs::write(&file, profiles).unwrap();
     for (profile, command) in [
         ("default", Some("aws login --profile default")),
         ("role", Some("aws sso login --profile work")),
         ("keys", None),
+        ("a b", None),
+        ("$a", None),
     ] {
         let get = |name: &str| match name {
             "AWS_CONFIG_FILE" => file.path().to_str().map(str::to_owned),
