@@ -7,7 +7,7 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{ArgMatches, Command};
 
 use super::definition::{RENAMED_OPTIONS, variable_of};
-use super::given_options::{OptionValues, option_values};
+use super::given_options::{OptionValues, is_from_file, option_values};
 use super::options::command_in;
 use super::storage;
 use super::values::is_destination;
@@ -124,8 +124,12 @@ pub(super) fn warn_of_odd_paths(matches: &ArgMatches, definition: &Command) {
     for OptionValues { option, values } in option_values(matches, command) {
         if is_destination(option)
             && let Some(flag) = option.get_long()
-            && let Some(warning) = values.iter().find_map(|path| path_warning(path))
+            && let Some(mut warning) = values.iter().find_map(|path| path_warning(path))
         {
+            if is_from_file(flag) && values.concat().contains(char::is_control) {
+                warning += ". In TOML, a backslash in double quotes starts an escape, so put the \
+                            path in single quotes";
+            }
             eprint_warning(&format!("--{flag}: {warning}"));
         }
     }

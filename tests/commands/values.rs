@@ -393,3 +393,9 @@ fn the_help_has_the_values_of_a_boolean_and_no_escape_sequences() {
     assert!(!helps.contains("Painted"));
     assert!(helps.contains("[possible values: true, false]"));
 }
+
+#[test]
+fn a_path_whose_backslashes_became_escapes_gets_advice() {
+    let printed = printing(r#"output-dir = "out\results\new""#).run();
+    printed.check(printed.stderr.contains("single quotes"), "the advice");
+}

@@ -12,8 +12,26 @@ pub fn read_toml<T: DeserializeOwned>(text: &str) -> Result<T, String> {
         // Detach the input, so that the error's message names the key instead of quoting the line.
         error.set_input(None);
         let offset = error.span().map_or(0, |span| span.start);
-        at_line(&one_line(&error), text, offset)
+        let problem = at_line(&one_line(&error), text, offset);
+        match likely_cause(error.message(), text, offset) {
+            Some(cause) => format!("{problem}; {cause}"),
+            None => problem,
+        }
     })
+}
+
+/// A cause that the parser's `message` doesn't name, for an error at the byte `offset` of `text`.
+fn likely_cause(message: &str, text: &str, offset: usize) -> Option<&'static str> {
+    let earlier_lines = text.get(..offset)?.matches('\n').count();
+    let line = text.lines().nth(earlier_lines)?;
+    let is_about_escape = message.contains("escape") || message.contains("unicode");
+    if is_about_escape && line.contains('\\') {
+        Some("a backslash in double quotes starts an escape, so put a path in single quotes")
+    } else if line.contains('\u{a0}') {
+        Some("that line has a no-break space, so try a plain space in its place")
+    } else {
+        None
+    }
 }
 
 /// Appends a line number to `problem`: the line of `text` that contains the byte at `offset`.
@@ -61,6 +79,18 @@ mod tests {
         let error =
             read_toml::<BTreeMap<String, BTreeMap<String, u8>>>("\n[a]\nb = 'x'\n").unwrap_err();
         assert!(error.ends_with(" in `a.b` at line 3"), "{error}");
+    }
+
+    #[test]
+    fn backslashes_and_no_break_spaces_are_named() {
+        for (line, cause) in [
+            (r#"b = "C:\Users\me""#, "single quotes"),
+            (r#"b = "my\data""#, "single quotes"),
+            ("b =\u{a0}5", "no-break space"),
+        ] {
+            let error = read_toml::<Value>(&format!("a = 1\n{line}\n")).unwrap_err();
+            assert!(error.contains(cause), "{error}");
+        }
     }
 
     /// A parser without a limit overflows the stack, which ends the process.
