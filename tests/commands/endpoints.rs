@@ -96,9 +96,12 @@ fn any_word_may_be_the_region() {
 fn a_path_comes_before_the_bucket_in_the_requests_of_both_clients() {
     let mut texts = Vec::new();
     let empty = "<ListBucketResult><KeyCount>0</KeyCount><IsTruncated>false</IsTruncated></ListBucketResult>";
-    let gateway = Gateway::alone(move |head| match head.starts_with("GET") {
-        true => answer("200 OK", "Content-Type: application/xml\r\n", empty),
-        false => refusal("403 Forbidden", "AccessDenied", "No"),
+    let gateway = Gateway::alone(move |head| {
+        if head.starts_with("GET") {
+            answer("200 OK", "Content-Type: application/xml\r\n", empty)
+        } else {
+            refusal("403 Forbidden", "AccessDenied", "No")
+        }
     });
     let store = Store::start();
     for slash in ["", "/"] {

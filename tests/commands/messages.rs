@@ -56,9 +56,9 @@ fn lines_come_back_in_order_across_data_files() {
 #[test]
 fn text_is_sent_the_same_however_it_was_saved() {
     let store = Store::start();
-    as_saved("a\n\u{e9}\n")
-        .iter()
-        .for_each(|input| send_bytes(&store, "", input));
+    for input in &as_saved("a\n\u{e9}\n") {
+        send_bytes(&store, "", input);
+    }
     let messages = received(&store, "--format length-prefixed");
     assert_eq!(messages.trim_end(), "\0\0\0\x01a\0\0\0\x02\u{e9}".repeat(4));
     snapshot!([send(&store, "", "\n\n").exits(0).errors()]);
@@ -114,9 +114,9 @@ fn keys_positions_and_any_bytes_are_printed() {
 #[test]
 fn a_start_may_be_a_time_a_date_or_an_age() {
     let store = Store::start();
-    ["a\n", "b\n"]
-        .iter()
-        .for_each(|line| _ = send(&store, "", line).exits(0));
+    for line in ["a\n", "b\n"] {
+        send(&store, "", line).exits(0);
+    }
     let json: Value = serde_json::from_str(&received(&store, "--start 3 --format json")).unwrap();
     let from_b = received(
         &store,

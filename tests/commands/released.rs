@@ -167,9 +167,9 @@ fn assert_has_fields(path: &str, old: &Value, new: &Value) {
             }
         }
         (Value::Array(old), Value::Array(new)) => {
-            old.iter()
-                .zip(new)
-                .for_each(|(old, new)| assert_has_fields(path, old, new));
+            for (old, new) in old.iter().zip(new) {
+                assert_has_fields(path, old, new);
+            }
         }
         (Value::Null, _) | (_, Value::Null) => {}
         _ => assert_eq!(

@@ -46,9 +46,9 @@ fn a_signal_that_also_ends_the_pipe_commits_no_half_line() {
         // It finds both when it goes on.
         kill_process(pid, Signal::STOP).unwrap();
         drop(pipe);
-        [Signal::INT, Signal::CONT]
-            .into_iter()
-            .for_each(|signal| kill_process(pid, signal).unwrap());
+        for signal in [Signal::INT, Signal::CONT] {
+            kill_process(pid, signal).unwrap();
+        }
         assert_eq!(sender.wait().unwrap().code(), Some(130));
     }
     assert_eq!(received(&store, ""), rounds.concat());

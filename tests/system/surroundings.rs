@@ -19,7 +19,9 @@ fn a_signal_that_reaches_the_children_first_is_an_interruption() {
             let roles = children(bench.pid());
             (roles.len() == count).then_some(roles)
         });
-        roles.iter().for_each(|role| role.signal(Signal::INT));
+        for role in &roles {
+            role.signal(Signal::INT);
+        }
         std::thread::sleep(Duration::from_millis(20));
         bench.signal(Signal::INT);
         bench.finish().failure(130)

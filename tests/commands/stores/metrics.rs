@@ -134,9 +134,9 @@ fn pages_of_send_and_receive() -> [String; 3] {
 #[test]
 #[ignore = "needs promtool"]
 fn promtool_accepts_the_metrics_of_send_and_receive() {
-    pages_of_send_and_receive()
-        .iter()
-        .for_each(|page| check_by_promtool(page));
+    for page in &pages_of_send_and_receive() {
+        check_by_promtool(page);
+    }
 }
 
 #[test]

@@ -247,11 +247,10 @@ fn before_a_store_of_two_shards(store: &Store) -> Gateway {
                 )
             })
             .collect();
-        let more = match is_second {
-            true => "<IsTruncated>false</IsTruncated>",
-            false => {
-                "<IsTruncated>true</IsTruncated><NextContinuationToken>odd</NextContinuationToken>"
-            }
+        let more = if is_second {
+            "<IsTruncated>false</IsTruncated>"
+        } else {
+            "<IsTruncated>true</IsTruncated><NextContinuationToken>odd</NextContinuationToken>"
         };
         let body =
             format!("<?xml version=\"1.0\"?><ListBucketResult>{more}{contents}</ListBucketResult>");
@@ -397,9 +396,10 @@ fn an_answer_without_its_length_or_its_etag_is_refused_soon_and_named() {
         }
     });
     let no_etag = Gateway::changing(store.endpoint(), |head, answer| {
-        match head.starts_with("PUT ") {
-            true => without_header(&answer, "etag"),
-            false => answer,
+        if head.starts_with("PUT ") {
+            without_header(&answer, "etag")
+        } else {
+            answer
         }
     });
     let producer =
@@ -442,9 +442,10 @@ fn a_lock_survives_resets_and_lost_answers() {
             |head: &str| head.starts_with("PUT ") && head.contains("/.s3mq-bench.lock");
         let gateway = if is_applied {
             Gateway::changing(store.endpoint(), move |head, answer| {
-                match is_lock_put(head) && puts.fetch_add(1, Relaxed) < first {
-                    true => Vec::new(),
-                    false => answer,
+                if is_lock_put(head) && puts.fetch_add(1, Relaxed) < first {
+                    Vec::new()
+                } else {
+                    answer
                 }
             })
         } else {
@@ -635,11 +636,13 @@ fn unusual_responses_are_tolerated() {
     let continued =
         |_: &str, answer: Vec<u8>| [b"HTTP/1.1 100 Continue\r\n\r\n", answer.as_slice()].concat();
     let calls = Arc::new(AtomicUsize::new(0));
-    let retry_after =
-        move |_: &str, whole: Vec<u8>| match calls.fetch_add(1, Relaxed).is_multiple_of(7) {
-            true => answer("503 Slow Down", "Retry-After: 1\r\n", "").into_bytes(),
-            false => whole,
-        };
+    let retry_after = move |_: &str, whole: Vec<u8>| {
+        if calls.fetch_add(1, Relaxed).is_multiple_of(7) {
+            answer("503 Slow Down", "Retry-After: 1\r\n", "").into_bytes()
+        } else {
+            whole
+        }
+    };
     type Change = Box<dyn Fn(&str, Vec<u8>) -> Vec<u8> + Send + Sync>;
     let changes: [(&str, Change); 6] = [
         ("HTTP/1.0", Box::new(http_1_0)),

@@ -15,9 +15,10 @@ fn a_store_that_lets_two_create_one_object_is_refused() {
     let mut texts = Vec::new();
     let store = Store::start();
     let gateway = Gateway::changing(store.endpoint(), |head, of_store| {
-        match head.contains("/race-") && has_header(head, "if-none-match") {
-            true => answer("200 OK", "ETag: \"won\"\r\n", "").into_bytes(),
-            false => of_store,
+        if head.contains("/race-") && has_header(head, "if-none-match") {
+            answer("200 OK", "ETag: \"won\"\r\n", "").into_bytes()
+        } else {
+            of_store
         }
     });
     for command in [

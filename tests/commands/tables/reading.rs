@@ -245,7 +245,9 @@ async fn what_one_large_file_takes_is_bounded() {
         .set_max_row_group_row_count(Some(128))
         .build();
     let mut writer = ArrowWriter::try_new(Vec::new(), rows(1).schema(), Some(properties)).unwrap();
-    (0..ROWS / 128).for_each(|_| writer.write(&rows(128)).unwrap());
+    for _ in 0..ROWS / 128 {
+        writer.write(&rows(128)).unwrap();
+    }
     put_file(store, &lake, "large.parquet", writer.into_inner().unwrap()).await;
     put(store, &entry(&lake, 1), &add("large.parquet", ROWS as u64)).await;
     let arguments = format!("--expected-messages {ROWS} --max-inflight-bytes 33554432");

@@ -87,13 +87,13 @@ fn a_week_becomes_a_file_that_runs_and_the_broker_stays_as_it_was() {
         [consumer("billing"), consumer("billing")],
         consumer("audit"),
     );
-    members
-        .iter()
-        .for_each(|member| member.subscribe(&[&topic]).unwrap());
+    for member in &members {
+        member.subscribe(&[&topic]).unwrap();
+    }
     wait_for("the group", || {
-        members
-            .iter()
-            .for_each(|member| drop(member.poll(std::time::Duration::ZERO)));
+        for member in &members {
+            drop(member.poll(std::time::Duration::ZERO));
+        }
         members
             .iter()
             .all(|member| member.assignment().unwrap().count() == 2)
@@ -282,12 +282,12 @@ fn warns_of_features_that_a_table_lacks() {
             left_open,
         );
         let text = profile.stdout.replace("\n# ", " ");
-        words.iter().for_each(|words| {
-            _ = profile.check(
+        for words in words {
+            profile.check(
                 text.contains(words) && profile.stderr.contains(words),
                 words,
-            )
-        });
+            );
+        }
     }
 }
 

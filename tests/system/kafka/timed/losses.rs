@@ -33,9 +33,9 @@ fn duplicates_after_a_rebalance_are_counted() {
             .any(|one| one.command.contains("producer"))
     };
     wait_for("the producers' end", || (!is_sending()).then_some(()));
-    members
-        .iter()
-        .for_each(|member| member.signal(Signal::CONT));
+    for member in &members {
+        member.signal(Signal::CONT);
+    }
     let bench = bench.finish();
     let rows = |member| {
         bench
