@@ -12,6 +12,17 @@ use parquet::arrow::arrow_reader::{
     ArrowReaderOptions, ParquetRecordBatchReader, ParquetRecordBatchReaderBuilder,
 };
 
+use super::entry::STORED_BY_TAG;
+
+/// The times in a `remove` action, in Unix milliseconds.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Removal {
+    /// When the file left the table.
+    pub removed_ms: i64,
+    /// The latest time at which the file may have been stored, if the action has that tag.
+    pub stored_by_ms: Option<i64>,
+}
+
 /// Reads only these columns of a checkpoint file. They are named like `add.path`.
 pub(crate) fn read_checkpoint(
     file: Bytes,
@@ -53,6 +64,19 @@ impl<'a> ActionColumn<'a> {
 
     pub(crate) fn longs(self, name: &str) -> Option<&'a Int64Array> {
         self.field(name)?.as_primitive_opt()
+    }
+
+    /// The time in an action's [`STORED_BY_TAG`].
+    pub(crate) fn stored_by_ms(self, row: usize) -> Option<i64> {
+        let column = self.field("tags")?.as_map_opt()?;
+        if column.is_null(row) {
+            return None;
+        }
+        let tags = column.value(row);
+        let names = tags.column(0).as_string_opt::<i32>()?;
+        let values = tags.column(1).as_string_opt::<i32>()?;
+        let index = names.iter().position(|name| name == Some(STORED_BY_TAG))?;
+        values.value(index).parse().ok()
     }
 }
 

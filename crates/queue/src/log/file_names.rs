@@ -11,7 +11,7 @@ pub(crate) fn is_log_file(name: &str) -> bool {
         || version_of_entry(name).is_some()
         || version_of_checkpoint(name).is_some()
         || versions_of_compaction(name).is_some()
-        || name.strip_suffix(".crc").and_then(version).is_some()
+        || name.strip_suffix(".crc").and_then(parse_version).is_some()
 }
 
 /// The version at the start of the name of a log file; `None` for `_last_checkpoint` and files that
@@ -20,7 +20,7 @@ pub(crate) fn version_of_log_file(name: &str) -> Option<u64> {
     if !is_log_file(name) {
         return None;
     }
-    version(name.get(..VERSION_DIGITS)?)
+    parse_version(name.get(..VERSION_DIGITS)?)
 }
 
 /// The name of a checkpoint in a single file, which appears whole or not at all.
@@ -31,7 +31,7 @@ pub(crate) fn checkpoint_name(version: u64) -> String {
 /// The version in the file name of a log entry; `None` for any other file.
 pub(crate) fn version_of_entry(name: &str) -> Option<u64> {
     match name.split_at_checked(VERSION_DIGITS)? {
-        (digits, ".json") => version(digits),
+        (digits, ".json") => parse_version(digits),
         _ => None,
     }
 }
@@ -41,7 +41,7 @@ pub(crate) fn version_of_entry(name: &str) -> Option<u64> {
 /// for any other file.
 pub(crate) fn versions_of_compaction(name: &str) -> Option<(u64, u64)> {
     let (first, last) = name.strip_suffix(".compacted.json")?.split_once('.')?;
-    Some((version(first)?, version(last)?))
+    Some((parse_version(first)?, parse_version(last)?))
 }
 
 /// The version in the file name of a checkpoint (classic, multi-part or V2); `None` for any other
@@ -51,12 +51,13 @@ pub(super) fn version_of_checkpoint(name: &str) -> Option<u64> {
     if !rest.starts_with(".checkpoint.") {
         return None;
     }
-    version(digits)
+    parse_version(digits)
 }
 
 const VERSION_DIGITS: usize = 20;
 
-fn version(digits: &str) -> Option<u64> {
+/// Parses the digits with which the name of a log file begins.
+pub(super) fn parse_version(digits: &str) -> Option<u64> {
     let is_whole =
         digits.len() == VERSION_DIGITS && digits.bytes().all(|byte| byte.is_ascii_digit());
     if !is_whole {

@@ -24,12 +24,18 @@
 //! - [`backlog`] reads ahead the versions that are known to exist. When the store throttles, fewer
 //!   of these GETs are sent at once. That limit doesn't apply to the GETs that open a table.
 //!
+//! # Long logs
+//!
+//! A LIST makes MinIO read all names of the log. So [`oldest`] and [`segment`] find the log's two
+//! ends by GETs, and [`blocks`] lists only a part of it (`docs/decisions/0016`).
+//!
 //! # What s3mq adds to a Delta log
 //!
 //! - The last commit of a producer epoch has only a `commitInfo`, which says how many messages the
 //!   epoch had.
 //! - A commit that expires messages has `s3mq.expired` in its `commitInfo`, so that consumers pass
 //!   over it.
+//! - A `remove` has the tag `s3mq.storedByMs`, so that retention can delete its file by name.
 //! - `_s3mq/cleaned.json` ([`cleaned`]) names the deleted versions that held no messages, so that a
 //!   consumer doesn't report them as lost. It also shows that retention has cut the log, and not
 //!   another client.
@@ -37,6 +43,7 @@
 pub(crate) mod action_columns;
 pub(crate) mod announcement;
 pub(crate) mod backlog;
+pub(crate) mod blocks;
 pub(crate) mod cleaned;
 pub(crate) mod data_files;
 pub(crate) mod entries;
@@ -46,8 +53,11 @@ pub(crate) mod hints;
 mod kept_log;
 pub(crate) mod kernel;
 pub(crate) mod lake;
+mod oldest;
 pub(crate) mod ranges;
 pub(crate) mod requests;
+mod segment;
+pub(crate) mod segment_engine;
 pub(crate) mod subscription_keys;
 
 use std::time::Duration;
@@ -57,3 +67,11 @@ pub(crate) const MIN_RETENTION: Duration = Duration::from_secs(10);
 /// The shortest retention of a data file that isn't in the table, such as one that waits for its
 /// commit.
 pub(crate) const MIN_DELETED_FILE_RETENTION: Duration = Duration::from_secs(600);
+
+/// From this many versions on, listings are avoided. For a shorter log, a LIST is quicker and
+/// cheaper than the GETs that would replace it.
+pub(crate) const LONG_LOG: u64 = 10_000;
+
+/// How long the GETs that replace a listing may take, before the log is listed after all. A store
+/// may refuse one corrupt object for ever, which must not keep the table from opening.
+const SHORTCUT_TIMEOUT: Duration = Duration::from_secs(10);

@@ -148,18 +148,6 @@ impl Lake {
         self.store().again_if_unsorted(list).await
     }
 
-    /// The oldest version in the log; `None` if it has none.
-    pub(crate) async fn oldest_version(&self) -> Result<Option<u64>, CoreError> {
-        if let Some(listed) = self.first_listed_version().await? {
-            return self.first_of_run(listed).await.map(Some);
-        }
-        // The listing may lack the only entry of a new table.
-        if self.read_entry(0).await?.is_some() {
-            return Ok(Some(0));
-        }
-        Ok(None)
-    }
-
     /// LISTs the log up to its first entry; `None` if there is no table. Fails if the log has only
     /// a checkpoint: other clients read such a table, so it must neither be called absent nor get a
     /// new version 0.
@@ -301,6 +289,12 @@ impl Lake {
     /// GETs a whole object without a hedge; `None` if it isn't there.
     pub(crate) async fn read_file(&self, key: &Path) -> Result<Option<Bytes>, CoreError> {
         let read = self.owned_get(key.clone(), GetOptions::default()).await;
+        read.map_err(|error| self.failed_file(key, &error))
+    }
+
+    /// Like [`Lake::read_file`], for an object whose absence decides nothing.
+    pub(super) async fn poll_file(&self, key: &Path) -> Result<Option<Bytes>, CoreError> {
+        let read = self.owned_get(key.clone(), poll_options()).await;
         read.map_err(|error| self.failed_file(key, &error))
     }
 

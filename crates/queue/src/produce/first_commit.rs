@@ -9,6 +9,7 @@ use uuid::Uuid;
 
 use crate::error::CoreError;
 use crate::log::MIN_DELETED_FILE_RETENTION;
+use crate::log::cleaned::has_expired_before;
 use crate::log::entry::{Entry, StoredFile};
 use crate::log::lake::Lake;
 use crate::table::commit::is_cleaned;
@@ -76,6 +77,13 @@ impl FirstCommit {
             return Ok(is_replaced.then_some(first..=first));
         }
 
+        // A producer that has outlived the retention needn't list the whole log.
+        let is_young =
+            Duration::from_nanos(boottime_ns() - self.stored_ns) < MIN_DELETED_FILE_RETENTION;
+        if !is_young && has_expired(lake, first).await? {
+            return Ok(None);
+        }
+
         let listed = lake.list_versions(first.checked_sub(1), usize::MAX).await?;
         let Some(gone) = missing(first..=last, &listed) else {
             return Ok(None);
@@ -84,7 +92,7 @@ impl FirstCommit {
         // was deleted. This is checked first, because a checkpoint may have been made after the
         // deletion, and would make the log look merely cleaned.
         if let Some(path) = &self.path
-            && Duration::from_nanos(boottime_ns() - self.stored_ns) < MIN_DELETED_FILE_RETENTION
+            && is_young
             && lake.is_absent(&lake.prefix().join(path)).await?
         {
             return Ok(Some(gone));
@@ -94,6 +102,16 @@ impl FirstCommit {
         let is_covered = checkpoints.last() >= Some(gone.end());
         Ok(if is_covered { None } else { Some(gone) })
     }
+}
+
+/// Whether retention has cut the log after `version`, and the log still begins at that cut.
+async fn has_expired(lake: &Lake, version: u64) -> Result<bool, CoreError> {
+    let Some(oldest) = lake.oldest_version().await? else {
+        return Ok(false);
+    };
+    Ok(oldest > version
+        && has_expired_before(lake, oldest).await?
+        && lake.head(&lake.checkpoint_key(oldest)).await?.is_some())
 }
 
 /// The first range of `wanted` versions that are not in `listed`, which is in ascending order.

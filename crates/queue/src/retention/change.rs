@@ -51,16 +51,18 @@ impl Proposal for Change<'_> {
     }
 }
 
-/// Removes files whose messages have expired from the table, the oldest first.
+/// Removes files whose messages are older than `expires_ms` from the table, the oldest first.
 pub(super) async fn expire(
     lake: &Lake,
     committer: &mut Committer,
     files: &[&LiveFile],
+    expires_ms: i64,
     files_per_commit: usize,
 ) -> Result<(), CoreError> {
     for files in files.chunks(files_per_commit) {
         let commit_id = random::id();
-        let entry = Bytes::from(commit_of_expired(commit_id, lake.store().now_ms(), files));
+        let now_ms = lake.store().now_ms();
+        let entry = Bytes::from(commit_of_expired(commit_id, now_ms, expires_ms, files));
         let mut change = Change {
             lake,
             commit_id,
@@ -113,7 +115,7 @@ mod tests {
             lake.write_entry(tip + 1, Bytes::from(other), Uuid::new_v4())
                 .await
                 .unwrap();
-            let expired = expire(&lake, &mut committer, &[&file], 1).await;
+            let expired = expire(&lake, &mut committer, &[&file], 0, 1).await;
             assert_eq!(expired.is_ok(), is_committed, "{expired:?}");
             let versions = lake.list_versions(None, usize::MAX).await.unwrap();
             assert_eq!(versions.last(), Some(&(tip + 1 + u64::from(is_committed))));

@@ -13,6 +13,7 @@
 //! A snapshot places another client's file among ours by its time. So no merged file has batches
 //! from both before and after that time.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
@@ -22,7 +23,7 @@ use s3mq_seam::random;
 use super::age::youngest_ms;
 use super::change::Change;
 use super::commit_order;
-use super::vacuum::StoredFiles;
+use super::vacuum::{StoredFiles, list_files};
 use crate::blocking::offload;
 use crate::data::columns::{Layout, RowLayout};
 use crate::data::parquet_file::{self, Encoded, Opened};
@@ -52,7 +53,7 @@ pub(super) async fn compact(
     lake: &Lake,
     committer: &mut Committer,
     table: &Table,
-    stored: &StoredFiles,
+    listing: Option<&StoredFiles>,
     files: &[&LiveFile],
     files_at_once: usize,
 ) -> Result<u64, CoreError> {
@@ -84,7 +85,7 @@ pub(super) async fn compact(
     let mut compaction = Compaction {
         lake,
         committer,
-        stored,
+        listing: listing.map(Cow::Borrowed),
         layout,
         latest_ms,
         foreign_ms: foreign.map(|file| file.committed_ms).collect(),
@@ -138,7 +139,8 @@ fn groups<'a>(batches: &'a [&'a LiveFile], files_at_once: usize) -> Vec<&'a [&'a
 struct Compaction<'a> {
     lake: &'a Lake,
     committer: &'a mut Committer,
-    stored: &'a StoredFiles,
+    /// The round's listing of the data files, or else one that is made when it is first needed.
+    listing: Option<Cow<'a, StoredFiles>>,
     layout: Layout,
     /// The time of the last compacted file, in Unix milliseconds.
     latest_ms: i64,
@@ -153,6 +155,12 @@ enum Fetched {
     Large(Option<String>),
     Damaged(String),
     Refused(CoreError),
+}
+
+impl Fetched {
+    fn is_unreadable(&self) -> bool {
+        matches!(self, Self::Damaged(_) | Self::Refused(_))
+    }
 }
 
 impl Compaction<'_> {
@@ -215,7 +223,11 @@ impl Compaction<'_> {
         removed: &mut Vec<&'f LiveFile>,
     ) -> Result<Vec<CompactedFile>, CoreError> {
         let lake = self.lake;
-        let youngest_ms = youngest_fetched_ms(lake, self.stored, batches, &fetched).await?;
+        if self.listing.is_none() && fetched.iter().any(Fetched::is_unreadable) {
+            self.listing = Some(Cow::Owned(list_files(lake).await?));
+        }
+        let listing = self.listing.as_deref();
+        let youngest_ms = youngest_fetched_ms(lake, listing, batches, &fetched).await?;
         let mut added = Vec::new();
         let mut run = Vec::new();
         for (&file, fetched) in batches.iter().zip(fetched) {
@@ -270,14 +282,15 @@ fn fail_if_many_refused(batches: &[&LiveFile], fetched: &[Fetched]) -> Result<()
 /// safety margin would date the merged files after other clients' later appends.
 async fn youngest_fetched_ms(
     lake: &Lake,
-    stored: &StoredFiles,
+    listing: Option<&StoredFiles>,
     batches: &[&LiveFile],
     fetched: &[Fetched],
 ) -> Result<i64, CoreError> {
     let mut served = Vec::new();
     let mut unread_ms = 0;
     for (&file, fetched) in batches.iter().zip(fetched) {
-        let written_ms = match (fetched, stored.written_ms(&file.path)) {
+        let listed_ms = listing.and_then(|listing| listing.get(&file.path).copied());
+        let written_ms = match (fetched, listed_ms) {
             (Fetched::Intact(_) | Fetched::Large(_), _) => {
                 served.push(file);
                 continue;

@@ -4,6 +4,10 @@
 //! checkpoint are deleted, the oldest first. The remaining log begins with an entry that has a
 //! checkpoint, so the table can be opened at every remaining version, even after an interrupted
 //! cleanup.
+//!
+//! The files to delete are listed, although the names of entries are known. Nothing else finds the
+//! checkpoints of all writers, and none may stay behind: a writer goes by the oldest checkpoint to
+//! tell whether it has committed into the cleaned part of the log (`table::commit::late`).
 
 use std::collections::BTreeSet;
 
@@ -12,6 +16,8 @@ use object_store::ObjectMeta;
 use object_store::path::Path;
 
 use crate::error::CoreError;
+use crate::log::LONG_LOG;
+use crate::log::blocks::list_from_beginning;
 use crate::log::cleaned::note_before;
 use crate::log::file_names::{checkpoint_name, version_of_entry, version_of_log_file};
 use crate::log::lake::Lake;
@@ -30,19 +36,47 @@ pub(super) struct CleanedLog {
 }
 
 /// Deletes the files of the log that were written before `before_ms`, in Unix milliseconds, up to
-/// the newest checkpoint among them.
-pub(super) async fn clean(lake: &Lake, before_ms: i64) -> Result<CleanedLog, CoreError> {
+/// the newest checkpoint among them. `latest` is the table's version.
+pub(super) async fn clean(
+    lake: &Lake,
+    latest: u64,
+    before_ms: i64,
+) -> Result<CleanedLog, CoreError> {
     lake.store()
-        .again_if_unsorted(|| clean_once(lake, before_ms))
+        .again_if_unsorted(|| clean_once(lake, latest, before_ms))
         .await
 }
 
-async fn clean_once(lake: &Lake, before_ms: i64) -> Result<CleanedLog, CoreError> {
+/// The result for a log whose second entry is too young for a cut; `None` for any other log.
+async fn if_too_young(
+    lake: &Lake,
+    oldest: u64,
+    before_ms: i64,
+) -> Result<Option<CleanedLog>, CoreError> {
+    let second_ms = lake.written_ms(&lake.entry_key(oldest + 1)).await?;
+    if second_ms.is_none_or(|written_ms| written_ms < before_ms) {
+        return Ok(None);
+    }
+    let mut cleaned = CleanedLog::default();
+    // A first entry without a checkpoint may be a late one, which is younger than the rest.
+    if lake.head(&lake.checkpoint_key(oldest)).await?.is_some() {
+        cleaned.oldest_entry_ms = lake.written_ms(&lake.entry_key(oldest)).await?;
+    }
+    Ok(Some(cleaned))
+}
+
+async fn clean_once(lake: &Lake, latest: u64, before_ms: i64) -> Result<CleanedLog, CoreError> {
     let Some(mut oldest) = lake.oldest_version().await? else {
         return Ok(CleanedLog::default());
     };
-    let log = lake.prefix().child("_delta_log");
-    let mut listing = lake.store().objects().list(Some(log.path()));
+    if latest.saturating_sub(oldest) >= LONG_LOG
+        && let Some(cleaned) = if_too_young(lake, oldest, before_ms).await?
+    {
+        return Ok(cleaned);
+    }
+
+    let listing = list_from_beginning(lake, oldest..=latest).await;
+    let mut listing = listing.map_err(|error| lake.failed_log_list(&error))?;
     // Files that were found and not deleted, with the version at the start of their names.
     let mut found: BTreeSet<(u64, Path)> = BTreeSet::new();
     let mut deleted = 0;

@@ -11,8 +11,10 @@
 //!
 //! - Retention deletes only what s3mq made (`docs/decisions/0008`, `0011`), and doesn't run on a
 //!   table that has deletion vectors.
-//! - A round lists the data files first, so that its checkpoint can leave out the files that are
-//!   already deleted.
+//! - A round first finds out which data files are already deleted, so that its checkpoint can leave
+//!   them out.
+//! - On an old table, a round lists only the part of the log that has expired, and lists the data
+//!   files once a day (`docs/decisions/0016`).
 //! - A commit that expires messages has `s3mq.expired` in its `commitInfo`, so that consumers pass
 //!   over it.
 //! - `_s3mq/cleaned.json` names the deleted versions that held no messages, so that a consumer
@@ -51,7 +53,7 @@ use self::change::expire;
 use self::compaction::compact;
 pub(crate) use self::rounds::Rounds;
 use self::table_files::TableFiles;
-use self::vacuum::StoredFiles;
+use self::vacuum::Vacuum;
 use crate::error::CoreError;
 use crate::lease::Lease;
 use crate::log::lake::Lake;
@@ -97,6 +99,14 @@ impl RetentionOptions {
     /// The shortest time for which a data file is kept after it has left the table. Producers rely
     /// on it to find their own files.
     pub const MIN_DELETED_FILE_RETENTION: Duration = crate::log::MIN_DELETED_FILE_RETENTION;
+
+    /// How often a round lists all data files of an old table.
+    #[doc(hidden)]
+    pub const LISTING_INTERVAL: Duration = vacuum::LISTING_INTERVAL;
+
+    /// From this many versions on, a round avoids listings.
+    #[doc(hidden)]
+    pub const LONG_LOG: u64 = crate::log::LONG_LOG;
 }
 
 /// What a round of retention did.
@@ -141,9 +151,10 @@ pub(crate) fn maintain<'a>(
             Err(error) => return Err(lake.cannot("maintain", error.to_string())),
         };
 
+        let round = round(lake, opened.version, options);
         let maintained = tokio::select! {
             biased;
-            maintained = lake.store().unless_full(round(lake, options)) => match maintained {
+            maintained = lake.store().unless_full(round) => match maintained {
                 Some(maintained) => maintained,
                 None => make_room_and_fail(lake, &opened, options).await,
             },
@@ -157,13 +168,18 @@ pub(crate) fn maintain<'a>(
 }
 
 /// Makes a checkpoint, expires and compacts files, and deletes old objects. The caller holds the
-/// lease.
-async fn round(lake: &Lake, options: &RetentionOptions) -> Result<Maintained, CoreError> {
+/// lease, and has seen the table at `known_version`.
+async fn round(
+    lake: &Lake,
+    known_version: u64,
+    options: &RetentionOptions,
+) -> Result<Maintained, CoreError> {
     tracing::debug!(retention = ?options.retention, "a round of retention begins");
     let requests_before = lake.store().requests();
-    // The listing comes first: it takes long, and a producer's checkpoint meanwhile would supersede
+    // A listing comes first: it takes long, and a producer's checkpoint meanwhile would supersede
     // this round's.
-    let stored = Arc::new(StoredFiles::list(lake, options.deleted_file_retention).await?);
+    let grace = options.deleted_file_retention;
+    let vacuum = Arc::new(Vacuum::begin(lake, known_version, grace).await?);
     // Read the clock before the table. Otherwise, after a freeze between the two, files that were
     // committed meanwhile would look old and unused.
     let now_ms = lake.store().now_ms();
@@ -178,8 +194,8 @@ async fn round(lake: &Lake, options: &RetentionOptions) -> Result<Maintained, Co
         requests_at_once,
         ..CheckpointOptions::default()
     };
-    let listed = stored.clone();
-    let is_deleted = Box::new(move |path: &str, removed_ms| listed.is_deleted(path, removed_ms));
+    let shared = vacuum.clone();
+    let is_deleted = Box::new(move |path: &str, removal| shared.is_deleted(path, removal));
     let (mut checkpoint_requests, made) =
         make_checkpoint_without(lake, opened.version, checkpoint_options.clone(), is_deleted).await;
     made?;
@@ -188,7 +204,14 @@ async fn round(lake: &Lake, options: &RetentionOptions) -> Result<Maintained, Co
     let expires_ms = expires_ms(lake, &opened, options, now_ms).await?;
     let ByAge { expired, kept } = age::split(lake, &files.live, expires_ms).await?;
     let mut committer = Committer::for_maintenance(lake, &opened);
-    expire(lake, &mut committer, &expired, options.files_a_commit).await?;
+    expire(
+        lake,
+        &mut committer,
+        &expired,
+        expires_ms,
+        options.files_a_commit,
+    )
+    .await?;
     let expired_files = expired.len() as u64;
     let mut compacted_files = 0;
     if options.compact {
@@ -196,7 +219,7 @@ async fn round(lake: &Lake, options: &RetentionOptions) -> Result<Maintained, Co
             lake,
             &mut committer,
             &opened,
-            &stored,
+            vacuum.listing.as_ref(),
             &kept,
             options.files_a_commit,
         )
@@ -208,7 +231,7 @@ async fn round(lake: &Lake, options: &RetentionOptions) -> Result<Maintained, Co
     // worth one.
     let named_files = (files.live.len() + files.removed.len()) as u64;
     let is_worth_a_checkpoint = compacted_files > named_files / 20;
-    let deleted = delete_old(lake, files, &stored, now_ms, expires_ms).await?;
+    let deleted = delete_old(lake, &opened, files, &vacuum, now_ms, expires_ms).await?;
     if is_worth_a_checkpoint {
         let (checkpoint, made) = make_checkpoint(lake, committer.tip(), checkpoint_options).await;
         made?;
@@ -260,19 +283,19 @@ struct Deleted {
 }
 
 /// Cleans the log and deletes unused data files, given the files that the table had at `known_ms`.
-/// This needs no room in the store.
 async fn delete_old(
     lake: &Lake,
+    table: &Opened,
     files: TableFiles,
-    stored: &StoredFiles,
+    vacuum: &Vacuum,
     known_ms: i64,
     expires_ms: i64,
 ) -> Result<Deleted, CoreError> {
-    let cleaned = log_cleanup::clean(lake, expires_ms).await?;
+    let cleaned = log_cleanup::clean(lake, table.version, expires_ms).await?;
     let mut data_files = 0;
     if let Some(oldest_ms) = cleaned.oldest_entry_ms {
         let before_ms = oldest_ms.min(known_ms);
-        data_files = stored.delete_unused(lake, files, before_ms).await?;
+        data_files = vacuum.delete_unused(lake, files, before_ms).await?;
     }
     Ok(Deleted {
         log_files: cleaned.deleted_files,
@@ -292,9 +315,9 @@ async fn make_room_and_fail(
     if let Some(&version) = lake.list_checkpoints(None).await?.last()
         && let Some(known_ms) = lake.written_ms(&lake.entry_key(version)).await?
     {
-        let stored = StoredFiles::list(lake, options.deleted_file_retention).await?;
+        let vacuum = Vacuum::with_listing(lake, options.deleted_file_retention).await?;
         let files = TableFiles::read(lake, version).await?;
-        deleted = delete_old(lake, files, &stored, known_ms, expires_ms).await?;
+        deleted = delete_old(lake, table, files, &vacuum, known_ms, expires_ms).await?;
     }
     let problem = format!(
         "the store is full, and expiring messages takes a commit; \

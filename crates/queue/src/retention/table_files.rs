@@ -10,7 +10,7 @@ use bytes::Bytes;
 use s3mq_seam::spawn_blocking;
 
 use crate::error::CoreError;
-use crate::log::action_columns::{ActionColumn, read_checkpoint};
+use crate::log::action_columns::{ActionColumn, Removal, read_checkpoint};
 use crate::log::entry::{LiveFile, origin_of_tags};
 use crate::log::lake::Lake;
 
@@ -27,8 +27,7 @@ pub(super) struct TableFiles {
 #[derive(Debug)]
 pub(super) struct RemovedFile {
     pub path: String,
-    /// When the file left the table, in Unix milliseconds.
-    pub removed_ms: i64,
+    pub removal: Removal,
 }
 
 impl TableFiles {
@@ -51,6 +50,7 @@ impl TableFiles {
             "add.deletionVector",
             "remove.path",
             "remove.deletionTimestamp",
+            "remove.tags",
             "sidecar.path",
         ];
         let mut files = Self::default();
@@ -99,7 +99,10 @@ impl TableFiles {
         for row in removes.rows() {
             self.removed.push(RemovedFile {
                 path: paths.value(row).to_owned(),
-                removed_ms: times.value(row),
+                removal: Removal {
+                    removed_ms: times.value(row),
+                    stored_by_ms: removes.stored_by_ms(row),
+                },
             });
         }
         Some(())

@@ -6,8 +6,8 @@ use aws_sdk_s3::Client;
 use aws_sdk_s3::operation::create_bucket::CreateBucketError;
 use aws_sdk_s3::types::{BucketLocationConstraint, CreateBucketConfiguration};
 use futures::future::BoxFuture;
-use object_store::list::{PaginatedListOptions, PaginatedListStore};
 
+use super::PREFLIGHT;
 use super::config::Settings;
 use super::config::lake_path::Prefix;
 use super::connection::freezes::sleep_unfrozen;
@@ -38,11 +38,14 @@ impl Admin {
             if self.config.is_directory_bucket() {
                 return self.probe_in_session(prefix).await;
             }
+            // This directory is small. To find a table's first key, MinIO would read all names of
+            // its log.
+            let directory = prefix.child(PREFLIGHT).directory();
             let list = self
                 .client
                 .list_objects_v2()
                 .bucket(&self.config.bucket)
-                .prefix(prefix.directory())
+                .prefix(directory)
                 .max_keys(1);
             // The SDK enforces the request and retry timeouts, but not the stall timeout.
             let listed = tokio::select! {
@@ -61,14 +64,7 @@ impl Admin {
     /// Lists one key of a directory bucket. The request goes through the queue's client, because
     /// the SDK would test a session of its own.
     async fn probe_in_session(&self, prefix: &Prefix) -> Result<(), StoreError> {
-        let directory = prefix.directory();
-        let one_key = PaginatedListOptions {
-            max_keys: Some(1),
-            ..PaginatedListOptions::default()
-        };
-        let pages = &self.objects.pages;
-        let list = || pages.list_paginated(Some(&directory), one_key.clone());
-        let listed = self.objects.retry("LIST", &directory, list).await;
+        let listed = self.objects.first_key(&prefix.directory()).await;
         listed
             .map(drop)
             .map_err(|error| StoreError::from_request(&self.config, "LIST", &error))

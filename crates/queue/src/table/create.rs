@@ -81,16 +81,22 @@ pub(crate) async fn create_if_absent(
     if_foreign: IfForeign,
 ) -> Result<(), CoreError> {
     let asked = s3mq_clock::BootInstant::now();
-    if lake.first_listed_version().await?.is_some() {
+    if lake.has_entries().await? {
         return Ok(());
     }
     if lake.table_id().is_some() {
         return Err(lake.made_anew(0));
     }
-    refuse_while_deleting(lake, "create").await?;
-    if if_foreign == IfForeign::Refuse {
-        refuse_foreign_files(lake).await?;
-    }
+    let check_files = async {
+        match if_foreign {
+            IfForeign::Refuse => refuse_foreign_files(lake).await,
+            IfForeign::Append => Ok(()),
+        }
+    };
+    let (marker_checked, files_checked) =
+        tokio::join!(refuse_while_deleting(lake, "create"), check_files);
+    marker_checked?;
+    files_checked?;
     create(lake, table).await?;
     if let NewTable::Rows { schema, .. } = table {
         for warning in schema.warnings() {

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use delta_kernel::{DeltaResult, Snapshot, SnapshotRef};
+use delta_kernel::{DeltaResult, Engine, Snapshot, SnapshotRef};
 use futures::future::BoxFuture;
 use s3mq_clock::BootInstant;
 use s3mq_seam::spawn_blocking;
@@ -17,6 +17,7 @@ use crate::log::entries::Entries;
 use crate::log::entry::{Entry, Metadata, Protocol, convert_via_json};
 use crate::log::kernel::engine;
 use crate::log::lake::Lake;
+use crate::log::segment_engine::SegmentEngine;
 use crate::storage::{RequestFailed, one_line};
 
 /// The state of a table at its latest version when it was opened.
@@ -175,11 +176,11 @@ pub(crate) fn protocol_and_metadata(
 /// names a checkpoint that is missing or incomplete, the log is listed for another one. Blocks the
 /// thread.
 pub(crate) fn snapshot(lake: &Lake, version: Option<u64>) -> DeltaResult<SnapshotRef> {
-    let problem = match build_snapshot(lake, version) {
+    let problem = match snapshot_from_last_checkpoint(lake, version) {
         Err(problem) if !is_store_error(&problem) => problem,
         built => return built,
     };
-    match build_snapshot(&lake.hiding(LAST_CHECKPOINT), version) {
+    match build_snapshot(lake, version, &engine(&lake.hiding(LAST_CHECKPOINT))) {
         Ok(snapshot) => {
             let place = lake.describe();
             let problem = one_line(&problem);
@@ -198,12 +199,29 @@ fn is_store_error(error: &delta_kernel::Error) -> bool {
     RequestFailed::among_causes(error).is_some()
 }
 
-fn build_snapshot(lake: &Lake, version: Option<u64>) -> DeltaResult<SnapshotRef> {
+/// Builds a snapshot without a listing if the log is long. If that fails, as it does at a gap, the
+/// log is listed after all.
+fn snapshot_from_last_checkpoint(lake: &Lake, version: Option<u64>) -> DeltaResult<SnapshotRef> {
+    let segment_engine = SegmentEngine::new(lake, version);
+    match build_snapshot(lake, version, &segment_engine) {
+        Err(error) if segment_engine.has_skipped_listing() => {
+            tracing::debug!(%error, "the table doesn't open without a listing");
+            build_snapshot(lake, version, &engine(lake))
+        }
+        built => built,
+    }
+}
+
+fn build_snapshot(
+    lake: &Lake,
+    version: Option<u64>,
+    engine: &dyn Engine,
+) -> DeltaResult<SnapshotRef> {
     let mut builder = Snapshot::builder_for(lake.log().root_url());
     if let Some(version) = version {
         builder = builder.at_version(version);
     }
-    builder.build(&engine(lake))
+    builder.build(engine)
 }
 
 /// Reads all log entries for the latest protocol and metadata. Fails if an entry is missing.

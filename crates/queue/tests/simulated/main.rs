@@ -12,6 +12,7 @@ mod faults;
 mod front_door;
 mod heavy;
 mod layers;
+mod old_queues;
 mod queue;
 mod reading;
 mod retention;

@@ -7,6 +7,10 @@ use uuid::Uuid;
 use super::{ENGINE_INFO, EndOfStream, Origin, Txn};
 use crate::data::stamps::ProducerStamps;
 
+/// The tag of a `remove` with the latest time at which its file may have been stored, in Unix
+/// milliseconds of the store's clock.
+pub(crate) const STORED_BY_TAG: &str = "s3mq.storedByMs";
+
 /// Whether an `add` or a `remove` changes the table's rows, or only moves them between files.
 #[derive(Clone, Copy, PartialEq)]
 enum DataChange {
@@ -139,7 +143,7 @@ pub(crate) struct LiveFile {
 impl LiveFile {
     /// The action that removes the file from the table. `data_change` says whether its rows leave
     /// the table too.
-    fn remove(&self, now_ms: i64, data_change: DataChange) -> Value {
+    fn remove(&self, now_ms: i64, stored_by_ms: i64, data_change: DataChange) -> Value {
         json!({ "remove": {
             "path": self.path,
             "deletionTimestamp": now_ms,
@@ -147,20 +151,37 @@ impl LiveFile {
             "extendedFileMetadata": true,
             "partitionValues": {},
             "size": self.size,
+            "tags": { STORED_BY_TAG: stored_by_ms.to_string() },
         }})
     }
 }
 
 /// The bytes of a commit that removes files with expired messages. Consumers recognise it by
 /// `s3mq.expired` and ignore its `remove` actions.
-pub(crate) fn commit_of_expired(commit_id: Uuid, now_ms: i64, files: &[&LiveFile]) -> Vec<u8> {
+///
+/// The producers' batches among `files` must have been stored before `expires_ms`.
+pub(crate) fn commit_of_expired(
+    commit_id: Uuid,
+    now_ms: i64,
+    expires_ms: i64,
+    files: &[&LiveFile],
+) -> Vec<u8> {
     let mut info = commit_info("DELETE", commit_id, now_ms);
     info["isBlindAppend"] = json!(false);
     info["s3mq.expired"] = json!(true);
     let mut lines = Vec::with_capacity(256 * (files.len() + 1));
     push_line(&mut lines, &json!({ "commitInfo": info }));
     for file in files {
-        push_line(&mut lines, &file.remove(now_ms, DataChange::Yes));
+        // A merged file expires with its rows, but was stored later than they were.
+        let stored_by_ms = if file.origin.is_some() {
+            expires_ms
+        } else {
+            now_ms
+        };
+        push_line(
+            &mut lines,
+            &file.remove(now_ms, stored_by_ms, DataChange::Yes),
+        );
     }
     lines
 }
@@ -201,7 +222,11 @@ pub(crate) fn commit_of_compaction(
         push_line(&mut lines, &add);
     }
     for file in removed {
-        push_line(&mut lines, &file.remove(now_ms, DataChange::No));
+        let stored_by_ms = now_ms;
+        push_line(
+            &mut lines,
+            &file.remove(now_ms, stored_by_ms, DataChange::No),
+        );
     }
     lines
 }

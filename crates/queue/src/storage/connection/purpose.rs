@@ -67,6 +67,8 @@ impl Purpose {
             "GET" if is_entry => Self::CommitGetHit,
             "PUT" if is_entry => Self::CommitPut,
             "GET" | "PUT" if in_log => Self::Checkpoint,
+            // Each opening asks for this note, which must not look like one more data file.
+            "GET" if path.ends_with("/_s3mq/cleaned.json") => Self::Other,
             "GET" => Self::DataGet,
             "PUT" if query.is_empty() || query.starts_with("x-id=") => Self::DataPut,
             "DELETE" => Self::Delete,

@@ -13,6 +13,7 @@ use object_store::{Error, ObjectMeta, Result};
 use super::RetryingStore;
 use crate::storage::answers::outcome::RequestFailed;
 use crate::storage::connection::ConnectionState;
+use crate::storage::{Prefix, Store};
 
 /// The objects after `after`, sorted by key. If the store doesn't list them in this order, the
 /// listing is read to its end first.
@@ -37,6 +38,41 @@ pub(super) fn listing(
             future::ready(is_after)
         })
         .boxed()
+}
+
+impl Store {
+    /// The objects whose keys begin with `start`, sorted by key. A directory bucket refuses this
+    /// unless `start` names a directory.
+    pub(crate) fn list_keys_starting_with(
+        &self,
+        start: String,
+    ) -> BoxStream<'static, Result<ObjectMeta>> {
+        let listing = Listing {
+            store: self.retrying.clone(),
+            prefix: Some(start),
+            after: None,
+        };
+        stream::once(listing.sorted_objects()).try_flatten().boxed()
+    }
+
+    /// The key that the store lists first below `prefix`.
+    pub(crate) async fn first_key(&self, prefix: &Prefix) -> Result<Option<Path>> {
+        self.retrying.first_key(&prefix.directory()).await
+    }
+}
+
+impl RetryingStore {
+    /// The key that the store lists first in a directory.
+    pub(in crate::storage) async fn first_key(&self, directory: &str) -> Result<Option<Path>> {
+        let one_key = PaginatedListOptions {
+            max_keys: Some(1),
+            ..PaginatedListOptions::default()
+        };
+        let list = || self.pages.list_paginated(Some(directory), one_key.clone());
+        let page = self.retry("LIST", directory, list).await?;
+        let first = page.result.objects.into_iter().next();
+        Ok(first.map(|object| object.location))
+    }
 }
 
 /// What to list, and where.

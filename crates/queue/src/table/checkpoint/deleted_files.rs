@@ -7,11 +7,10 @@ use arrow_select::filter::filter_record_batch;
 use delta_kernel::engine::arrow_data::EngineDataArrowExt;
 use delta_kernel::{DeltaResult, EngineData};
 
-use crate::log::action_columns::ActionColumn;
+use crate::log::action_columns::{ActionColumn, Removal};
 
-/// Whether the store no longer has a file, given its path in the log and when it left the table, in
-/// Unix milliseconds.
-pub(crate) type IsDeleted = Box<dyn Fn(&str, i64) -> bool + Send + Sync>;
+/// Whether the store no longer has a file, given its path in the log and its removal.
+pub(crate) type IsDeleted = Box<dyn Fn(&str, Removal) -> bool + Send + Sync>;
 
 /// Drops the `remove` actions of deleted files from a batch of actions.
 pub(super) fn leave_out(
@@ -36,7 +35,11 @@ fn kept_rows(actions: &RecordBatch, is_deleted: &IsDeleted) -> Option<BooleanArr
 
     let mut is_kept = vec![true; actions.num_rows()];
     for row in removes.rows() {
-        if times.is_valid(row) && is_deleted(paths.value(row), times.value(row)) {
+        let removal = Removal {
+            removed_ms: times.value(row),
+            stored_by_ms: removes.stored_by_ms(row),
+        };
+        if times.is_valid(row) && is_deleted(paths.value(row), removal) {
             is_kept[row] = false;
         }
     }

@@ -182,7 +182,8 @@ async fn undo(lake: &Lake, version: u64, entry: &Bytes) -> Result<(), CoreError>
 
     let gone: Vec<_> = gone.iter().collect();
     let commit_id = random::id();
-    let entry = commit_of_expired(commit_id, lake.store().now_ms(), &gone).into();
+    let now_ms = lake.store().now_ms();
+    let entry = commit_of_expired(commit_id, now_ms, now_ms, &gone).into();
     let mut proposal = TxnProposal {
         lake,
         inner: Fixed { commit_id, entry },

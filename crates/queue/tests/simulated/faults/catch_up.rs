@@ -40,8 +40,9 @@ async fn a_backlog_takes_one_get_for_each_entry_and_file_and_none_beyond_its_end
         take(&mut consumer, 0..300).await;
         until(|| sent(CommitGetMiss) > 0).await;
         assert_eq!([DataGet, CommitGetMiss].map(sent), [300, 1]);
+        // Version 0 is read once more, to see that the log begins there.
         assert!(
-            (301..=303).contains(&sent(CommitGetHit)),
+            (302..=304).contains(&sent(CommitGetHit)),
             "{}",
             sent(CommitGetHit)
         );
@@ -188,7 +189,9 @@ async fn an_entry_that_listings_omit_is_neither_skipped_nor_missed() {
             take(&mut consumer, 0..5).await;
             assert!(consumer.receive_stamped().await.unwrap().is_none());
         }
-        assert!(proxy.fault_counts()[0].fired > 0);
+        // No listing reaches back before the checkpoint.
+        let is_listed = omitted >= checkpoint_interval;
+        assert_eq!(proxy.fault_counts()[0].fired > 0, is_listed);
     }
 }
 

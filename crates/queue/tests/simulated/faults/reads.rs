@@ -255,9 +255,9 @@ async fn a_store_that_falls_silent_while_a_table_is_opened_has_a_stall() {
     send_each(&queue, 8).await;
     checkpoint(&queue, 4).await;
     put(&store, &checkpoint_key(&queue, 4), "no Parquet").await;
-    // The first LIST is the consumer's own, and each attempt with the checkpoint sends one more.
-    let fourth_and_later: Vec<_> = (4..100).collect();
-    let rules = format!("[[rule]]\nmethod = 'LIST'\nnth = {fourth_and_later:?}\naction = 'stall'");
+    // Each of the two attempts with the checkpoint sends one LIST.
+    let third_and_later: Vec<_> = (3..100).collect();
+    let rules = format!("[[rule]]\nmethod = 'LIST'\nnth = {third_and_later:?}\naction = 'stall'");
     let (proxy, proxied) = behind_with_short_timeouts(&queue, &rules).await;
     let error = consumer_builder(&proxied).open().await.unwrap_err();
     assert!(is_stall(&error), "{error}");

@@ -1,0 +1,147 @@
+//! Finds the files from which a long log is opened, by GETs in place of a listing
+//! (`docs/decisions/0016`).
+//!
+//! Nothing here fails, or calls anything missing. In any doubt the result is `None`, and the caller
+//! lists the log.
+
+use futures::future::{try_join, try_join_all, try_join3};
+use tokio::time::timeout;
+
+use super::blocks::checkpoint_up_to;
+use super::cleaned::noted_cut;
+use super::entries::{ReadEntry, search};
+use super::lake::Lake;
+use super::{LONG_LOG, SHORTCUT_TIMEOUT};
+use crate::error::CoreError;
+
+/// A look ahead requests each of this many next versions. From there on, it doubles the distance
+/// `DOUBLINGS` times.
+const NEXT_VERSIONS: u64 = 16;
+const DOUBLINGS: u32 = 16;
+
+/// How often the end of the log is searched for. A single search may stop early at a wrong 404.
+const SEARCHES: u32 = 2;
+
+/// How much older than it is an entry may seem. The store gives both its own time and the entry's
+/// in whole seconds.
+const TIME_PRECISION_MS: i64 = 2_000;
+
+/// A checkpoint in a single file, and the entries from its version on. Only some of these entries
+/// were requested, so their reader may still meet a gap.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Segment {
+    pub checkpoint: u64,
+    pub checkpoint_bytes: u64,
+    pub last_version: u64,
+}
+
+impl Segment {
+    /// The segment that ends with `version`, or else with the latest version. `hint` is a version
+    /// that probably has a checkpoint.
+    pub(super) async fn find(lake: &Lake, hint: u64, version: Option<u64>) -> Option<Self> {
+        if !answered(is_long_queue(lake, hint)).await? {
+            return None;
+        }
+        let checkpoint = match version {
+            Some(version) => find_checkpoint(lake, hint, version).await?,
+            None => hint,
+        };
+        let last_version = match version {
+            Some(version) => version,
+            None => answered(find_end(lake, checkpoint)).await??,
+        };
+
+        // This check comes last. A cleanup deletes the oldest files first. So if the checkpoint is
+        // still there, the search can't have mistaken a cleaned version for a free one.
+        let checkpoint_bytes = answered(size_unless_cleaned(lake, checkpoint)).await??;
+        Some(Self {
+            checkpoint,
+            checkpoint_bytes,
+            last_version,
+        })
+    }
+}
+
+/// The result of some requests; `None` if they fail or take long.
+async fn answered<T>(requests: impl Future<Output = Result<T, CoreError>>) -> Option<T> {
+    timeout(SHORTCUT_TIMEOUT, requests).await.ok()?.ok()
+}
+
+/// Whether the log has an entry of s3mq far before or after `version`. A young table takes no
+/// request.
+async fn is_long_queue(lake: &Lake, version: u64) -> Result<bool, CoreError> {
+    if version < LONG_LOG {
+        return Ok(false);
+    }
+    let earlier = lake.read_backlog_entry(version - LONG_LOG);
+    let later = lake.read_backlog_entry(version + LONG_LOG);
+    let (earlier, later) = try_join(earlier, later).await?;
+    Ok(is_by_s3mq(&earlier) || is_by_s3mq(&later))
+}
+
+fn is_by_s3mq(read: &ReadEntry) -> bool {
+    matches!(read.parse(), Ok(Some(entry)) if entry.commit_id.is_some())
+}
+
+/// The version of a checkpoint from which `version` can be read.
+async fn find_checkpoint(lake: &Lake, hint: u64, version: u64) -> Option<u64> {
+    // The version's own checkpoint comes first, so that it is never written a second time.
+    for candidate in [version, hint] {
+        let key = lake.checkpoint_key(candidate);
+        if answered(lake.head(&key)).await?.is_some() {
+            return Some(candidate);
+        }
+    }
+    checkpoint_up_to(lake, version).await.ok()?
+}
+
+/// A version that was the latest at some moment during this call, given a version that exists.
+async fn find_end(lake: &Lake, mut end: u64) -> Result<Option<u64>, CoreError> {
+    let began_ms = lake.store().now_ms();
+    for _ in 0..SEARCHES {
+        let Some(found) = look_ahead(lake, end).await? else {
+            return Ok(Some(end));
+        };
+        // The look ahead has found nothing at twice this distance.
+        let distance = found.version - end;
+        let unknown = found.version + 1..found.version + distance;
+        end = search(lake, unknown, |read| read.bytes.is_none()).await? - 1;
+    }
+
+    // A busy log grows during every search. An older entry shows a gap or a wrong 404 instead.
+    match look_ahead(lake, end).await? {
+        None => Ok(Some(end)),
+        Some(found) if found.written_ms >= began_ms - TIME_PRECISION_MS => Ok(Some(found.version)),
+        Some(_) => Ok(None),
+    }
+}
+
+/// Requests a sample of the versions after `version`, and returns the last entry that it finds.
+/// This sees past a gap that is shorter than [`NEXT_VERSIONS`], or no longer than the run of
+/// entries after it.
+async fn look_ahead(lake: &Lake, version: u64) -> Result<Option<ReadEntry>, CoreError> {
+    let far = (1..=DOUBLINGS).map(|doublings| NEXT_VERSIONS << doublings);
+    let distances = (1..=NEXT_VERSIONS).chain(far);
+    let requests = distances.map(|distance| lake.read_backlog_entry(version + distance));
+    let mut reads = try_join_all(requests).await?;
+    if reads.iter().all(|read| read.bytes.is_none()) {
+        // Ask twice, since a single 404 may be wrong.
+        reads.push(lake.read_backlog_entry(version + 1).await?);
+    }
+    Ok(reads.into_iter().rfind(|read| read.bytes.is_some()))
+}
+
+/// The size of a version's checkpoint; `None` if the checkpoint or the version's entry is missing,
+/// or if retention is about to delete them.
+async fn size_unless_cleaned(lake: &Lake, version: u64) -> Result<Option<u64>, CoreError> {
+    let (checkpoint, entry, cut) = try_join3(
+        lake.head(&lake.checkpoint_key(version)),
+        lake.head(&lake.entry_key(version)),
+        noted_cut(lake),
+    )
+    .await?;
+    if entry.is_none() || cut.is_some_and(|cut| cut.version > version) {
+        return Ok(None);
+    }
+    Ok(checkpoint.map(|checkpoint| checkpoint.size))
+}
