@@ -41,14 +41,29 @@ const KEYS_PER_LIST: f64 = 1_000.0;
 /// round's lease, for opening the table, and for the checkpoint.
 const EMPTY_ROUND: Load = Load {
     puts: 4.0,
-    gets: 20.0,
-    lists: 6.0,
+    gets: 22.0,
+    lists: 5.0,
+    bytes_sent: 0.0,
+    bytes_received: 0.0,
+};
+/// The same for a long log, which is opened by GETs. The LIST is for the subscriptions.
+const EMPTY_ROUND_OF_A_LONG_LOG: Load = Load {
+    gets: 250.0,
+    lists: 1.0,
+    ..EMPTY_ROUND
+};
+/// The requests for cutting a long log, besides the pages of its expired entries. The round notes
+/// its cut and its deletions, and lists the log's first key and a page that is partly kept.
+const CUT_OF_A_LONG_LOG: Load = Load {
+    puts: 2.0,
+    gets: 30.0,
+    lists: 2.0,
     bytes_sent: 0.0,
     bytes_received: 0.0,
 };
 /// How often a round reads each log entry that was written since the last round.
 const ENTRY_READS: f64 = 3.0;
-/// How often a round lists each of those entries.
+/// How often a round lists each of those entries, if the log is short.
 const ENTRY_LISTINGS: f64 = 4.0;
 /// How often a round reads a checkpoint.
 const CHECKPOINT_READS: f64 = 3.0;
@@ -271,10 +286,21 @@ impl Deployment {
         let pause_seconds = seconds_between_rounds(retention);
         let file_lifetime_seconds = retention.as_f64() + DELETED_FILE_RETENTION.as_f64();
 
+        let entries_per_second = traffic.entries.objects / tables;
+        let long_log = RetentionOptions::LONG_LOG as f64;
+
+        // Once a table has had enough versions, only one round a day lists its data files.
+        let mut listed_files = traffic.files.objects * file_lifetime_seconds / tables;
+        if entries_per_second * MONTH_SECONDS >= long_log {
+            listed_files *= pause_seconds / RetentionOptions::LISTING_INTERVAL.as_secs_f64();
+        }
+
         let round = Round {
-            new_entries: traffic.entries.objects * pause_seconds / tables,
+            is_log_long: entries_per_second * retention.as_f64() >= long_log,
+            new_entries: entries_per_second * pause_seconds,
+            expired_entries: entries_per_second * pause_seconds,
             expired_files: traffic.files.objects * pause_seconds / tables,
-            stored_files: traffic.files.objects * file_lifetime_seconds / tables,
+            listed_files,
             checkpoint_bytes: self.checkpoint_bytes(traffic, retention) / tables,
         };
         let rounds_per_second = tables / pause_seconds;
@@ -288,17 +314,25 @@ fn seconds_between_rounds(retention: Seconds) -> f64 {
 
 /// What a round of retention finds in a table.
 struct Round {
+    is_log_long: bool,
     new_entries: f64,
+    expired_entries: f64,
     expired_files: f64,
-    stored_files: f64,
+    /// The data files that the average round lists.
+    listed_files: f64,
     checkpoint_bytes: f64,
 }
 
 impl Round {
     /// The requests of the round. It commits the removal of expired files, reads the new log
-    /// entries for its checkpoint, and lists all data files to find unused ones. DELETEs are free.
+    /// entries for its checkpoint, and lists files to find those to delete. DELETEs are free.
     fn requests(&self) -> Load {
-        let listed_keys = self.new_entries * ENTRY_LISTINGS + self.stored_files;
+        let listed_entries = if self.is_log_long {
+            self.expired_entries
+        } else {
+            self.new_entries * ENTRY_LISTINGS
+        };
+        let listed_keys = listed_entries + self.listed_files;
         let work = Load {
             puts: (self.expired_files / RetentionOptions::FILES_A_COMMIT as f64).ceil(),
             gets: self.new_entries * ENTRY_READS,
@@ -306,7 +340,18 @@ impl Round {
             bytes_sent: self.checkpoint_bytes,
             bytes_received: self.checkpoint_bytes * CHECKPOINT_READS,
         };
-        EMPTY_ROUND + work
+        self.fixed_requests() + work
+    }
+
+    /// The requests that don't grow with the traffic.
+    fn fixed_requests(&self) -> Load {
+        if !self.is_log_long {
+            EMPTY_ROUND
+        } else if self.expired_entries > 0.0 {
+            EMPTY_ROUND_OF_A_LONG_LOG + CUT_OF_A_LONG_LOG
+        } else {
+            EMPTY_ROUND_OF_A_LONG_LOG
+        }
     }
 }
 
@@ -434,11 +479,13 @@ mod tests {
             clear_append_only: false,
         };
         let (prices, mut stored_files) = (info_of("").prices, 0.0);
-        for versions in [10, 10, 1_100] {
+        for versions in [10, 10, 1_100, RetentionOptions::LONG_LOG, 100] {
+            // This step only makes the log long. It ends with a checkpoint, and has no round.
+            let only_ages = versions == RetentionOptions::LONG_LOG;
             let (columns, anchor) = (Vec::new(), Anchor::now());
             let ageing = PreloadOptions {
                 versions,
-                checkpoint_interval: 0,
+                checkpoint_interval: if only_ages { 2 * versions } else { 0 },
                 columns,
                 append_to_existing: false,
                 anchor,
@@ -451,15 +498,21 @@ mod tests {
                 .preload(ageing, writers, || Some(vec![0]), |_| {})
                 .await
                 .unwrap();
+            stored_files += versions as f64;
+            if only_ages {
+                continue;
+            }
             let before = sent();
             queue.maintain(&options).await.unwrap();
             let sent = sent().combine(before, |now, then| now - then);
-            stored_files += versions as f64;
+            let is_log_long = stored_files >= RetentionOptions::LONG_LOG as f64;
             let checkpoint_bytes = stored_files * FILE_BYTES.live;
             let round = Round {
                 new_entries: versions as f64,
+                is_log_long,
+                expired_entries: 0.0,
                 expired_files: 0.0,
-                stored_files,
+                listed_files: if is_log_long { 0.0 } else { stored_files },
                 checkpoint_bytes,
             };
             let ratio = prices.usd_per_second(round.requests()) / prices.usd_per_second(sent);
