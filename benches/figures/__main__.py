@@ -35,6 +35,7 @@ from . import (
     java_client,
     kafka,
     many,
+    old,
     pathway,
     plain_deltalake,
     python,
@@ -115,6 +116,13 @@ PARTS = {
         {MEASUREMENTS: heavy.render},
         {"megabytes": 3_000, "minio_megabytes": 500, "message_bytes": 1_000, "runs": 3},
         {"megabytes": 100, "minio_megabytes": 100},
+    ),
+    "old": Part(
+        old.measure,
+        {MEASUREMENTS: old.render},
+        {"versions": 864_000, "seconds": P99_SECONDS, "runs": 3},
+        {"versions": 12_000},
+        servers=(MINIO,),
     ),
     "python": Part(
         python.measure,

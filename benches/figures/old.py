@@ -1,0 +1,186 @@
+"""What a day-old queue costs on MinIO, beside a young one.
+
+A day of real commits would take hours, so the queue is aged in MinIO's directory: one entry's file is linked under
+the names of many versions.
+"""
+
+import io
+import json
+import os
+import shutil
+import time
+import uuid
+from pathlib import Path
+from statistics import median
+
+from .markdown import NO_FIGURE, ms, origin, runs_of, table
+from .run import Json, Run, check, plain_store
+
+YOUNG_VERSIONS = 100
+HOURS_A_DAY = 24
+DAY_MS = 86_400_000
+# ext4 allows 65,000 links to a file.
+MAX_LINKS = 60_000
+# The least time between writing the log's first hour and writing the rest. A round's cutoff has to fall between them.
+PAUSE_SECONDS = 20
+# A p99 takes 250 commit intervals after the warm-up.
+MIN_P99_SECONDS = 25
+JOBS = {
+    "send": "opening the queue and sending one message",
+    "restart": "restarting a subscription",
+    "round": "a round with nothing to delete",
+    "expiry": "a round that expires an hour and cleans its log",
+}
+
+
+class Log:
+    """The log of a preloaded queue, which is extended without s3mq."""
+
+    def __init__(self, name: str) -> None:
+        self.store = plain_store(f"{name}/_delta_log")
+        self.minio = Path(os.environ["S3MQ_TEST_MINIO"])
+        self.directory = self.minio / "node0" / os.environ["MINIO_S3_BUCKET"] / name / "_delta_log"
+        self.first_checkpoint = self.read(f"{YOUNG_VERSIONS:020}.checkpoint.parquet")
+        info = json.loads(self.read(f"{YOUNG_VERSIONS:020}.json").splitlines()[0])
+        del info["commitInfo"]["s3mq.stamps"]
+        self.empty_commit = json.dumps(info).encode()
+
+    def read(self, name: str) -> bytes:
+        return bytes(self.store.get(name).bytes())
+
+    def latest(self) -> int:
+        version = int(json.loads(self.read("_last_checkpoint"))["version"])
+        while (self.directory / f"{version + 1:020}.json").exists():
+            version += 1
+        return version
+
+    def extend_to(self, last: int) -> None:
+        """Appends empty commits, which all have the present time."""
+        versions = range(self.latest() + 1, last)
+        self.store.put(f"{last:020}.json", self.empty_commit)
+        for count, version in enumerate(versions):
+            if count % MAX_LINKS == 0:
+                source = shutil.copy(self.directory / f"{last:020}.json/xl.meta", self.minio / f"entry-{version}")
+            entry = f"{self.directory}/{version:020}.json"
+            os.mkdir(entry)
+            os.link(source, f"{entry}/xl.meta")
+
+    def write_checkpoint(self, version: int, times_ms: list[int]) -> None:
+        """Writes a checkpoint that names a data file for each of these times. The files aren't stored."""
+        # Imported here, so that the other parts need no package.
+        import pyarrow as pa  # type: ignore[import-untyped]
+        import pyarrow.parquet as pq  # type: ignore[import-untyped]
+
+        template = pq.read_table(io.BytesIO(self.first_checkpoint))
+        actions = template.to_pylist()
+        rows = [action for action in actions if not action["add"]]
+        add = next(action["add"] for action in actions if action["add"])
+
+        for seq, time_ms in enumerate(times_ms):
+            tags = dict(add["tags"]) | {"s3mq.firstSeq": str(seq)}
+            changes = {"path": f"part-{uuid.uuid4()}.parquet", "modificationTime": time_ms, "tags": tags}
+            rows.append({"add": add | changes})
+
+        file = io.BytesIO()
+        pq.write_table(pa.Table.from_pylist(rows, template.schema), file, compression="zstd")
+        self.store.put(f"{version:020}.checkpoint.parquet", file.getvalue())
+        self.store.put("_last_checkpoint", json.dumps({"version": version, "size": len(rows)}).encode())
+
+
+def timed(run: Run, arguments: str) -> float:
+    """The seconds of a command that gets one line as its input."""
+    line = run.scratch / "line"
+    line.write_text("hello\n")
+    with line.open("rb") as stdin, run.start(arguments, stdin) as process:
+        seconds, _ = process.finish()
+    return seconds
+
+
+def jobs(run: Run, name: str, runs: int) -> Json:
+    """The median seconds of the jobs that delete nothing. Each restart and each round finds one new message."""
+    commands = {
+        "send": "send",
+        "restart": f"receive --subscription s{uuid.uuid4().hex} --start latest",
+        "round": "maintain --retention 7d",
+    }
+    run.s3mq(f"{commands['restart']} --lake-path {name}")
+    seconds: dict[str, list[float]] = {job: [] for job in commands}
+    for _ in range(runs):
+        for job, command in commands.items():
+            seconds[job].append(timed(run, f"{command} --lake-path {name}"))
+    return {job: median(times) for job, times in seconds.items()}
+
+
+def stream(run: Run, name: str) -> Json:
+    """The latency of a running stream."""
+    flags = f"--quiet --lake-path {name} --commit-interval 100ms"
+    warmup_seconds = run["seconds"] / 10
+    with run.start(f"consumer {flags} --start latest --warmup-seconds {warmup_seconds}") as consumer:
+        consumer.await_text('"ready"')
+        run.s3mq(f"producer {flags} --rate 10000 --duration {run['seconds']}")
+        latency = consumer.event("consumed")["latency"]
+    has_p99 = run["seconds"] - warmup_seconds >= MIN_P99_SECONDS
+    return {"p50_us": latency["p50_us"], "p99_us": latency["p99_us"] if has_p99 else None}
+
+
+def expiry(run: Run, cutoff: float, versions: int) -> float:
+    """The seconds of a round that expires the first versions, which were written before the Unix time `cutoff`."""
+    with run.start(f"maintain --lake-path old --retention {time.time() - cutoff:.0f}s") as process:
+        seconds, _ = process.finish()
+        done = process.event("maintained")
+    is_exact = done["expired_files"] == versions and versions <= done["deleted_log_files"] < 2 * versions
+    check(is_exact, f"the round didn't remove just the first {versions} versions: {done}")
+    return seconds
+
+
+def measure(run: Run) -> Json:
+    day = run["versions"]
+    hour = day // HOURS_A_DAY
+    check(hour > YOUNG_VERSIONS, f"--versions must be at least {HOURS_A_DAY * (YOUNG_VERSIONS + 1)}")
+    for name in ("young", "old"):
+        run.s3mq(f"preload --quiet --lake-path {name} --versions {YOUNG_VERSIONS}")
+
+    log = Log("old")
+    first_hour_ms = [int(time.time() * 1e3) - DAY_MS] * hour
+    log.extend_to(hour)
+    log.write_checkpoint(hour, first_hour_ms)
+    # The store's times have whole seconds.
+    cutoff = time.time() + 3
+    os.sync()
+    young = stream(run, "young") | jobs(run, "young", run["runs"])
+    time.sleep(max(0, cutoff + PAUSE_SECONDS - time.time()))
+
+    log.extend_to(day)
+    log.write_checkpoint(day, first_hour_ms + [int(time.time() * 1e3)] * (day - hour))
+    os.sync()
+    old = stream(run, "old") | jobs(run, "old", run["runs"])
+
+    # One run is all that there can be, since its round writes a checkpoint.
+    log.extend_to(log.latest() + hour // 2)
+    checkpoints = len(list(log.directory.glob("*.checkpoint.parquet")))
+    later = jobs(run, "old", 1)
+    new_checkpoints = len(list(log.directory.glob("*.checkpoint.parquet"))) - checkpoints
+    check(new_checkpoints == 1, "`send` has written a checkpoint that was due; choose another number of --versions")
+
+    timed(run, "send --lake-path old")
+    old["expiry"] = expiry(run, cutoff, hour)
+    return {"young": young, "old": old, "later": later}
+
+
+def render(document: Json) -> list[str]:
+    queues = [document[name] for name in ("young", "old", "later")]
+    rows = []
+    for job, label in JOBS.items():
+        rows.append([label, *(f"{queue[job]:.2f} s" if job in queue else NO_FIGURE for queue in queues)])
+    for percentile in ("p50", "p99"):
+        label = f"{percentile} latency of a running stream"
+        rows.append([label, *(ms(queue.get(f"{percentile}_us")) for queue in queues)])
+
+    recent = document["versions"] // HOURS_A_DAY // 2
+    columns = ["", "young", "old, just after a checkpoint", f"old, {recent:,} commits after a checkpoint"]
+    method = (
+        f". The young queue began with {YOUNG_VERSIONS} versions, and the old queue with {document['versions']:,}. "
+        f"In the first two columns, each of the first three rows is {runs_of(document['runs'])}. "
+        "The other figures are from one run"
+    )
+    return [table(columns, rows), origin(document, method)]
