@@ -43,8 +43,8 @@ pub(crate) struct FlowArgs {
     pub(crate) max_inflight_messages: u64,
 
     /// Most bytes of data files that a consumer fetches ahead of delivering them. The same limit
-    /// applies to their decoded size [default: 64 MiB, and up to 192 MiB while more raises the
-    /// throughput]
+    /// applies to their decoded size [default: 64 MiB, and up to 320 MiB of fetched files while
+    /// more raises the throughput]
     #[arg(long, value_name = "BYTES", value_parser = parse_bytes, help_heading = "Flow")]
     pub(crate) max_inflight_bytes: Option<u64>,
 

@@ -193,10 +193,13 @@ impl Consumer {
         matches!(self.head, Some(Next::Fetching(_)))
     }
 
-    /// Whether delivered messages use up the in-flight limits, so that nothing is fetched until
-    /// they are dropped.
+    /// Whether delivered messages use up the in-flight limits, so that no further message comes
+    /// until they are dropped.
     pub(crate) fn is_full(&self) -> bool {
-        self.is_full.load(Relaxed) && !self.is_fetching()
+        match &self.head {
+            Some(Next::Fetching(fetch)) => fetch.waits_for_room.load(Relaxed),
+            _ => self.is_full.load(Relaxed),
+        }
     }
 
     /// Whether the last poll found no new version, and everything before was delivered.
@@ -297,14 +300,14 @@ impl Consumer {
         self.find_next().await;
         // A fetch stays in `head` until it is complete, so that it isn't lost if this call is
         // dropped.
-        if let Some(Next::Fetching(FetchTask(fetch))) = &mut self.head {
+        if let Some(Next::Fetching(FetchTask { task, .. })) = &mut self.head {
             let since = *self.fetch_awaited_since.get_or_insert_with(Instant::now);
             let Fetched {
                 received,
                 layout,
                 download,
                 rest,
-            } = fetch.await.map_err(CoreError::from).flatten()?;
+            } = task.await.map_err(CoreError::from).flatten()?;
             if let Some(download) = download {
                 self.read_ahead.delivered(download, since.elapsed());
             }

@@ -72,19 +72,26 @@ pub(super) enum Next {
 
 /// A fetch that is aborted when it is dropped, so that a closed consumer uses no more bandwidth.
 #[derive(Debug)]
-pub(super) struct FetchTask(pub JoinHandle<Result<Fetched, CoreError>>);
+pub(super) struct FetchTask {
+    pub task: JoinHandle<Result<Fetched, CoreError>>,
+    /// Whether the file is fetched, and there is no room to decode it.
+    pub waits_for_room: Arc<AtomicBool>,
+}
 
 impl FetchTask {
     /// Starts the fetch. This is a plain `fn`, because a spawn inside an `async fn` would be
     /// compiled again in each crate that uses a consumer.
     pub(super) fn spawn(fetch: Fetch) -> Self {
-        Self(tokio::spawn(fetch.run()))
+        Self {
+            waits_for_room: fetch.room.is_waiting.clone(),
+            task: tokio::spawn(fetch.run()),
+        }
     }
 }
 
 impl Drop for FetchTask {
     fn drop(&mut self) {
-        self.0.abort();
+        self.task.abort();
     }
 }
 

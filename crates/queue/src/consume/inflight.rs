@@ -1,6 +1,7 @@
 //! Limits on the data that is fetched and not delivered yet.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -34,6 +35,10 @@ impl Permits {
 /// margin covers the spare capacity of buffers, so that the file is decoded as one part.
 const SPARE_BYTES: usize = 1 << 20;
 
+/// The room for decoded files grows with the window only up to this size. A wider window is for
+/// transfers, and its further files wait as they were fetched.
+const MAX_WIDENED_DECODED_BYTES: usize = 64 << 20;
+
 /// Limits on the messages in flight, on the bytes of their data files, and on their decoded bytes.
 #[derive(Debug)]
 pub(crate) struct Bounds {
@@ -55,6 +60,7 @@ impl Bounds {
             last,
         };
         let read_ahead = ReadAhead {
+            max_decoded_bytes: window.bytes().max(MAX_WIDENED_DECODED_BYTES),
             window,
             bytes: bounds.bytes.clone(),
             decoded_bytes: bounds.decoded_bytes.clone(),
@@ -80,6 +86,7 @@ impl Bounds {
             in_flight: None,
             before,
             next: Some(next),
+            is_waiting: Arc::default(),
         }
     }
 }
@@ -98,6 +105,7 @@ pub(crate) struct ReadAhead {
     window: Window,
     bytes: Pool,
     decoded_bytes: Pool,
+    max_decoded_bytes: usize,
 }
 
 impl ReadAhead {
@@ -112,8 +120,9 @@ impl ReadAhead {
     }
 
     fn resize(&self) {
-        self.bytes.resize(self.window.bytes());
-        self.decoded_bytes.resize(self.window.bytes());
+        let bytes = self.window.bytes();
+        self.bytes.resize(bytes);
+        self.decoded_bytes.resize(bytes.min(self.max_decoded_bytes));
     }
 }
 
@@ -131,6 +140,8 @@ pub(crate) struct Room {
     before: oneshot::Receiver<()>,
     /// Dropping this sender gives the next file its turn.
     next: Option<oneshot::Sender<()>>,
+    /// Whether the file has its turn, and waits for earlier messages to be dropped.
+    pub is_waiting: Arc<AtomicBool>,
 }
 
 impl Room {
@@ -143,7 +154,9 @@ impl Room {
     pub(crate) async fn decode(&mut self, bytes: Option<u64>) -> usize {
         if let Some(_passed_on) = self.next.take() {
             let _ = (&mut self.before).await;
+            self.is_waiting.store(true, Relaxed);
             self.permits.decoded_bytes = self.pool.take(bytes.unwrap_or(u64::MAX)).await;
+            self.is_waiting.store(false, Relaxed);
             let permit = self.permits.decoded_bytes.as_ref();
             let room = permit.map_or(0, OwnedSemaphorePermit::num_permits);
             self.part_bytes = match bytes {

@@ -40,6 +40,9 @@ pub(super) async fn read_ranges(
         .buffered(AT_ONCE);
 
     let mut file = Vec::new();
+    // Parts are joined as late as possible. The file's buffer would otherwise take memory beside
+    // the buffers of the parts that are still arriving.
+    let mut arrived = Vec::new();
     let mut first_e_tag = None;
     while let Some(part) = parts.next().await {
         let (object, bytes) = match part {
@@ -51,10 +54,21 @@ pub(super) async fn read_ranges(
         if object.size != size || object.e_tag != *expected_e_tag {
             return Ok(None);
         }
-        file.reserve_exact((size as usize).saturating_sub(file.len()));
-        file.extend_from_slice(&bytes);
+        arrived.push(bytes);
+        if arrived.len() == AT_ONCE {
+            append_parts(&mut file, &mut arrived, size);
+        }
     }
+    append_parts(&mut file, &mut arrived, size);
     Ok(Some(file.into()))
+}
+
+/// Moves `parts` to the end of a file that will have `size` bytes.
+fn append_parts(file: &mut Vec<u8>, parts: &mut Vec<Bytes>, size: u64) {
+    file.reserve_exact((size as usize).saturating_sub(file.len()));
+    for part in parts.drain(..) {
+        file.extend_from_slice(&part);
+    }
 }
 
 async fn read_range(

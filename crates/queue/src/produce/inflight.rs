@@ -5,9 +5,13 @@
 //! doesn't if each connection is slow by itself, since fewer uploads would then be no faster.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::sync::Semaphore;
+
 use super::cadence::Cadence;
+use super::options::ProducerOptions;
 use crate::data::batch::Batch;
 use crate::log::MIN_DELETED_FILE_RETENTION;
 use crate::log::entry::StoredFile;
@@ -26,6 +30,9 @@ pub(super) struct InFlight {
     /// This many batches may be in flight whatever their size. A widened window allows more.
     usual_batches: usize,
     pub(super) window: Window,
+    /// A permit for each batch that may be encoded at a time. Their number doesn't grow with the
+    /// window, because a batch takes several times its size while it is encoded.
+    pub(super) encoders: Arc<Semaphore>,
     uploads: usize,
     /// The limit on concurrent uploads. With little bandwidth, uploads only delay each other, and a
     /// file that waits minutes for its commit has to be stored again.
@@ -35,17 +42,24 @@ pub(super) struct InFlight {
 }
 
 impl InFlight {
-    pub(super) fn new(store: &Store, batches: usize, widens: bool) -> Self {
-        let usual_batches = batches.max(1);
+    pub(super) fn new(store: &Store, options: &ProducerOptions) -> Self {
+        let usual_batches = options
+            .max_inflight_batches
+            .clamp(1, Semaphore::MAX_PERMITS);
         let usual_bytes = usual_batches.saturating_mul(Cadence::MAX_BATCH_BYTES);
         let mut window = store.window(Direction::Up, usual_bytes);
-        if widens {
+        if options.widens {
             window.allow_widening();
+        }
+        // A producer that continues after an outage keeps each batch beside its file.
+        if options.may_be_fenced {
+            window.count_twice();
         }
         Self {
             batches: VecDeque::new(),
             usual_batches,
             window,
+            encoders: Arc::new(Semaphore::new(usual_batches)),
             uploads: 0,
             max_uploads: usual_batches,
             halved_us: i64::MIN,
@@ -94,15 +108,22 @@ impl InFlight {
     }
 
     pub(super) fn began(&mut self, batch: &Batch) {
-        let key_bytes = batch.keys.as_ref().map_or(0, |keys| keys.text.len());
-        self.batches.push_back(batch.bytes() + key_bytes);
+        // Keys count twice. They can make a batch five times as large, and the batches that are
+        // still waiting or being encoded then need a part of the window's memory.
+        let key_bytes = batch.keys.as_ref().map_or(0, |keys| 2 * keys.text.len());
+        // A file has the length of each message too, which matters if messages are tiny.
+        let length_bytes = batch.len() * size_of::<u32>();
+        self.batches
+            .push_back(batch.bytes() + key_bytes + length_bytes);
         self.uploads += 1;
     }
 
     pub(super) fn stored(&mut self, file: &StoredFile) {
         let took_us = (file.stamps.stored_us - file.stamps.encoded_us).max(0);
         let took = Duration::from_micros(took_us as u64);
-        self.window.passed(file.data_bytes as usize, took, took);
+        // Files are reported in their order, so this is the oldest batch that was being uploaded.
+        let bytes = self.batches[self.batches.len() - self.uploads];
+        self.window.passed(bytes, took, took);
         self.uploads -= 1;
 
         let is_saturated = took > SLOW_TRANSFER && !self.window.has_slow_connections();

@@ -13,7 +13,7 @@ use futures::future::{BoxFuture, OptionFuture};
 use futures::stream::FuturesOrdered;
 use s3mq_clock::Anchor;
 use s3mq_seam::random;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use uuid::Uuid;
 
 use super::checkpointer::Checkpointer;
@@ -23,7 +23,7 @@ use super::inflight::InFlight;
 use super::notice::{Notice, notify};
 use super::options::ProducerOptions;
 use super::progress::{Appended, Progress};
-use super::upload::{Append, Naming, store_batch};
+use super::upload::{Append, Naming, encode_batch, store_file};
 use crate::data::batch::Batch;
 use crate::error::CoreError;
 use crate::log::entry::{EndOfStream, ProducerEpoch, StoredFile, commit_of_end};
@@ -101,11 +101,8 @@ impl Pipeline {
         commits: Commits,
         mut incoming: mpsc::Receiver<NumberedBatch>,
     ) -> Result<Appended, CoreError> {
-        let mut in_flight = InFlight::new(
-            self.lake.store(),
-            self.options.max_inflight_batches,
-            self.options.widens,
-        );
+        let mut in_flight = InFlight::new(self.lake.store(), &self.options);
+        let encoders = in_flight.encoders.clone();
         // `Commits` is either in `idle` or owned by `commit`, so one commit runs at a time.
         let mut idle = Some(commits);
         let mut commit: Option<Commit> = None;
@@ -149,6 +146,7 @@ impl Pipeline {
                 commit = Some(catch_up(commits));
             }
 
+            let takes_batch = is_open && in_flight.has_room();
             tokio::select! {
                 biased;
                 Some(ended) = OptionFuture::from(commit.as_mut()), if commit.is_some() => {
@@ -171,14 +169,14 @@ impl Pipeline {
                         self.committing.send_modify(|batches| *batches += 1);
                     }
                 }
-                batch = incoming.recv(), if is_open && in_flight.has_room() => match batch {
-                    Some(NumberedBatch { first_seq, batch }) => {
+                next = next_to_encode(&mut incoming, &encoders), if takes_batch => match next {
+                    Some((NumberedBatch { first_seq, batch }, encoder)) => {
                         if batch.schema() != self.options.schema.as_ref() {
                             new_schema = batch.schema().cloned();
                             self.options.schema.clone_from(&new_schema);
                         }
                         in_flight.began(&batch);
-                        uploads.push_back(self.upload(first_seq, batch));
+                        uploads.push_back(self.upload(first_seq, batch, encoder));
                     }
                     None => is_open = false,
                 },
@@ -205,15 +203,22 @@ impl Pipeline {
         &self,
         first_seq: u64,
         batch: Batch,
+        encoder: OwnedSemaphorePermit,
     ) -> impl Future<Output = Result<StoredFile, CoreError>> + use<> {
         let lake = self.lake.clone();
+        let by = self.by;
         let format = self.options.data_format;
         let anchor = self.options.anchor.clone();
         let naming = match &self.announced_after {
             Some(tip) => Naming::Announced(tip.get()),
             None => Naming::Predictable,
         };
-        store_batch(lake, self.by, format, anchor, first_seq, batch, naming)
+        async move {
+            let encoded =
+                encode_batch(&lake, by, format, &anchor, first_seq, batch, naming).await?;
+            drop(encoder);
+            store_file(&lake, &anchor, encoded).await
+        }
     }
 
     /// Reports the versions in which a group's leader has committed our files.
@@ -290,6 +295,17 @@ impl Pipeline {
         let epoch = self.by.epoch;
         tracing::debug!("committed version={version} messages={messages} epoch={epoch}");
     }
+}
+
+/// Waits for a free encoder and the next batch; `None` after the last batch. Cancel safe.
+async fn next_to_encode(
+    incoming: &mut mpsc::Receiver<NumberedBatch>,
+    encoders: &Arc<Semaphore>,
+) -> Option<(NumberedBatch, OwnedSemaphorePermit)> {
+    // The semaphore is never closed.
+    let encoder = encoders.clone().acquire_owned().await.ok()?;
+    let batch = incoming.recv().await?;
+    Some((batch, encoder))
 }
 
 /// Reads what other producers have committed.

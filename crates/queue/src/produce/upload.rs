@@ -40,9 +40,32 @@ pub(crate) async fn store_batch(
     format: DataFormat,
     anchor: Anchor,
     first_seq: u64,
-    mut batch: Batch,
+    batch: Batch,
     naming: Naming,
 ) -> Result<StoredFile, CoreError> {
+    let encoded = encode_batch(&lake, by, format, &anchor, first_seq, batch, naming).await?;
+    store_file(&lake, &anchor, encoded).await
+}
+
+/// A data file that isn't stored yet.
+pub(super) struct EncodedBatch {
+    file: Encoded,
+    naming: Naming,
+    origin: Origin,
+    data_bytes: u64,
+    /// The stamps up to the end of the encoding.
+    stamps: ProducerStamps,
+}
+
+pub(super) async fn encode_batch(
+    lake: &Lake,
+    by: ProducerEpoch,
+    format: DataFormat,
+    anchor: &Anchor,
+    first_seq: u64,
+    mut batch: Batch,
+    naming: Naming,
+) -> Result<EncodedBatch, CoreError> {
     let rows = batch.len() as u64;
     let bytes = batch.bytes();
     // The hand-over times usually go into the log entry. With group commit they stay in the batch
@@ -59,24 +82,51 @@ pub(crate) async fn store_batch(
         (body, thread_cpu_us() - begun_us)
     };
     let (body, encoding_us) = offload(bytes, encode).await?;
-    let Encoded { body, stats } = body
+    let file = body
         .map_err(|error| CoreError::Batch(format!("could not be encoded as Parquet: {error}")))?;
     let encoded_us = anchor.now_us();
     // Waiting for room, for a thread or for the processor doesn't count as encoding.
     let queued_us = (encoded_us - encoding_us).max(sealed_us.min(encoded_us));
 
+    Ok(EncodedBatch {
+        file,
+        naming,
+        origin: Origin {
+            by,
+            first_seq,
+            rows,
+        },
+        data_bytes: bytes as u64,
+        stamps: ProducerStamps {
+            handed_over,
+            sealed_us,
+            queued_us,
+            encoded_us,
+            stored_us: encoded_us,
+        },
+    })
+}
+
+pub(super) async fn store_file(
+    lake: &Lake,
+    anchor: &Anchor,
+    encoded: EncodedBatch,
+) -> Result<StoredFile, CoreError> {
+    let EncodedBatch {
+        file: Encoded { body, stats },
+        naming,
+        origin,
+        data_bytes,
+        mut stamps,
+    } = encoded;
     let size = body.len() as u64;
-    let origin = Origin {
-        by,
-        first_seq,
-        rows,
-    };
     let put = |copy: RequestCopy| {
         let is_hedge = copy.is_hedge();
         let path = match naming {
             Naming::Announced(after) => {
                 // The extra microsecond gives the hedge a name of its own.
-                let stamps_us = [sealed_us, queued_us, encoded_us + i64::from(is_hedge)];
+                let encoded_us = stamps.encoded_us + i64::from(is_hedge);
+                let stamps_us = [stamps.sealed_us, stamps.queued_us, encoded_us];
                 Announcement {
                     after,
                     origin,
@@ -85,7 +135,7 @@ pub(crate) async fn store_batch(
                 }
                 .path()
             }
-            Naming::Predictable if !is_hedge => predictable_name(by, first_seq),
+            Naming::Predictable if !is_hedge => predictable_name(origin.by, origin.first_seq),
             Naming::Predictable | Naming::Random => name(random::id()),
         };
         let lake = lake.clone();
@@ -97,17 +147,11 @@ pub(crate) async fn store_batch(
         sent_ns: boottime_ns(),
     });
     let path = lake.store().hedged(Hedge::Put, size, put).await?.answer;
-    let stamps = ProducerStamps {
-        handed_over,
-        sealed_us,
-        queued_us,
-        encoded_us,
-        stored_us: anchor.now_us(),
-    };
+    stamps.stored_us = anchor.now_us();
     Ok(StoredFile {
         path,
         size,
-        data_bytes: bytes as u64,
+        data_bytes,
         origin,
         stamps,
         stats,

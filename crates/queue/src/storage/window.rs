@@ -5,7 +5,11 @@
 //! A window is resized after each *round*, in which about as many bytes as its size have passed
 //! through it. It doubles if much of it was in transfer, and the program waited for the transfers.
 //! It halves if little was in transfer, or if the last doubling has only made each transfer slower.
-//! It judges by the times of transfers alone. `produce` and `consume` enforce the size.
+//! Until a doubling has been in vain, a window doubles several times at once, because each round
+//! takes a quarter of a second on S3.
+//!
+//! A window judges by the times of transfers alone. `produce` and `consume` enforce its size. They
+//! also encode or decode only a few files at a time, so that the other files are in memory once.
 
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
@@ -17,11 +21,12 @@ use super::Store;
 use super::connection::ConnectionState;
 use super::flow::bandwidth::Direction;
 
-/// By how much all windows of a process may widen together. Encoding and decoding can double the
-/// memory of a file.
-const MAX_EXTRA_BYTES: u64 = 160 << 20;
+/// By how much all windows of a process may widen together.
+const MAX_EXTRA_BYTES: u64 = 320 << 20;
 /// No window widens beyond this size, which keeps a producer or a consumer within 512 MiB.
-const MAX_BYTES: usize = 192 << 20;
+const MAX_BYTES: usize = 320 << 20;
+/// A window of this size doubles only once in a round, which leaves some budget to other windows.
+const MAX_LEAP_BYTES: usize = 256 << 20;
 /// The widenings together take at most the process's memory limit divided by this number.
 const PARTS_OF_THE_MEMORY: u64 = 8;
 /// A window may be too narrow if more than this share of it is in transfer, on average.
@@ -41,6 +46,8 @@ const MAX_ROUND: Duration = Duration::from_secs(5);
 /// A transfer that takes this long shows that the network is saturated, unless a transfer that runs
 /// alone is just as slow.
 pub(crate) const SLOW_TRANSFER: Duration = Duration::from_secs(10);
+/// A shorter transfer is still far from slow if a doubling makes it take twice as long.
+const QUICK_TRANSFER: Duration = Duration::from_millis(2_500);
 
 /// The bytes by which the windows of this process may still widen, with a permit for each byte.
 fn budget() -> Arc<Semaphore> {
@@ -64,9 +71,16 @@ pub(crate) struct Window {
     connection: Arc<ConnectionState>,
     direction: Direction,
     min_bytes: usize,
-    /// A permit for each byte of widening; `None` if the user has set the size.
+    /// A permit for each byte that widenings may take; `None` if the user has set the size.
     budget: Option<Arc<Semaphore>>,
+    /// How many times the owner keeps each byte of the window in memory.
+    copies: usize,
     widenings: Vec<Widening>,
+    /// When a widening was last undone because it gained too little.
+    saturated_at: Option<Instant>,
+    /// Whether the current round is the first after a leap. Its transfers open connections, touch
+    /// new memory and all begin at once, so they are slow even if the network has room.
+    is_warming_up: bool,
     round: Option<Round>,
     /// How many rounds have to end before the window may widen again.
     resting_rounds: u32,
@@ -76,9 +90,10 @@ pub(crate) struct Window {
 
 #[derive(Debug)]
 struct Widening {
-    bytes: OwnedSemaphorePermit,
-    /// Below this speed of a single transfer, in bytes a second, the widening gains too little.
-    min_speed: f64,
+    bytes: usize,
+    _memory: OwnedSemaphorePermit,
+    /// The widening gains too little if the window's [`capacity`](Window::capacity) is below this.
+    min_capacity: f64,
 }
 
 /// Sums over the transfers of a round.
@@ -120,7 +135,10 @@ impl Window {
             direction,
             min_bytes,
             budget: None,
+            copies: 1,
             widenings: Vec::new(),
+            saturated_at: None,
+            is_warming_up: false,
             round: None,
             resting_rounds: 0,
             last_transfer: Duration::ZERO,
@@ -132,12 +150,13 @@ impl Window {
         self.budget = Some(budget());
     }
 
+    /// Notes that the owner keeps a second copy of each file, so the window widens half as far.
+    pub(crate) fn count_twice(&mut self) {
+        self.copies = 2;
+    }
+
     pub(crate) fn bytes(&self) -> usize {
-        let extra_bytes: usize = self
-            .widenings
-            .iter()
-            .map(|widening| widening.bytes.num_permits())
-            .sum();
+        let extra_bytes: usize = self.widenings.iter().map(|widening| widening.bytes).sum();
         self.min_bytes + extra_bytes
     }
 
@@ -186,6 +205,12 @@ impl Window {
         let now = Instant::now();
         self.last_transfer = took;
         let began = now.checked_sub(took).unwrap_or(now);
+        // A transfer that began while the window was too wide says nothing about its present size.
+        if self.saturated_at.is_some_and(|at| began < at) {
+            self.round = Some(Round::since(now));
+            return;
+        }
+
         let mut round = self.round.take().unwrap_or_else(|| Round::since(began));
         round.transfers += 1;
         round.bytes += bytes;
@@ -193,7 +218,8 @@ impl Window {
         round.waited += waited;
         round.byte_seconds += bytes as f64 * took.as_secs_f64();
 
-        let is_over = round.bytes >= self.bytes() || now - round.began > MAX_ROUND;
+        // A round doesn't wait for a file that didn't fit, since that file began a round later.
+        let is_over = round.bytes + bytes > self.bytes() || now - round.began > MAX_ROUND;
         if is_over && round.transfers > 1 {
             let old_bytes = self.bytes();
             self.adjust(&round);
@@ -212,12 +238,9 @@ impl Window {
         let speed = round.bytes as f64 / round.took.as_secs_f64();
         self.resting_rounds = self.resting_rounds.saturating_sub(1);
 
-        // The last widening was in vain if it has only made each transfer slower.
-        if let Some(last) = self.widenings.last()
-            && speed < last.min_speed
-        {
-            self.widenings.pop();
-            self.resting_rounds = RESTING_ROUNDS;
+        let was_warming_up = std::mem::take(&mut self.is_warming_up);
+        if !was_warming_up {
+            self.undo_vain_widenings(speed);
         }
         while self.is_widened() && in_transfer < IDLE * self.bytes() as f64 {
             self.widenings.pop();
@@ -226,14 +249,47 @@ impl Window {
         let is_narrow = in_transfer > BUSY * self.bytes() as f64
             && round.waited > length.mul_f64(MIN_WAIT)
             && self.resting_rounds == 0
-            && (mean_transfer < SLOW_TRANSFER / 4 || self.has_slow_connections());
+            && (mean_transfer < QUICK_TRANSFER || self.has_slow_connections());
         if !is_narrow {
             return;
         }
         let has_widened = self.widen(speed);
         if !has_widened {
             self.connection.bandwidth.held_back(self.direction, length);
+        } else if self.saturated_at.is_none() {
+            self.leap(speed, mean_transfer);
         }
+    }
+
+    /// Undoes the first widening that has only made each transfer slower, and all later widenings.
+    fn undo_vain_widenings(&mut self, speed: f64) {
+        let capacity = self.capacity(speed);
+        let is_vain = |widening: &Widening| capacity < widening.min_capacity;
+        if let Some(first) = self.widenings.iter().position(is_vain) {
+            self.widenings.truncate(first);
+            self.resting_rounds = RESTING_ROUNDS;
+            self.saturated_at = Some(Instant::now());
+        }
+    }
+
+    /// Goes on doubling a window that has just doubled, as long as its transfers would stay quick
+    /// even on a saturated network. There, each doubling makes a transfer take twice as long.
+    fn leap(&mut self, speed: f64, mean_transfer: Duration) {
+        let mut longest_transfer = 2 * mean_transfer;
+        while longest_transfer < QUICK_TRANSFER && self.bytes() < MAX_LEAP_BYTES {
+            let has_widened = self.widen(speed);
+            if !has_widened {
+                return;
+            }
+            self.is_warming_up = true;
+            longest_transfer *= 2;
+        }
+    }
+
+    /// A number that is proportional to the throughput of the full window, if each transfer carries
+    /// `speed` bytes a second.
+    fn capacity(&self, speed: f64) -> f64 {
+        speed * self.bytes() as f64
     }
 
     /// Doubles the window as far as the limits allow, and returns whether they left any room.
@@ -244,17 +300,19 @@ impl Window {
         };
         let extra_bytes = self
             .bytes()
-            .min(budget.available_permits())
-            .min(MAX_BYTES.saturating_sub(self.bytes()));
+            .min(budget.available_permits() / self.copies)
+            .min((MAX_BYTES / self.copies).saturating_sub(self.bytes()));
         if extra_bytes == 0 {
             return false;
         }
-        // The number of transfers grows with the window, so each may get slower by that factor,
-        // less the gain that we require.
         let growth = extra_bytes as f64 / self.bytes() as f64;
-        let min_speed = speed * (1.0 + MIN_GAIN * growth) / (1.0 + growth);
-        if let Ok(bytes) = budget.try_acquire_many_owned(extra_bytes as u32) {
-            self.widenings.push(Widening { bytes, min_speed });
+        let min_capacity = self.capacity(speed) * (1.0 + MIN_GAIN * growth);
+        if let Ok(memory) = budget.try_acquire_many_owned((extra_bytes * self.copies) as u32) {
+            self.widenings.push(Widening {
+                bytes: extra_bytes,
+                _memory: memory,
+                min_capacity,
+            });
         }
         true
     }
@@ -304,10 +362,10 @@ mod tests {
         for (line, demand, sizes) in [
             (ANY, 20e6, [32, 32]),
             (ANY, 150e6, [32, 32]),
-            (ANY, ANY, [192, 192]),
+            (ANY, ANY, [320, 320]),
             (640e6, ANY, [64, 128]),
             (2.5e6, ANY, [32, 32]),
-            (ANY, ANY, [192, 192]),
+            (ANY, ANY, [320, 320]),
             (ANY, 20e6, [32, 32]),
         ] {
             assert_eq!(
@@ -316,6 +374,44 @@ mod tests {
                 "line {line}, demand {demand}"
             );
         }
+    }
+
+    /// Passes a window's worth of files, which began together and take `millis`. Returns the size
+    /// of the window in MiB afterwards.
+    async fn after_a_round(window: &mut Window, millis: u64) -> usize {
+        let took = Duration::from_millis(millis);
+        tokio::time::sleep(took).await;
+        for _ in 0..window.bytes() / FILE {
+            // A batch is closed before the message that would overfill it.
+            window.passed(FILE - 1_000, took, took);
+        }
+        window.bytes() / MIB
+    }
+
+    #[s3mq_testkit::test]
+    async fn the_first_round_widens_as_far_as_is_safe_on_a_saturated_line() {
+        for (millis, size) in [(250, 256), (1_000, 128), (2_000, 64), (3_000, 32)] {
+            let mut window = window(Some(budget()));
+            assert_eq!(after_a_round(&mut window, millis).await, size);
+        }
+    }
+
+    #[s3mq_testkit::test]
+    async fn a_leap_in_vain_is_undone_whole_and_not_repeated() {
+        let mut window = window(Some(budget()));
+        let mut sizes = Vec::new();
+        for _ in 0..8 {
+            let millis = 60 * (window.bytes() / FILE) as u64;
+            sizes.push(after_a_round(&mut window, millis).await);
+        }
+        assert_eq!(sizes, [256, 320, 32, 32, 32, 32, 64, 32]);
+    }
+
+    #[s3mq_testkit::test]
+    async fn files_that_are_kept_twice_get_half_the_window() {
+        let mut window = window(Some(budget()));
+        window.count_twice();
+        assert_eq!(settle(&mut window, ANY, ANY).await, [160, 160]);
     }
 
     #[s3mq_testkit::test]
@@ -341,9 +437,9 @@ mod tests {
     }
 
     #[s3mq_testkit::test]
-    async fn no_window_widens_beyond_192_mib() {
+    async fn no_window_widens_beyond_the_limit() {
         let mut window = Window::new(Arc::default(), Direction::Down, 64 * MIB);
         window.allow_widening();
-        assert_eq!(settle(&mut window, ANY, ANY).await, [192, 192]);
+        assert_eq!(settle(&mut window, ANY, ANY).await, [320, 320]);
     }
 }

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use s3mq_queue::{ConsumerBuilder, Queue};
+use s3mq_queue::{ConsumerBuilder, Queue, WaitReason};
 use s3mq_testkit::{S3, elapsed};
+use tokio::time::timeout;
 
 use crate::common::TestStore;
 use crate::support::queue_at;
@@ -68,10 +69,10 @@ async fn windows_widen_unless_the_handler_is_slow_or_a_limit_is_given() {
     let store = TestStore::of_server(server).await;
     let queue = queue_at(&store.store, "heavy");
     let speed = send(&queue, 800).await;
-    assert!(speed > 350.0, "sent {speed} MB/s");
-    let Reading { speed, ahead } = receive(&store, queue.consumer(), 500, Duration::ZERO).await;
+    assert!(speed > 500.0, "sent {speed} MB/s");
+    let Reading { speed, ahead } = receive(&store, queue.consumer(), 400, Duration::ZERO).await;
     assert!(
-        speed > 400.0 && (100..235).contains(&ahead),
+        speed > 500.0 && (250..340).contains(&ahead),
         "received {speed} MB/s, {ahead} MB ahead"
     );
     for (builder, pause_ms) in [
@@ -82,4 +83,26 @@ async fn windows_widen_unless_the_handler_is_slow_or_a_limit_is_given() {
             receive(&store, builder, 200, Duration::from_millis(pause_ms)).await;
         assert!((50..68).contains(&ahead), "{ahead} MB ahead");
     }
+}
+
+#[s3mq_testkit::test]
+#[ignore = "slow"]
+async fn a_wide_window_decodes_only_a_few_files_for_a_handler_that_stops_acknowledging() {
+    let server = S3::default().model("s3-standard").start().await;
+    let store = TestStore::of_server(server).await;
+    let queue = queue_at(&store.store, "heavy");
+    send(&queue, 300).await;
+    let mut subscription = queue.subscription("billing").open().await.unwrap();
+    for _ in 0..96 {
+        subscription.receive().await.unwrap().ack();
+    }
+
+    let mut held = Vec::new();
+    while let Ok(message) = timeout(Duration::from_secs(5), subscription.receive()).await {
+        held.push(message.unwrap());
+    }
+    assert_eq!(downloaded_megabytes(&store), 300);
+    assert!((56..68).contains(&held.len()), "{} MB", held.len());
+    let waited = subscription.metrics().waited;
+    assert!(waited[&WaitReason::Acknowledgements] > Duration::from_secs(4));
 }

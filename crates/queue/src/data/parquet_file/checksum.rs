@@ -29,6 +29,10 @@ pub(super) fn finish_file(
     if let Some((place, checksum)) = calculate(&file) {
         file[place].copy_from_slice(checksum.as_bytes());
     }
+    // A file stays in memory until its commit, and its buffer may be far larger than the file.
+    if file.capacity() - file.len() > file.len() / 8 {
+        file.shrink_to_fit();
+    }
     Ok(file.into())
 }
 
