@@ -6,9 +6,8 @@ use http_body_util::BodyExt;
 use object_store::client::{
     HttpClient, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpResponseBody, HttpService,
 };
-use rand::seq::SliceRandom;
-use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 
+use super::dns::Resolver;
 use super::transfer::WatchBody;
 use crate::storage::config::{Config, Trust};
 use crate::storage::error::StoreError;
@@ -31,8 +30,7 @@ pub(in crate::storage) fn build(
         .no_proxy()
         // A signed request must not be sent to another host than the endpoint.
         .redirect(reqwest::redirect::Policy::none())
-        // S3's host name has many addresses: spread the connections over them.
-        .dns_resolver(Arc::new(ShuffledAddresses))
+        .dns_resolver(Arc::new(Resolver::default()))
         .danger_accept_invalid_certs(config.trust == Trust::Anyone);
     // `Config::resolve` has already checked that the authorities can be read.
     for authority in config.trust.authorities().unwrap_or_default() {
@@ -69,18 +67,4 @@ fn http_error(error: reqwest::Error) -> HttpError {
         HttpErrorKind::Request
     };
     HttpError::new(kind, error.without_url())
-}
-
-/// Resolves a host name to its addresses in random order.
-struct ShuffledAddresses;
-
-impl Resolve for ShuffledAddresses {
-    fn resolve(&self, name: Name) -> Resolving {
-        Box::pin(async move {
-            let mut addresses: Vec<_> =
-                tokio::net::lookup_host((name.as_str(), 0)).await?.collect();
-            addresses.shuffle(&mut rand::rng());
-            Ok(Box::new(addresses.into_iter()) as Addrs)
-        })
-    }
 }

@@ -9,6 +9,7 @@
 //! on further connections with the others.
 
 pub(super) mod counting;
+mod dns;
 pub(super) mod express;
 pub(super) mod http;
 pub(super) mod http_settings;
