@@ -258,7 +258,7 @@ impl Receiver<'_> {
             ));
         }
         if !self.options.follow {
-            let tip = self.tip(&consumer)?;
+            let tip = consumer.latest_version().ok_or_else(|| self.no_table())?;
             if consumer.first_version() > tip + 1 {
                 return Err(Failure::usage(format!(
                     "--start is beyond the latest version, {tip}; wait for it with --follow"
@@ -304,13 +304,10 @@ impl Receiver<'_> {
         start: StartAt,
     ) -> Result<(QueueSubscription, Option<u64>), Failure> {
         let Self { queue, options, .. } = self;
-        let tip = if options.follow {
-            None
-        } else {
-            let builder = queue.consumer().start(StartAt::Latest).rows(options.rows);
-            let consumer = builder.open().await.map_err(queue_failure)?;
-            Some(self.tip(&consumer)?)
-        };
+        // A mistyped path must not get a subscription.
+        if !options.follow && !queue.exists().await.map_err(queue_failure)? {
+            return Err(self.no_table());
+        }
 
         let mut builder = queue
             .subscription(&name.to_string())
@@ -329,7 +326,13 @@ impl Receiver<'_> {
             builder = builder.key(column);
         }
         let subscription = builder.open().await.map_err(queue_failure)?;
-        Ok((subscription, tip))
+        if options.follow {
+            return Ok((subscription, None));
+        }
+        let tip = subscription
+            .latest_version()
+            .ok_or_else(|| self.no_table())?;
+        Ok((subscription, Some(tip)))
     }
 
     /// Prints batches until no more are wanted, a signal comes, or the subscription reaches `tip`.
@@ -339,8 +342,9 @@ impl Receiver<'_> {
         tip: Option<u64>,
     ) -> Result<(), Failure> {
         // Versions without messages move the cursor and deliver nothing, so the tip is checked on
-        // a timer.
+        // a timer too.
         let mut tip_checks = interval(TIP_CHECK_INTERVAL);
+        let mut may_have_reached_tip = false;
         while self.wants_more() {
             let next = tokio::select! {
                 biased;
@@ -360,12 +364,20 @@ impl Receiver<'_> {
                     self.acknowledge().await?;
                     continue;
                 }
+                () = std::future::ready(()), if may_have_reached_tip => {
+                    may_have_reached_tip = false;
+                    if self.is_finished(subscription, tip).await? {
+                        break;
+                    }
+                    continue;
+                }
             };
             match next {
                 Ok(batch) => {
                     if batch.has_retractions() {
                         warn_once_of_retractions();
                     }
+                    may_have_reached_tip = tip.is_some_and(|tip| batch.position().version <= tip);
                     let receipt = self.write(batch).await?;
                     self.unacknowledged.extend(receipt);
                     if !self.needs_sync() {
@@ -395,14 +407,11 @@ impl Receiver<'_> {
         }
     }
 
-    /// The latest version when `consumer` was opened.
-    fn tip(&self, consumer: &QueueConsumer) -> Result<u64, Failure> {
-        consumer.latest_version().ok_or_else(|| {
-            let url = self.queue.url();
-            Failure::runtime(format!(
-                "there is no table at {url}; check --lake-path, or wait for it with --follow"
-            ))
-        })
+    fn no_table(&self) -> Failure {
+        let url = self.queue.url();
+        Failure::runtime(format!(
+            "there is no table at {url}; check --lake-path, or wait for it with --follow"
+        ))
     }
 
     fn wants_more(&self) -> bool {

@@ -10,8 +10,29 @@ use crate::error::{CoreError, ErrorKind};
 use crate::log::cleaned::held_no_message;
 use crate::log::lake::Lake;
 use crate::table::access::Access;
+use crate::table::commit::TIP_MAY_BE_STALE;
 use crate::table::live_files::{Order, timed_live_files};
 use crate::table::open::{Opened, open};
+
+/// A table that the caller has opened, so that its consumer needn't read the log again.
+#[derive(Debug)]
+pub(crate) struct KnownTable {
+    /// The handle that has opened the table, with its cache of log entries.
+    pub keeping: Lake,
+    pub opened: Opened,
+}
+
+impl KnownTable {
+    /// Whether the table was opened a moment ago, and neither the log's `oldest` version nor
+    /// `start` has moved beyond it.
+    fn is_current(&self, oldest: Option<u64>, start: Start) -> bool {
+        let latest = self.opened.version;
+        let starts_later = matches!(start, Start::Version(first) if first > latest + 1);
+        self.opened.asked.elapsed() < TIP_MAY_BE_STALE
+            && oldest.is_some_and(|oldest| oldest <= latest)
+            && !starts_later
+    }
+}
 
 pub(super) struct Beginning {
     /// A handle on the table that has cached the log entries which were read to open it.
@@ -28,10 +49,14 @@ pub(super) struct Beginning {
 impl Beginning {
     /// Opens the table, and finds the first position. A cleanup of the log may delete entries while
     /// they are being read. So a failed search is repeated if the oldest version has advanced.
-    pub(super) async fn find(lake: &Lake, options: &ConsumerOptions) -> Result<Self, CoreError> {
+    pub(super) async fn find(
+        lake: &Lake,
+        options: &ConsumerOptions,
+        mut known: Option<KnownTable>,
+    ) -> Result<Self, CoreError> {
         let mut oldest = oldest_version(lake).await?;
         loop {
-            let error = match Self::find_in_log(lake, options, oldest).await {
+            let error = match Self::find_in_log(lake, options, oldest, known.take()).await {
                 Ok(beginning) => return Ok(beginning),
                 Err(error) => error,
             };
@@ -57,6 +82,7 @@ impl Beginning {
         lake: &Lake,
         options: &ConsumerOptions,
         mut oldest: Option<u64>,
+        known: Option<KnownTable>,
     ) -> Result<Self, CoreError> {
         let mut beginning = Self {
             keeping: lake.keeping_log(),
@@ -65,11 +91,17 @@ impl Beginning {
             snapshot: None,
             missing_history: None,
         };
-        if oldest.is_some() {
-            let table = open(&beginning.keeping).await?;
+        if let Some(known) = known
+            && known.is_current(oldest, options.start)
+        {
+            beginning.keeping = known.keeping;
+            beginning.opened = Some(known.opened);
+        } else if oldest.is_some() {
+            beginning.opened = Some(open(&beginning.keeping).await?);
+        }
+        if let Some(table) = &beginning.opened {
             let mut reading = options.reading.clone();
             reading.layout(lake, &table.protocol, &table.metadata)?;
-            beginning.opened = Some(table);
         }
         // Opening may have shown that the store doesn't list keys in order. Then the first version
         // that was listed need not be the oldest.

@@ -17,7 +17,7 @@ use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::beginning::Beginning;
+use super::beginning::{Beginning, KnownTable};
 use super::fetch::Fetched;
 use super::follower::{FetchTask, Followed, Follower, Next, Selection};
 use super::inflight::{Bounds, ReadAhead};
@@ -75,7 +75,7 @@ impl Consumer {
         lake: &Lake,
         options: ConsumerOptions,
     ) -> BoxFuture<'_, Result<Self, CoreError>> {
-        Box::pin(Self::open_with(lake, options, None))
+        Box::pin(Self::open_with(lake, options, None, None))
     }
 
     /// Opens the queue for a subscription, which also receives the versions ([`Consumer::follow`]).
@@ -83,17 +83,19 @@ impl Consumer {
         lake: &Lake,
         options: ConsumerOptions,
         selection: Selection,
+        known: Option<KnownTable>,
     ) -> Result<Self, CoreError> {
-        Self::open_with(lake, options, Some(selection)).await
+        Self::open_with(lake, options, Some(selection), known).await
     }
 
     async fn open_with(
         lake: &Lake,
         options: ConsumerOptions,
         selection: Option<Selection>,
+        known: Option<KnownTable>,
     ) -> Result<Self, CoreError> {
         let lake = &lake.bound();
-        let beginning = Beginning::find(lake, &options).await?;
+        let beginning = Beginning::find(lake, &options, known).await?;
         let next_entry = beginning.next_entry();
         let Beginning {
             keeping,

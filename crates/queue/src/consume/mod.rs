@@ -25,7 +25,7 @@
 //! that names the version. A listing may lack a key and a 404 may be wrong, so nothing is called
 //! lost because of one such answer.
 
-mod beginning;
+pub(crate) mod beginning;
 pub(crate) mod consumer;
 pub(crate) mod dead_letter;
 pub(crate) mod discovery;

@@ -415,6 +415,12 @@ impl QueueSubscription {
         self.control.statistics().await
     }
 
+    /// The latest version when opening began; `None` if there was no table yet.
+    #[doc(hidden)]
+    pub fn latest_version(&self) -> Option<u64> {
+        self.control.handle.latest_version
+    }
+
     /// Whether everything up to this version is acknowledged, for `s3mq receive`.
     #[doc(hidden)]
     pub async fn is_acknowledged_through(&self, version: u64) -> Result<bool, Error> {

@@ -6,6 +6,7 @@
 
 use super::directory::{cursor_object, take_from_members};
 use super::state::State;
+use crate::consume::beginning::KnownTable;
 use crate::consume::options::Start;
 use crate::error::CoreError;
 use crate::lease::Record;
@@ -24,7 +25,7 @@ pub(super) async fn bind(
     lake: &Lake,
     name: &SubscriptionName,
     start: Start,
-) -> Result<Option<Opened>, CoreError> {
+) -> Result<Option<KnownTable>, CoreError> {
     let cursor = cursor_object(lake, name);
     loop {
         // Read the cursor before the table. Otherwise a running consumer could move the cursor
@@ -36,7 +37,8 @@ pub(super) async fn bind(
         if let Some((record, _)) = &mut saved {
             take_from_members(lake, name, &mut record.state).await?;
         }
-        let table = open_if_there(lake).await?;
+        let keeping = lake.keeping_log();
+        let table = open_if_there(&keeping).await?;
         let (position, is_asked_for) = match (saved, start) {
             (Some((mut record, version)), _)
                 if is_stale(lake, name, &record.state, table.as_ref()).await? =>
@@ -72,7 +74,7 @@ pub(super) async fn bind(
             }
             return Err(lake.cannot("consume", problem));
         }
-        return Ok(table);
+        return Ok(table.map(|opened| KnownTable { keeping, opened }));
     }
 }
 

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use s3mq_queue::storage::Purpose;
 use s3mq_queue::{ConsumerBuilder, Queue, WaitReason};
 use s3mq_testkit::{S3, elapsed};
 use tokio::time::timeout;
 
 use crate::common::TestStore;
-use crate::support::queue_at;
+use crate::support::{fill, queue_at, unhedged};
 
 const MB: usize = 1_000_000;
 
@@ -105,4 +106,25 @@ async fn a_wide_window_decodes_only_a_few_files_for_a_handler_that_stops_acknowl
     assert!((56..68).contains(&held.len()), "{} MB", held.len());
     let waited = subscription.metrics().waited;
     assert!(waited[&WaitReason::Acknowledgements] > Duration::from_secs(4));
+}
+
+#[s3mq_testkit::test]
+async fn a_subscription_that_starts_reads_each_log_entry_once() {
+    let store = TestStore::embedded().await;
+    let queue = unhedged(&queue_at(&store.store, "heavy"));
+    fill(&queue, 50, 0).await;
+    for subscription_is in ["new", "resumed"] {
+        let before = queue.requests();
+        let mut subscription = queue.subscription("billing").open().await.unwrap();
+        subscription.receive().await.unwrap().ack();
+        subscription.close().await.unwrap();
+        let entries = queue
+            .requests()
+            .since(&before)
+            .attempts(Purpose::CommitGetHit);
+        assert!(
+            (50..60).contains(&entries),
+            "{subscription_is}: {entries} GETs"
+        );
+    }
 }

@@ -52,6 +52,11 @@ impl Queue {
         self.lake.discovery()
     }
 
+    /// Whether there is a table. It isn't opened.
+    pub async fn exists(&self) -> Result<bool, Error> {
+        Ok(self.lake.oldest_version().await?.is_some())
+    }
+
     /// Finds the version for `start`. A time or an age needs a search of the log.
     pub async fn locate(&self, start: StartAt) -> Result<ResolvedStart, Error> {
         Ok(start.locate(&self.lake).await?)

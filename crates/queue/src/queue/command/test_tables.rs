@@ -96,7 +96,7 @@ async fn has_only_due_times(
         wants: Box::new(|_| true),
         wants_all: false,
     };
-    let mut consumer = Consumer::open_for(lake, options, snapshot).await?;
+    let mut consumer = Consumer::open_for(lake, options, snapshot, None).await?;
     let mut has_messages = false;
     loop {
         let batch = match consumer.follow().await? {

@@ -29,6 +29,8 @@ pub struct SubscriptionHandle {
     pub(super) dead_letters: DeadLetters,
     /// How many messages the waiting handlers ask for.
     pub(super) permits: AtomicUsize,
+    /// The latest version before the consumer took its lease; `None` if there was no table yet.
+    pub(crate) latest_version: Option<u64>,
 }
 
 /// A guard that counts a handler as waiting.

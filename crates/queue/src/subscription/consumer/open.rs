@@ -14,6 +14,7 @@ use super::handle::SubscriptionHandle;
 use super::progress::Progress;
 use super::run::Subscription;
 use super::table_reader::Read;
+use crate::consume::beginning::KnownTable;
 use crate::error::CoreError;
 use crate::lease::{Lease, POLL, RENEWALS, ReleaseGuard, Taken, Watch};
 use crate::log::lake::Lake;
@@ -44,7 +45,8 @@ impl Subscription {
     ) -> Result<Self, CoreError> {
         Lease::warn_if_short(options.lease);
         let lake = &lake.bound();
-        let table = bind(lake, &name, options.consumer.start).await?;
+        let mut table = bind(lake, &name, options.consumer.start).await?;
+        let latest_version = table.as_ref().map(|table| table.opened.version);
         let id = random::id();
         let subscription_type = options.subscription_type;
 
@@ -58,11 +60,16 @@ impl Subscription {
         // Check the subscription's type and key, and that the table is readable. Such errors should
         // come before anything is written or waited for.
         State::of_type(saved, lake, &name, &options)?;
-        if let Some(table) = table {
+        if let Some(KnownTable { opened, .. }) = &table {
             options
                 .consumer
                 .reading
-                .layout(lake, &table.protocol, &table.metadata)?;
+                .layout(lake, &opened.protocol, &opened.metadata)?;
+        }
+        // A member or a standby may wait long before it reads, so it drops the cached log.
+        let is_held = saved.is_some_and(|saved| saved.holder.is_some());
+        if subscription_type.has_members() || is_held {
+            table = None;
         }
 
         let (taken, has_waited) = if subscription_type.has_members() {
@@ -111,12 +118,18 @@ impl Subscription {
             changed: Notify::new(),
         });
         let dead_letters = DeadLetters::new(owner.clone())?;
-        let subscription = Self::new(SubscriptionHandle {
+        let mut subscription = Self::new(SubscriptionHandle {
             owner,
             progress,
             dead_letters,
             permits: AtomicUsize::new(0),
+            latest_version,
         });
+        // After a crash, the table is opened again, because every message that the crashed consumer
+        // may have had is suspected.
+        if !was_left {
+            subscription.table.known = table;
+        }
 
         let mut guard = ReleaseGuard::<Self> {
             held: None,

@@ -7,6 +7,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
+use crate::consume::beginning::KnownTable;
 use crate::consume::consumer::Consumer;
 use crate::consume::follower::{Followed, Selection};
 use crate::consume::options::{ConsumerOptions, Start};
@@ -23,6 +24,8 @@ pub(super) struct TableReader {
     lake: Lake,
     options: SubscriptionOptions,
     schedule: Arc<Mutex<Schedule>>,
+    /// The table as the subscription has just seen it, until reading starts.
+    pub(super) known: Option<KnownTable>,
     /// Opens the table, if that isn't done yet.
     opening: JoinSet<Result<Consumer, CoreError>>,
     consumer: Option<Consumer>,
@@ -52,6 +55,7 @@ impl TableReader {
             lake: lake.clone(),
             options: options.clone(),
             schedule: schedule.clone(),
+            known: None,
             opening: JoinSet::new(),
             consumer: None,
         }
@@ -97,6 +101,7 @@ impl TableReader {
             || self.options.max_redeliveries.is_some()
             || self.schedule.lock().has_backoffs();
         let selection = self.selection();
+        let known = self.known.take();
         let lake = self.lake.clone();
         let mut options = ConsumerOptions {
             start,
@@ -113,7 +118,7 @@ impl TableReader {
             if schedule.lock().has_rows {
                 options.reading.content = Content::Rows;
             }
-            Consumer::open_for(&lake, options, selection).await
+            Consumer::open_for(&lake, options, selection, known).await
         });
     }
 
