@@ -111,8 +111,8 @@ async fn a_check_survives_what_is_retryable() {
     // cut off, and so on.
     let store = S3::default()
         .rule("method = 'PUT'\nnth = 1\naction = 'apply-then-reset'")
-        .rule("method = 'PUT'\nnth = 3\naction = 'reset'")
-        .rule("method = 'GET'\nnth = 1\naction = 'truncate'\nbytes = 2")
+        .rule("method = 'PUT'\nkey = '*/object-0'\nnth = 3\naction = 'reset'")
+        .rule("method = 'GET'\nkey = '*/object-0'\nnth = 1\naction = 'truncate'\nbytes = 2")
         .rule("method = 'LIST'\nnth = [1, 2, 3, 4, 5]\naction = 'status'\nstatus = 502")
         .rule("method = ['DELETE', 'POST']\nnth = 1\naction = 'reset'");
     let store = world::start(store).await;

@@ -142,6 +142,40 @@ async fn run_checks(
     let (key, others) = keys
         .split_first()
         .ok_or_else(|| StoreError::other("no key".to_owned()))?;
+    let absent_key = key.clone().join("absent");
+    // Checks of different keys run at once, since each producer and subscription waits for them.
+    // All of them run to their end, so that no object appears after the deletion.
+    let (conditions, listing, absence) = future::join3(
+        check_conditional_puts(store, key, race_keys, content, report),
+        check_listing(store, directory, others),
+        check_absent(store, &absent_key),
+    )
+    .await;
+
+    let is_versioned = conditions?;
+    listing?;
+    report("objects are listed at once");
+    if !store.lists_in_order() {
+        report(
+            "they are listed in an order of the store's own: listings are read to their end \
+             and sorted",
+        );
+    }
+    report("GET returns what was written");
+    absence?;
+    report("GET of an absent key returns 404");
+    Ok(is_versioned)
+}
+
+/// Checks both conditions on `key`, which has `content`, and then in races. Returns whether the
+/// bucket is versioned.
+async fn check_conditional_puts(
+    store: &Store,
+    key: &Path,
+    race_keys: &[Path],
+    content: &str,
+    report: &mut impl FnMut(&'static str),
+) -> Result<bool, StoreError> {
     let stored = check_second_create(store, key, content).await?;
     report("the same PUT again is refused, the object is unchanged");
     // If versioning is suspended, new objects have the version `null`, and each replaces the one
@@ -150,10 +184,6 @@ async fn run_checks(
 
     let if_match = check_replacing(store, key, stored, report).await;
     check_races(store, race_keys, if_match, report).await?;
-    check_listing(store, directory, others, report).await?;
-    report("GET returns what was written");
-    check_absent(store, &key.clone().join("absent")).await?;
-    report("GET of an absent key returns 404");
     Ok(is_versioned)
 }
 
@@ -292,12 +322,7 @@ async fn check_races(
 }
 
 /// Writes `keys`, and fails unless the next listing has them all.
-async fn check_listing(
-    store: &Store,
-    directory: &Prefix,
-    keys: &[Path],
-    report: &mut impl FnMut(&'static str),
-) -> Result<(), StoreError> {
+async fn check_listing(store: &Store, directory: &Prefix, keys: &[Path]) -> Result<(), StoreError> {
     let objects = store.objects().as_ref();
     for key in keys {
         objects
@@ -320,13 +345,6 @@ async fn check_listing(
             "does not list an object that was just written, though a queue needs consistent \
              listings",
         ));
-    }
-    report("objects are listed at once");
-    if !store.lists_in_order() {
-        report(
-            "they are listed in an order of the store's own: listings are read to their end \
-             and sorted",
-        );
     }
     Ok(())
 }
