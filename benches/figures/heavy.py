@@ -12,7 +12,7 @@ from statistics import median
 from .markdown import origin, runs_of, table
 from .run import MINIO, RSS_UNIT_BYTES, Json, Run, check, plain_store, within
 
-FILE_BYTES, AT_ONCE = 8 << 20, 16
+FILE_BYTES, AT_ONCE = 8 << 20, 32
 # Each command, and the plain requests that it is compared with.
 COMMANDS = {"send": "write", "receive": "read", "receive --subscription billing": "read", "bench": "both"}
 STORES = {"modelled": "modelled S3 Standard", "minio": "MinIO"}

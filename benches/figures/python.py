@@ -3,6 +3,7 @@
 import os
 import subprocess
 import sys
+import time
 from collections.abc import Callable
 from functools import cache
 from pathlib import Path
@@ -13,12 +14,13 @@ from uuid import uuid4
 from .markdown import goal, origin, runs_of, table, thousands
 from .run import KAFKA, ROOT, SCRIPTS, Json, Process, Run, output, within
 
-# For each function of python_roles.py: its label, and our goal as a multiple of confluent-kafka's rate.
+# For the command and each function of python_roles.py: its label, and our goal as a multiple of confluent-kafka's rate.
 WORKS = {
     "send": ("sending one message at a time (`send`)", 1),
     "iterate": ("receiving and acknowledging one message at a time", 2),
     "send_batches": ("sending Arrow batches (`send_batch`)", None),
     "receive_batches": ("receiving and acknowledging Arrow batches (`batches`)", None),
+    "command": ("the same messages in Rust (`s3mq receive --subscription`)", None),
 }
 
 
@@ -65,9 +67,18 @@ def beside_kafka(run: Run) -> dict[str, float]:
     return medians(run, lambda: single(run))
 
 
+def command_rate(run: Run, topic: str, count: int) -> float:
+    """The messages a second of a subscription in Rust. Its output is discarded, since a disk would set the pace."""
+    command = run.command(f"receive --lake-path {topic} --subscription command")
+    began = time.monotonic()
+    subprocess.run(command, stdout=subprocess.DEVNULL, check=True)
+    return count / (time.monotonic() - began)
+
+
 def batches(run: Run) -> dict[str, float]:
     topic, count = uuid4().hex, 2 * run["messages"]
     rates = {name: rate(run, topic, name, count) for name in ("send_batches", "receive_batches")}
+    rates["command"] = command_rate(run, topic, count)
     clean(run, topic)
     return rates
 
@@ -96,4 +107,5 @@ def render(document: Json) -> list[str]:
         "or with twice as many for batches"
     )
     columns = ["task", "s3mq on MinIO, messages/s", "confluent-kafka on Kafka, messages/s", "goal"]
-    return [table(columns, (cells(document["figures"], name) for name in WORKS)), origin(document, more)]
+    figures = document["figures"]
+    return [table(columns, (cells(figures, name) for name in WORKS if name in figures)), origin(document, more)]
