@@ -23,7 +23,7 @@ use crate::subscription::{
     SubscriptionOptions, SubscriptionStats, SubscriptionType,
 };
 
-/// How many messages are dispatched at a time for a caller that takes them one by one.
+/// How many messages are buffered at a time for a caller that receives them one by one.
 const AHEAD: usize = 64;
 /// How often the backlog is counted for Prometheus.
 const BACKLOG_INTERVAL: Duration = Duration::from_secs(5);
@@ -66,7 +66,8 @@ impl SubscriptionBuilder {
     }
 
     /// How the subscription's messages are divided among its consumers; this can't be changed
-    /// later. By default it is the type that the subscription has, and `Exclusive` for a new one.
+    /// later. By default, an existing subscription keeps its type, and a new subscription is
+    /// `Exclusive`.
     pub fn subscription_type(self, subscription_type: SubscriptionType) -> Self {
         Self {
             subscription_type: Some(subscription_type),
@@ -74,8 +75,8 @@ impl SubscriptionBuilder {
         }
     }
 
-    /// Where a new subscription begins; with the oldest message by default. An existing
-    /// subscription resumes, and is moved by [`Queue::seek`].
+    /// The start position of a new subscription; the oldest message by default. An existing
+    /// subscription resumes where it stopped. To move it, use [`Queue::seek`].
     pub fn start(self, start: StartAt) -> Self {
         Self {
             reading: self.reading.start(start),
@@ -83,14 +84,14 @@ impl SubscriptionBuilder {
         }
     }
 
-    /// When a refused message is delivered again; after 1 s by default.
+    /// The delay before a refused message is redelivered; 1 s by default.
     pub fn nack_delay(mut self, delay: Duration) -> Self {
         self.options.nack_delay = delay;
         self
     }
 
-    /// Doubles the [`nack_delay`](Self::nack_delay) with each delivery of a message, up to
-    /// `longest`. By default the delay is constant.
+    /// Turns on exponential backoff: the [`nack_delay`](Self::nack_delay) doubles with each
+    /// delivery of a message, up to `longest`. By default the delay is constant.
     ///
     /// Later messages of the same key then wait until the refused one is acknowledged or a dead
     /// letter, except with `Shared`. Messages that the program has already received can't be held
@@ -107,9 +108,9 @@ impl SubscriptionBuilder {
         self
     }
 
-    /// How often a message is delivered again before it moves to [`Queue::dead_letters`]; for ever
-    /// by default. With this limit, messages that fail together come again in smaller batches, and
-    /// alone on their last attempt.
+    /// How often a message is redelivered before it moves to [`Queue::dead_letters`]; unlimited by
+    /// default. With a limit, messages that fail together are redelivered in ever smaller batches,
+    /// and singly on their last attempt.
     pub fn max_redeliveries(mut self, redeliveries: u32) -> Self {
         self.options.max_redeliveries = Some(redeliveries);
         self
@@ -163,8 +164,9 @@ impl SubscriptionBuilder {
         }
     }
 
-    /// See [`ConsumerBuilder::key`]. The subscription remembers the column, and refuses another
-    /// one. `KeyShared` needs it for rows whose table names no key column.
+    /// See [`ConsumerBuilder::key`]. The subscription stores its key column, and refuses consumers
+    /// that name a different column. `KeyShared` needs this option if a table of rows has no key
+    /// column set.
     pub fn key(self, column: &str) -> Self {
         Self {
             reading: self.reading.key(column),
@@ -172,8 +174,8 @@ impl SubscriptionBuilder {
         }
     }
 
-    /// See [`ConsumerBuilder::rows`]. Positions of rows and of bytes count differently, so a
-    /// subscription keeps the choice that it was created with.
+    /// See [`ConsumerBuilder::rows`]. This option changes how positions are numbered, so a
+    /// subscription keeps the value that it was created with.
     pub fn rows(self, rows: bool) -> Self {
         Self {
             reading: self.reading.rows(rows),
@@ -207,16 +209,16 @@ impl SubscriptionBuilder {
         }
     }
 
-    /// Consumes the subscription, and creates it if there is none. If it has a consumer,
-    /// `Exclusive` fails with [`ErrorKind::InUse`](crate::ErrorKind::InUse), `Failover` waits here
-    /// until that consumer ends, and the other types join it.
+    /// Opens the consumer, and creates the subscription if it doesn't exist. If there is already a
+    /// consumer, `Exclusive` fails with [`ErrorKind::InUse`](crate::ErrorKind::InUse), `Failover`
+    /// waits here until that consumer ends, and the other types share the messages with it.
     pub async fn open(self) -> Result<QueueSubscription, Error> {
         let name = name_of(&self.name)?;
         let reading = self.reading.checked()?;
         self.check_durations()?;
 
-        // Skip the checks of writing, since a subscriber's access policy may allow PUTs only for
-        // the subscription's own objects.
+        // Skip the preflight's write checks, since a subscriber's access policy may allow PUTs only
+        // for the subscription's objects.
         self.reading.queue.check_store(Needs::Read).await?;
         let lake = self.reading.queue.lake.bound();
         let consumer = ConsumerOptions {
@@ -232,7 +234,8 @@ impl SubscriptionBuilder {
             };
             Subscription::open(&lake, name.clone(), options)
         };
-        // If no type was chosen, a second attempt takes the type that the subscription has.
+        // If the caller chose no type and the default doesn't match, retry with the subscription's
+        // existing type.
         let subscription = match open(self.subscription_type.unwrap_or_default()).await {
             Err(CoreError::OtherType { existing, .. }) if self.subscription_type.is_none() => {
                 open(existing).await?
@@ -366,8 +369,8 @@ impl QueueSubscription {
         Some(Message::delivered(only, &self.control.handle))
     }
 
-    /// Waits for the next message, and returns it with the messages that follow in its data file:
-    /// `max` at most, and no more than 1,000 or 5 MiB.
+    /// Waits for messages, and returns up to `max` messages of one data file. A batch is also
+    /// limited to 1,000 messages and 5 MiB.
     ///
     /// ```no_run
     /// # async fn f(mut subscription: s3mq_queue::QueueSubscription)
@@ -438,8 +441,8 @@ impl QueueSubscription {
         self.control.clone()
     }
 
-    /// Saves all acknowledgements and gives the subscription back. Other consumers get what isn't
-    /// acknowledged.
+    /// Saves all acknowledgements, and releases the subscription. Other consumers then get the
+    /// unacknowledged messages.
     ///
     /// ```no_run
     /// # async fn f(subscription: s3mq_queue::QueueSubscription, message: s3mq_queue::Message)
@@ -467,7 +470,8 @@ impl QueueSubscription {
     }
 }
 
-/// The calls of a [`QueueSubscription`] that may run while it is receiving. Cheap to clone.
+/// A handle through which other tasks can use a [`QueueSubscription`] while it is receiving. Cheap
+/// to clone.
 ///
 /// ```no_run
 /// # async fn f(mut subscription: s3mq_queue::QueueSubscription)

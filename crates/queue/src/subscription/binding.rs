@@ -1,6 +1,6 @@
-//! Checks a subscription's saved positions against the table before they are used. The state may
-//! have outlived its table. On a store that accepts `If-Match` for a missing key, a consumer that
-//! renews its lease writes the deleted state again.
+//! Checks a subscription's saved positions against the table before they are used, since the saved
+//! state may have outlived its table. For example, if the store accepts `If-Match` for a missing
+//! key, a consumer's lease renewal recreates a state that was deleted.
 //!
 //! A position is only valid together with its table's id, since a new table may reuse the path.
 
@@ -78,8 +78,8 @@ pub(super) async fn bind(
     }
 }
 
-/// Fails if [`is_stale`] could show neither that the subscription's table was replaced, nor that it
-/// only got a new id.
+/// Fails if the subscription has a different table id, and [`is_stale`] couldn't tell whether the
+/// table was replaced or only got a new id.
 fn refuse_unknown_id(lake: &Lake, name: &SubscriptionName, state: &State) -> Result<(), CoreError> {
     let (Some(id), Some(table)) = (&state.table, lake.identity()) else {
         return Ok(());
@@ -108,8 +108,8 @@ pub(super) async fn is_stale(
         return Ok(state.table.is_some() || state.read_until().version > 1);
     };
     let Some(id) = &state.table else {
-        // Format 1 of the subscription state names no table. A cursor can't have advanced in a
-        // table that was created after the cursor was written.
+        // Format 1 of the subscription state has no table id, so compare times. If the cursor had
+        // advanced before this table was created, it belongs to an earlier table.
         return Ok(
             state.read_until().version > 1 && is_created_after_save(lake, name, table).await?
         );
@@ -124,10 +124,9 @@ pub(super) async fn is_stale(
         HadId::No => true,
         HadId::Unknown { unchanged_since } => {
             let read_until = state.read_until().version;
-            // The table is another one if the position is beyond its log. It is also another one if
-            // it was created after the last save, and has had its id since before the position. Had
-            // the same table only changed its id, the change would show in the versions from the
-            // position on.
+            // The table was replaced if the position is beyond its log. It was also replaced if it
+            // was created after the cursor's last save, and has had its id since before the
+            // position. A mere change of id would show in a version at or after the position.
             read_until > table.version + 1
                 || (unchanged_since.is_some_and(|version| version < read_until)
                     && is_created_after_save(lake, name, table).await?)
@@ -147,8 +146,9 @@ async fn is_created_after_save(
     let first_ms = lake.written_ms(&lake.entry_key(0)).await?;
     let is_later = |created_ms: i64| created_ms >= saved_ms + 1_000;
     let created_ms = table.metadata.created_time.unwrap_or(i64::MAX);
-    // The table's own creation time must agree with the store's. In a copied bucket, the store's
-    // times are those of the copy, and say nothing about which object was created first.
+    // Both the store's timestamp and the creation time in the table's metadata must be later than
+    // the save. In a copied bucket, the store's timestamps are those of the copy, and say nothing
+    // about which object was created first.
     Ok(match first_ms {
         Some(first_ms) => is_later(first_ms) && is_later(created_ms.saturating_add(MAX_SKEW_MS)),
         None => table.metadata.created_time.is_some_and(is_later),

@@ -1,6 +1,6 @@
 //! The checksum of our data files: the CRC-32 of all other bytes of the file, as eight hexadecimal
-//! digits in the footer's metadata. The Parquet crate writes no checksums of pages, and these would
-//! leave out the footer and the pages' headers.
+//! digits in the footer's metadata. Parquet's page checksums aren't used. The Parquet crate doesn't
+//! write them, and they wouldn't cover the footer or the page headers.
 
 use std::ops::Range;
 
@@ -14,7 +14,8 @@ use super::FileError;
 const KEY: &str = "s3mq.crc32";
 const DIGITS: usize = 8;
 
-/// Ends a file, with its checksum. The writer's `created_by` must be [`super::CREATED_BY`].
+/// Finishes a file, and stores its checksum in the footer. The writer's `created_by` must be
+/// [`super::CREATED_BY`].
 pub(crate) fn finish(writer: ArrowWriter<Vec<u8>>) -> parquet::errors::Result<Bytes> {
     let (file_writer, _) = writer.into_serialized_writer()?;
     finish_file(file_writer)
@@ -38,7 +39,8 @@ pub(super) fn finish_file(
 
 /// Fails if a file with this footer has a checksum that doesn't match.
 pub(super) fn verify(file: &[u8], footer: &FileMetaData) -> Result<(), FileError> {
-    // Other writers, such as pyarrow, copy the metadata of a file that they rewrite.
+    // Check only the files that s3mq wrote. Other writers, such as pyarrow, copy the outdated
+    // checksum when they rewrite a file.
     let is_ours = footer
         .created_by()
         .is_some_and(|creator| creator.starts_with("s3mq "));
@@ -54,13 +56,13 @@ pub(super) fn verify(file: &[u8], footer: &FileMetaData) -> Result<(), FileError
     }
 }
 
-/// Where a file has its checksum, and what that should be.
+/// Returns the byte range of the file's stored checksum, and the checksum of the other bytes.
 fn calculate(file: &[u8]) -> Option<(Range<usize>, String)> {
-    // The last match is the key, since no text of a user comes after the metadata.
+    // Search from the end. User data may contain the same text, but never after the metadata.
     let key_start = file
         .windows(KEY.len())
         .rposition(|bytes| bytes == KEY.as_bytes())?;
-    // The value's field header and its length lie between the key and the value.
+    // Two bytes lie between the key and the value: the value's Thrift field header, and its length.
     let start = key_start + KEY.len() + 2;
 
     let mut crc = crc32fast::Hasher::new();

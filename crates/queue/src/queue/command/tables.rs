@@ -14,7 +14,8 @@ use crate::table::{bench_lock, clean, ownership};
 
 #[doc(hidden)]
 impl Queue {
-    /// The queue at `prefix` of a store that needs no further preflight. Sends no request.
+    /// Returns the queue at `prefix`, without sending a request. The store must have passed its
+    /// preflight checks already.
     pub fn at(store: &Store, prefix: Prefix) -> Result<Self, Error> {
         Ok(Self::from_checked(Lake::new(store, prefix)?))
     }

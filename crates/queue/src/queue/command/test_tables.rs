@@ -1,4 +1,4 @@
-//! Tells the tables that a bench may empty from real queues (`docs/decisions/0008`).
+//! Distinguishes test tables, which a bench may empty, from real queues (`docs/decisions/0008`).
 
 use futures::future::BoxFuture;
 
@@ -34,7 +34,8 @@ impl Queue {
             let table = match open_if_there(lake).await {
                 Ok(Some(table)) => table,
                 Ok(None) => return Ok(true),
-                // A preload that is killed leaves gaps in the log.
+                // A broken log may still belong to a test table, since a killed preload leaves
+                // gaps.
                 Err(error)
                     if error.is_broken_table()
                         || matches!(error, CoreError::Unsupported { .. }) =>
@@ -60,7 +61,7 @@ impl Queue {
         })
     }
 
-    /// Whether `send`, or a library's producer with the default id, has committed.
+    /// Whether `s3mq send`, or a library producer with the default id, has committed to the table.
     pub fn has_real_producer(&self) -> BoxFuture<'_, Result<bool, Error>> {
         Box::pin(async move {
             Ok(has_producer(&self.lake.keeping_log(), None, DEFAULT_PRODUCER_ID).await?)
@@ -76,8 +77,8 @@ fn is_marked(metadata: &Metadata) -> bool {
         .is_some_and(|value| value == "true")
 }
 
-/// Whether the table has messages, and each was due between the table's creation and the message's
-/// commit. Benches before 0.1.5 left such tables without a mark.
+/// Recognizes the tables of benches before 0.1.5, which set no table property. Such a table has
+/// messages, and each has a due time between the table's creation and the message's commit.
 async fn has_only_due_times(
     lake: &Lake,
     table: &Opened,

@@ -1,4 +1,5 @@
-//! What a consumer and its handlers share: acknowledgements, refusals and statistics.
+//! The handle through which a consumer and its handlers acknowledge messages, refuse them, and read
+//! statistics.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -20,8 +21,8 @@ use crate::subscription::directory;
 use crate::subscription::messages::Messages;
 use crate::subscription::ownership::{LEASE_POLL, Owner};
 
-/// What a consumer and its handlers share. [`crate::Subscription`] and [`crate::Receiver`]
-/// dereference to it.
+/// The state that a consumer shares with its handlers. [`crate::Subscription`] and
+/// [`crate::Receiver`] dereference to this handle.
 #[derive(Debug)]
 pub struct SubscriptionHandle {
     pub(super) owner: Arc<Owner>,
@@ -45,7 +46,7 @@ impl Drop for WaitingHandler<'_> {
     }
 }
 
-/// What a consumer counts beside its [`Activity`].
+/// A consumer's delivery statistics that [`Activity`] doesn't include.
 #[derive(Debug, Default)]
 pub(crate) struct Deliveries {
     pub delivered: u64,
@@ -104,20 +105,20 @@ impl SubscriptionHandle {
         self.owner.changed.notify_one();
     }
 
-    /// Schedules the redelivery of messages that a handler has dropped without an answer.
+    /// Schedules the redelivery of messages that a handler has dropped without an ack or a nack.
     pub(crate) fn fail_dropped(&self, failure: Failure, messages: Messages) {
         self.owner.schedule.lock().fail_dropped(failure, messages);
         self.owner.changed.notify_one();
     }
 
-    /// Makes dead letters of messages that a handler has.
+    /// Queues delivered messages for the dead-letter table.
     pub(crate) fn bury(&self, messages: Messages, reason: &str) {
         let runs = self.owner.schedule.lock().bury(messages);
         self.dead_letters.queue(runs, Some(reason));
     }
 
-    /// Undoes the count of a delivery, because the consumer is closing and the program never got
-    /// the messages.
+    /// Decrements the delivery count of these messages, because the consumer is closing and the
+    /// application never got them.
     pub(crate) fn take_back(&self, messages: &Messages) {
         self.owner.schedule.lock().take_back(messages);
     }
@@ -127,10 +128,10 @@ impl SubscriptionHandle {
         self.owner.lease.flush().await
     }
 
-    /// Adds the dead letters that are waiting, and saves all acknowledgements.
+    /// Writes the pending dead letters to their table, and saves all acknowledgements.
     pub(crate) async fn save_with_dead_letters(&self) -> Result<(), CoreError> {
         if self.dead_letters.are_waiting() {
-            // Save first, since the table of dead letters may be what fails or hangs.
+            // Save the acknowledgements first, in case the dead-letter table fails or hangs.
             self.save().await?;
             self.dead_letters.add_waiting().await?;
         }
@@ -166,7 +167,7 @@ impl SubscriptionHandle {
         Ok(self.saved_mark_delete().await?.version > version)
     }
 
-    /// Whether this consumer has no part of the subscription, and waits to take over from another.
+    /// Whether this consumer is assigned no messages, and waits to take over from another consumer.
     pub fn is_standby(&self) -> bool {
         self.owner.schedule.lock().mark_delete().is_none()
     }
@@ -209,8 +210,8 @@ impl SubscriptionHandle {
         self.owner.schedule.lock().counts.acknowledged
     }
 
-    /// What this consumer has done so far. The cost of this call grows with the number of refused
-    /// messages, so don't call it for each message.
+    /// Returns this consumer's cumulative statistics. The cost of this call grows with the number
+    /// of refused messages, so don't call it for each message.
     pub fn activity(&self) -> Activity {
         let schedule = self.owner.schedule.lock();
         let (unacknowledged, awaiting_redelivery) = schedule.unacknowledged();
@@ -266,8 +267,9 @@ impl SubscriptionHandle {
         Ok(self.owner.schedule.lock().deliver(queue, max, left))
     }
 
-    /// Waits until the lease is held. A lease that has run out may still be renewed, so this fails
-    /// only once the renewal has failed, as after the store's timeouts.
+    /// Waits until this consumer's lease is valid. An expired lease is not an error yet, since a
+    /// pending renewal may still succeed. Fails once the renewal has failed, for example because
+    /// the store's requests have timed out.
     pub(super) async fn wait_for_lease(&self) -> Result<(), CoreError> {
         while !self.owner.has_lease()? {
             let _wait = TimedWait::new(&self.progress, WaitReason::Lease);

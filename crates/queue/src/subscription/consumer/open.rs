@@ -1,4 +1,4 @@
-//! Opening a subscription: takes its lease, and finds where to go on.
+//! Opens a subscription: takes its lease, and finds the position to resume from.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
@@ -29,7 +29,7 @@ use crate::subscription::{SubscriptionOptions, SubscriptionType};
 use crate::table::reading::Reading;
 
 impl Subscription {
-    /// Consumes a subscription, and creates it if there is none of this name.
+    /// Opens a consumer of the named subscription. Creates the subscription if it doesn't exist.
     pub(crate) fn open(
         lake: &Lake,
         name: SubscriptionName,
@@ -81,7 +81,7 @@ impl Subscription {
 
         let was_left = taken.was_left;
         let mut before = taken.state().clone();
-        // The subscription may have got a key column while this consumer stood by.
+        // A key column may have been set for the subscription while this consumer was a standby.
         options.consumer.reading = before.reading(options.consumer.reading);
         for slot in before.slots.values_mut() {
             slot.generation = taken.generation();
@@ -154,7 +154,7 @@ impl Subscription {
         match begun {
             Ok(()) => Ok(subscription),
             Err(error) => {
-                // An error of closing is ignored, since the first error says what is wrong.
+                // Ignore a failure to close, since the first error names the cause.
                 let _ = subscription.close().await;
                 Err(error)
             }
@@ -197,7 +197,7 @@ impl Subscription {
     }
 }
 
-/// Returns the function that the lease calls before each write, to get the state to save.
+/// Returns the callback through which the lease gets the current state before each write.
 fn state_to_save(
     id: Uuid,
     lake: Lake,
@@ -268,7 +268,8 @@ async fn take_over(
     }
 }
 
-/// Takes the lease of a consumer's own object in a `shared` or `key_shared` subscription.
+/// Creates this consumer's member object in a `shared` or `key_shared` subscription, and takes the
+/// lease on that object.
 async fn join_as_member(
     lake: &Lake,
     name: &SubscriptionName,

@@ -81,8 +81,8 @@ impl TableReader {
         let schedule = self.schedule.clone();
         let wants = move |file| {
             let schedule = schedule.lock();
-            // The only consumer of a new subscription wants every file. It has no slot yet, since
-            // the slot is created only once the first position is known.
+            // The sole consumer of a new subscription needs every file. It has no slot to check
+            // yet, since its slot is created only once the start position is known.
             let is_new = !subscription_type.has_members() && !schedule.has(0);
             is_new || schedule.needs_file(subscription_type.slot_of_file(file), file)
         };
