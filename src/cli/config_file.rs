@@ -115,6 +115,15 @@ impl<'a> ConfigFile<'a> {
         let mut entries: Vec<_> = table.iter().collect();
         entries.sort_by_key(|(key, _)| key.span().start);
 
+        // In the directory of a bench, `tune` would replace that bench's results.
+        if table
+            .iter()
+            .any(|(key, value)| self.is_only_for_benches(key.get_ref(), value))
+        {
+            let output_dir = option_named(self.command, "output-dir");
+            entries.retain(|(key, _)| option_named(self.command, key.get_ref()) != output_dir);
+        }
+
         let mut flags = Vec::new();
         let mut used_keys = Vec::new();
         for (key, value) in entries {
@@ -145,7 +154,7 @@ impl<'a> ConfigFile<'a> {
 
         let resolved_path = resolve_beside_config(self.path, option, value);
         let mut flags = flags_of_value(option, resolved_path.as_ref().unwrap_or(value))?;
-        if self.is_only_for_benches(option, &flags) {
+        if self.is_only_for_benches(name, value) {
             return Ok(Vec::new());
         }
         let values: Vec<&str> = flags
@@ -170,17 +179,19 @@ impl<'a> ConfigFile<'a> {
         Ok(flags)
     }
 
-    /// Whether the command is `tune`, and must skip these `flags` of a bench's file. It chooses the
+    /// Whether the command is `tune`, and must skip this entry of a bench's file. It chooses the
     /// commit interval itself, and of two transports it runs only Delta.
-    fn is_only_for_benches(&self, option: &Arg, flags: &[String]) -> bool {
+    fn is_only_for_benches(&self, name: &str, value: &Value) -> bool {
         if self.command.get_name() != "tune" {
             return false;
         }
+        let Some(option) = option_named(self.command, name) else {
+            let bench = self.definition.find_subcommand("bench");
+            return bench.is_some_and(|bench| option_named(bench, name).is_some());
+        };
         match option.get_long() {
             Some("commit-interval") => true,
-            Some("transport") => flags
-                .iter()
-                .any(|flag| flag.to_lowercase().contains("delta")),
+            Some("transport") => value.to_string().to_lowercase().contains("delta"),
             _ => false,
         }
     }

@@ -154,6 +154,22 @@ fn a_flag_that_replaces_the_conditions_of_a_file_gets_a_warning() {
 }
 
 #[test]
+fn tune_leaves_the_directory_of_a_bench_alone() {
+    for (line, is_used) in [
+        ("commit-interval = '500ms'", false),
+        ("transport = ['delta', 'kafka']", false),
+        ("repeat = 2", false),
+        ("", true),
+    ] {
+        let tune = s3mq("tune --rate 200 --config topic.toml --print-config");
+        let file = format!("output_dir = 'precious'\n{line}");
+        fs::write(tune.path("topic.toml"), file).unwrap();
+        let tune = tune.run();
+        assert_eq!(tune.exits(0).stdout.contains("precious"), is_used, "{line}");
+    }
+}
+
+#[test]
 fn tune_takes_the_file_of_a_bench() {
     let bench =
         s3mq("bench --rate 200 --commit-interval 500ms --transport delta,kafka --print-config")
