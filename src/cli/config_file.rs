@@ -14,7 +14,7 @@ use super::given_options::{OptionValues, option_values, remember_file_flags};
 use super::options::{
     conflict, is_given, is_on_command_line, is_repeatable, is_switch, name_in, option_named,
 };
-use super::values::{is_boolean, is_switched_off, parse_switch};
+use super::values::{is_boolean, is_switched_off, parse_switch, trim_choice};
 use super::{given_file, mistakes, secrets};
 use crate::input;
 use crate::model::kafka::Property;
@@ -339,6 +339,7 @@ fn flags_of_value(option: &Arg, value: &Value) -> Result<Vec<String>, String> {
 
     let mut flags = Vec::new();
     for text in &texts {
+        let text = trim_choice(name, text);
         check_value(option, text)?;
         flags.push(format!("--{name}={text}"));
     }

@@ -181,6 +181,7 @@ fn every_choice_may_have_capital_letters_and_spaces() {
         .env("S3MQ_DATA_COMPRESSION", "zstd ")
         .run()
         .exits(0);
+    printing("arrival = 'poisson '").run().exits(0);
     s3mq("plan --rate 1 --prices R2 --store-model S3-Express")
         .run()
         .exits(0);
