@@ -376,6 +376,15 @@ fn a_misplaced_secret_is_not_repeated() {
 }
 
 #[test]
+fn the_password_in_a_tag_does_not_reach_the_results() {
+    let line = ["s3mq", "bench", "--rate=1", "--tag=db=pg://me:Hunter2@host"];
+    let matches = Cli::command().try_get_matches_from(line).unwrap();
+    let bench = matches.subcommand_matches("bench").unwrap();
+    let (_, value) = bench.get_one::<(String, String)>("tags").unwrap();
+    assert_eq!(value, "pg://***@host");
+}
+
+#[test]
 fn a_value_that_only_resembles_a_secret_is_shown() {
     for value in [
         "img=docker://app:1.2@sha256:ab",

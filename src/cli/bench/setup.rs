@@ -27,6 +27,7 @@ use crate::model::units::{Rate, Seconds};
 use crate::model::workload::{Payload, Records, RowTable, RowsInfo};
 use crate::output::console::eprint_warning;
 use crate::system::machine::Machine;
+use s3mq_queue::command::user_text::redact_secrets;
 use s3mq_queue::storage::{self, UploadSettings};
 use s3mq_queue::{SubscriptionType, deltalake_version};
 
@@ -95,8 +96,9 @@ pub(in crate::cli) struct SetupArgs {
     pub(super) storage: StorageArgs,
 }
 
+/// Parses a tag and hides its secrets, because results are passed around.
 fn parse_tag(text: &str) -> Result<(String, String), String> {
-    match text.split_once('=') {
+    match redact_secrets(text).split_once('=') {
         Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
         _ => Err("must be NAME=VALUE".to_owned()),
     }
