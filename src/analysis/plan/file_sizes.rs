@@ -2,7 +2,7 @@
 //!
 //! Encoding takes longer the more messages a file has. If every rate of a sweep encoded its own
 //! file, a plan's time would grow with the square of the number of rates. So files that are nearly
-//! alike share one sample.
+//! alike share one sample in a long sweep.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -18,11 +18,15 @@ const HAND_OVER_US: i64 = 1_000;
 /// Files share a cached sample only if their message rates and their message counts each differ by
 /// less than this factor.
 const BUCKET_RATIO: f64 = 1.01;
+/// A plan with up to this many rates shares no samples, because nearly equal rates can compress
+/// very differently.
+const MAX_EXACT_RATES: usize = 100;
 
 /// Estimates the sizes of a workload's data files, and caches the encoded samples.
 pub(super) struct FileSizes<'a> {
     info: &'a RunInfo,
     records: Option<&'a Records>,
+    shares_samples: bool,
     samples: RefCell<HashMap<Bucket, Sample>>,
 }
 
@@ -52,10 +56,11 @@ struct Sample {
 
 impl<'a> FileSizes<'a> {
     /// Creates an empty cache. `records` are the messages of the user's payload file, if any.
-    pub(super) fn new(info: &'a RunInfo, records: Option<&'a Records>) -> Self {
+    pub(super) fn new(info: &'a RunInfo, records: Option<&'a Records>, rate_count: usize) -> Self {
         Self {
             info,
             records,
+            shares_samples: rate_count > MAX_EXACT_RATES,
             samples: RefCell::default(),
         }
     }
@@ -72,7 +77,9 @@ impl<'a> FileSizes<'a> {
         let batch = self.sample_batch(rate, messages as u64)?;
         let format = self.info.message.data_format();
         let bytes = batch.file_bytes(format).map_err(PlanError::Encoding)? as f64;
-        samples.insert(bucket, Sample { messages, bytes });
+        if self.shares_samples {
+            samples.insert(bucket, Sample { messages, bytes });
+        }
         Ok(bytes)
     }
 
@@ -138,16 +145,18 @@ mod tests {
     use crate::model::tests::info_of;
 
     #[test]
-    fn close_rates_share_a_sample_and_stay_within_a_percent() {
+    fn close_rates_share_a_sample_only_in_a_long_sweep() {
         let info = info_of("");
-        let shared = FileSizes::new(&info, None);
+        let shared = FileSizes::new(&info, None, MAX_EXACT_RATES + 1);
+        let unshared = FileSizes::new(&info, None, MAX_EXACT_RATES);
         for messages in 1000..1100 {
             let rate = messages.to_string().parse().unwrap();
             let messages = f64::from(messages);
             let scaled = shared.bytes(rate, messages).unwrap();
-            let exact = FileSizes::new(&info, None).bytes(rate, messages).unwrap();
+            let exact = unshared.bytes(rate, messages).unwrap();
             assert!((scaled / exact - 1.0).abs() < 0.01, "{scaled} for {exact}");
         }
         assert!(shared.samples.borrow().len() <= 11);
+        assert!(unshared.samples.borrow().is_empty());
     }
 }

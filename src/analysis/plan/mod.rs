@@ -173,7 +173,7 @@ impl Plan {
 
         let planner = Planner {
             info,
-            file_sizes: FileSizes::new(info, records),
+            file_sizes: FileSizes::new(info, records, rates.len()),
             deployment: Deployment::new(info),
         };
         // The answer quotes the highest rate. That rate is planned first, so that its file is
