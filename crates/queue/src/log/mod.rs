@@ -27,7 +27,8 @@
 //! # Long logs
 //!
 //! A LIST makes MinIO read all names of the log. So [`oldest`] and [`segment`] find the log's two
-//! ends by GETs, and [`blocks`] lists only a part of it (`docs/decisions/0016`).
+//! ends by GETs, and [`blocks`] lists only a part of it (`docs/decisions/0016`). The end of an
+//! idle log still takes one LIST.
 //!
 //! # What s3mq adds to a Delta log
 //!

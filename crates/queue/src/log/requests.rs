@@ -15,7 +15,7 @@ use s3mq_clock::BootInstant;
 use uuid::Uuid;
 
 use super::entries::ReadEntry;
-use super::file_names::{entry_name, version_of_checkpoint, version_of_entry};
+use super::file_names::{entry_name, version_of_checkpoint, version_of_entry, version_of_log_file};
 use super::lake::Lake;
 use super::ranges::{BACKLOG_RANGE_BYTES, RANGE_BYTES, ranges_of, read_ranges};
 use crate::error::CoreError;
@@ -201,6 +201,16 @@ impl Lake {
     /// LISTs the versions after `after` that have a checkpoint, or a part of one; ascending.
     pub(crate) async fn list_checkpoints(&self, after: Option<u64>) -> Result<Vec<u64>, CoreError> {
         let list = || self.list("checkpoints", after, usize::MAX, &version_of_checkpoint);
+        self.store().again_if_unsorted(list).await
+    }
+
+    /// LISTs the log's files after the entry of `after`, and returns the version of each;
+    /// ascending.
+    pub(super) async fn list_versions_of_any_file(
+        &self,
+        after: u64,
+    ) -> Result<Vec<u64>, CoreError> {
+        let list = || self.list("log", Some(after), usize::MAX, &version_of_log_file);
         self.store().again_if_unsorted(list).await
     }
 

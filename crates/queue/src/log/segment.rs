@@ -1,5 +1,5 @@
 //! Finds the files from which a long log is opened, by GETs in place of a listing
-//! (`docs/decisions/0016`).
+//! (`docs/decisions/0016`). If the queue is idle, the keys after its end are listed too.
 //!
 //! Nothing here fails, or calls anything missing. In any doubt the result is `None`, and the caller
 //! lists the log.
@@ -26,6 +26,9 @@ const SEARCHES: u32 = 2;
 /// in whole seconds.
 const TIME_PRECISION_MS: i64 = 2_000;
 
+/// A queue counts as running for this long after a commit.
+const RUNNING_MS: u64 = 5_000;
+
 /// A checkpoint in a single file, and the entries from its version on. Only some of these entries
 /// were requested, so their reader may still meet a gap.
 #[derive(Clone, Copy, Debug)]
@@ -48,7 +51,10 @@ impl Segment {
         };
         let last_version = match version {
             Some(version) => version,
-            None => answered(find_end(lake, checkpoint)).await??,
+            None => {
+                let end = answered(find_end(lake, checkpoint)).await??;
+                confirm_end(lake, end).await?
+            }
         };
 
         // This check comes last. A cleanup deletes the oldest files first. So if the checkpoint is
@@ -114,6 +120,31 @@ async fn find_end(lake: &Lake, mut end: u64) -> Result<Option<u64>, CoreError> {
         Some(found) if found.written_ms >= began_ms - TIME_PRECISION_MS => Ok(Some(found.version)),
         Some(_) => Ok(None),
     }
+}
+
+/// The latest version, given the `end` that GETs have found; `None` if the log may go on after a
+/// gap. A producer would commit into that gap, and consumers past it would miss those messages.
+async fn confirm_end(lake: &Lake, mut end: u64) -> Option<u64> {
+    if answered(was_just_written(lake, end)).await? {
+        return Some(end);
+    }
+    // The listing has no timeout, since the caller's listing would take at least as long.
+    let later_versions = lake.list_versions_of_any_file(end).await.ok()?;
+    // Commits that came since the search follow `end` without a gap.
+    for version in later_versions {
+        if version > end + 1 {
+            return None;
+        }
+        end = version;
+    }
+    Some(end)
+}
+
+/// Whether a version's entry is only seconds old, by the store's clock.
+async fn was_just_written(lake: &Lake, version: u64) -> Result<bool, CoreError> {
+    let read = lake.read_backlog_entry(version).await?;
+    let store = lake.store();
+    Ok(store.clock().is_some() && store.now_ms().abs_diff(read.written_ms) <= RUNNING_MS)
 }
 
 /// Requests a sample of the versions after `version`, and returns the last entry that it finds.

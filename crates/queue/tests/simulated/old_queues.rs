@@ -60,8 +60,10 @@ async fn open(connection: &Arc<Connection>) -> Queue {
 #[derive(Debug, Default)]
 struct Sent {
     counts: Counts,
-    /// The prefixes of the listings of the log and the data files. A listing of a single key has
-    /// `first of ` before its prefix.
+    /// How many listings began after an entry, like the one that confirms the end of an idle log.
+    end_listings: usize,
+    /// The prefixes of the other listings of the log and the data files. A listing of a single key
+    /// has `first of ` before its prefix.
     listings: Vec<String>,
 }
 
@@ -72,6 +74,12 @@ impl Sent {
 
     #[track_caller]
     fn assert_no_listing(&self) {
+        self.assert_at_most_end_listings();
+        assert_eq!(self.end_listings, 0, "{self:?}");
+    }
+
+    #[track_caller]
+    fn assert_at_most_end_listings(&self) {
         assert!(self.listings.is_empty(), "{self:?}");
     }
 }
@@ -212,7 +220,9 @@ impl Table {
             if prefix.contains("s3mq") {
                 continue;
             }
-            if request.contains("max-keys=1") {
+            if request.contains("start-after=") && request.contains("json") {
+                sent.end_listings += 1;
+            } else if request.contains("max-keys=1") {
                 sent.listings.push(format!("first of {prefix}"));
             } else {
                 sent.listings.push(prefix);
@@ -223,10 +233,10 @@ impl Table {
 }
 
 #[s3mq_testkit::test]
-async fn no_kind_of_opening_lists_a_long_log() {
+async fn no_kind_of_opening_lists_more_than_the_end_of_a_long_log() {
     for table in [Table::with_versions(LONG).await, Table::cleaned().await] {
         table.send("last").await;
-        table.take_sent().assert_no_listing();
+        table.take_sent().assert_at_most_end_listings();
 
         let queue = table.queue().await;
         for start in [
@@ -237,7 +247,7 @@ async fn no_kind_of_opening_lists_a_long_log() {
             StartAt::Age(SECOND),
         ] {
             queue.consumer().start(start).open().await.unwrap();
-            table.take_sent().assert_no_listing();
+            table.take_sent().assert_at_most_end_listings();
         }
         for kind in [SubscriptionType::Exclusive, SubscriptionType::KeyShared] {
             let start = StartAt::Version(table.latest() - 1);
@@ -247,7 +257,7 @@ async fn no_kind_of_opening_lists_a_long_log() {
                 let mut subscription = builder.subscription_type(kind).open().await.unwrap();
                 assert_eq!(subscription.receive().await.unwrap().data(), b"last");
                 subscription.close().await.unwrap();
-                table.take_sent().assert_no_listing();
+                table.take_sent().assert_at_most_end_listings();
             }
         }
     }
@@ -269,7 +279,7 @@ async fn requests_do_not_grow_with_the_log() {
     assert_eq!(format!("{old:?}"), format!("{older:?}"));
     assert_eq!(old.puts, young.puts);
     assert!(old.lists < young.lists, "{old:?}, {young:?}");
-    assert!(old.gets < young.gets + 250, "{old:?}, {young:?}");
+    assert!(old.gets < young.gets + 260, "{old:?}, {young:?}");
 }
 
 #[s3mq_testkit::test]
@@ -296,7 +306,7 @@ async fn the_end_is_found_at_any_distance_and_despite_a_wrong_404() {
         table.hide_once(entry(latest));
         assert_eq!(table.found_latest().await, latest);
     }
-    table.take_sent().assert_no_listing();
+    table.take_sent().assert_at_most_end_listings();
 }
 
 #[s3mq_testkit::test]
@@ -330,6 +340,45 @@ async fn no_producer_commits_into_a_gap() {
 }
 
 #[s3mq_testkit::test]
+async fn no_producer_commits_into_a_gap_that_gets_do_not_see_past() {
+    for gap in [1..21, 5..45, 1..30_000] {
+        let table = Table::with_versions(LONG).await;
+        table.fill(LONG + 1..LONG + gap.start);
+        table.fill(LONG + gap.end..LONG + gap.end + 5);
+        advance(10 * SECOND).await;
+        let error = table.queue().await.producer().open().await.unwrap_err();
+        let first_missing = (LONG + gap.start).to_string();
+        assert!(error.to_string().contains(&first_missing), "{error}");
+    }
+}
+
+#[s3mq_testkit::test]
+async fn only_the_end_of_an_idle_log_is_confirmed_by_a_listing() {
+    let table = Table::with_versions(LONG).await;
+    assert_eq!(table.found_latest().await, LONG);
+    table.take_sent().assert_no_listing();
+
+    advance(10 * SECOND).await;
+    assert_eq!(table.found_latest().await, LONG);
+    let sent = table.take_sent();
+    sent.assert_at_most_end_listings();
+    assert_eq!(sent.end_listings, 1, "{sent:?}");
+}
+
+#[s3mq_testkit::test]
+async fn a_commit_between_the_search_and_the_listing_is_no_gap() {
+    let table = Table::with_versions(LONG).await;
+    advance(10 * SECOND).await;
+    table.put(&entry(LONG + 1), EMPTY_COMMIT);
+    // The search requests this entry twice.
+    table.bucket.lock().not_found = (entry(LONG + 1).leak(), 2);
+    assert_eq!(table.found_latest().await, LONG + 1);
+    let sent = table.take_sent();
+    sent.assert_at_most_end_listings();
+    assert_eq!(sent.end_listings, 1, "{sent:?}");
+}
+
+#[s3mq_testkit::test]
 async fn a_last_checkpoint_that_is_missing_or_wrong_leads_to_a_listing() {
     let table = Table::with_versions(LONG).await;
     table.grow_to(LONG + 500).await;
@@ -345,7 +394,7 @@ async fn a_last_checkpoint_that_is_missing_or_wrong_leads_to_a_listing() {
     // An earlier checkpoint only takes more entries.
     table.point_at(LONG);
     assert_eq!(table.found_latest().await, LONG + 500);
-    table.take_sent().assert_no_listing();
+    table.take_sent().assert_at_most_end_listings();
 }
 
 #[s3mq_testkit::test]
@@ -494,17 +543,17 @@ async fn rows_before_the_last_checkpoint_take_the_listing_of_one_block() {
 }
 
 #[s3mq_testkit::test]
-async fn a_round_with_nothing_to_delete_lists_nothing() {
+async fn a_round_lists_no_block_while_the_oldest_entries_are_young() {
     let table = Table::with_versions(LONG).await;
     table.round().await;
-    table.take_sent().assert_no_listing();
+    table.take_sent().assert_at_most_end_listings();
 
     // The round after the first cut lists the data files for the first time.
     let table = Table::cleaned().await;
     table.round().await;
     assert_eq!(table.take_sent().listings, [DATA_FILES]);
     table.round().await;
-    table.take_sent().assert_no_listing();
+    table.take_sent().assert_at_most_end_listings();
 }
 
 #[s3mq_testkit::test]
