@@ -29,6 +29,9 @@ const TIME_PRECISION_MS: i64 = 2_000;
 /// A queue counts as running for this long after a commit.
 const RUNNING_MS: u64 = 5_000;
 
+/// A version that no log has.
+const UNREACHED_VERSION: u64 = 1 << 62;
+
 /// A checkpoint in a single file, and the entries from its version on. Only some of these entries
 /// were requested, so their reader may still meet a gap.
 #[derive(Clone, Copy, Debug)]
@@ -42,6 +45,9 @@ impl Segment {
     /// The segment that ends with `version`, or else with the latest version. `hint` is a version
     /// that probably has a checkpoint.
     pub(super) async fn find(lake: &Lake, hint: u64, version: Option<u64>) -> Option<Self> {
+        if hint < LONG_LOG || !answered(are_misses_cheap(lake)).await? {
+            return None;
+        }
         if !answered(is_long_queue(lake, hint)).await? {
             return None;
         }
@@ -73,12 +79,18 @@ async fn answered<T>(requests: impl Future<Output = Result<T, CoreError>>) -> Op
     timeout(SHORTCUT_TIMEOUT, requests).await.ok()?.ok()
 }
 
-/// Whether the log has an entry of s3mq far before or after `version`. A young table takes no
-/// request.
-async fn is_long_queue(lake: &Lake, version: u64) -> Result<bool, CoreError> {
-    if version < LONG_LOG {
-        return Ok(false);
+/// Whether a 404 is believed without a listing. A search gets dozens of them.
+async fn are_misses_cheap(lake: &Lake) -> Result<bool, CoreError> {
+    if !lake.store().sends_no_such_key() {
+        // The store may not have answered any request with a 404 yet.
+        lake.poll_entry(UNREACHED_VERSION).await?;
     }
+    Ok(lake.store().sends_no_such_key())
+}
+
+/// Whether the log has an entry of s3mq far before or after `version`, which must be at least
+/// [`LONG_LOG`].
+async fn is_long_queue(lake: &Lake, version: u64) -> Result<bool, CoreError> {
     let earlier = lake.read_backlog_entry(version - LONG_LOG);
     let later = lake.read_backlog_entry(version + LONG_LOG);
     let (earlier, later) = try_join(earlier, later).await?;

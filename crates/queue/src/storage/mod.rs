@@ -219,6 +219,11 @@ impl Store {
         !self.state.is_unsorted.load(Relaxed)
     }
 
+    /// Whether the store has sent the code `NoSuchKey`. Until then, a listing confirms each 404.
+    pub(crate) fn sends_no_such_key(&self) -> bool {
+        self.state.sends_no_such_key.load(Relaxed)
+    }
+
     /// Whether GETs of ranges work, as far as is known.
     pub(crate) fn serves_ranges(&self) -> bool {
         !self.state.lacks_ranges.load(Relaxed)

@@ -379,6 +379,17 @@ async fn a_commit_between_the_search_and_the_listing_is_no_gap() {
 }
 
 #[s3mq_testkit::test]
+async fn a_store_without_no_such_key_is_listed_and_not_searched() {
+    for table in [Table::with_versions(LONG).await, Table::cleaned().await] {
+        table.bucket.lock().drops_no_such_key = true;
+        assert_eq!(table.found_latest().await, table.latest());
+        let sent = table.take_sent();
+        assert!(sent.has_listed(WHOLE_LOG), "{sent:?}");
+        assert!(sent.listings.len() < 5, "{sent:?}");
+    }
+}
+
+#[s3mq_testkit::test]
 async fn a_last_checkpoint_that_is_missing_or_wrong_leads_to_a_listing() {
     let table = Table::with_versions(LONG).await;
     table.grow_to(LONG + 500).await;

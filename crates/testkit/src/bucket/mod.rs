@@ -88,6 +88,8 @@ pub struct Bucket<L = ()> {
     pub unlisted: (&'static str, u32),
     /// `(text, count)`: the next `count` GETs of keys that contain `text` get a 404.
     pub not_found: (&'static str, u32),
+    /// Whether the 404 for a missing key lacks its code, as behind some proxies.
+    pub drops_no_such_key: bool,
     /// Whether a PUT is applied a while after its condition was checked.
     pub is_racy: bool,
     /// Requests whose address contains this text are denied.
@@ -289,6 +291,7 @@ impl<L: Ledger> Bucket<L> {
             "GET" if query.starts_with("events=") => self.notifications.listen(query).unwrap(),
             "GET" if key.is_empty() => self.list(query),
             "GET" | "HEAD" if exists => self.read(key, requested_range(request)),
+            "GET" if self.drops_no_such_key => refusal(404, ""),
             "GET" => refusal(404, "NoSuchKey"),
             "HEAD" => refusal(404, ""),
             "PUT" if self.fails_condition(request) => refusal(412, "PreconditionFailed"),
