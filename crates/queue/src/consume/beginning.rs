@@ -24,13 +24,22 @@ pub(crate) struct KnownTable {
 
 impl KnownTable {
     /// Whether the table was opened a moment ago, and neither the log's `oldest` version nor
-    /// `start` has moved beyond it.
-    fn is_current(&self, oldest: Option<u64>, start: Start) -> bool {
+    /// the consumer's start has moved beyond it.
+    fn is_current(&self, oldest: Option<u64>, options: &ConsumerOptions) -> bool {
         let latest = self.opened.version;
-        let starts_later = matches!(start, Start::Version(first) if first > latest + 1);
         self.opened.asked.elapsed() < TIP_MAY_BE_STALE
             && oldest.is_some_and(|oldest| oldest <= latest)
-            && !starts_later
+            && !starts_beyond(options, latest)
+    }
+}
+
+/// Whether the consumer's start needs a later version of the table than `latest`. A replay may
+/// begin with the next version, but a snapshot needs its own.
+fn starts_beyond(options: &ConsumerOptions, latest: u64) -> bool {
+    match options.start {
+        Start::Version(first) if options.from_snapshot => first > latest,
+        Start::Version(first) => first > latest + 1,
+        Start::Earliest | Start::Latest => false,
     }
 }
 
@@ -92,7 +101,7 @@ impl Beginning {
             missing_history: None,
         };
         if let Some(known) = known
-            && known.is_current(oldest, options.start)
+            && known.is_current(oldest, options)
         {
             beginning.keeping = known.keeping;
             beginning.opened = Some(known.opened);
@@ -225,5 +234,23 @@ async fn oldest_version(lake: &Lake) -> Result<Option<u64>, CoreError> {
     match lake.oldest_version().await? {
         None => Err(lake.made_anew(0)),
         oldest => Ok(oldest),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_replay_may_start_just_after_the_known_version() {
+        for (from_snapshot, least_version) in [(false, 7), (true, 8)] {
+            let options = ConsumerOptions {
+                start: Start::Version(8),
+                from_snapshot,
+                ..ConsumerOptions::default()
+            };
+            assert!(!starts_beyond(&options, least_version));
+            assert!(starts_beyond(&options, least_version - 1));
+        }
     }
 }
