@@ -21,7 +21,8 @@ use super::Store;
 use super::connection::ConnectionState;
 use super::flow::bandwidth::Direction;
 
-/// By how much all windows of a process may widen together.
+/// By how much all windows of a process may widen together. Their first sizes come on top, and so
+/// do the files that a narrowed window still holds.
 const MAX_EXTRA_BYTES: u64 = 320 << 20;
 /// No window widens beyond this size, which keeps a producer or a consumer within 512 MiB.
 const MAX_BYTES: usize = 320 << 20;
