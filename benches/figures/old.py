@@ -28,7 +28,7 @@ MIN_P99_SECONDS = 25
 JOBS = {
     "send": "opening the queue and sending one message",
     "restart": "restarting a subscription",
-    "round": "a round with nothing to delete",
+    "round": "a round before anything has expired",
     "expiry": "a round that expires an hour and cleans its log",
 }
 
