@@ -195,6 +195,21 @@ async fn an_entry_that_listings_omit_is_neither_skipped_nor_missed() {
     }
 }
 
+/// Without version 0 and without a note of the cut, only a listing finds the oldest version.
+#[s3mq_testkit::test]
+async fn the_first_entry_of_a_cleaned_log_is_found_although_listings_omit_it() {
+    let store = TestStore::embedded().await;
+    let queue = new_queue(&store, "omitted");
+    fill(&queue, 10, 5).await;
+    clean(&store, &queue, 0..5).await;
+    let rules = "[[rule]]\naction = 'omit'\nlisted = '*/00000000000000000005.json'";
+    let (proxy, omitting) = behind(&queue, rules).await;
+    let mut consumer = open_polling_once(&omitting, StartAt::Version(5)).await;
+    assert_eq!(consumer.first_version(), 5);
+    take(&mut consumer, 4..10).await;
+    assert!(proxy.fault_counts()[0].fired > 0);
+}
+
 /// Retention leaves a large file as it is, so the log's first file doesn't reveal the VACUUM.
 #[s3mq_testkit::test]
 async fn files_that_retention_compacted_and_another_client_vacuumed_come_from_a_snapshot() {
