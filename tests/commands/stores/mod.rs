@@ -390,9 +390,10 @@ fn an_answer_without_its_length_or_its_etag_is_refused_soon_and_named() {
     .run()
     .exits(0);
     let chunked = Gateway::changing(store.endpoint(), |head, answer| {
-        match head.starts_with("GET ") {
-            true if !head.contains("list-type=2") => in_chunks(&answer),
-            _ => answer,
+        if head.starts_with("GET ") && !head.contains("list-type=2") {
+            in_chunks(&answer)
+        } else {
+            answer
         }
     });
     let no_etag = Gateway::changing(store.endpoint(), |head, answer| {
