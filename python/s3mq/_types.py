@@ -96,7 +96,7 @@ class ConsumerOptions(TypedDict, total=False):
         predicted (default: 1 s).
     poll_interval: poll the log at this fixed interval, instead of when a commit is due or notified.
     max_inflight_bytes: the limit for data that is fetched ahead or not yet acknowledged (default: 64 MiB, and up
-        to 320 MiB of fetched data while more raises the throughput).
+        to 224 MiB of fetched data while more raises the throughput).
     key: the column that has the keys of rows, if the table doesn't name one. A subscription keeps it.
     rows: deliver whole rows even if the table has a column `data` (default: False). A subscription keeps its first
         choice.

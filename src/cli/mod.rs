@@ -136,12 +136,12 @@ pub fn main() -> ExitCode {
     let arguments = std::env::args_os().collect();
     let code = match Job::of_this_process(arguments) {
         Ok(Job::BenchRole(child)) => {
-            s3mq_system::share_one_heap();
+            prepare_for_heavy_topics();
             run_to_end(child.run())
         }
         Ok(Job::Command(command, matches)) => {
             if command.passes_buffers_between_threads() {
-                s3mq_system::share_one_heap();
+                prepare_for_heavy_topics();
             }
             run_to_end(command.run(matches))
         }
@@ -149,6 +149,12 @@ pub fn main() -> ExitCode {
         Err(failure) => exit_code(Err(failure)),
     };
     ExitCode::from(code)
+}
+
+/// Makes all threads share one heap, and gives the memory that this saves to the windows.
+fn prepare_for_heavy_topics() {
+    s3mq_system::share_one_heap();
+    s3mq_queue::command::allow_wide_windows();
 }
 
 /// The `main` of a simulated process, which runs on the simulation's runtime.

@@ -79,7 +79,7 @@ impl ConsumerBuilder {
     }
 
     /// The limit on the bytes of prefetched data files. By default it starts at 64 MiB, and grows
-    /// up to 320 MiB as long as that raises the throughput.
+    /// up to 224 MiB as long as that raises the throughput.
     pub fn max_inflight_bytes(mut self, bytes: usize) -> Self {
         self.options.widens = false;
         self.initial_inflight_bytes(bytes)

@@ -11,7 +11,7 @@
 //! A window judges by the times of transfers alone. `produce` and `consume` enforce its size. They
 //! also encode or decode only a few files at a time, so that the other files are in memory once.
 
-use std::sync::{Arc, LazyLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -23,7 +23,9 @@ use super::flow::bandwidth::Direction;
 
 /// By how much all windows of a process may widen together. Their first sizes come on top, and so
 /// do the files that a narrowed window still holds.
-const MAX_EXTRA_BYTES: u64 = 320 << 20;
+const MAX_EXTRA_BYTES: u64 = 160 << 20;
+/// The same limit after [`allow_wide_windows`].
+const MAX_WIDE_EXTRA_BYTES: u64 = 320 << 20;
 /// No window widens beyond this size, which keeps a producer or a consumer within 512 MiB.
 const MAX_BYTES: usize = 320 << 20;
 /// A window of this size doubles only once in a round, which leaves some budget to other windows.
@@ -51,20 +53,29 @@ pub(crate) const SLOW_TRANSFER: Duration = Duration::from_secs(10);
 const QUICK_TRANSFER: Duration = Duration::from_millis(2_500);
 
 /// The bytes by which the windows of this process may still widen, with a permit for each byte.
-fn budget() -> Arc<Semaphore> {
-    static OF_THE_PROCESS: LazyLock<Arc<Semaphore>> =
-        LazyLock::new(|| budget_within(s3mq_limits::memory_bytes()));
-    // Simulated processes share their statics, but must not share a budget.
-    if s3mq_seam::is_simulated() {
-        budget_within(None)
-    } else {
-        OF_THE_PROCESS.clone()
-    }
+static BUDGET: OnceLock<Arc<Semaphore>> = OnceLock::new();
+
+/// Doubles the budget of this process's windows; call it before a queue is opened.
+///
+/// The process then stays within 512 MiB only if it has a single producer or consumer, and a single
+/// malloc arena. A library can't know either, so it keeps the smaller budget.
+pub fn allow_wide_windows() {
+    BUDGET.get_or_init(|| budget_within(MAX_WIDE_EXTRA_BYTES, s3mq_limits::memory_bytes()));
 }
 
-fn budget_within(memory_bytes: Option<u64>) -> Arc<Semaphore> {
+fn budget() -> Arc<Semaphore> {
+    // Simulated processes share their statics, but must not share a budget.
+    if s3mq_seam::is_simulated() {
+        return budget_within(MAX_WIDE_EXTRA_BYTES, None);
+    }
+    BUDGET
+        .get_or_init(|| budget_within(MAX_EXTRA_BYTES, s3mq_limits::memory_bytes()))
+        .clone()
+}
+
+fn budget_within(max_bytes: u64, memory_bytes: Option<u64>) -> Arc<Semaphore> {
     let share = memory_bytes.unwrap_or(u64::MAX) / PARTS_OF_THE_MEMORY;
-    Arc::new(Semaphore::new(share.min(MAX_EXTRA_BYTES) as usize))
+    Arc::new(Semaphore::new(share.min(max_bytes) as usize))
 }
 
 #[derive(Debug)]
@@ -415,9 +426,14 @@ mod tests {
         assert_eq!(settle(&mut window, ANY, ANY).await, [160, 160]);
     }
 
+    #[test]
+    fn a_program_that_uses_the_library_keeps_the_smaller_budget() {
+        assert!(budget().available_permits() <= 160 * MIB);
+    }
+
     #[s3mq_testkit::test]
     async fn windows_share_a_part_of_the_memory() {
-        let budget = budget_within(Some(512 << 20));
+        let budget = budget_within(MAX_EXTRA_BYTES, Some(512 << 20));
         let [mut first, mut second] = [(); 2].map(|()| window(Some(budget.clone())));
         assert_eq!(settle(&mut first, ANY, ANY).await, [96, 96]);
         assert_eq!(settle(&mut second, ANY, ANY).await, [32, 32]);
