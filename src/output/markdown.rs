@@ -4,7 +4,12 @@ use super::findings::{comparison_rows, details, rate_rows, settings_lines};
 use super::table::{Row, column_names, values};
 use crate::analysis::{Answer, Comparison, ExamplePrograms, Kind, ResultSet};
 
-/// The short answer, and then all that it leaves out.
+/// GitHub refuses a comment of more than 65,536 characters. This limit leaves room for a few lines
+/// around the report.
+const MAX_BYTES: usize = 64_000;
+const CUT_SHORT: &str = "The HTML report has further details, which don't fit into a comment.";
+
+/// The short answer. All that it leaves out is folded away, as far as it fits into a comment.
 pub(crate) fn render_results(results: &ResultSet, answer: &Answer) -> String {
     let rows = match &results.kind {
         Kind::Comparison(comparison) => comparison_rows(comparison),
@@ -19,10 +24,11 @@ pub(crate) fn render_results(results: &ResultSet, answer: &Answer) -> String {
     further_points.push(answer.measured.clone());
     further_points.extend(settings_lines(results));
 
+    let headline = format!("{} {}", answer.mark(), answer.headline);
+    let answer_table = table(&answer.table.head, &answer.table.rows);
+    let text = document(&headline, &[answer_table, list(&main_points)]);
+
     let mut blocks = vec![
-        table(&answer.table.head, &answer.table.rows),
-        list(&main_points),
-        "### In detail".to_owned(),
         list(&further_points),
         table_of_rows(&rows),
         code_block(&details(results)),
@@ -30,7 +36,21 @@ pub(crate) fn render_results(results: &ResultSet, answer: &Answer) -> String {
     if let Some(examples) = &answer.example_programs {
         blocks.push(production_section(examples));
     }
-    document(&format!("{} {}", answer.mark(), answer.headline), &blocks)
+    let room = MAX_BYTES.saturating_sub(text.len());
+    text + &folded(&blocks, room)
+}
+
+/// A folded section with as many of the `blocks` as fit into `max_bytes`.
+fn folded(blocks: &[String], max_bytes: usize) -> String {
+    let mut text = "\n<details>\n<summary>In detail</summary>\n".to_owned();
+    for block in blocks {
+        if text.len() + block.len() > max_bytes {
+            text.push_str(&format!("\n{CUT_SHORT}\n"));
+            break;
+        }
+        text.push_str(&format!("\n{}\n", block.trim_end()));
+    }
+    text + "\n</details>\n"
 }
 
 /// The example programs that use the measured settings.
@@ -127,6 +147,14 @@ fn escaped(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn details_that_exceed_a_comment_are_left_out() {
+        let blocks = ["short".to_owned(), "long".repeat(100)];
+        assert!(folded(&blocks, 500).ends_with("long\n\n</details>\n"));
+        let cut = format!("short\n\n{CUT_SHORT}\n\n</details>\n");
+        assert!(folded(&blocks, 400).ends_with(&cut));
+    }
 
     #[test]
     fn escapes_markdown_and_html() {
