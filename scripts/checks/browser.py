@@ -6,13 +6,20 @@ DIR is the --output-dir of `s3mq bench`, `capacity` or `tune`.
 At the width of a phone and of a desk, light and dark: the page logs no error,
 fetches nothing, scrolls in one direction only, and axe-core finds nothing that keeps people out. At a desk, no table is cut off,
 and the first screen of 1,300 x 900 has the verdict, its table and a chart. Its figures are those of {rate}.json,
-and a chart shows its values under the pointer. Exits with 1 where something is wrong.
+and a chart shows its values under the pointer.
+
+Each chart is saved with its button. Those files and the picture of `report -o latency.svg` must stand alone, light and dark:
+they load as an image, their text is legible and neither cut off nor covered, and their lines differ in more than colour.
+Exits with 1 where something is wrong.
 
 Needs Chromium, and the Python packages playwright and axe-playwright-python.
 """
 
 import argparse
+import base64
+import itertools
 import json
+import re
 import shutil
 import subprocess
 import sys
@@ -20,7 +27,7 @@ import tempfile
 from pathlib import Path
 
 from axe_playwright_python.sync_playwright import Axe
-from playwright.sync_api import Page, sync_playwright
+from playwright.sync_api import Browser, Page, sync_playwright
 
 from scripts.built import add_binary_option
 
@@ -28,6 +35,15 @@ DESK, HEIGHT = 1300, 900
 WIDTHS = (360, DESK)
 CUT_OFF = "regions => regions.filter(one => one.scrollWidth > one.clientWidth).map(one => one.ariaLabel)"
 FIRST_SCREEN = {"the verdict": "h1", "the table": "[aria-label=Answer]", "a chart": "figure.chart .legend"}
+# WCAG's least contrast for text.
+MIN_CONTRAST = 4.5
+TEXTS = """texts => texts.filter(one => !one.closest('.halo')).map(one =>
+    ({words: one.textContent, colour: getComputedStyle(one).fill, ...one.getBoundingClientRect().toJSON()}))"""
+LINES = """lines => lines.filter(one => one.querySelector('.marker')).map(one => {
+    const style = getComputedStyle(one.querySelector('.line'));
+    return {name: one.dataset.name, fill: style.fill, look: style.strokeDasharray + one.querySelector('.marker').getAttribute('d')};
+})"""
+LOADS = "source => Object.assign(new Image(), {src: source}).decode().then(() => true, () => false)"
 
 
 def below_the_fold(page: Page) -> list[str]:
@@ -80,7 +96,7 @@ def check(browser, report, directories):
             for violation in Axe().run(page).response["violations"]:
                 nodes = [node["html"][:200] for node in violation["nodes"][:3]]
                 problems.append(f"{here}{violation['id']}: {violation['help']}: {nodes}")
-            chart = page.locator("figure.chart svg").first
+            chart = page.locator("figure.chart .plot > svg").first
             chart.scroll_into_view_if_needed()
             chart.hover()
             if not page.locator("figure.chart .tip").first.inner_text():
@@ -94,6 +110,74 @@ def check(browser, report, directories):
     return problems
 
 
+def save_charts(browser: Browser, report: Path) -> list[Path]:
+    """Presses the button of each chart, and returns the files that arrive."""
+    page = browser.new_page()
+    page.goto(report.as_uri())
+    page.evaluate("document.querySelectorAll('main > details').forEach(details => details.open = true)")
+    files = []
+    for chart in page.locator("figure.chart").all():
+        with page.expect_download() as download:
+            # Chromium drops downloads that come faster than ten a second.
+            chart.get_by_role("button", name="Save SVG").click(delay=110)
+        files.append(report.with_name(download.value.suggested_filename))
+        download.value.save_as(files[-1])
+    page.close()
+    return files
+
+
+def luminance(colour: str) -> float:
+    """The relative luminance of `rgb(…)`, as WCAG defines it."""
+    shares = [int(part) / 255 for part in re.findall(r"\d+", colour)]
+    red, green, blue = (share / 12.92 if share <= 0.04045 else ((share + 0.055) / 1.055) ** 2.4 for share in shares)
+    return 0.2126 * red + 0.7152 * green + 0.0722 * blue
+
+
+def overlap(a: dict, b: dict) -> bool:
+    """Whether two texts cover each other. The box of a text has a few empty pixels above and below it."""
+    width = min(a["right"], b["right"]) - max(a["left"], b["left"])
+    height = min(a["bottom"], b["bottom"]) - max(a["top"], b["top"])
+    return width > 0 and height > 4
+
+
+def picture_problems(page: Page, file: Path) -> list[str]:
+    if not page.evaluate(LOADS, "data:image/svg+xml;base64," + base64.b64encode(file.read_bytes()).decode()):
+        return ["it doesn't load as an image"]
+    page.goto(file.as_uri())
+    frame = page.evaluate("document.documentElement.getBoundingClientRect().toJSON()")
+    background = luminance(page.evaluate("getComputedStyle(document.querySelector('rect')).fill"))
+    texts = page.eval_on_selector_all("text", TEXTS)
+    lines = page.eval_on_selector_all(".series", LINES)
+
+    problems = []
+    if not any(text["words"].startswith("Measured on") for text in texts):
+        problems.append("it doesn't say what was measured")
+    for text in texts:
+        if min(text["left"], text["top"]) < 0 or text["right"] > frame["right"] or text["bottom"] > frame["bottom"]:
+            problems.append(f"`{text['words']}` is cut off")
+        darker, lighter = sorted([background, luminance(text["colour"])])
+        if (lighter + 0.05) / (darker + 0.05) < MIN_CONTRAST:
+            problems.append(f"`{text['words']}` is too faint")
+    for a, b in itertools.combinations(texts, 2):
+        if overlap(a, b):
+            problems.append(f"`{a['words']}` covers `{b['words']}`")
+    problems += [f"the line `{line['name']}` is filled" for line in lines if line["fill"] != "none"]
+    for a, b in itertools.combinations(lines, 2):
+        if a["name"] != b["name"] and a["look"] == b["look"]:
+            problems.append(f"`{a['name']}` and `{b['name']}` look alike in grey")
+    return problems
+
+
+def check_pictures(browser: Browser, files: list[Path]) -> list[str]:
+    problems = []
+    for scheme in ("light", "dark"):
+        page = browser.new_page(color_scheme=scheme)
+        for file in files:
+            problems += [f"{scheme}, {file.name}: {problem}" for problem in picture_problems(page, file)]
+        page.close()
+    return problems
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("directories", nargs="+", metavar="DIR")
@@ -104,9 +188,12 @@ def main():
     with tempfile.TemporaryDirectory() as directory, sync_playwright() as playwright:
         report = Path(directory) / "report.html"
         subprocess.run([arguments.binary, "report", *arguments.directories, "--output", report], check=True)
+        picture = report.with_name("latency.svg")
+        subprocess.run([arguments.binary, "report", *arguments.directories, "--output", picture], check=True, stdout=subprocess.DEVNULL)
         # As root, as in a container, Chromium doesn't start in its sandbox.
         browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=["--no-sandbox"])
         problems = check(browser, report, arguments.directories)
+        problems += check_pictures(browser, [picture, *save_charts(browser, report)])
         if arguments.screenshot:
             page = browser.new_page(viewport={"width": DESK, "height": HEIGHT}, device_scale_factor=1.5)
             page.goto(report.as_uri())

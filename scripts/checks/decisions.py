@@ -193,9 +193,9 @@ def report(compared, binary, directory):
             if name == "floor":
                 compared.close(f"floor at {row[0]}", number(said), floor_ms(found[min(found)], float(row[0].rstrip("%"))))
             elif name.endswith((" low", " high")):
-                compared.close(f"{name} at {row[0]}", number(said), end_ms(found[min(found)], float(row[0].rstrip("%")), name.split()[1]))
+                compared.close(f"{name} at {row[0]}", number(said), end_ms(found[min(found)], float(row[0].rstrip("%")), name.split()[-1]))
             elif number(said) is not None:
-                exact = whole[float(name.removesuffix("/s"))].get_value_at_percentile(float(row[0].rstrip("%"))) / 1e3
+                exact = whole[float(name.split("/s")[0])].get_value_at_percentile(float(row[0].rstrip("%"))) / 1e3
                 compared.close(f"{name} at {row[0]}", number(said), exact)
     for row in tables.get("Values: Cost against rate, $ a month", [])[1:]:
         result = found[number(row[0])]["result"]

@@ -3,9 +3,10 @@
 
 use std::fmt::Display;
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use super::Session;
+use super::earlier::refuse_foreign;
 use crate::analysis::{Answer, Assertion, Completion, ResultSet};
 use crate::exit::Failure;
 use crate::output::console::{eprint_warning, print_verbatim};
@@ -64,16 +65,19 @@ impl Session {
         }
     }
 
-    /// Writes the HTML report, and returns its path.
+    /// Writes the HTML report and its picture, and returns the report's path.
     fn write_report(&self, results: &ResultSet, answer: &Answer) -> io::Result<PathBuf> {
-        let name = if results.is_partial && self.earlier.is_kept() {
-            page::PARTIAL_FILE
+        let (name, picture_name) = if results.is_partial && self.earlier.is_kept() {
+            (page::PARTIAL_FILE, page::PARTIAL_PICTURE_FILE)
         } else {
-            page::FILE
+            (page::FILE, page::PICTURE_FILE)
         };
         let file = self.output_dir.join(name);
         let html = page::page(results, answer).map_err(io::Error::other)?;
         PartialFile::write_whole(&file, html.as_bytes())?;
+        if let Err(failure) = write_picture(&self.output_dir.join(picture_name), results, answer) {
+            eprint_warning(&format!("no picture: {}", failure.message));
+        }
         Ok(file)
     }
 
@@ -83,4 +87,12 @@ impl Session {
             eprint_warning(&format!("no report: {error}"));
         }
     }
+}
+
+/// Writes the main chart, unless a file of the user has its name. Such a file doesn't stop a bench
+/// from starting, because scripts may keep their own charts beside the results.
+fn write_picture(file: &Path, results: &ResultSet, answer: &Answer) -> Result<(), Failure> {
+    refuse_foreign([file.to_owned()])?;
+    let svg = page::picture(results, answer).map_err(Failure::runtime_from)?;
+    PartialFile::write_whole(file, svg.as_bytes()).map_err(Failure::runtime_from)
 }

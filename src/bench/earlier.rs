@@ -16,6 +16,7 @@ use crate::model::units::Rate;
 use crate::output::{self, PartialFile, page};
 
 const REPORTS: [&str; 2] = [page::FILE, page::PARTIAL_FILE];
+const PICTURES: [&str; 2] = [page::PICTURE_FILE, page::PARTIAL_PICTURE_FILE];
 
 /// The files of earlier benches that this bench replaces once it has finished a rate.
 #[derive(Default)]
@@ -75,6 +76,7 @@ impl PreviousResults {
         let Self { reports, results } = std::mem::take(self);
         for directory in &reports {
             remove_ours(REPORTS.map(|name| directory.join(name)))?;
+            remove_ours(PICTURES.map(|name| directory.join(name)))?;
             remove_ours([directory.join(UNFINISHED)])?;
         }
         for directory in results {

@@ -23,11 +23,12 @@ pub(super) struct Args {
     #[arg(default_value = "benchmark-results", value_name = "DIR")]
     directories: Vec<PathBuf>,
 
-    /// The file to write [default: report.html, or with --markdown standard output]
+    /// The file to write. A name that ends in .svg gets the main chart, and one that ends in .md
+    /// gets Markdown [default: report.html, or with --markdown standard output]
     #[arg(long, short, value_name = "FILE")]
     output: Option<PathBuf>,
 
-    /// Write the verdict, findings and tables as Markdown instead of HTML
+    /// Write Markdown that fits a comment on a pull request, whatever the file's name
     #[arg(long)]
     markdown: bool,
 
@@ -53,9 +54,14 @@ pub(super) async fn run(mut args: Args) -> Result<Exit, Failure> {
             None => print_verbatim(text.trim_end()),
         }
     } else {
-        let html = page::page(&results, &answer).map_err(Failure::usage_from)?;
         let output = args.output.unwrap_or_else(|| page::FILE.into());
-        write_text(&output, &html)?;
+        let extension = output.extension().unwrap_or_default().to_ascii_lowercase();
+        let text = match extension.to_str() {
+            Some("md") => markdown::render_results(&results, &answer),
+            Some("svg") => page::picture(&results, &answer).map_err(Failure::usage_from)?,
+            _ => page::page(&results, &answer).map_err(Failure::usage_from)?,
+        };
+        write_text(&output, &text)?;
         print_verbatim(&short_answer(&answer, Some(&output)));
     }
     Ok(Exit::Ok)

@@ -139,12 +139,14 @@ fn the_chosen_rate_is_named_once_in_a_chart_of_two_sides() {
     }
     let report = report.run();
     let page = report.exits(0).read("page.html");
+    // The chart's picture comes first, and draws each label twice to give it a halo.
+    let (picture, _) = page.split_once("</template>").unwrap();
     report.check(
-        page.matches(r#"class="pin chosen""#).count() == 2,
+        picture.matches(r#"class="pin chosen""#).count() == 2,
         "not a ring for each side",
     );
     report.check(
-        page.matches(">250,000/s</text>").count() == 1,
+        picture.matches(">250,000/s</text>").count() == 2,
         "not one label",
     );
 }
@@ -173,7 +175,7 @@ fn a_report_beside_kafka_has_one_name_for_each_side_and_no_green_for_the_dearer(
     for words in ["MinIO: stored", "MinIO over loopback"] {
         report.check(page.contains(words), words);
     }
-    for legend in [r#"<li class="c0">MinIO: "#, r#"<li class="c1">Kafka: "#] {
+    for legend in ["</svg>MinIO: ", "</svg>Kafka: "] {
         report.check(page.contains(legend), legend);
     }
     for wrong in [
@@ -182,8 +184,8 @@ fn a_report_beside_kafka_has_one_name_for_each_side_and_no_green_for_the_dearer(
         "kafka: ",
         "S3: ",
         "broker: ",
-        r#""c1">MinIO"#,
-        r#""c0">Kafka"#,
+        r#""c1"><th scope="row">MinIO"#,
+        r#""c0"><th scope="row">Kafka"#,
     ] {
         report.check(!page.contains(wrong), wrong);
     }
@@ -240,4 +242,21 @@ fn an_unknown_upper_bound_is_an_arrow_and_no_area() {
         page.contains(r#"<path class="open""#) && !page.contains("<polygon"),
         "the bands",
     );
+}
+
+#[test]
+fn the_name_of_a_report_chooses_its_format_unless_a_flag_does() {
+    let results = concat!(env!("CARGO_MANIFEST_DIR"), "/benchmark-results/headline");
+    for (file, flag, start) in [
+        ("a.svg", "", "<svg"),
+        ("a.SVG", "", "<svg"),
+        ("a.md", "", "**"),
+        ("a.svg", "--markdown", "**"),
+        ("a.txt", "", "<!DOCTYPE"),
+        ("svg", "", "<!DOCTYPE"),
+    ] {
+        let report = s3mq(&format!("report -o {file} {flag}")).arg(results).run();
+        let text = report.exits(0).read(file);
+        report.check(text.starts_with(start), start);
+    }
 }

@@ -36,8 +36,10 @@ fn a_sweep_writes_its_results_and_every_message_is_in_them() {
         .run();
     finished.exits(0);
 
-    let mut expected =
-        Vec::from(["summary.csv", "report.html"].map(|name| format!("benchmark-results/{name}")));
+    let mut expected = Vec::from(
+        ["summary.csv", "report.html", "latency.svg"]
+            .map(|name| format!("benchmark-results/{name}")),
+    );
     for rate in RATES {
         expected.extend(
             ["csv", "hlog", "intervals.csv", "json", "raw.csv"]

@@ -151,3 +151,27 @@ fn a_report_has_the_commands_for_production() {
         );
     });
 }
+
+#[test]
+fn a_bench_replaces_the_pictures_of_earlier_benches_but_not_the_users() {
+    const PICTURE: &str = "benchmark-results/latency.svg";
+    let first = s3mq(BENCH)
+        .args(["--output-dir", "benchmark-results/1"])
+        .run();
+    let stale = first.exits(0).path("benchmark-results/1/latency.svg");
+    assert!(stale.exists());
+
+    let second = s3mq(BENCH).arg("--repeat=2").in_directory_of(&first).run();
+    let picture = second.exits(0).read(PICTURE);
+    assert!(!stale.exists());
+    for words in ["p99 of 2 runs", "This is a test server"] {
+        second.check(picture.contains(words), words);
+    }
+    let report = s3mq("report -o again.svg").in_directory_of(&first).run();
+    assert_eq!(report.exits(0).read("again.svg"), picture);
+
+    fs::write(first.path(PICTURE), "<svg>mine</svg>").unwrap();
+    let third = s3mq(BENCH).in_directory_of(&first).run();
+    assert_eq!(third.exits(0).read(PICTURE), "<svg>mine</svg>");
+    third.check(third.stderr.contains("no picture: "), "no warning");
+}

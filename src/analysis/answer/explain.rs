@@ -17,6 +17,9 @@ use crate::model::units::grouped;
 /// about 30 ms within its region.
 const DISTANT_ROUND_TRIP_SECONDS: f64 = 0.07;
 
+pub(super) const SHORTER_THAN_INTERVAL: &str =
+    "a run shorter than its commit interval understates latency";
+
 /// The one or two rates of a side that an answer is about.
 pub(super) struct Focus<'a> {
     pub(super) side: &'a Side<'a>,
@@ -137,7 +140,7 @@ impl Focus<'_> {
     fn add_conditions(&self, findings: &mut Findings) {
         let mut conditions = store_conditions(self.side.context);
         if ended_within_first_interval(self.shown, self.side.context) {
-            conditions.push("a run shorter than its commit interval understates latency");
+            conditions.push(SHORTER_THAN_INTERVAL);
         }
         for condition in conditions {
             findings.conditions.add_about(self.side.name(), condition);
@@ -226,7 +229,7 @@ pub(super) fn store_conditions(context: &RunContext) -> Vec<&'static str> {
 
 /// Whether a run on a store was shorter than its commit interval. A producer commits when it ends,
 /// so no message of such a run waits for a whole interval.
-fn ended_within_first_interval(step: &StepReport, context: &RunContext) -> bool {
+pub(super) fn ended_within_first_interval(step: &StepReport, context: &RunContext) -> bool {
     let Some(interval_ms) = context.interval_ms else {
         return false;
     };

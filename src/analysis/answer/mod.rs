@@ -14,6 +14,7 @@ mod finding_list;
 mod findings;
 mod money;
 mod plan;
+mod setting;
 mod several;
 mod side;
 mod sweep;

@@ -35,12 +35,14 @@ const RATE_FILES: [(&str, &str); 5] = [
     (".hlog", "#[latencies in microseconds, s3mq "),
 ];
 /// The names of the files that cover several rates, each with its signature.
-const OTHER_FILES: [(&str, &str); 5] = [
+const OTHER_FILES: [(&str, &str); 7] = [
     (UNFINISHED, UNFINISHED_TEXT),
     ("summary.csv", "rate,verdict,harness_bound,"),
     ("search.csv", "rate,seconds,verdict,"),
     ("report.html", "<title>s3mq: "),
     ("report.partial.html", "<title>s3mq: "),
+    ("latency.svg", "<svg class=\"s3mq-chart\""),
+    ("latency.partial.svg", "<svg class=\"s3mq-chart\""),
 ];
 /// How much of a file's start is searched for its signature.
 const HEAD_BYTES: u64 = 1_024;

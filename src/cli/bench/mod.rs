@@ -34,7 +34,7 @@ pub(super) use start::EarlierResults;
 /// For each rate, a bench empties its test tables, starts producers and consumers (one of each by
 /// default), and sends messages for --duration. It waits until the consumers have caught up, writes
 /// {rate}.csv and {rate}.json, and deletes the tables. At the end it prints a verdict, and writes
-/// summary.csv and report.html.
+/// summary.csv, report.html and latency.svg.
 #[derive(Debug, ClapArgs)]
 #[command(override_usage = "s3mq bench [OPTIONS] --rate <PER_SECOND>
        s3mq bench [OPTIONS] --range-start <PER_SECOND> --range-end <PER_SECOND> \

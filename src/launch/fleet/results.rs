@@ -10,9 +10,10 @@ use futures::{StreamExt, TryStreamExt, stream};
 use object_store::path::Path as Key;
 
 use super::run::{RESULTS, Run, part_name, unwritable};
+use crate::analysis::ownership::is_ours;
 use crate::exit::Failure;
 use crate::model::units::Rate;
-use crate::output::prepare_file;
+use crate::output::{page, prepare_file};
 use s3mq_queue::storage::{Prefix, Store};
 
 /// How many files are transferred at once. Each transfer holds one part of its file in memory.
@@ -167,7 +168,13 @@ fn result_paths(directory: &Path) -> io::Result<Vec<PathBuf>> {
     }
     paths.push(directory.join(SUMMARY));
     paths.push(directory.join("search.csv"));
-    paths.extend(directory.ancestors().map(|above| above.join("report.html")));
+    for above in directory.ancestors() {
+        paths.push(above.join(page::FILE));
+        let picture = above.join(page::PICTURE_FILE);
+        if is_ours(&picture) {
+            paths.push(picture);
+        }
+    }
     Ok(paths)
 }
 

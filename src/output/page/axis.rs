@@ -90,6 +90,11 @@ impl Axis {
         }
     }
 
+    /// Whether the labels grow by factors. Those of percentiles don't.
+    pub(super) fn is_logarithmic(&self) -> bool {
+        self.is_log && self.scale != Scale::Percentile
+    }
+
     /// The text at a tick.
     pub(super) fn label(&self, tick: f64) -> String {
         if self.scale != Scale::Percentile {

@@ -1,10 +1,10 @@
 //! The charts of latency and cost.
 
 use super::axis::{Scale, percentile_x};
-use super::chart::{Chart, GREY, Line, Place, colour};
+use super::chart::{Chart, Dash, GREY, Line, Place, Quality, colour};
 use super::curves::{Curve, Curves, SOURCE, Series};
 use super::limits::{ShownRates, cost_limits, latency_limits};
-use crate::analysis::Sweep;
+use crate::analysis::{Sweep, cost_mark};
 use crate::model::result::Outcome;
 use crate::model::units::Rate;
 
@@ -31,34 +31,66 @@ pub(super) fn overview(curves: &Curves, rate: Rate) -> Vec<Chart> {
     charts
 }
 
-/// The main percentile of each sweep against the rate. A single sweep also shows p50 and p99.
+/// The latency against the rate, for the report. A single sweep also shows its floor.
 pub(super) fn latency_over_rates(curves: &Curves) -> Chart {
+    let mut chart = percentiles_over_rates(curves);
+    if let [sweep] = curves.sweeps {
+        let rates = all_rates(curves.sweeps);
+        let series = series_over_rates(curves, 0, &rates, curves.main_percentile);
+        let name = format!("floor of p{}", curves.main_percentile);
+        chart
+            .lines
+            .push(floor_line(curves.sweeps, sweep, &name, series.floors));
+    }
+    chart
+}
+
+/// The latency against the rate, for readers who don't have the report.
+pub(super) fn labelled_latency_over_rates(curves: &Curves) -> Chart {
+    let mut chart = percentiles_over_rates(curves);
+    chart.title = "End-to-end latency against rate".to_owned();
+    chart.label_latencies();
+    chart
+}
+
+/// The p50, the p99 and the main percentile of each sweep against the rate.
+fn percentiles_over_rates(curves: &Curves) -> Chart {
     let sweeps = curves.sweeps;
     let rates = all_rates(sweeps);
-    let mut percentiles = vec![curves.main_percentile];
-    if sweeps.len() == 1 {
-        percentiles.extend([50.0, 99.0]);
-        percentiles.sort_by(f64::total_cmp);
-        percentiles.dedup();
-    }
+    let mut percentiles = vec![50.0, 99.0, curves.main_percentile];
+    percentiles.sort_by(f64::total_cmp);
+    percentiles.dedup();
 
     let mut chart = empty_chart_over_rates("Latency against rate, ms", &rates, SOURCE);
     chart.limits = latency_limits(sweeps, ShownRates::All);
+    if sweeps.len() > 1 {
+        // A linear axis would press the lines of the fastest sweep together.
+        chart.y_scale = Scale::Log;
+    }
     for (sweep_index, sweep) in sweeps.iter().enumerate() {
         for &percentile in &percentiles {
             let series = series_over_rates(curves, sweep_index, &rates, percentile);
-            let line = latency_line(sweeps, sweep, &format!("p{percentile}"), series.latencies);
+            let mut line = latency_line(sweeps, sweep, &format!("p{percentile}"), series.latencies);
+            for (quality, &rate) in line.qualities.iter_mut().zip(&rates) {
+                *quality = curves.quality(sweep_index, rate, percentile);
+            }
+            line.dash = match percentile {
+                50.0 => Dash::Dashed,
+                99.0 => Dash::Solid,
+                _ => Dash::LongAndShort,
+            };
+            let runs = sweeps
+                .iter()
+                .filter(|run| run.colour == sweep.colour)
+                .count();
+            if runs > 1 {
+                line.shared_name = Some(format!("{}: p{percentile} of {runs} runs", sweep.set));
+            }
             if sweeps.len() <= MAX_SWEEPS_WITH_BANDS {
                 chart.add_line_with_band(line, series.intervals);
             } else {
                 chart.lines.push(line);
             }
-        }
-        if sweeps.len() <= MAX_SWEEPS_WITH_FLOORS {
-            let series = series_over_rates(curves, sweep_index, &rates, curves.main_percentile);
-            let name = format!("floor of p{}", curves.main_percentile);
-            let floor = floor_line(sweeps, sweep, &name, series.floors);
-            chart.lines.push(floor);
         }
     }
     chart
@@ -93,7 +125,16 @@ fn cost_over_rates(sweeps: &[Sweep]) -> Chart {
             sweep.name_of(sweeps, "estimated, without machines")
         };
         let values = rates.iter().map(|&rate| monthly_usd(sweep, rate)).collect();
-        chart.lines.push(Line::solid(name, colour(sweep), values));
+        let mut line = Line::solid(name, colour(sweep), values);
+        for (quality, &rate) in line.qualities.iter_mut().zip(&rates) {
+            if sweep
+                .step(rate)
+                .is_some_and(|step| !cost_mark(step).is_empty())
+            {
+                *quality = Quality::Rough;
+            }
+        }
+        chart.lines.push(line);
     }
     chart
 }
@@ -140,12 +181,20 @@ pub(super) fn latency_by_percentile(curves: &Curves, rate: Rate) -> Chart {
     for curve in shown {
         let sweep = &sweeps[curve.sweep_index];
         let mut series = Series::default();
+        let mut qualities = Vec::new();
         for &percentile in &percentiles {
             series.push(curves.reading(curve.sweep_index, curve.rate, percentile));
+            qualities.push(curves.quality(curve.sweep_index, curve.rate, percentile));
         }
 
         let name = format!("{}/s", curve.rate);
-        let line = latency_line(sweeps, sweep, &name, series.latencies);
+        let mut line = latency_line(sweeps, sweep, &name, series.latencies);
+        if qualities.contains(&Quality::Unsustained) {
+            // A cross at each percentile would take the place of all the line's markers.
+            line.name += " (not sustained)";
+        } else {
+            line.qualities = qualities;
+        }
         // Several rates get no bands, because their bands would hide each other.
         if shows_one_rate && sweeps.len() <= MAX_SWEEPS_WITH_BANDS {
             chart.add_line_with_band(line, series.intervals);
@@ -168,6 +217,10 @@ fn percentile_place(percentile: f64) -> Place {
 /// any rate.
 fn latency_line(sweeps: &[Sweep], sweep: &Sweep, name: &str, values: Vec<Option<f64>>) -> Line {
     let mut name = sweep.name_of(sweeps, name);
+    // Beside an axis of latencies, a bare "100 ms" would look like a latency.
+    if sweeps.len() > 1 && sweep.name == sweep.context.commits_name() {
+        name.insert_str(0, "commit interval ");
+    }
     let is_held_back = sweep
         .steps()
         .any(|step| step.kafka_limits.client_limit().is_some());
@@ -177,7 +230,7 @@ fn latency_line(sweeps: &[Sweep], sweep: &Sweep, name: &str, values: Vec<Option<
     Line::solid(name, colour(sweep), values)
 }
 
-/// A dashed line for a sweep's latency floor. It is grey if there is only one sweep, and otherwise
+/// A dotted line for a sweep's latency floor. It is grey if there is only one sweep, and otherwise
 /// has the colour of its sweep.
 fn floor_line(sweeps: &[Sweep], sweep: &Sweep, name: &str, values: Vec<Option<f64>>) -> Line {
     let colour = if sweeps.len() == 1 {
@@ -185,7 +238,7 @@ fn floor_line(sweeps: &[Sweep], sweep: &Sweep, name: &str, values: Vec<Option<f6
     } else {
         colour(sweep)
     };
-    Line::dashed(sweep.name_of(sweeps, name), colour, values)
+    Line::dotted(sweep.name_of(sweeps, name), colour, values)
 }
 
 /// The percentiles of all curves, each once and in ascending order.
@@ -229,6 +282,7 @@ fn empty_chart_over_rates(title: &str, rates: &[Rate], source: &str) -> Chart {
             Scale::Auto
         },
         places,
+        has_ticks_at_places: true,
         joins_gaps: true,
         source: source.to_owned(),
         ..Chart::default()

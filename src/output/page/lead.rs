@@ -49,7 +49,7 @@ struct PinRequest {
 }
 
 /// Adds a pin that shows whether a rate meets the objective. A rate whose latency is unknown gets a
-/// pin only if it misses the objective.
+/// pin only if it fails.
 fn add_pin(chart: &mut Chart, curves: &Curves, request: PinRequest) {
     let sweep = &curves.sweeps[request.sweep_index];
     let Some(step) = sweep.step(request.rate) else {
@@ -57,6 +57,8 @@ fn add_pin(chart: &mut Chart, curves: &Curves, request: PinRequest) {
     };
     let ms = curves.main_reading(request.sweep_index, request.rate).ms;
     let kind = match decision(&sweep.context.objective, step) {
+        // The line already shows that the rate was not sustained.
+        _ if step.verdict.outcome != Outcome::Sustained => PinKind::Plain,
         Decision::Missed => PinKind::Failed,
         _ if ms.is_none() => return,
         Decision::Met if request.is_chosen => PinKind::Chosen,
@@ -113,8 +115,9 @@ fn by_percentile(curves: &Curves, rate: Rate) -> Chart {
     let is_single_sweep = curves.sweeps.len() == 1;
     let mut chart = latency_by_percentile(curves, rate);
     for sweep_index in 0..curves.sweeps.len() {
+        let mark = curves.quality(sweep_index, rate, percentile).mark();
         let label = match curves.main_reading(sweep_index, rate).ms {
-            Some(ms) if is_single_sweep => Some(format!("p{percentile}: {} ms", number(ms))),
+            Some(ms) if is_single_sweep => Some(format!("p{percentile}: {mark}{} ms", number(ms))),
             _ => None,
         };
         let request = PinRequest {
@@ -216,7 +219,12 @@ fn add_trial_lines(chart: &mut Chart, curves: &Curves, trials: &[Trial], rate: R
             }
         }
         let name = format!("p{}{suffix}", curves.main_percentile);
-        let line = Line::solid(name, FIRST_COLOUR, series.latencies);
+        let mut line = Line::solid(name, FIRST_COLOUR, series.latencies);
+        for (quality, trial) in line.qualities.iter_mut().zip(trials) {
+            if is_on_line(trial) {
+                *quality = curves.quality(trial.sweep_index, rate, curves.main_percentile);
+            }
+        }
         chart.add_line_with_band(line, series.intervals);
     }
 
@@ -224,7 +232,7 @@ fn add_trial_lines(chart: &mut Chart, curves: &Curves, trials: &[Trial], rate: R
         .iter()
         .map(|trial| curves.main_reading(trial.sweep_index, rate).floor_ms)
         .collect();
-    let floor = Line::dashed("floor".to_owned(), GREY, floors);
+    let floor = Line::dotted("floor".to_owned(), GREY, floors);
     chart.lines.push(floor);
 }
 
@@ -305,8 +313,11 @@ fn add_set_of_runs(chart: &mut Chart, curves: &Curves, sweep_indices: &[usize], 
 
     let first_run = &curves.sweeps[sweep_indices[0]];
     let name = &first_run.set;
-    let latency = Line::solid(name.clone(), colour(first_run), series.latencies);
-    let floor = Line::dashed(format!("{name}: floor"), colour(first_run), series.floors);
+    let mut latency = Line::solid(name.clone(), colour(first_run), series.latencies);
+    for (quality, &sweep_index) in latency.qualities.iter_mut().zip(sweep_indices) {
+        *quality = curves.quality(sweep_index, rate, curves.main_percentile);
+    }
+    let floor = Line::dotted(format!("{name}: floor"), colour(first_run), series.floors);
     chart.add_line_with_band(latency, series.intervals);
     chart.lines.push(floor);
 }

@@ -1,17 +1,22 @@
 //! `s3mq report`: the results of one or more sweeps as a self-contained HTML file. The answer comes
-//! first. It is followed by advice, by the reasons for the figures, and by the evidence. Each chart
-//! has its values in a table.
+//! first. It is followed by the reasons for the figures, by example programs, and by the evidence.
+//! Each chart has its values in a table, and can be saved as a picture.
 
 mod axis;
 mod bill;
+mod caption;
 mod chart;
 mod charts;
 mod curves;
 mod lead;
 mod limits;
 mod opening;
+mod palette;
+mod quality;
 mod stages;
 mod tables;
+#[cfg(test)]
+mod tests;
 mod timelines;
 
 use std::io;
@@ -23,6 +28,7 @@ use super::cost_table::NO_NAT;
 use super::findings::{comparison_rows, details, settings_lines};
 use super::hlog::SumError;
 use crate::analysis::{Answer, ExamplePrograms, Kind, ReadError, ResultSet};
+use caption::Caption;
 use chart::Chart;
 use curves::Curves;
 
@@ -31,6 +37,10 @@ pub(crate) const FILE: &str = "report.html";
 /// The report's file name if the bench finished no rate. The name differs from the usual name so
 /// that an earlier report isn't overwritten.
 pub(crate) const PARTIAL_FILE: &str = "report.partial.html";
+/// The name of the main chart's file, which stands beside the report.
+pub(crate) const PICTURE_FILE: &str = "latency.svg";
+/// The name of the main chart's file beside a [`PARTIAL_FILE`].
+pub(crate) const PARTIAL_PICTURE_FILE: &str = "latency.partial.svg";
 
 /// The content security policy. It lets the page load nothing from elsewhere, even if a store's
 /// `Server` header contains HTML.
@@ -57,33 +67,48 @@ pub(crate) fn page(results: &ResultSet, answer: &Answer) -> Result<String, PageE
     let mut other_charts = charts::overview(&curves, answer.rate);
     other_charts.retain(|chart| chart.title != lead_chart.title);
     let sentences = answer.sentences();
+    let caption = Caption::new(results);
+    let lead_figure = lead_chart.draw(&caption);
 
     let page = html! {
         (DOCTYPE)
         html lang="en" {
             (head(&answer.headline))
             body {
-                header { (opening::opening(results, answer, &sentences, &lead_chart)) }
+                header { (opening::opening(results, answer, &sentences, &lead_figure)) }
                 main {
                     (opening::key_figures(answer))
                     (further_findings(&sentences.report_only))
+                    (stages::stages(sweeps))
+                    (bill::bills(sweeps))
+                    (more_charts(&other_charts, &caption))
+                    (timelines::timelines(sweeps, &caption)?)
                     @if let Some(examples) = &answer.example_programs {
                         (in_production(examples))
                     }
-                    (stages::stages(sweeps))
-                    (bill::bills(sweeps))
-                    (more_charts(&other_charts))
-                    (timelines::timelines(sweeps)?)
                     (result_tables(results))
                     (what_was_run(results))
                     (method())
                 }
                 (footer())
                 script { (PreEscaped(include_str!("hover.js"))) }
+                script { (PreEscaped(include_str!("save.js"))) }
             }
         }
     };
     Ok(page.into_string())
+}
+
+/// The main chart as an SVG file: the latency against the rate or, if there is only one rate, the
+/// chart that the report opens with.
+pub(crate) fn picture(results: &ResultSet, answer: &Answer) -> Result<String, PageError> {
+    let curves = Curves::read(&results.sweeps)?;
+    let chart = if charts::all_rates(&results.sweeps).len() > 1 {
+        charts::labelled_latency_over_rates(&curves)
+    } else {
+        lead::chart(results, answer, &curves)?
+    };
+    Ok(chart.picture(&Caption::new(results)))
 }
 
 fn head(headline: &str) -> Markup {
@@ -93,7 +118,11 @@ fn head(headline: &str) -> Markup {
             meta http-equiv="Content-Security-Policy" content=(POLICY);
             meta name="viewport" content="width=device-width, initial-scale=1";
             title { "s3mq: " (headline) }
-            style { (PreEscaped(include_str!("page.css"))) }
+            style {
+                (PreEscaped(palette::variables_css()))
+                (PreEscaped(palette::dark_chart_css()))
+                (PreEscaped(include_str!("page.css")))
+            }
         }
     }
 }
@@ -125,13 +154,13 @@ fn in_production(examples: &ExamplePrograms) -> Markup {
     }
 }
 
-fn more_charts(charts: &[Chart]) -> Markup {
+fn more_charts(charts: &[Chart], caption: &Caption) -> Markup {
     html! {
         @if !charts.is_empty() {
             h2 { "More charts" }
             div.charts {
                 @for chart in charts {
-                    (chart.draw())
+                    (chart.draw(caption))
                 }
             }
         }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use maud::{Markup, html};
 
-use super::chart::{COLOURS, Chart};
+use super::chart::COLOURS;
 use crate::analysis::{Answer, CostBars, Decision, Kind, ResultSet, Sentences, Table};
 
 /// The columns of the answer's table that a phone has no room for.
@@ -15,7 +15,7 @@ pub(super) fn opening(
     results: &ResultSet,
     answer: &Answer,
     sentences: &Sentences,
-    chart: &Chart,
+    chart: &Markup,
 ) -> Markup {
     html! {
         (verdict(results, answer))
@@ -28,7 +28,7 @@ pub(super) fn opening(
                     }
                 }
             }
-            (chart.draw())
+            (chart)
         }
     }
 }

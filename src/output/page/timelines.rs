@@ -4,8 +4,10 @@ use maud::{Markup, html};
 
 use super::PageError;
 use super::axis::{Scale, number};
+use super::caption::Caption;
 use super::chart::{Chart, GREY, Line, Mark, Place, colour};
 use super::charts::all_rates;
+use super::palette::{CHECKPOINT, RETENTION, STALL};
 use crate::analysis::{Interval, Sweep};
 use crate::model::result::StepReport;
 use crate::model::units::Rate;
@@ -22,7 +24,7 @@ const MIN_PLACES: usize = 150;
 const MAX_UNFOLDED_RATES: usize = 4;
 
 /// The section with the timelines of each rate. Sweeps that have the same rate share its charts.
-pub(super) fn timelines(sweeps: &[Sweep]) -> Result<Markup, PageError> {
+pub(super) fn timelines(sweeps: &[Sweep], caption: &Caption) -> Result<Markup, PageError> {
     let rates = all_rates(sweeps);
     let max_places = (TOTAL_PLACES / rates.len()).clamp(MIN_PLACES, MAX_PLACES);
     let is_unfolded = rates.len() <= MAX_UNFOLDED_RATES;
@@ -33,8 +35,8 @@ pub(super) fn timelines(sweeps: &[Sweep]) -> Result<Markup, PageError> {
             details open[is_unfolded] {
                 summary { (rate) " messages/s: " (timelines.verdicts()) }
                 div.charts {
-                    (timelines.latency_chart().draw())
-                    (timelines.backlog_chart().draw())
+                    (timelines.latency_chart().draw(caption))
+                    (timelines.backlog_chart().draw(caption))
                 }
             }
         }
@@ -265,8 +267,7 @@ impl Timeline<'_> {
         self.seconds() / self.intervals.len().max(1) as f64
     }
 
-    /// The events that may have affected the latency. Marks of one kind are adjacent, so that the
-    /// legend names each kind once.
+    /// The events that may have affected the latency.
     fn marks(&self) -> Vec<Mark> {
         let mut marks = self.checkpoint_marks();
         marks.extend(self.stall_marks());
@@ -282,6 +283,7 @@ impl Timeline<'_> {
             if interval.checkpoints > 0 {
                 marks.push(Mark {
                     name: "checkpoint",
+                    ink: CHECKPOINT,
                     from: start,
                     to: start,
                 });
@@ -308,6 +310,7 @@ impl Timeline<'_> {
             if is_stalled(last) && end - start > longest_usual_gap {
                 marks.push(Mark {
                     name: "nothing received",
+                    ink: STALL,
                     from: start,
                     to: end,
                 });
@@ -326,6 +329,7 @@ impl Timeline<'_> {
             let start = (round.started_us - timeline_start_us) as f64 / 1e6;
             marks.push(Mark {
                 name: "retention",
+                ink: RETENTION,
                 from: start,
                 to: start + round.seconds,
             });

@@ -1,18 +1,33 @@
 //! The HTML around the drawing of a chart: its caption, its legend and the table of its values.
 
-use maud::{Markup, html};
+use maud::{Markup, PreEscaped, html};
 
+use super::Chart;
+use super::canvas::Canvas;
+use super::legend::SYMBOL_WIDTH;
 use super::plot::Plot;
-use super::{Chart, PinKind};
 use crate::output::page::axis::number;
+use crate::output::page::caption::Caption;
 
 impl Chart {
-    pub(in crate::output::page) fn draw(&self) -> Markup {
-        let plot = Plot::new(self);
+    /// The chart as a part of the page. `caption` is for the picture that a reader can save.
+    pub(in crate::output::page) fn draw(&self, caption: &Caption) -> Markup {
+        let plot = Plot::new(self, Canvas::Page);
         html! {
             figure.chart {
                 figcaption { (self.title) }
-                div.plot { (plot.svg()) }
+                // save.js shows the button, and saves the template's content.
+                button.save type="button" hidden aria-label={ "Save SVG: " (self.title) } {
+                    "Save SVG"
+                }
+                template { (PreEscaped(self.picture(caption))) }
+                div.plot {
+                    svg role="img" aria-label={ (self.title) ", as a chart; the values follow" } {
+                        (plot.draw())
+                        // hover.js moves this line to the pointer.
+                        line.at y2="100%" {}
+                    }
+                }
                 (self.legend())
                 // hover.js shows the values at the pointer here.
                 output.tip {}
@@ -26,27 +41,16 @@ impl Chart {
     }
 
     fn legend(&self) -> Markup {
-        let mut distinct_marks: Vec<_> = self.marks.iter().collect();
-        distinct_marks.dedup_by_key(|mark| mark.name);
+        let mut entries = self.line_entries();
+        entries.extend(self.symbol_entries());
+        let view_box = format!("{} -10 {SYMBOL_WIDTH} 20", -SYMBOL_WIDTH / 2.0);
         html! {
             ul.legend {
-                @for line in self.visible_lines() {
-                    @let dashed = if line.is_dashed { " dashed" } else { "" };
-                    li class={ "c" (line.colour) (dashed) } style=[self.shade(line)] { (line.name) }
-                }
-                @if let Some(band) = self.visible_bands().next() {
-                    li class={ "band c" (self.line_of(band).colour) } {
-                        "95 % sure"
-                        @if self.intervals().any(|interval| interval.high.is_none()) {
-                            "; ↑ upper bound unknown"
-                        }
+                @for entry in entries {
+                    li {
+                        svg viewBox=(view_box) aria-hidden="true" { (entry.symbol) }
+                        (entry.name)
                     }
-                }
-                @if self.pins.iter().any(|pin| pin.kind == PinKind::Failed) {
-                    li.failed { "missed or undecided" }
-                }
-                @for mark in distinct_marks {
-                    li class=(mark.classes()) { (mark.name) }
                 }
             }
         }
@@ -109,7 +113,10 @@ impl Chart {
             tr data-x=(format!("{x:.2}")) {
                 td { (place.name) }
                 @for line in &self.lines {
-                    (value_cell(line.values[place_index]))
+                    td {
+                        (line.qualities[place_index].mark())
+                        (line.values[place_index].map(number).unwrap_or_default())
+                    }
                 }
                 @for band in self.visible_bands() {
                     @let interval = band.intervals[place_index];

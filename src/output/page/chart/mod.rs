@@ -1,33 +1,40 @@
 //! Line charts. Each has all its values in a table, for readers who can't see the drawing.
 //!
-//! Each side or set of runs has the same colour throughout the page. If a side has several lines in
-//! a chart, such as percentiles or rates, they go from light to dark. Green and red are reserved
-//! for a met and a missed objective. Limits have the colour of the text.
+//! Each side or set of runs has the same colour throughout the page. A chart of a single side uses
+//! the colours for its rates or percentiles instead. Green and red are reserved for good and bad
+//! news, and limits have the colour of the text.
+//!
+//! `plot` draws a chart. `figure` puts that drawing into the page, and `picture` into a file.
 
+mod canvas;
 mod figure;
+mod labels;
+mod legend;
+mod picture;
 mod plot;
+mod symbols;
+mod text;
 
 use std::fmt::Display;
 
 use strum::IntoStaticStr;
 
 use super::axis::Scale;
+use super::palette::{Ink, LINES};
 use crate::analysis::Sweep;
 
 /// The number of colours that sides can have.
-pub(super) const COLOURS: usize = 6;
+pub(super) const COLOURS: usize = LINES.len() - 1;
 pub(super) const FIRST_COLOUR: usize = 0;
 /// The colour of a line that doesn't show a side's latency, such as a floor.
 pub(super) const GREY: usize = COLOURS;
-/// The opacity of the first of several lines in one colour.
-const LIGHTEST: f64 = 0.35;
 
 /// The index of a sweep's colour.
 pub(super) fn colour(sweep: &Sweep) -> usize {
     sweep.colour % COLOURS
 }
 
-/// The content of a chart. [`Chart::draw`] turns it into HTML.
+/// The content of a chart. [`Chart::draw`] turns it into HTML, and [`Chart::picture`] into SVG.
 #[derive(Default)]
 pub(super) struct Chart {
     /// What the chart shows, and in which unit.
@@ -38,6 +45,8 @@ pub(super) struct Chart {
     pub(super) y_scale: Scale,
     /// The places on the horizontal axis at which lines have values, in ascending order.
     pub(super) places: Vec<Place>,
+    /// Whether the horizontal axis names the places instead of round numbers, if there is room.
+    pub(super) has_ticks_at_places: bool,
     pub(super) lines: Vec<Line>,
     pub(super) bands: Vec<Band>,
     /// Whether lines continue across places without a value.
@@ -48,6 +57,8 @@ pub(super) struct Chart {
     pub(super) is_falling: bool,
     pub(super) limits: Vec<Limit>,
     pub(super) pins: Vec<Pin>,
+    /// Whether the values, which must be milliseconds, are written beside their markers.
+    pub(super) has_latency_labels: bool,
     /// Where the values are from, and what was left out.
     pub(super) source: String,
 }
@@ -71,30 +82,73 @@ impl Place {
 
 pub(super) struct Line {
     pub(super) name: String,
+    /// The entry of the legend that this line shares with the other runs of its set.
+    pub(super) shared_name: Option<String>,
     /// One value for each place of the chart.
     pub(super) values: Vec<Option<f64>>,
-    /// The index of the line's colour.
+    /// The quality of each value.
+    pub(super) qualities: Vec<Quality>,
+    /// The index of the colour of the line's side.
     pub(super) colour: usize,
-    pub(super) is_dashed: bool,
+    pub(super) dash: Dash,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Dash {
+    Solid,
+    Dashed,
+    LongAndShort,
+    Dotted,
+}
+
+/// How far a value can be trusted.
+#[derive(Clone, Copy, Default, PartialEq)]
+pub(super) enum Quality {
+    #[default]
+    Firm,
+    /// The answer marks the value with `~`.
+    Rough,
+    /// The rate was not sustained. If it collapsed, it has no value.
+    Unsustained,
+}
+
+impl Quality {
+    /// What stands before the value in a text.
+    pub(super) fn mark(self) -> &'static str {
+        if self == Self::Rough { "~" } else { "" }
+    }
 }
 
 impl Line {
     pub(super) fn solid(name: String, colour: usize, values: Vec<Option<f64>>) -> Self {
         Self {
             name,
+            shared_name: None,
+            qualities: vec![Quality::Firm; values.len()],
             values,
             colour,
-            is_dashed: false,
+            dash: Dash::Solid,
         }
     }
 
-    pub(super) fn dashed(name: String, colour: usize, values: Vec<Option<f64>>) -> Self {
+    pub(super) fn dotted(name: String, colour: usize, values: Vec<Option<f64>>) -> Self {
         Self {
-            name,
-            values,
-            colour,
-            is_dashed: true,
+            dash: Dash::Dotted,
+            ..Self::solid(name, colour, values)
         }
+    }
+
+    fn legend_name(&self) -> &str {
+        self.shared_name.as_ref().unwrap_or(&self.name)
+    }
+
+    /// Whether the rate at this place was not sustained, and has no value.
+    fn is_off_the_chart(&self, place_index: usize) -> bool {
+        self.values[place_index].is_none() && self.qualities[place_index] == Quality::Unsustained
+    }
+
+    fn is_visible(&self) -> bool {
+        self.values.iter().any(Option::is_some) || self.qualities.contains(&Quality::Unsustained)
     }
 }
 
@@ -115,15 +169,9 @@ pub(super) struct ConfidenceInterval {
 /// An event that may affect latency, such as a checkpoint.
 pub(super) struct Mark {
     pub(super) name: &'static str,
+    pub(super) ink: Ink,
     pub(super) from: f64,
     pub(super) to: f64,
-}
-
-impl Mark {
-    /// The CSS classes of the mark, in the drawing and in the legend.
-    fn classes(&self) -> String {
-        format!("mark {}", self.name.replace(' ', "-"))
-    }
 }
 
 /// A limit across the whole chart, such as the objective.
@@ -167,11 +215,20 @@ impl Chart {
         self.lines.push(line);
     }
 
-    /// The lines that have a value.
+    /// Writes the values beside their markers. A label takes the place of the arrow for an unknown
+    /// upper bound, and its `~` says the same.
+    pub(super) fn label_latencies(&mut self) {
+        self.has_latency_labels = true;
+        for band in &mut self.bands {
+            for interval in &mut band.intervals {
+                interval.take_if(|interval| interval.high.is_none());
+            }
+        }
+    }
+
+    /// The lines that have something to draw.
     fn visible_lines(&self) -> impl DoubleEndedIterator<Item = &Line> {
-        self.lines
-            .iter()
-            .filter(|line| line.values.iter().any(Option::is_some))
+        self.lines.iter().filter(|line| line.is_visible())
     }
 
     /// The bands that have an interval.
@@ -188,20 +245,5 @@ impl Chart {
 
     fn line_of(&self, band: &Band) -> &Line {
         &self.lines[band.line_index]
-    }
-
-    /// The CSS style that distinguishes `line` from other lines with the same colour and dashing.
-    /// Returns `None` if there are no such lines.
-    fn shade(&self, line: &Line) -> Option<String> {
-        let alike: Vec<_> = self
-            .visible_lines()
-            .filter(|other| other.colour == line.colour && other.is_dashed == line.is_dashed)
-            .collect();
-        if alike.len() <= 1 {
-            return None;
-        }
-        let index = alike.iter().position(|&other| std::ptr::eq(other, line))?;
-        let opacity = LIGHTEST + (1.0 - LIGHTEST) * index as f64 / (alike.len() - 1) as f64;
-        Some(format!("--shade:{opacity:.2}"))
     }
 }

@@ -1,27 +1,29 @@
-//! Draws a chart as SVG. Positions are in percent of the drawing, so that it fits any width while
-//! its text keeps its size.
+//! Draws the axes and the lines of a chart as SVG. Positions are in percent of the [`Canvas`].
 
 use maud::{Markup, html};
 
-use super::{Band, Chart, Limit, Line, Mark, Pin, PinKind};
-use crate::output::page::axis::Axis;
+use super::canvas::{Canvas, Point};
+use super::symbols::{cross, with_halo};
+use super::{Band, Chart, Dash, Limit, Line, Mark, Pin, Quality};
+use crate::output::page::axis::{Axis, number};
+use crate::output::page::palette::{GRID, SOFT_TEXT, TEXT};
 
 /// Beyond these positions, a label must be aligned inwards to stay within the chart.
 const NEAR_LEFT_EDGE: f64 = 10.0;
 const NEAR_RIGHT_EDGE: f64 = 85.0;
 /// The smallest width of a mark, which keeps an event without a duration visible.
 const MIN_MARK_WIDTH: f64 = 0.3;
+/// Two labels of the horizontal axis need this distance.
+const MIN_TICK_DISTANCE: f64 = 11.0;
+/// A timeline has too many values to mark each, so its lines get about this many markers.
+const TIMELINE_MARKERS: usize = 5;
 
 /// A chart with axes that have room for its values and limits.
 pub(super) struct Plot<'a> {
     chart: &'a Chart,
+    canvas: Canvas,
     x_axis: Axis,
     y_axis: Axis,
-}
-
-struct Point {
-    x: f64,
-    y: f64,
 }
 
 /// The position of a confidence interval.
@@ -34,7 +36,7 @@ struct Bar {
 }
 
 impl<'a> Plot<'a> {
-    pub(super) fn new(chart: &'a Chart) -> Self {
+    pub(super) fn new(chart: &'a Chart, canvas: Canvas) -> Self {
         let mut x_values: Vec<f64> = chart.places.iter().map(|place| place.at).collect();
         let mut y_values: Vec<f64> = Vec::new();
         for line in &chart.lines {
@@ -51,8 +53,14 @@ impl<'a> Plot<'a> {
                 y_values.push(limit.at);
             }
         }
+        if chart.has_latency_labels {
+            // The lowest value needs room for a label below it.
+            let lowest = y_values.iter().copied().reduce(f64::min);
+            y_values.extend(lowest.map(|value| value / 1.2));
+        }
         Self {
             chart,
+            canvas,
             x_axis: Axis::new(chart.x_scale, &x_values),
             y_axis: Axis::new(chart.y_scale, &y_values),
         }
@@ -64,7 +72,7 @@ impl<'a> Plot<'a> {
     }
 
     /// The position of a value from the top.
-    fn y_of(&self, value: f64) -> Option<f64> {
+    pub(super) fn y_of(&self, value: f64) -> Option<f64> {
         Some((1.0 - self.y_axis.position(value)?) * 100.0)
     }
 
@@ -75,83 +83,139 @@ impl<'a> Plot<'a> {
         })
     }
 
+    /// The position of each value of a line.
+    pub(super) fn points(&self, line: &Line) -> Vec<Option<Point>> {
+        self.chart
+            .places
+            .iter()
+            .zip(&line.values)
+            .map(|(place, &value)| self.point(place.at, value))
+            .collect()
+    }
+
     /// Draws all parts from back to front. A part without a position on the axes is left out.
-    pub(super) fn svg(&self) -> Markup {
+    pub(super) fn draw(&self) -> Markup {
         let chart = self.chart;
         html! {
-            svg role="img" aria-label={ (chart.title) ", as a chart; the values follow" } {
-                @for mark in &chart.marks {
-                    (self.mark(mark).unwrap_or_default())
-                }
-                (self.axes())
-                @for band in chart.visible_bands() {
-                    (self.band(band))
-                }
-                @for line in chart.visible_lines().rev() {
-                    (self.line(line))
-                }
+            @for mark in &chart.marks {
+                (self.mark(mark).unwrap_or_default())
+            }
+            g fill=(SOFT_TEXT.light) { (self.vertical_axis()) (self.horizontal_axis()) }
+            @for band in chart.visible_bands() {
+                (self.band(band))
+            }
+            @for line in chart.visible_lines().rev() {
+                (self.line(line))
+            }
+            @for place_index in 0..chart.places.len() {
+                (self.off_the_chart(place_index).unwrap_or_default())
+            }
+            g font-weight="bold" {
                 @for limit in &chart.limits {
-                    @if limit.is_vertical {
-                        (self.vertical_limit(limit).unwrap_or_default())
-                    } @else {
-                        (self.horizontal_limit(limit).unwrap_or_default())
-                    }
+                    (self.limit(limit).unwrap_or_default())
                 }
                 @for pin in &chart.pins {
                     (self.pin(pin).unwrap_or_default())
                 }
-                // hover.js moves this line to the pointer.
-                line.at y2="100%" {}
             }
         }
     }
 
     fn mark(&self, mark: &Mark) -> Option<Markup> {
+        let canvas = self.canvas;
         let left = self.x_of(mark.from)?;
         let right = self.x_of(mark.to)?;
-        let width = (right - left).max(MIN_MARK_WIDTH);
+        let width = canvas.x((right - left).max(MIN_MARK_WIDTH));
         Some(html! {
-            rect class=(mark.classes()) x=(percent(left)) width=(percent(width)) height="100%" {
+            rect x=(canvas.x(left)) width=(width) height=(canvas.y(100.0)) fill=(mark.ink.light) {
                 title { (mark.name) }
             }
         })
     }
 
-    /// Draws the grid and the labels of both axes.
-    fn axes(&self) -> Markup {
+    /// Draws the grid and its labels. Only a picture has room to say that the scale is logarithmic.
+    fn vertical_axis(&self) -> Markup {
+        let canvas = self.canvas;
         html! {
             @for tick in self.y_axis.ticks() {
-                @if let Some(y) = self.y_of(tick).map(percent) {
-                    line.grid x2="100%" y1=(y) y2=(y) {}
-                    text x="-8" y=(y) dy="4" text-anchor="end" { (self.y_axis.label(tick)) }
+                @if let Some(y) = self.y_of(tick).map(|y| canvas.y(y)) {
+                    line x2=(canvas.x(100.0)) y1=(y) y2=(y) stroke=(GRID.light) {}
+                    text x="-8" y=(y) dy="4" text-anchor="end" { (self.y_label(tick)) }
                 }
             }
-            @for tick in self.x_axis.ticks() {
-                @if let Some(x) = self.x_of(tick).map(percent) {
-                    text x=(x) y="100%" dy="18" text-anchor="middle" { (self.x_axis.label(tick)) }
+            @if canvas == Canvas::Picture && self.y_axis.is_logarithmic() {
+                text x="-8" y="-13" text-anchor="end" font-size="12" { "log scale" }
+            }
+        }
+    }
+
+    fn y_label(&self, tick: f64) -> String {
+        if !self.chart.has_latency_labels {
+            self.y_axis.label(tick)
+        } else if tick < 1e3 {
+            format!("{} ms", number(tick))
+        } else {
+            format!("{} s", number(tick / 1e3))
+        }
+    }
+
+    fn horizontal_axis(&self) -> Markup {
+        let canvas = self.canvas;
+        let bottom = canvas.y(100.0);
+        html! {
+            g text-anchor="middle" {
+                @for tick in self.x_ticks() {
+                    @if let Some(x) = self.x_of(tick) {
+                        text x=(canvas.x(x)) y=(bottom) dy="21" { (self.x_axis.label(tick)) }
+                    }
+                }
+                text x=(canvas.x(50.0)) y=(bottom) dy="40" {
+                    (self.chart.x_name)
+                    @if self.x_axis.is_logarithmic() { ", log scale" }
                 }
             }
-            text x="50%" y="100%" dy="36" text-anchor="middle" { (self.chart.x_name) }
+        }
+    }
+
+    fn x_ticks(&self) -> Vec<f64> {
+        let places: Vec<_> = self.chart.places.iter().map(|place| place.at).collect();
+        let positions: Vec<_> = places.iter().filter_map(|&at| self.x_of(at)).collect();
+        let has_room = positions
+            .windows(2)
+            .all(|pair| pair[1] - pair[0] >= MIN_TICK_DISTANCE);
+        if self.chart.has_ticks_at_places && has_room {
+            places
+        } else {
+            self.x_axis.ticks()
         }
     }
 
     /// Draws a band as an area, with a bar for each interval. An interval without an upper end
     /// interrupts the area, and gets a short arrow.
     fn band(&self, band: &Band) -> Markup {
-        let bars: Vec<_> = (0..self.chart.places.len())
-            .filter_map(|place_index| self.bar(band, place_index))
-            .collect();
-        html! {
-            g class={ "band c" (self.chart.line_of(band).colour) } {
-                svg viewBox="0 0 100 100" preserveAspectRatio="none" {
-                    @for closed_bars in bars.split(|bar| bar.is_open) {
-                        @if closed_bars.len() > 1 {
-                            polygon points=(outline(closed_bars)) {}
-                        }
-                    }
+        let line = self.chart.line_of(band);
+        let colour = self.chart.pen(line).ink.light;
+        // `None` stands for a rate that is rough or not sustained, and has no interval.
+        let mut bars = Vec::new();
+        for (place_index, &quality) in line.qualities.iter().enumerate() {
+            let bar = self.bar(band, place_index);
+            if bar.is_some() || quality != Quality::Firm {
+                bars.push(bar);
+            }
+        }
+        let is_gap = |bar: &Option<Bar>| bar.as_ref().is_none_or(|bar| bar.is_open);
+        let areas = html! {
+            @for closed_bars in bars.split(is_gap) {
+                @if closed_bars.len() > 1 {
+                    polygon points=(outline(closed_bars, self.canvas)) {}
                 }
-                @for bar in &bars {
-                    (bar.draw())
+            }
+        };
+        html! {
+            g fill=(colour) opacity="0.14" { (self.canvas.stretched(areas)) }
+            g fill="none" stroke=(colour) {
+                @for bar in bars.iter().flatten() {
+                    (bar.draw(self.canvas))
                 }
             }
         }
@@ -171,72 +235,95 @@ impl<'a> Plot<'a> {
         })
     }
 
-    /// Draws a line. In a chart that joins gaps, a solid line has a dot at each value.
     fn line(&self, line: &Line) -> Markup {
-        let chart = self.chart;
-        let points: Vec<_> = chart
-            .places
-            .iter()
-            .zip(&line.values)
-            .map(|(place, &value)| self.point(place.at, value))
-            .collect();
-        let has_dots = chart.joins_gaps && !line.is_dashed;
+        let pen = self.chart.pen(line);
+        let points = self.points(line);
+        let mut markers = Vec::new();
+        for (point, &quality) in points.iter().zip(&line.qualities) {
+            if let Some(point) = point {
+                markers.push((*point, quality));
+            }
+        }
+        let mut stride = 1;
+        if !self.chart.joins_gaps {
+            stride = (markers.len() / TIMELINE_MARKERS).max(1);
+        }
+        // Each line begins at another place, so that equal lines don't hide each other's markers.
+        let first = pen.number * stride.div_ceil(self.chart.lines.len()) % stride;
         html! {
-            g class={ "c" (line.colour) } style=[chart.shade(line)] {
-                svg viewBox="0 0 100 100" preserveAspectRatio="none" {
-                    path.line.dashed[line.is_dashed] d=(self.path_through(&points)) {}
-                }
-                @if has_dots {
-                    @for point in points.iter().flatten() {
-                        circle.dot cx=(percent(point.x)) cy=(percent(point.y)) r="3.5" {}
-                    }
+            g.series data-name=(line.legend_name()) {
+                (self.canvas.stretched(pen.stroke(&self.path_through(line, &points))))
+                @for (point, quality) in markers.into_iter().skip(first).step_by(stride) {
+                    (self.canvas.at(point, pen.marker(quality)))
                 }
             }
         }
     }
 
-    /// The SVG path through `points`, in which `None` is a gap.
-    fn path_through(&self, points: &[Option<Point>]) -> String {
+    /// The SVG path through the `points` of a line, in which `None` is a gap.
+    fn path_through(&self, line: &Line, points: &[Option<Point>]) -> String {
         let mut path = String::new();
         let mut is_pen_down = false;
-        for point in points {
-            let Some(Point { x, y }) = point else {
-                if !self.chart.joins_gaps {
+        for (place_index, point) in points.iter().enumerate() {
+            let Some(point) = point else {
+                if !self.chart.joins_gaps || line.is_off_the_chart(place_index) {
                     is_pen_down = false;
                 }
                 continue;
             };
+            let corner = self.canvas.corner(*point);
             if is_pen_down {
-                path.push_str(&format!("L{x:.2} {y:.1}"));
+                path.push_str(&format!("L{corner}"));
             } else {
                 // `h0` is a stroke of no length, so that a value between two gaps shows as a point.
-                path.push_str(&format!("M{x:.2} {y:.1}h0"));
+                path.push_str(&format!("M{corner}h0"));
                 is_pen_down = true;
             }
         }
         path
     }
 
-    fn vertical_limit(&self, limit: &Limit) -> Option<Markup> {
-        let x = self.x_of(limit.at)?;
-        Some(html! {
-            g.rule {
-                line x1=(percent(x)) x2=(percent(x)) y2="100%" {}
-                text x=(percent(x)) y="-5" text-anchor=(text_anchor(x)) { (limit.name) }
-            }
-        })
-    }
-
-    fn horizontal_limit(&self, limit: &Limit) -> Option<Markup> {
-        let y = percent(self.y_of(limit.at)?);
-        let label_x = if self.chart.is_falling { 100.0 } else { 0.5 };
-        Some(html! {
-            g.rule {
-                line x2="100%" y1=(y) y2=(y) {}
-                text x=(percent(label_x)) y=(y) dy="-6" text-anchor=(text_anchor(label_x)) {
-                    (limit.name)
+    /// Draws a cross above the chart if a rate was not sustained and has no value. The markers of
+    /// the lines concerned stand before the cross.
+    fn off_the_chart(&self, place_index: usize) -> Option<Markup> {
+        let chart = self.chart;
+        let mut lines: Vec<_> = chart.lines.iter().collect();
+        lines.retain(|line| line.dash == Dash::Solid && line.is_off_the_chart(place_index));
+        lines.dedup_by_key(|line| line.legend_name().to_owned());
+        if lines.is_empty() {
+            return None;
+        }
+        let symbols = html! {
+            g.off-the-chart transform="translate(0 -14)" {
+                (cross())
+                @for (index, line) in lines.iter().enumerate() {
+                    g transform={ "translate(-" (16 + 13 * index) ")" } {
+                        (chart.pen(line).marker(Quality::Firm))
+                    }
                 }
             }
+        };
+        let x = self.x_of(chart.places[place_index].at)?;
+        Some(self.canvas.at(Point { x, y: 0.0 }, symbols))
+    }
+
+    /// Draws a line across the chart, with the limit's name at its start.
+    fn limit(&self, limit: &Limit) -> Option<Markup> {
+        let (start, end) = if limit.is_vertical {
+            let x = self.x_of(limit.at)?;
+            (Point { x, y: 0.0 }, Point { x, y: 100.0 })
+        } else {
+            let y = self.y_of(limit.at)?;
+            let x = if self.chart.is_falling { 100.0 } else { 0.0 };
+            (Point { x, y }, Point { x: 100.0 - x, y })
+        };
+        let canvas = self.canvas;
+        let name = html! { text y="-6" text-anchor=(text_anchor(start.x)) { (limit.name) } };
+        Some(html! {
+            line x1=(canvas.x(start.x)) y1=(canvas.y(start.y))
+                x2=(canvas.x(end.x)) y2=(canvas.y(end.y))
+                stroke=(TEXT.light) stroke-width="1.2" stroke-dasharray="14 4" {}
+            (canvas.at(start, with_halo(TEXT, &name)))
         })
     }
 
@@ -247,16 +334,15 @@ impl<'a> Plot<'a> {
             None => 0.0,
         };
         let kind: &str = pin.kind.into();
-        Some(html! {
-            svg.pin.(kind) x=(percent(x)) y=(percent(y)) {
-                @match pin.kind {
-                    PinKind::Plain => {}
-                    PinKind::Chosen | PinKind::Undecided => { circle r="8" {} }
-                    PinKind::Failed => { path d="M-6-6 6 6M-6 6 6-6" {} }
+        let drawing = html! {
+            g.pin.(kind) {
+                (pin.kind.symbol())
+                @if !pin.label.is_empty() {
+                    (with_halo(pin.kind.ink(), &self.pin_label(&pin.label, x)))
                 }
-                (self.pin_label(&pin.label, x))
             }
-        })
+        };
+        Some(self.canvas.at(Point { x, y }, drawing))
     }
 
     /// Puts the label of a pin at `x` on the side where the line leaves room.
@@ -265,42 +351,41 @@ impl<'a> Plot<'a> {
             let anchor = if x < NEAR_LEFT_EDGE { "start" } else { "end" };
             html! { text x="-10" y="-12" text-anchor=(anchor) { (label) } }
         } else if x < NEAR_RIGHT_EDGE {
-            html! { text x="11" y="-5" { (label) } }
+            html! { text x="13" y="-5" { (label) } }
         } else {
-            html! { text y="22" text-anchor="end" { (label) } }
+            html! { text y="24" text-anchor="end" { (label) } }
         }
     }
 }
 
 impl Bar {
-    fn draw(&self) -> Markup {
-        let x = percent(self.x);
-        let top = percent(self.top);
+    fn draw(&self, canvas: Canvas) -> Markup {
+        let x = canvas.x(self.x);
+        let top = Point {
+            x: self.x,
+            y: self.top,
+        };
+        let arrow = html! {
+            path.open d="M0 0V-20M-4-15 0-20 4-15" stroke-width="1.5" opacity="0.6" {}
+        };
         html! {
-            line x1=(x) x2=(x) y1=(percent(self.bottom)) y2=(top) {}
-            @if self.is_open {
-                svg x=(x) y=(top) {
-                    path.open d="M0 0V-20M-4-15 0-20 4-15" {}
-                }
-            }
+            line x1=(x) x2=(x) y1=(canvas.y(self.bottom)) y2=(canvas.y(self.top))
+                stroke-width="5" opacity="0.3" {}
+            @if self.is_open { (canvas.at(top, arrow)) }
         }
     }
 }
 
 /// The corners of the polygon that runs along the bottoms of `bars`, and back along their tops.
-fn outline(bars: &[Bar]) -> String {
-    let mut corners = String::new();
-    for bar in bars {
-        corners.push_str(&format!("{:.2},{:.1} ", bar.x, bar.bottom));
+fn outline(bars: &[Option<Bar>], canvas: Canvas) -> String {
+    let mut corners = Vec::new();
+    for &Bar { x, bottom, .. } in bars.iter().flatten() {
+        corners.push(canvas.corner(Point { x, y: bottom }));
     }
-    for bar in bars.iter().rev() {
-        corners.push_str(&format!("{:.2},{:.1} ", bar.x, bar.top));
+    for &Bar { x, top, .. } in bars.iter().flatten().rev() {
+        corners.push(canvas.corner(Point { x, y: top }));
     }
-    corners
-}
-
-fn percent(position: f64) -> String {
-    format!("{position:.2}%")
+    corners.join(" ")
 }
 
 /// The alignment that keeps a label at this position within the chart.

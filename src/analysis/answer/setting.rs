@@ -1,0 +1,118 @@
+//! Says how all runs of a result set were made, for the caption of a chart.
+
+use super::explain::{SHORTER_THAN_INTERVAL, ended_within_first_interval, store_conditions};
+use super::finding_list::FindingList;
+use super::wording::{place_and_duration, sentence};
+use crate::analysis::workload::Workload;
+use crate::analysis::{ResultSet, Sweep};
+use crate::model::result::RunInfo;
+
+impl ResultSet {
+    /// A paragraph on where the runs were measured, and one on their workload.
+    pub(crate) fn setting(&self) -> Vec<String> {
+        let mut runs = Vec::new();
+        for sweep in &self.sweeps {
+            runs.extend(sweep.steps().map(|step| (step, &sweep.context)));
+        }
+        let mut place = vec![place_and_duration(&runs)];
+        place.extend(conditions(self));
+        vec![place.join(" "), workload(&self.sweeps)]
+    }
+
+    /// A sentence for each build and machine that made some of the runs.
+    pub(crate) fn origins(&self) -> Vec<String> {
+        let mut origins = Vec::new();
+        for rate in self.sweeps.iter().flat_map(|sweep| &sweep.rates) {
+            let origin = origin(&rate.run);
+            if !origins.contains(&origin) {
+                origins.push(origin);
+            }
+        }
+        origins
+    }
+}
+
+/// The sentences on how the runs differ from production.
+fn conditions(results: &ResultSet) -> Vec<String> {
+    let sweeps = &results.sweeps;
+    let mut list = FindingList::<String>::default();
+    if results.is_partial {
+        list.add("partial, since the run ended early");
+    }
+    for sweep in sweeps {
+        for condition in conditions_of(sweep) {
+            if sweeps
+                .iter()
+                .all(|other| conditions_of(other).contains(&condition))
+            {
+                list.add(condition);
+            } else {
+                list.add_about(Some(&sweep.name), condition);
+            }
+        }
+    }
+    list.sentences()
+}
+
+fn conditions_of(sweep: &Sweep) -> Vec<&'static str> {
+    let mut conditions = store_conditions(&sweep.context);
+    if sweep
+        .steps()
+        .any(|step| ended_within_first_interval(step, &sweep.context))
+    {
+        conditions.push(SHORTER_THAN_INTERVAL);
+    }
+    if sweep.steps().any(|step| step.consumer.pause.is_some()) {
+        conditions.push("a consumer was paused");
+    }
+    conditions
+}
+
+/// A sentence on the messages. It adds the roles and the rate if all runs agree in them.
+fn workload(sweeps: &[Sweep]) -> String {
+    let workloads: Vec<_> = sweeps.iter().map(|sweep| &sweep.context.workload).collect();
+    let mut clause = Workload::in_words(&workloads);
+
+    let mut all_roles: Vec<_> = sweeps
+        .iter()
+        .map(|sweep| roles(&sweep.rates[0].run))
+        .collect();
+    all_roles.dedup();
+    if let [roles] = all_roles.as_slice() {
+        clause += &format!("; {roles}");
+    }
+    let mut rates: Vec<_> = sweeps
+        .iter()
+        .flat_map(Sweep::steps)
+        .map(|step| step.rate)
+        .collect();
+    rates.dedup();
+    if let [rate] = rates.as_slice() {
+        clause += &format!("; {} messages/s", rate.grouped());
+    }
+    sentence(&clause)
+}
+
+fn roles(info: &RunInfo) -> String {
+    let producers = counted(info.run.producers.into(), "producer");
+    let consumers = counted(info.run.all_consumers().into(), "consumer");
+    format!("{producers}, {consumers}")
+}
+
+/// Names the build, and the machine or the workers that ran the roles.
+fn origin(info: &RunInfo) -> String {
+    let mut text = format!("s3mq {}", info.version);
+    if !matches!(info.build_profile.as_str(), "release" | "") {
+        text += ", not fully optimized,";
+    }
+    if let Some(workers) = info.workers {
+        return format!("{text} on {}.", counted(workers.into(), "worker"));
+    }
+    let processors = counted(info.machine.processors, "processor");
+    format!("{text} on {processors} ({}).", info.machine.cpu)
+}
+
+fn counted(count: usize, noun: &str) -> String {
+    let plural = if count == 1 { "" } else { "s" };
+    format!("{count} {noun}{plural}")
+}

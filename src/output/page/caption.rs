@@ -1,0 +1,119 @@
+//! What a chart must say about itself once it has left the report. The answer explains only the
+//! rates that decide it, but a chart shows all rates, so its caption covers them all.
+
+use crate::analysis::{ResultSet, Sweep, latency};
+use crate::model::result::{Outcome, StepReport};
+
+/// A note lists at most this many rates of a sweep, and otherwise gives their range.
+const MAX_LISTED_RATES: usize = 4;
+
+pub(super) struct Caption {
+    /// The paragraphs that say what was measured.
+    pub(super) setting: Vec<String>,
+    /// The paragraphs that say which rates are in doubt, and where the results come from.
+    pub(super) notes: Vec<String>,
+}
+
+/// Something that a reader must know about a rate.
+struct Warning {
+    words: &'static str,
+    applies: fn(&StepReport) -> bool,
+}
+
+const WARNINGS: [Warning; 7] = [
+    Warning {
+        words: "Messages were lost, duplicated or reordered",
+        applies: |step| step.verdict.outcome == Outcome::Lossy,
+    },
+    Warning {
+        words: "Not sustained",
+        applies: |step| step.verdict.outcome == Outcome::Degrading,
+    },
+    Warning {
+        words: "Collapsed, so the latency is unknown",
+        applies: |step| step.verdict.outcome == Outcome::Collapsed,
+    },
+    Warning {
+        words: "Too short to show whether the backlog grows",
+        applies: |step| step.tentative,
+    },
+    Warning {
+        words: "The measuring machine may be the limit",
+        applies: |step| step.verdict.harness_bound && step.kafka_limits.held_back_ms == 0,
+    },
+    Warning {
+        words: "Other programs overloaded the machine",
+        applies: |step| {
+            step.machine_load
+                .is_some_and(|load| load.is_overloaded_by_others())
+        },
+    },
+    Warning {
+        words: "Kafka's client or a quota held messages back",
+        applies: |step| !step.kafka_limits.is_empty(),
+    },
+];
+
+impl Caption {
+    pub(super) fn new(results: &ResultSet) -> Self {
+        let sweeps = &results.sweeps;
+        let mut notes: Vec<_> = WARNINGS
+            .iter()
+            .filter_map(|warning| warning.note(sweeps))
+            .collect();
+        let margins = sweeps
+            .iter()
+            .flat_map(Sweep::steps)
+            .filter_map(StepReport::uncertainty_seconds);
+        if let Some(seconds) = margins.reduce(f64::max) {
+            notes.push(format!(
+                "The hosts' clocks may shift a latency by ± {}.",
+                latency(seconds)
+            ));
+        }
+        notes.extend(results.origins());
+        Self {
+            setting: results.setting(),
+            notes,
+        }
+    }
+}
+
+impl Warning {
+    /// A sentence that names the rates to which the warning applies; `None` if there are none.
+    fn note(&self, sweeps: &[Sweep]) -> Option<String> {
+        if sweeps.iter().flat_map(Sweep::steps).all(self.applies) {
+            return Some(format!("{}.", self.words));
+        }
+        let mut places = Vec::new();
+        for sweep in sweeps {
+            let Some(rates) = self.rates_in_words(sweep) else {
+                continue;
+            };
+            if sweeps.len() > 1 {
+                places.push(format!("{rates} ({})", sweep.name));
+            } else {
+                places.push(rates);
+            }
+        }
+        if places.is_empty() {
+            return None;
+        }
+        Some(format!("{}: {}.", self.words, places.join("; ")))
+    }
+
+    fn rates_in_words(&self, sweep: &Sweep) -> Option<String> {
+        let rates: Vec<_> = sweep
+            .steps()
+            .filter(|step| (self.applies)(step))
+            .map(|step| format!("{}/s", step.rate.grouped()))
+            .collect();
+        match rates.as_slice() {
+            [] => None,
+            [first, .., last] if rates.len() > MAX_LISTED_RATES => {
+                Some(format!("{} rates from {first} to {last}", rates.len()))
+            }
+            _ => Some(rates.join(", ")),
+        }
+    }
+}

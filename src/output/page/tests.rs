@@ -1,0 +1,144 @@
+//! What the pictures show, on stored results. scripts/checks/browser.py checks how they look.
+
+use std::collections::BTreeSet;
+
+use super::*;
+use crate::compat::formats::upgrade;
+use crate::model::result::Outcome;
+
+/// The rates 10,000, 130,000 and 250,000 on MinIO (`delta`), or also on Kafka (`.`).
+fn reference(directory: &str) -> ResultSet {
+    let root = PathBuf::from(env!("CARGO_MANIFEST_DIR"));
+    let path = root.join("benchmark-results/reference").join(directory);
+    ResultSet::read(&[path], upgrade).unwrap()
+}
+
+fn picture_of(results: &ResultSet) -> String {
+    picture(results, &results.answer().unwrap()).unwrap()
+}
+
+/// Each part of `text` from a `start` to the next `end`.
+fn between<'a>(text: &'a str, start: &str, end: &str) -> Vec<&'a str> {
+    let parts = text.split(start).skip(1);
+    parts.map(|part| part.split(end).next().unwrap()).collect()
+}
+
+#[track_caller]
+fn assert_has(text: &str, phrases: &[&str]) {
+    for phrase in phrases {
+        assert!(text.contains(phrase), "`{phrase}` is not in {text}");
+    }
+}
+
+#[test]
+fn a_picture_has_both_percentiles_of_each_side_and_says_what_was_measured() {
+    let svg = picture_of(&reference("."));
+    let lines = between(&svg, "data-name=\"", "\"");
+    assert_eq!(
+        lines,
+        ["Kafka: p99", "Kafka: p50", "MinIO: p99", "MinIO: p50"]
+    );
+    assert_has(
+        &svg,
+        &[
+            "Measured on MinIO",
+            "commit interval 100 ms",
+            "1 producer",
+            "processors",
+        ],
+    );
+    assert!(!svg.contains("var(") && !svg.contains("sustained"), "{svg}");
+}
+
+#[test]
+fn a_picture_has_the_figures_and_the_marks_of_the_answer() {
+    let mut results = reference("delta");
+    for bounds in &mut results.sweeps[0].rates[1].result.confidence_intervals {
+        bounds.high_us = None;
+    }
+    let svg = picture_of(&results);
+    assert_has(&svg, &[">~", "rough (~)"]);
+
+    let table = results.answer().unwrap().table;
+    assert_eq!(table.head[1..3], ["p50", "p99"]);
+    for cell in table.rows.iter().flat_map(|row| &row[1..3]) {
+        assert_has(&svg, &[&format!(">{cell}<")]);
+    }
+}
+
+#[test]
+fn a_rate_that_is_not_sustained_has_a_cross_and_no_figure() {
+    let mut results = reference("delta");
+    let rates = &mut results.sweeps[0].rates;
+    rates[1].result.verdict.outcome = Outcome::Collapsed;
+    rates[2].result.verdict.outcome = Outcome::Degrading;
+    let svg = picture_of(&results);
+    assert_has(
+        &svg,
+        &[
+            "Not sustained: 250,000/s.",
+            "unknown: 130,000/s.",
+            "off-the-chart",
+        ],
+    );
+
+    // The degrading rate has two crosses, and the collapsed rate and the legend have one each.
+    assert_eq!(svg.matches("\"cross\"").count(), 4);
+    let (_, labels) = svg.split_once("\"values\"").unwrap();
+    assert_eq!(labels.matches("\"halo\"").count(), 2);
+    for path in between(&svg, "class=\"line\" d=\"", "\"") {
+        assert!(!path.contains('L'), "a line passes the collapsed rate");
+    }
+}
+
+#[test]
+fn a_picture_says_what_makes_its_figures_doubtful() {
+    let mut results = reference(".");
+    results.is_partial = true;
+    let rates = &mut results.sweeps[0].rates;
+    rates[0].result.tentative = true;
+    rates[0].run.build_profile = "debug".to_owned();
+    rates[2].result.verdict.harness_bound = true;
+    let phrases = [
+        "Partial",
+        "grows: 10,000/s (MinIO)",
+        "limit: 250,000/s (MinIO)",
+        "not fully optimized",
+    ];
+    assert_has(&picture_of(&results), &phrases);
+}
+
+#[test]
+fn a_name_can_not_break_a_picture() {
+    let mut results = reference(".");
+    results.sweeps[0].name = "<a>\u{1b}&".to_owned();
+    let svg = picture_of(&results);
+    assert_has(&svg, &["&lt;a&gt; &amp;: p99"]);
+    assert!(!svg.contains("<a>") && !svg.contains('\u{1b}'));
+}
+
+#[test]
+fn each_rate_has_its_own_marker_and_colour() {
+    let results = reference("delta");
+    let curves = Curves::read(&results.sweeps).unwrap();
+    let chart = charts::latency_by_percentile(&curves, results.sweeps[0].first().rate);
+    let svg = chart.picture(&Caption::new(&results));
+
+    let shapes = BTreeSet::from_iter(between(&svg, "class=\"marker\" d=\"", "\""));
+    let mut colours = BTreeSet::new();
+    for line in between(&svg, "class=\"line\"", ">") {
+        colours.extend(between(line, "stroke=\"", "\""));
+    }
+    assert_eq!((shapes.len(), colours.len()), (3, 3));
+}
+
+#[test]
+fn each_chart_has_a_picture_and_comes_before_the_example_programs() {
+    let results = reference("delta");
+    let html = page(&results, &results.answer().unwrap()).unwrap();
+    assert_eq!(
+        html.matches("<figure").count(),
+        html.matches("<template><svg").count()
+    );
+    assert!(html.rfind("<figure").unwrap() < html.find("<h2>In production").unwrap());
+}
