@@ -128,6 +128,26 @@ def latencies(directory, rate):
     return whole
 
 
+def growth(compared, document, row):
+    """Holds a month's objects and bytes in a row of the answer against what the run wrote."""
+    if not row.get("objects/month") or document["run"].get("average_rate"):
+        return
+    producer = document["result"]["producer"]
+    runs_a_month = 730 * 3600 / producer["sending_seconds"]
+    # A month has no short first and last batch, and no commits that end a stream.
+    extra = 3 * document["run"]["producers"] * runs_a_month
+    # A hedged PUT leaves a second copy of its file.
+    copies = 1 + sum(one["attempts"] for one in producer["requests"] if one["purpose"] == "hedged_put") / producer["files"]
+    objects = (copies * producer["files"] + producer["commits"]) * runs_a_month
+    compared.close("objects a month", number(row["objects/month"].replace(" million", "M")), objects, 0.03, extra)
+    # Without the bench's times, the log takes about 400 bytes for each commit and for each file.
+    written = (copies * producer["file_bytes"] + 400 * (producer["commits"] + producer["files"])) * runs_a_month
+    # A checkpoint takes about 22 bytes a file. Each is 5 % larger than the last, so all add up to about 20.5 times that.
+    checkpoints = 20.5 * 22 * producer["files"] * runs_a_month if document["run"]["checkpoint_interval"] else 0
+    amount, unit = row["bytes/month"].split()
+    compared.close("bytes a month", float(amount) * 1024 ** "BKMGTP".index(unit[0]), written + checkpoints, 0.03, extra * 800)
+
+
 def report(compared, binary, directory):
     with tempfile.TemporaryDirectory() as place:
         file = Path(place) / "report.html"
@@ -147,7 +167,10 @@ def report(compared, binary, directory):
         compared.close("achieved", number(row["achieved/s"]), result["producer"]["achieved_rate"], 0, 0.051)
         for name in ("p50", "p99", "max"):
             compared.close(name, number(row[f"{name} ms"]), latency[f"{name}_us"] / 1e3, 0, 0.051)
-        compared.close("cost", number(row["$ a month"]), usd_a_month(result), 0, 0.0051)
+        compared.close("cost", number(row.get("$ a month") or row["$ a month on S3"]), usd_a_month(result), 0, 0.0051)
+    head, *rest = tables["Answer"]
+    for document, row in zip(found.values(), rest, strict=True):
+        growth(compared, document, dict(zip(head, row)))
     for result, row in rows("Messages"):
         for name, exact in (("planned", result["producer"]["planned"]), ("committed", result["producer"]["committed"]),
                             ("received", result["consumer"]["received"])):
@@ -197,7 +220,8 @@ def report(compared, binary, directory):
             elif number(said) is not None:
                 exact = whole[float(name.split("/s")[0])].get_value_at_percentile(float(row[0].rstrip("%"))) / 1e3
                 compared.close(f"{name} at {row[0]}", number(said), exact)
-    for row in tables.get("Values: Cost against rate, $ a month", [])[1:]:
+    title = "Cost against rate" if "$ a month" in tables["Rates"][0] else "The same traffic on S3"
+    for row in tables[f"Values: {title}, $ a month"][1:] if len(found) > 1 else []:
         result = found[number(row[0])]["result"]
         compared.close(f"{row[0]}/s cost", number(row[1]), usd_a_month(result) if result["verdict"]["outcome"] == "sustained" else None)
     for rate in found:

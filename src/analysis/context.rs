@@ -1,5 +1,6 @@
 //! The settings of a run that its answer depends on, and how the answer's sentences name them.
 
+use super::answer::currency::Currency;
 use super::cost_calculator::kafka::{KafkaAssumptions, codec, compresses};
 use super::workload::Workload;
 use super::{Assertion, Deployment, ExamplePrograms};
@@ -25,6 +26,7 @@ pub(crate) struct RunContext {
     /// Whether the prices belong to the store that was measured. Always true if the user supplied
     /// the prices.
     pub(super) is_billed: bool,
+    pub(super) currency: Currency,
     pub(super) store: StoreTraits,
     pub(super) region: Option<String>,
     /// The store's region, if the prices are for another region of the same provider.
@@ -75,6 +77,7 @@ impl RunContext {
             kafka: info.kafka.clone(),
             prices: info.prices.name.clone(),
             is_billed: info.priced_store.is_none() || (has_own_prices && !is_in_other_region),
+            currency: Currency::of(info, None),
             store: info.store_traits,
             region: info.region.clone(),
             other_region,

@@ -4,7 +4,7 @@ use std::fmt;
 use std::ops::RangeInclusive;
 
 use super::figure::{Figure, Unit, dollars, latency};
-use super::{Decision, RunContext, decision};
+use super::{Decision, RunContext, Traffic, decision};
 use crate::measure::Bounds;
 use crate::model::config::MAX_UNTIL_DECIDED;
 use crate::model::result::{Outcome, StepReport};
@@ -19,24 +19,37 @@ const STEADY_TOLERANCE: f64 = 0.08;
 
 /// Whether the run was too short or too uneven for a reliable bill.
 pub(super) fn has_rough_cost(step: &StepReport) -> bool {
-    is_too_short_for_a_bill(step) || has_uneven_cost(step)
+    pays_for_requests(step) && has_rough_traffic(step)
+}
+
+/// Whether a run was too short or too uneven to predict a long one, whatever its requests cost.
+pub(super) fn has_rough_traffic(step: &StepReport) -> bool {
+    is_short(step) || is_uneven(step)
 }
 
 fn pays_for_requests(step: &StepReport) -> bool {
     step.verdict.outcome == Outcome::Sustained && step.cost.requests_usd_per_month > 0.0
 }
 
-/// Whether a run wrote too few files for a reliable bill, or never reached a steady state.
 fn is_too_short_for_a_bill(step: &StepReport) -> bool {
+    pays_for_requests(step) && is_short(step)
+}
+
+fn has_uneven_cost(step: &StepReport) -> bool {
+    pays_for_requests(step) && is_uneven(step)
+}
+
+/// Whether a run wrote too few files for a reliable bill, or never reached a steady state.
+fn is_short(step: &StepReport) -> bool {
     let has_few_files = step.producer.files < FILES_FOR_A_BILL * step.producers.len() as u64;
     // Older results, which have no `bill`, record no steady state however long they ran.
     let lacks_steady_state = step.bill.is_some() && !step.has_steady_state();
-    pays_for_requests(step) && (has_few_files || lacks_steady_state)
+    has_few_files || lacks_steady_state
 }
 
 /// Whether the cost varied during the run, or the run deviated from its target rate. Typical causes
 /// are a stall, a change in the store's speed, and random arrivals.
-fn has_uneven_cost(step: &StepReport) -> bool {
+fn is_uneven(step: &StepReport) -> bool {
     let is_off = |value: f64, expected: f64| (value / expected - 1.0).abs() > STEADY_TOLERANCE;
     let has_uneven_third = step
         .thirds_usd_per_month
@@ -46,7 +59,7 @@ fn has_uneven_cost(step: &StepReport) -> bool {
         .producer
         .achieved_rate
         .is_some_and(|achieved| is_off(achieved, step.rate.per_second()));
-    pays_for_requests(step) && (has_uneven_third || misses_rate)
+    has_uneven_third || misses_rate
 }
 
 /// A range of monthly bills, in dollars.
@@ -143,12 +156,20 @@ pub(super) fn marked_cost(step: &StepReport) -> String {
     format!("{}{}", cost_mark(step), dollars(step.total_usd()))
 }
 
+/// Formats the requests a second, with a leading `~` if they are in doubt.
+pub(super) fn marked_requests(step: &StepReport) -> String {
+    let requests = Traffic::measured(step).load().requests();
+    format!("{}{requests:.1}", cost_mark(step))
+}
+
 /// The questions that a run was too short to answer.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Doubt {
     rough_percentile: Option<RoughPercentile>,
     undecided_percentile: Option<UndecidedPercentile>,
     is_too_short_for_a_bill: bool,
+    /// What the answer calls the bill, or the figure that it shows instead.
+    bill_name: &'static str,
     /// Whether the run was too short to show if the backlog grows.
     is_tentative: bool,
     /// Whether `--duration auto` is allowed, and could run long enough to tell pass from fail.
@@ -180,6 +201,11 @@ impl RunContext {
             rough_percentile: self.rough_percentile(step),
             undecided_percentile: self.undecided_percentile(step),
             is_too_short_for_a_bill: is_too_short_for_a_bill(step),
+            bill_name: if self.shows_dollars() {
+                "the cost"
+            } else {
+                "the requests"
+            },
             is_tentative: step.tentative,
             may_run_auto: self.may_run_auto && self.can_be_decided(step, MAX_UNTIL_DECIDED),
         };
@@ -268,7 +294,7 @@ impl Doubt {
             rough_figures.push(format!("p{}", rough.percentile));
         }
         if self.is_too_short_for_a_bill {
-            rough_figures.push("the cost".to_owned());
+            rough_figures.push(self.bill_name.to_owned());
         }
         if !rough_figures.is_empty() {
             clauses.push(format!("to be sure of {} (~)", rough_figures.join(" and ")));

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use super::answer::Side;
+use super::answer::currency;
 use super::interrupted::{Preference, rates_and_notes, runs_with_interrupted};
 use super::rate_result::DirectoryResults;
 use super::search::{Attempt, Found, Search};
@@ -304,6 +305,7 @@ impl ResultSet {
             }
         }
 
+        currency::unify(&mut sweeps);
         let kind = Kind::detect(sets, &sweeps)?;
         if matches!(kind, Kind::Transports) {
             arrange_transports(&mut sweeps);

@@ -129,8 +129,9 @@ impl Settings {
 
         // How well zstd compresses follows from the messages.
         info.zstd_share = None;
-        // The prices themselves are compared, so it doesn't matter which store they are for.
+        // The prices themselves are compared, so it doesn't matter where they come from.
         info.priced_store = None;
+        info.prices_given = false;
         // Kafka's prices are used only for an estimate, and affect none of a rate's figures.
         info.kafka_prices = Default::default();
 

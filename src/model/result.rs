@@ -214,6 +214,9 @@ pub(crate) struct RunInfo {
     pub(crate) average_rate: Option<Rate>,
     /// The prices of requests and storage.
     pub(crate) prices: Prices,
+    /// Whether the user gave prices for the store, with `--prices`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) prices_given: bool,
     /// The store that charges these prices; `None` if they are the user's own.
     pub(crate) priced_store: Option<StoreKind>,
     /// The price of a million calls to KMS, in US dollars, if the store makes one for each object

@@ -73,6 +73,7 @@ pub(crate) fn info_of(flags: &str) -> RunInfo {
         hedging: true,
         unsigned_payload: true,
         prices: Prices::named("s3-standard").unwrap().unwrap(),
+        prices_given: false,
         priced_store: None,
         kms_per_million: None,
         kafka_prices: Default::default(),

@@ -26,8 +26,8 @@ fn footprint_row(info: &RunInfo, step: &StepReport) -> Row {
         ("PUT/s", format!("{:.1}", load.puts)),
         ("GET/s", format!("{:.1}", load.gets)),
         ("LIST/s", format!("{:.1}", load.lists)),
-        ("stored", stored.size()),
-        ("objects", stored.count()),
+        ("stored", or_dash(stored.map(Stored::size))),
+        ("objects", or_dash(stored.map(Stored::count))),
     ]
 }
 

@@ -164,7 +164,12 @@ fn main_figures(context: &RunContext, step: &StepReport, extra_columns: &ExtraCo
         let catch_up = CatchUp::new(step).map(|catch_up| catch_up.to_string());
         row.push(("catching up", catch_up.unwrap_or_default()));
     }
-    row.push(("$ a month", cost_cell(context, step)));
+    let cost_heading = if context.shows_dollars() {
+        "$ a month"
+    } else {
+        "$ a month on S3"
+    };
+    row.push((cost_heading, cost_cell(context, step)));
     row.push(("requests/s", requests_cell(step)));
     if extra_columns.objective {
         row.push(("objective", objective_cell(context, step)));
@@ -188,7 +193,8 @@ fn requests_cell(step: &StepReport) -> String {
     if !step.has_store() {
         return String::new();
     }
-    one_decimal(Traffic::measured(step).load().requests())
+    let requests = Traffic::measured(step).load().requests();
+    format!("{}{requests:.1}", cost_mark(step))
 }
 
 /// Whether a rate meets its objective; empty if it has none.

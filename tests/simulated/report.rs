@@ -175,3 +175,33 @@ fn a_bench_replaces_the_pictures_of_earlier_benches_but_not_the_users() {
     assert_eq!(third.exits(0).read(PICTURE), "<svg>mine</svg>");
     third.check(third.stderr.contains("no picture: "), "no warning");
 }
+
+#[test]
+fn an_answer_has_dollars_only_on_amazons_store_or_on_request() {
+    for (flags, has_dollars) in [
+        ("", false),
+        ("--slo p50<9s --retention 1d", false),
+        ("--store-model minio-lan", false),
+        ("--store-model s3-standard", true),
+        ("--prices s3-standard", true),
+        ("--slo cost<9000", true),
+        ("--broker-cost-per-month 400", true),
+    ] {
+        let bench = s3mq(&format!(
+            "bench --rate 100 --duration 5s --commit-interval 200ms {flags}"
+        ))
+        .run();
+        let report = s3mq("report").in_directory_of(bench.exits(0)).run();
+        for answer in [&bench, report.exits(0)] {
+            answer.check(answer.stdout.contains('$') == has_dollars, "the dollars");
+            answer.check(
+                answer.stdout.contains("requests/s") != has_dollars,
+                "the requests",
+            );
+        }
+        let is_aside = report
+            .read("report.html")
+            .contains("the same traffic on S3");
+        bench.check(is_aside != has_dollars, "the report's dollars");
+    }
+}

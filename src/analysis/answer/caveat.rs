@@ -37,6 +37,8 @@ pub(super) enum Caveat {
     /// The cost differs between the three thirds of the run. The range goes from the cheapest third
     /// to the most expensive.
     UnevenCost(BillRange),
+    /// The run was uneven, and the answer shows requests instead of dollars.
+    UnevenRequests,
     /// No long run has confirmed the capacity.
     Unconfirmed,
 }
@@ -56,6 +58,7 @@ impl Caveat {
             Self::AtLeast(_) => "the capacity may be higher",
             Self::Doubt(_) => "the run is too short",
             Self::UnevenCost(_) => "the cost is rough (~), since the run was uneven",
+            Self::UnevenRequests => "the requests are rough (~), since the run was uneven",
             Self::Unconfirmed => "the capacity is unconfirmed",
         }
     }
@@ -70,7 +73,7 @@ impl Display for Caveat {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.summary())?;
         match self {
-            Self::Loss(_) | Self::Machine(None) => Ok(()),
+            Self::Loss(_) | Self::Machine(None) | Self::UnevenRequests => Ok(()),
             Self::BusyMachine {
                 cpu_percent,
                 may_include_server,

@@ -202,7 +202,11 @@ impl Findings {
         let may_change_answer = is_undecided || (relevance == Relevance::Deciding && is_relied_on);
 
         let too_short = context.doubt(step).map(Caveat::Doubt);
-        let too_uneven = uneven_bills(step).map(Caveat::UnevenCost);
+        let too_uneven = match uneven_bills(step) {
+            Some(bills) if context.shows_dollars() => Some(Caveat::UnevenCost(bills)),
+            Some(_) => Some(Caveat::UnevenRequests),
+            None => None,
+        };
         for doubt in [too_short, too_uneven].into_iter().flatten() {
             if may_change_answer {
                 self.caveats.add_about(subject, doubt);

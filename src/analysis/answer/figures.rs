@@ -3,10 +3,9 @@
 use std::fmt;
 
 use super::explain::Focus;
-use crate::analysis::doubt::{cost_mark, interval, marked_cost, marked_latency};
+use crate::analysis::doubt::{cost_mark, interval, marked_cost, marked_latency, marked_requests};
 use crate::analysis::figure::{Figure, dollars, latency};
-use crate::analysis::{CatchUp, Footprint, RunContext, Stored, Traffic};
-use crate::model::cost::Load;
+use crate::analysis::{CatchUp, RunContext, Stored, Traffic};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::grouped;
 
@@ -74,9 +73,10 @@ impl KeyFigure {
             return figures;
         }
 
-        let footprint = Footprint::new(step, &context.deployment);
-        figures.push(Self::requests(footprint.load));
-        figures.push(Self::stored(footprint.stored, step, context));
+        figures.push(Self::requests(step));
+        if let Some(stored) = Stored::predicted(step, &context.deployment) {
+            figures.push(Self::stored(stored, step, context));
+        }
 
         let store_cost = Self::store_cost(step, context);
         match broker_cost {
@@ -162,12 +162,13 @@ impl KeyFigure {
         Self::new("messages received", grouped(step.consumer.received), note)
     }
 
-    fn requests(load: Load) -> Self {
+    fn requests(step: &StepReport) -> Self {
+        let load = Traffic::measured(step).load();
         let note = format!(
             "{:.1} PUT, {:.1} GET, {:.1} LIST",
             load.puts, load.gets, load.lists
         );
-        Self::new("requests a second", format!("{:.1}", load.requests()), note)
+        Self::new("requests a second", marked_requests(step), note)
     }
 
     /// What the store would hold in production.
@@ -188,7 +189,9 @@ impl KeyFigure {
     }
 
     fn store_cost(step: &StepReport, context: &RunContext) -> Self {
-        let name = if context.is_billed {
+        let name = if !context.shows_dollars() {
+            "the same traffic on S3, a month"
+        } else if context.is_billed {
             "cost a month"
         } else {
             "would cost a month"

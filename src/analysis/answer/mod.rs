@@ -8,6 +8,7 @@
 
 mod capacity;
 mod caveat;
+pub(super) mod currency;
 mod explain;
 mod figures;
 mod finding_list;
@@ -121,7 +122,9 @@ impl Answer {
             self.table = Table::from_sides(heading, sides);
         }
 
-        if sides.iter().any(Side::relies_on_a_bill_without_polls) {
+        if !sides.iter().any(|side| side.context.shows_dollars()) {
+            self.findings.leave_saving_to_report();
+        } else if sides.iter().any(Side::relies_on_a_bill_without_polls) {
             if self.findings.costs.is_some() {
                 // The comparison of costs already mentions the polls in the short answer.
                 self.findings.details.add(NO_POLLS);

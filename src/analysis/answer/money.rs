@@ -235,6 +235,17 @@ impl fmt::Display for CostComparison {
 }
 
 impl Findings {
+    /// Takes the advice on saving dollars out of the short answer.
+    pub(super) fn leave_saving_to_report(&mut self) {
+        if let Some(saving) = self.saving.take() {
+            let advice = saving.to_string();
+            self.details.add_about(
+                Some("For the same traffic on S3"),
+                advice.trim_end_matches('.'),
+            );
+        }
+    }
+
     /// Adds why the bytes and the cost of a sustained rate may not be what the reader expects.
     pub(super) fn explain_cost(
         &mut self,
@@ -257,7 +268,11 @@ impl Findings {
                  aws:kms:dsse can't have a bucket key",
                 dollars(usd)
             );
-            self.hints.add_about(subject, hint);
+            if context.shows_dollars() {
+                self.hints.add_about(subject, hint);
+            } else {
+                self.details.add_about(subject, format!("on S3, {hint}"));
+            }
         }
         if let Some(note) = average_rate_note(step, context) {
             self.details.add_about(subject, note);

@@ -110,6 +110,7 @@ mod tests {
 
     fn step(rate: &str, outcome: Outcome) -> StepReport {
         let mut step = nothing_measured();
+        step.producer.file_bytes = 1;
         step.rate = rate.parse().unwrap();
         step.verdict.outcome = outcome;
         step.verdict.reasons = vec!["the backlog grows".to_owned()];
@@ -343,6 +344,7 @@ mod tests {
                 store_traits,
                 region: region.map(str::to_owned),
                 priced_store,
+                prices_given: true,
                 ..info_of("")
             };
             let words = ["requests a second", "objects", name, &info.prices.name];

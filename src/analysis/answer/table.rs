@@ -1,9 +1,9 @@
 //! The one table of an answer.
 
 use super::Side;
-use crate::analysis::doubt::{marked_cost, marked_latency, range};
+use crate::analysis::doubt::{marked_cost, marked_latency, marked_requests, range};
 use crate::analysis::figure::{Figure, dollars, latency};
-use crate::analysis::{CatchUp, RunContext};
+use crate::analysis::{CatchUp, RunContext, Stored};
 use crate::model::result::{Outcome, StepReport};
 
 /// What follows the dollars in a cell with Kafka's estimate.
@@ -93,6 +93,7 @@ impl Table {
 struct Columns<'a> {
     side_heading: &'a str,
     has_several_rates: bool,
+    shows_dollars: bool,
     percentiles: Vec<f64>,
     /// The percentile whose confidence interval is shown: the highest that an objective limits, or
     /// else the p99.
@@ -116,6 +117,7 @@ impl<'a> Columns<'a> {
         Self {
             side_heading,
             has_several_rates: rates.len() > 1,
+            shows_dollars: steps.iter().any(|(side, _)| side.context.shows_dollars()),
             percentiles,
             deciding_percentile,
         }
@@ -139,9 +141,30 @@ impl<'a> Columns<'a> {
         row.push_optional("clocks", clocks_cell(step));
         row.push_optional("catching up", catch_up);
         row.push("verdict", verdict_cell(step, side.context));
-        row.push_optional("a month", cost_cell(step, side.context));
+        if self.shows_dollars {
+            row.push_optional("a month", cost_cell(step, side.context));
+        } else {
+            push_resources(&mut row, step, side.context);
+        }
         row
     }
+}
+
+/// Adds what the owner of a store must provide for a sustained rate. With a retention, the store
+/// keeps a constant amount. Without one, it grows each month.
+fn push_resources(row: &mut Row, step: &StepReport, context: &RunContext) {
+    let is_sustained = step.verdict.outcome == Outcome::Sustained;
+    row.push_optional("requests/s", is_sustained.then(|| marked_requests(step)));
+
+    let stored = Stored::predicted(step, &context.deployment);
+    let (kept, growth) = match context.retention_seconds {
+        Some(_) => (stored, None),
+        None => (None, stored),
+    };
+    row.push_optional("objects kept", kept.map(Stored::count));
+    row.push_optional("bytes kept", kept.map(Stored::size));
+    row.push_optional("objects/month", growth.map(Stored::count));
+    row.push_optional("bytes/month", growth.map(Stored::size));
 }
 
 /// A percentile, marked `~` if the run is too short for it, or a dash if it is unknown.

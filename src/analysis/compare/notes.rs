@@ -2,6 +2,7 @@
 
 use super::samples::RateRuns;
 use super::{RunSet, is_mixed};
+use crate::analysis::answer::currency::Currency;
 use crate::analysis::settings::later_kafka_defaults;
 use crate::analysis::welch::MIN_RUNS;
 use crate::model::result::StepReport;
@@ -65,6 +66,13 @@ fn on_costs(before: &RunSet, after: &RunSet) -> Vec<&'static str> {
     let steps: Vec<_> = before.steps().chain(after.steps()).collect();
 
     let mut notes = Vec::new();
+    let is_own_store = after.runs.iter().flatten().all(|rate| {
+        let server = rate.result.producer.store_server.as_deref();
+        Currency::of(&rate.run, server) == Currency::Resources
+    });
+    if is_own_store {
+        notes.push("the cost is that of the same traffic on S3");
+    }
     if before.steps().any(has_steady_load) != after.steps().any(has_steady_load) {
         notes.push(
             "the cost of one set includes the start and end of its runs, and is higher for that",

@@ -8,9 +8,11 @@ use serde::Serialize;
 
 use super::time::{MONTH_SECONDS, TIME_UNITS};
 use super::{Deployment, Traffic};
+use crate::analysis::doubt::has_rough_traffic;
 use crate::model::config::DELETED_FILE_RETENTION;
 use crate::model::cost::Load;
-use crate::model::result::StepReport;
+use crate::model::events::Purpose;
+use crate::model::result::{Outcome, StepReport};
 use crate::model::units::grouped;
 
 /// A number of objects with their total size. It describes what a store holds after a full
@@ -23,6 +25,23 @@ pub(crate) struct Stored {
 }
 
 impl Stored {
+    /// What a rate would keep in production; `None` if its run can't tell. A month multiplies any
+    /// error of the run, so the run must be sustained and steady. The oldest results don't record
+    /// the size of their files.
+    pub(crate) fn predicted(step: &StepReport, deployment: &Deployment) -> Option<Self> {
+        let is_steady = step.verdict.outcome == Outcome::Sustained && !has_rough_traffic(step);
+        if !is_steady || !step.has_store() || step.producer.file_bytes == 0 {
+            return None;
+        }
+
+        // A bench's log entries carry the times of its messages, which can make them ten times as
+        // large as those of production. So their size is calculated, as in a plan.
+        let measured = Traffic::billed(step, deployment);
+        let traffic =
+            deployment.least_traffic(measured.messages, measured.files, measured.entries.objects);
+        Some(deployment.stored(&traffic) + left_by_hedges(step, traffic.files, deployment))
+    }
+
     /// Calculates how much the store holds after one retention period, if `files` and `entries` are
     /// written every second.
     pub(in crate::analysis) fn retained(
@@ -88,16 +107,30 @@ pub(crate) struct Footprint {
     pub(crate) load: Load,
     /// The data files, log entries and checkpoints that accumulate over one retention period. They
     /// are calculated for the average message rate, which may be below the measured peak.
-    pub(crate) stored: Stored,
+    /// `None` if the run can't tell.
+    pub(crate) stored: Option<Stored>,
 }
 
 impl Footprint {
     pub(crate) fn new(step: &StepReport, deployment: &Deployment) -> Self {
         Self {
             load: Traffic::measured(step).load(),
-            stored: deployment.stored(&Traffic::billed(step, deployment)),
+            stored: Stored::predicted(step, deployment),
         }
     }
+}
+
+/// The second copies of data files whose PUT was hedged. No commit adds such a copy, but it stays
+/// as long as the other files. `files` are the data files of one second.
+fn left_by_hedges(step: &StepReport, files: Stored, deployment: &Deployment) -> Stored {
+    let hedges = step.producer.running_requests.attempts(Purpose::HedgedPut);
+    let share = hedges as f64 / step.producer.files.max(1) as f64;
+    let copies = Stored {
+        bytes: share * files.bytes,
+        objects: share * files.objects,
+    };
+    let no_entries = Stored::default();
+    Stored::retained(copies, no_entries, deployment.retention_seconds())
 }
 
 #[cfg(test)]

@@ -222,6 +222,7 @@ impl SetupArgs {
             unsigned_payload: false,
             average_rate: self.prices.average_rate,
             prices,
+            prices_given: price_file.has_store_prices(),
             priced_store,
             kms_per_million: None,
             kafka_prices: price_file.kafka.clone(),

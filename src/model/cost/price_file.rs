@@ -47,6 +47,11 @@ impl PriceFile {
         }
     }
 
+    /// Whether the user gave prices for the store or for its calls to KMS.
+    pub(crate) fn has_store_prices(&self) -> bool {
+        self.store_prices.is_some() || self.kms_per_million.is_some()
+    }
+
     /// Parses a TOML price file. It must have at least one of these: the keys of [`Prices`], the
     /// key `kms_per_million`, or a `[kafka]` section.
     pub(crate) fn parse(text: &str) -> Result<Self, PriceError> {

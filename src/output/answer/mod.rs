@@ -15,12 +15,16 @@ const MAX_WORDS: usize = 120;
 const MAX_COLUMNS: usize = 100;
 
 /// The columns that are dropped, in this order, while a table is too wide.
-const OPTIONAL_COLUMNS: [&str; 6] = [
+const OPTIONAL_COLUMNS: [&str; 10] = [
     "95 % sure",
+    "objects/month",
+    "objects kept",
     "p50",
     "clocks",
     "catching up",
     "objects",
+    "bytes/month",
+    "bytes kept",
     "requests/s",
 ];
 /// Columns of words are aligned left, while figures are aligned right.

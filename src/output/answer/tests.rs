@@ -5,12 +5,13 @@ use std::path::PathBuf;
 use super::*;
 use crate::analysis::plan::{Place, Plan};
 use crate::analysis::{
-    Comparison, Found, Kind, RateResult, ResultSet, RunContext, RunSet, Sentences, Sweep,
+    Comparison, Deployment, Found, Kind, RateResult, ResultSet, RunContext, RunSet, Sentences,
+    Stored, Sweep,
 };
 use crate::compat::formats::upgrade;
 use crate::measure::Stage;
 use crate::model::config::{CommitInterval, defaults};
-use crate::model::events::SubscriptionSummary;
+use crate::model::events::{Purpose, SubscriptionSummary};
 use crate::model::kafka::KafkaLimits;
 use crate::model::result::Outcome;
 use crate::model::store::StoreKind;
@@ -575,4 +576,73 @@ fn markdown_has_what_the_short_answer_leaves_out() {
             "{words}: {long}"
         );
     }
+}
+
+/// The short answer for 10,000 messages/s on MinIO after a `change`, if nobody asked about dollars.
+fn for_owner(change: fn(&mut RateResult)) -> String {
+    within_limits(&first_rate(STORE_SWEEP, |rate| {
+        rate.run.broker_usd_per_month = None;
+        rate.run.kafka_prices = Default::default();
+        rate.run.objective = vec!["p99<2s".to_owned()];
+        change(rate);
+    }))
+}
+
+#[test]
+fn the_owner_of_a_store_is_told_what_it_must_provide() {
+    // Ten commits a second write twenty objects.
+    let growing = for_owner(|rate| rate.run.run.retention = None);
+    for words in ["requests/s  objects/month  bytes/month", "52.6 million"] {
+        assert!(growing.contains(words), "{growing}");
+    }
+    // Log entries stay for a day, and data files for two.
+    let kept = for_owner(|rate| rate.run.run.retention = "1d".parse().ok());
+    for words in ["objects kept  bytes kept", " 2.6 million"] {
+        assert!(kept.contains(words), "{kept}");
+    }
+    assert!(!kept.contains('$') && !kept.contains("bill"), "{kept}");
+}
+
+#[test]
+fn what_a_store_keeps_is_absent_unless_the_run_can_tell() {
+    let short = for_owner(shorten_run);
+    let uneven = for_owner(|rate| rate.result.thirds_usd_per_month = Some([1.0, 288.0, 288.0]));
+    let unrecorded = for_owner(|rate| rate.result.producer.file_bytes = 0);
+    assert!(short.contains("the requests (~)"), "{short}");
+    assert!(uneven.contains("requests are rough (~)"), "{uneven}");
+    for text in [short, uneven, unrecorded, for_owner(grow_backlog)] {
+        assert!(!text.contains("objects") && !text.contains('$'), "{text}");
+    }
+}
+
+#[test]
+fn a_store_beside_kafka_has_dollars() {
+    let results = stored(&["benchmark-results/headline"]);
+    assert!(results.sweeps[STORE_SWEEP].context.shows_dollars());
+    let text = within_limits(&results.answer().unwrap());
+    assert!(text.contains("at S3 Standard prices"), "{text}");
+}
+
+#[test]
+fn a_store_keeps_the_copies_of_hedges_but_not_the_times_of_a_bench() {
+    let mut rate = reference().sweeps[STORE_SWEEP].rates.remove(0);
+    rate.run.run.retention = None;
+    let deployment = Deployment::new(&rate.run);
+    let step = &mut rate.result;
+    let plain = Stored::predicted(step, &deployment).unwrap();
+
+    let rows = &mut step.producer.running_requests.rows;
+    let commits = rows
+        .iter_mut()
+        .find(|row| row.purpose == Purpose::CommitPut);
+    commits.unwrap().bytes_sent *= 10;
+    assert_eq!(Stored::predicted(step, &deployment), Some(plain));
+
+    let rows = &mut step.producer.running_requests.rows;
+    let uploads = rows.iter_mut().find(|row| row.purpose == Purpose::DataPut);
+    uploads.unwrap().purpose = Purpose::HedgedPut;
+    let hedged = Stored::predicted(step, &deployment).unwrap();
+    // Each commit now leaves three objects instead of two.
+    assert!((hedged.objects / plain.objects - 1.5).abs() < 0.01);
+    assert!((hedged.bytes / plain.bytes - 2.0).abs() < 0.02);
 }

@@ -42,7 +42,11 @@ pub(super) fn bills(sweeps: &[Sweep]) -> Markup {
     }
     let columns = charged_columns(&rates);
     html! {
-        h2 { "Where the money goes" }
+        @if sweeps.iter().any(|sweep| sweep.context.shows_dollars()) {
+            h2 { "Where the money goes" }
+        } @else {
+            h2 { "The same traffic on S3" }
+        }
         p { (INTRODUCTION) }
         div.scroll tabindex="0" role="region" aria-label="Bill, $ a month" {
             table.shares {

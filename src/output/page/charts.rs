@@ -111,7 +111,12 @@ fn series_over_rates(
 
 fn cost_over_rates(sweeps: &[Sweep]) -> Chart {
     let rates = all_rates(sweeps);
-    let mut chart = empty_chart_over_rates("Cost against rate, $ a month", &rates, COST_SOURCE);
+    let title = if sweeps.iter().any(|sweep| sweep.context.shows_dollars()) {
+        "Cost against rate, $ a month"
+    } else {
+        "The same traffic on S3, $ a month"
+    };
+    let mut chart = empty_chart_over_rates(title, &rates, COST_SOURCE);
     chart.limits = cost_limits(sweeps, ShownRates::All);
     for sweep in sweeps {
         let has_store = sweep.first().has_store();

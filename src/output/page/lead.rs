@@ -136,7 +136,7 @@ fn by_percentile(curves: &Curves, rate: Rate) -> Chart {
 struct Trial<'a> {
     sweep_index: usize,
     sweep: &'a Sweep,
-    /// The cost is in dollars a month or, where requests are free, in requests a second.
+    /// The cost is in dollars a month or, where nobody pays for requests, in requests a second.
     cost: f64,
 }
 
@@ -178,9 +178,9 @@ fn trade_off(curves: &Curves, rate: Rate) -> Chart {
 }
 
 fn has_priced_requests(sweeps: &[Sweep]) -> bool {
-    sweeps
-        .iter()
-        .all(|sweep| sweep.first().cost.requests_usd_per_month > 0.0)
+    sweeps.iter().all(|sweep| {
+        sweep.context.shows_dollars() && sweep.first().cost.requests_usd_per_month > 0.0
+    })
 }
 
 /// A trial for each sweep, with the cheapest first.

@@ -9,7 +9,17 @@ use super::chart::COLOURS;
 use crate::analysis::{Answer, CostBars, Decision, Kind, ResultSet, Sentences, Table};
 
 /// The columns of the answer's table that a phone has no room for.
-const MINOR_COLUMNS: [&str; 3] = ["p50", "95 % sure", "clocks"];
+const MINOR_COLUMNS: [&str; 7] = [
+    "p50",
+    "95 % sure",
+    "clocks",
+    "objects/month",
+    "objects kept",
+    "bytes/month",
+    "bytes kept",
+];
+/// The columns whose cells may take several lines.
+const WORD_COLUMNS: [&str; 2] = ["verdict", "a month"];
 
 pub(super) fn opening(
     results: &ResultSet,
@@ -86,7 +96,10 @@ fn header_row(head: &[String]) -> Markup {
                 @if name.is_empty() {
                     td {}
                 } @else {
-                    th.minor[is_minor(head, name)] scope="col" { (name) }
+                    th.minor[is_minor(head, name)] scope="col" {
+                        // A wide table may break a heading such as "objects/month".
+                        @for part in name.split_inclusive('/') { (part) wbr; }
+                    }
                 }
             }
         }
@@ -100,7 +113,8 @@ fn body_row(head: &[String], cells: &[String]) -> Markup {
                 @if column == 0 {
                     th scope="row" { (cell) }
                 } @else {
-                    td.minor[is_minor(head, &head[column])] { (cell) }
+                    @let name = head[column].as_str();
+                    td.minor[is_minor(head, name)].words[WORD_COLUMNS.contains(&name)] { (cell) }
                 }
             }
         }

@@ -31,6 +31,10 @@ pub(super) fn rough_figures(run: &Run) -> Ruling {
 
 fn bill_marks(run: &Run) -> Ruling {
     let shown = &run.shown;
+    require!(
+        shown.answer.contains('$') == run.commands.limits_cost,
+        "the answer must have dollars exactly if the cost is limited"
+    );
     if !is_bill_marked(run) {
         let plain_cell = format!("| {} |", exact_bill(run));
         require!(
@@ -40,7 +44,12 @@ fn bill_marks(run: &Run) -> Ruling {
         return Ok(());
     }
     let bill = regex::escape(&exact_bill(run));
-    require_mark("answer", &shown.answer, r"(~)?\$[\d,.]+ at S3")?;
+    if run.commands.limits_cost {
+        require_mark("answer", &shown.answer, r"(~)?\$[\d,.]+ at S3")?;
+    } else {
+        // The requests end the row, because a rough run doesn't say what the store would keep.
+        require_mark("answer", &shown.answer, r"requests/s\n.* (~)?[\d.]+\n")?;
+    }
     require_mark("report", &shown.html, &format!("</th><td>(~)?{bill}<"))?;
     let key_figure = r#"a month</dt><dd class="value">(~)?\$"#;
     require_mark("report", &shown.html, key_figure)?;

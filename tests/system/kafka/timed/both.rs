@@ -83,7 +83,7 @@ fn kafkas_cost_is_estimated_from_the_bytes_that_its_client_compressed() {
     );
     for words in [
         "Kafka: cost a month, estimated: $",
-        "embedded store: stored: ",
+        "embedded store: would cost a month: ",
         "come out too low",
     ] {
         bench.exits(0).check(bench.said().contains(words), words);

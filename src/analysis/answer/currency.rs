@@ -1,0 +1,94 @@
+//! Decides whether an answer gives the cost of a rate in dollars. Nobody pays Amazon's prices for
+//! their own store, so its owner is told what the store must provide instead.
+
+use crate::analysis::{RunContext, Sweep};
+use crate::model::result::RunInfo;
+use crate::model::store::{StoreKind, model_in_header};
+
+/// The store models that stand for Amazon's stores.
+const AMAZON_MODELS: [&str; 2] = ["s3-standard", "s3-express"];
+
+/// The terms in which an answer gives the cost of a rate.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(in crate::analysis) enum Currency {
+    #[default]
+    Dollars,
+    /// Requests a second, and the objects and bytes that are kept.
+    Resources,
+}
+
+impl Currency {
+    /// The currency that follows from a run's store and options. `server` is the store's `Server`
+    /// header, which names the model of a separate `s3mq serve`.
+    pub(in crate::analysis) fn of(info: &RunInfo, server: Option<&str>) -> Self {
+        let model = match &info.store_model {
+            Some(model) => Some(model.name.as_str()),
+            None => server.and_then(model_in_header),
+        };
+        let is_amazons = info.store_traits.kind.is_aws()
+            || model.is_some_and(|name| AMAZON_MODELS.contains(&name));
+        // Older results lack `prices_given`, but prices other than the default must have been given.
+        let has_prices = info.prices_given || info.priced_store != Some(StoreKind::Aws);
+        let has_broker = info.kafka.is_some()
+            || info.broker_usd_per_month.is_some()
+            || info.kafka_prices.are_given();
+
+        if is_amazons || has_prices || has_broker {
+            Self::Dollars
+        } else {
+            Self::Resources
+        }
+    }
+}
+
+impl RunContext {
+    /// Whether the answer gives costs in dollars. A limit on the cost asks for them on any store.
+    pub(crate) fn shows_dollars(&self) -> bool {
+        let limits_cost = self.objective.iter().any(|limit| limit.max_usd().is_some());
+        self.currency == Currency::Dollars || limits_cost
+    }
+}
+
+/// Gives dollars to all sweeps if any of them has dollars, so that their costs can be compared.
+pub(in crate::analysis) fn unify(sweeps: &mut [Sweep]) {
+    let has_dollars = sweeps.iter().any(|sweep| {
+        let server = sweep.first().producer.store_server.as_deref();
+        sweep.context.shows_dollars()
+            || Currency::of(&sweep.rates[0].run, server) == Currency::Dollars
+    });
+    if has_dollars {
+        for sweep in sweeps {
+            sweep.context.currency = Currency::Dollars;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::tests::info_of;
+
+    #[test]
+    fn only_amazons_stores_and_their_models_have_dollars_unasked() {
+        for (kind, server, currency) in [
+            (StoreKind::Other, "MinIO", Currency::Resources),
+            (StoreKind::R2, "cloudflare", Currency::Resources),
+            (StoreKind::Aws, "AmazonS3", Currency::Dollars),
+            (
+                StoreKind::Embedded,
+                "s3mq/0.1.7 (modelled: minio-lan)",
+                Currency::Resources,
+            ),
+            (
+                StoreKind::Embedded,
+                "s3mq/0.1.7 (modelled: s3-standard)",
+                Currency::Dollars,
+            ),
+        ] {
+            let mut info = info_of("");
+            info.priced_store = Some(StoreKind::Aws);
+            info.store_traits.kind = kind;
+            assert_eq!(Currency::of(&info, Some(server)), currency, "{server}");
+        }
+    }
+}
