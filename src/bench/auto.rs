@@ -6,10 +6,11 @@ use crate::model::units::Rate;
 
 /// The time of the first check, in seconds after the start.
 const FIRST_CHECK_SECONDS: f64 = 10.0;
-/// Checks become rarer by this factor, because each check is another chance to stop wrongly.
+/// The checks are spaced exponentially by this factor, because each check is another chance to stop
+/// wrongly.
 const SPACING: f64 = 1.2;
-/// The confidence needed to stop early. For the same reason, it is higher than the confidence of
-/// the intervals in the results.
+/// The confidence level needed to stop early. It is higher than the level reported in the results,
+/// because repeated checks raise the chance of a wrong decision.
 const CONFIDENCE: f64 = 0.99;
 
 /// Decides when a rate has run for long enough.
@@ -65,7 +66,8 @@ impl StoppingRule {
         match trend() {
             Trend::Growing { .. } => true,
             Trend::Unknown => is_any_missed,
-            // Without an objective, the run lasts until the p99 has an upper bound.
+            // Without an objective, the run lasts until the p99's confidence interval has an upper
+            // bound.
             Trend::Level if self.objective.is_empty() => {
                 bounds.iter().any(|p99| p99.high_us.is_some())
             }

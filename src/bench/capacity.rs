@@ -17,7 +17,7 @@ use crate::model::units::{Rate, Seconds};
 use crate::output::PartialFile;
 use crate::output::console::eprint_warning;
 
-/// A run that confirms a rate is this many times as long as the others.
+/// A confirmation run lasts this many times as long as a trial run.
 const CONFIRMATION_FACTOR: f64 = 3.0;
 /// The first rate that is tried, in messages a second.
 const FIRST_RATE: f64 = 1_000.0;
@@ -37,7 +37,8 @@ pub(crate) struct Capacity {
 }
 
 impl Capacity {
-    /// `max_rate` returns the highest rate that may run for the given time, if there is one.
+    /// Derives the bounds of the search. The callback `max_rate` returns the highest rate allowed
+    /// for a run of a given duration, if there is such a rate.
     pub(crate) fn new(
         run: &RunSettings,
         max_seconds: Seconds,
@@ -63,7 +64,8 @@ impl Capacity {
         })
     }
 
-    /// Refuses an objective that the commit interval leaves no room for, whatever the rate.
+    /// Refuses a latency objective that no rate can meet, because waiting for the next commit
+    /// already exceeds it.
     pub(crate) fn check(objective: &[Assertion], run: &RunSettings) -> Result<(), Failure> {
         let interval = run.commit_interval.as_duration();
         let Some(limit) = objective
@@ -79,7 +81,8 @@ impl Capacity {
         )))
     }
 
-    /// Searches the capacity of the only transport, passes it to `on_found`, and gives the answer.
+    /// Runs the capacity search of a single-transport session, passes the result to `on_found`, and
+    /// prints the conclusion.
     pub(crate) async fn run(
         &self,
         session: &mut Session,
@@ -140,8 +143,8 @@ impl Capacity {
         })
     }
 
-    /// Warns that the search stops at `rate`. Advises longer runs, and enough time for as many runs
-    /// as before.
+    /// Warns that the search stops because a run at `rate` would have too few messages. Suggests a
+    /// longer duration, and a proportionally longer time limit for the search.
     fn warn_of_too_few_messages(&self, objective: &[Assertion], rate: Rate, run: &RunSettings) {
         let mut warning = format!(
             "the search stops, since a run at {} messages/s would have too few messages",

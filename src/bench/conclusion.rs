@@ -1,5 +1,5 @@
-//! How every command that runs rates ends: with the report and the answer of what it has measured,
-//! however far it got.
+//! The last stage of every command that measures rates: writes the HTML report and prints the
+//! conclusion, even if the command ended early.
 
 use std::fmt::Display;
 use std::io;
@@ -13,7 +13,7 @@ use crate::output::console::{eprint_warning, print_verbatim};
 use crate::output::{PartialFile, page, short_answer};
 
 impl Session {
-    /// Reads what the command has measured. Returns `None` if it has measured nothing.
+    /// Loads the result files that the command has written; `None` if it has measured nothing.
     pub(super) fn read_results(
         &self,
         objective: &[Assertion],
@@ -89,8 +89,8 @@ impl Session {
     }
 }
 
-/// Writes the main chart, unless a file of the user has its name. Such a file doesn't stop a bench
-/// from starting, because scripts may keep their own charts beside the results.
+/// Writes the main chart, unless that would overwrite a file that s3mq didn't write. This isn't
+/// checked when the bench starts, because scripts may keep their own charts beside the results.
 fn write_picture(file: &Path, results: &ResultSet, answer: &Answer) -> Result<(), Failure> {
     refuse_foreign([file.to_owned()])?;
     let svg = page::picture(results, answer).map_err(Failure::runtime_from)?;

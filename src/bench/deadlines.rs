@@ -1,5 +1,5 @@
-//! The timeouts of a bench for its roles. They only count time in which the bench itself runs: its
-//! own pauses extend every deadline.
+//! The timeouts that a bench applies to its child processes. If the bench process is frozen, every
+//! deadline is extended by the length of that pause.
 
 use std::time::Duration;
 
@@ -8,11 +8,11 @@ use tokio::time::{Instant, Interval, MissedTickBehavior};
 /// Ticks once a second while the bench runs.
 pub(super) struct Ticks {
     seconds: Interval,
-    /// The longest that the bench stood still.
+    /// The longest time for which the bench process was frozen.
     pub(super) longest_pause: Duration,
 }
 
-/// A tick that is later than this means that the bench stood still.
+/// A tick that is at least this late means that the bench process was frozen.
 const MIN_PAUSE: Duration = Duration::from_millis(500);
 
 impl Ticks {
@@ -26,7 +26,8 @@ impl Ticks {
         }
     }
 
-    /// Waits for the next tick. Returns how long the bench stood still before it. Cancel safe.
+    /// Waits for the next tick. Returns how long the bench process was frozen, judging by the
+    /// tick's delay, or zero if it wasn't. Cancel safe.
     pub(super) async fn next(&mut self) -> Duration {
         let due = self.seconds.tick().await;
         let late = Instant::now() - due;
@@ -38,7 +39,8 @@ impl Ticks {
     }
 }
 
-/// Counts for how long a role has reported nothing. A role reports every second.
+/// Detects a hung child process by counting its seconds of silence. A healthy child reports every
+/// second.
 pub(super) struct IdleTimeout {
     seconds: u64,
     max_seconds: u64,

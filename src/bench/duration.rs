@@ -7,8 +7,8 @@ use crate::measure::{is_supported, values_to_support};
 use crate::model::run::RunSettings;
 use crate::model::units::{Rate, Seconds};
 
-/// Refuses rates with too few messages, and assertions that no run of the rates can meet. `option`
-/// names the flag that gave the assertions, for the error message.
+/// Fails if a rate yields too few messages, or if an assertion is impossible to meet at these
+/// rates. `option` names the flag that gave the assertions, for the error message.
 pub(crate) fn check(
     option: &str,
     assertions: &[Assertion],
@@ -33,7 +33,7 @@ pub(crate) fn check(
     Ok(())
 }
 
-/// Refuses rates with too few messages, whatever the objective is.
+/// Refuses rates at which a producer has no message to send. The objective isn't considered.
 pub(crate) fn check_rates(rates: &[Rate], run: &RunSettings) -> Result<(), Failure> {
     let no_assertions = [];
     check_each_producer_sends(&no_assertions, rates, run)
@@ -77,7 +77,7 @@ fn rate_with_too_few_messages(
     })
 }
 
-/// The end of a refusal, which says what duration would be accepted.
+/// Suggests a sufficient `--duration`, for the end of an error message.
 fn duration_advice(assertions: &[Assertion], rates: &[Rate], run: &RunSettings) -> String {
     match needed_duration(assertions, rates, run) {
         Some(duration) => format!("give {}", duration_flag(duration)),
@@ -113,7 +113,7 @@ pub(crate) fn needed_duration(
 /// How long a rate has to run, including its warm-up, until ten messages lie beyond `percentile`.
 fn seconds_to_support(percentile: f64, rate: Rate, run: &RunSettings) -> f64 {
     let measured = values_to_support(percentile) / deliveries_per_second(rate, run);
-    // At either end, up to a commit interval isn't measured.
+    // Up to one commit interval is excluded at each end of the measured period.
     let after_warmup = measured + 2.0 * run.commit_interval.as_duration().as_secs_f64();
     // The default warm-up is a tenth of the run, and at most 30 s.
     let default_warmup = (after_warmup / 9.0).min(30.0);
@@ -121,7 +121,7 @@ fn seconds_to_support(percentile: f64, rate: Rate, run: &RunSettings) -> f64 {
     after_warmup + warmup
 }
 
-/// The flag for a duration that [`needed_duration`] gives.
+/// Formats a result of [`needed_duration`] as a `--duration` flag.
 pub(crate) fn duration_flag(duration: Seconds) -> String {
     let seconds = duration.as_f64();
     if seconds < 120.0 {

@@ -64,7 +64,7 @@ impl Files {
         }
     }
 
-    /// Writes the files that the consumers haven't.
+    /// Writes the rate's result files, except those that the consumer processes write themselves.
     pub(super) fn write(
         &self,
         info: &RunInfo,
@@ -89,7 +89,7 @@ impl Files {
         csv.into_inner()?.flush()
     }
 
-    /// Writes the sum of several consumers' interval logs.
+    /// Merges the consumers' histogram interval logs into one file.
     fn write_merged_hlog(&self) -> io::Result<()> {
         let run_line = match self.consumers.first() {
             Some(first) => output::read_run_comment(first.open_partial_hlog()?)?,
@@ -104,8 +104,8 @@ impl Files {
         merged.write_sum(run_line.as_deref(), logs)?.flush()
     }
 
-    /// Gives the files their final names. The JSON file comes last, since readers take a rate for
-    /// finished once it is there.
+    /// Gives the files their final names. The JSON file comes last, because its presence tells
+    /// readers that the rate's results are complete.
     pub(super) fn promote(&self) -> io::Result<()> {
         for consumer in &self.consumers {
             consumer.promote()?;
@@ -116,7 +116,7 @@ impl Files {
     }
 }
 
-/// The name of a consumer's files, without their endings.
+/// The name of a consumer's files, without an extension.
 fn consumer_file_stem(rate: Rate, number: u16, consumers: u16) -> String {
     if consumers == 1 {
         rate.to_string()

@@ -1,8 +1,8 @@
-//! Whether the roles' memory grows with the run.
+//! Measures how much the memory use of producers and consumers grows during a run.
 
 use crate::analysis::timeline::TimelineRow;
 
-/// With fewer intervals than this, no growth is computed.
+/// The minimum number of timeline intervals needed to compute the memory growth.
 const MIN_INTERVALS: usize = 10;
 
 /// How much a role's peak memory has grown: 0.05 is 5 % more. This compares the first and the last

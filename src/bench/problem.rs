@@ -8,7 +8,7 @@ use rustix::process::Signal;
 
 use crate::exit::Exit;
 
-/// Why a process makes its run fail, as the end of a sentence about the process.
+/// Why a child process failed the run. Each message is worded to follow the process's name.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Problem {
     #[error("was interrupted by a signal that the bench did not send")]

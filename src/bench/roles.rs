@@ -35,14 +35,14 @@ pub(super) struct FinalReports {
     pub(super) consumers: Vec<Process<Consumed>>,
 }
 
-/// An event or the end of a process.
+/// An event that a child process has reported, or its exit.
 pub(super) struct ProcessEvent {
     /// The position of the process in [`Roles::processes`].
     pub(super) index: usize,
     pub(super) received: std::io::Result<WorkerEvent>,
 }
 
-/// A process that was started.
+/// A producer or consumer process, and the state that it has reported so far.
 pub(super) struct RoleProcess {
     pub(super) worker: Box<dyn Worker>,
     pub(super) name: String,
@@ -58,15 +58,17 @@ pub(super) struct RoleProcess {
     pub(super) messages: u64,
     /// The last interval of the timeline that the process reported.
     pub(super) interval: Option<i64>,
-    /// How long the store did not answer the process.
+    /// The cumulative time for which the store was unresponsive, as this process saw it.
     pub(super) unanswered: Duration,
-    /// A consumer's timeout for catching up, once the producers have ended, and then for ending.
+    /// A consumer's timeout for catching up after the producers have ended. If it expires, it is
+    /// replaced with a timeout for exiting.
     pub(super) drain: Option<Timeout>,
-    /// Whether the process was asked to end: it had not caught up when the drain deadline passed,
-    /// or soon after an interruption.
+    /// Whether the bench has asked the process to exit, either because it missed the drain deadline
+    /// or because it was still running shortly after an interruption.
     pub(super) is_asked_to_end: bool,
     pub(super) lost_lease: Option<LeaseLoss>,
-    /// How late a consumer's commits have come.
+    /// The commits that a consumer has received, with their lateness, for estimating the latency's
+    /// trend.
     pub(super) commits: Vec<Commit>,
     pub(super) loads: Option<Box<RoleLoads>>,
     pub(super) transfers: Transfers,
@@ -97,7 +99,7 @@ impl RoleProcess {
         }
     }
 
-    /// When the process's timeout for catching up, or for ending, passes.
+    /// The deadline by which the process must catch up or, if it was asked to, exit.
     pub(super) fn drain_deadline(&self) -> Option<Instant> {
         self.drain.as_ref().map(|drain| drain.ends(self.unanswered))
     }
@@ -139,7 +141,7 @@ impl RoleProcess {
     }
 }
 
-/// All processes of a rate.
+/// All producer and consumer processes of the run at one rate.
 #[derive(Default)]
 pub(super) struct Roles {
     pub(super) processes: Vec<RoleProcess>,
@@ -210,11 +212,11 @@ impl Roles {
     /// The last interval that all running processes have reported.
     pub(super) fn reported_by_all(&self) -> Option<i64> {
         let running = self.processes.iter().filter(|process| !process.has_ended);
-        // `None` is less than any interval, so it wins while a process has reported nothing.
+        // `None` sorts before `Some`, so the result is `None` until every process has reported.
         running.map(|process| process.interval).min().flatten()
     }
 
-    /// The number of messages that every group has received.
+    /// The number of messages that every consumer group has received.
     pub(super) fn received(&self) -> u64 {
         received_by_all(
             self.with_kind(Kind::Consumer)
@@ -222,7 +224,7 @@ impl Roles {
         )
     }
 
-    /// The lateness of each table's commits for each group.
+    /// Collects how late the commits arrived, in one series per table and consumer group.
     pub(super) fn lateness(&self, run: &RunSettings) -> Vec<Lateness> {
         let pacing = run.arrival.pacing();
         let mut by_assignment = BTreeMap::new();
@@ -250,7 +252,7 @@ impl Roles {
         lost_leases
     }
 
-    /// The requests a second of all processes, if they use a store.
+    /// The total requests per second of all processes; `None` if they use no object store.
     pub(super) fn loads(&self) -> Option<Loads> {
         let seconds = self.sending_seconds();
         self.summed_loads(|loads| loads.per_second(seconds))
@@ -263,7 +265,8 @@ impl Roles {
         Some([in_third(0)?, in_third(1)?, in_third(2)?])
     }
 
-    /// Sums a `part` of each process's loads; `None` if a process has reported no loads.
+    /// Applies `part` to each process's request loads, and sums the results; `None` if a process
+    /// has reported no loads.
     fn summed_loads(&self, part: impl Fn(&RoleLoads) -> Loads) -> Option<Loads> {
         self.processes
             .iter()
@@ -296,7 +299,8 @@ impl Roles {
         }
     }
 
-    /// The transfers that were too slow for `rate`, the uploads first.
+    /// Lists the possible bandwidth bottlenecks: uploads, then downloads, if they were too slow for
+    /// `rate`.
     pub(super) fn bandwidth_limits(&self, rate: Rate) -> Vec<BandwidthLimit> {
         let committed: u64 = self
             .producer_summaries()

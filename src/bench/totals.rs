@@ -93,8 +93,8 @@ fn take_merged_sample(consumers: &mut [Process<Consumed>]) -> Sample {
     merged
 }
 
-/// Whether a consumer has left messages unread. If it lost its lease, another member of its `group`
-/// may have read them.
+/// Whether a consumer has left messages unread. A consumer that lost its lease doesn't count if
+/// another member of its `group` has read everything.
 pub(super) fn is_behind<'a>(
     consumer: &Process<Consumed>,
     group: impl IntoIterator<Item = &'a Process<Consumed>>,
@@ -220,7 +220,8 @@ fn never_recovered(consumer: &ConsumerSummary) -> bool {
     consumer.received > 0 && consumer.store_stalls.count > 0 && consumer.recovery_seconds.is_none()
 }
 
-/// How two consumers found their commits, if both have reported it.
+/// Adds up how many commits two consumers discovered by notification and by polling; `None` unless
+/// both have reported it.
 fn add_discoveries(a: Option<Discovery>, b: Option<Discovery>) -> Option<Discovery> {
     let a = a?;
     let b = b?;
@@ -264,15 +265,15 @@ fn larger_step(a_us: i64, b_us: i64) -> i64 {
     if a_us.abs() >= b_us.abs() { a_us } else { b_us }
 }
 
-/// The reading of the store's clock with the smaller uncertainty. On one host, it holds for all
-/// processes.
+/// Picks the reading of the store's clock with the smaller uncertainty. Processes on one host share
+/// a clock, so the reading is valid for all of them.
 fn more_precise_clock(a: Option<StoreClock>, b: Option<StoreClock>) -> Option<StoreClock> {
     a.into_iter()
         .chain(b)
         .min_by_key(|clock| clock.uncertainty_us)
 }
 
-/// The stalls of the process that had the longest one.
+/// Of two processes' stall statistics, picks those that include the longest stall.
 fn longer_stalls(a: StoreStalls, b: StoreStalls) -> StoreStalls {
     if a.longest_seconds >= b.longest_seconds {
         a

@@ -69,8 +69,9 @@ async fn run_candidates(
     confirm(session, candidates, max_duration).await
 }
 
-/// Chooses the cheapest candidate that passed, hands it to `on_found`, and gives the answer.
-/// Returns whether a candidate was chosen. None is chosen after an early end or a lossy run.
+/// Chooses the cheapest candidate that passed, hands it to `on_found`, and prints the conclusion.
+/// Returns whether a candidate was chosen, which is never the case if tuning ended early or a run
+/// lost messages.
 fn conclude(
     session: &Session,
     objective: &[Assertion],
@@ -96,7 +97,8 @@ fn conclude(
     Ok(chosen.is_some())
 }
 
-/// Says how long tuning takes if every interval needs a longer run.
+/// Prints the worst-case duration of tuning, in which every commit interval needs a longer run
+/// after its trial.
 fn announce(session: &Session, configs: &[Config], max_duration: Seconds) {
     let objective = RunContext::new(&session.config().info).objective;
     let mut trial_seconds = 0.0;
@@ -140,9 +142,9 @@ fn distinct_configs(
     Ok(configs)
 }
 
-/// The runs to try for an interval: one with the given options, and one with group commit toggled
-/// if that may do better. Group commit saves requests where producers keep a table busy, and is
-/// slow where they send now and then.
+/// The configurations to try for a commit interval: the user's, and a copy with group commit
+/// toggled if that may do better. Group commit saves requests on a busy table, but is slow if
+/// producers send only occasionally.
 fn configs_for_interval(
     session: &Session,
     rate: Rate,
@@ -266,8 +268,8 @@ async fn confirm(
     {
         return Ok(());
     }
-    // Nothing is run again after a lossy run: the loss outweighs any choice, and the files that
-    // show it must stay.
+    // If any run lost messages, no candidate is rerun. The loss matters more than the choice of an
+    // interval, and a rerun could overwrite the evidence.
     let mut steps = candidates.iter().flat_map(|candidate| &candidate.step);
     if steps.any(is_lossy) {
         return Ok(());

@@ -22,16 +22,17 @@ pub(super) struct Evidence<'a> {
     pub(crate) bench_pause_seconds: f64,
     pub(crate) producers: &'a [Process<Produced>],
     pub(crate) consumers: &'a [Process<Consumed>],
-    /// All producers together.
+    /// The combined summary of all producers.
     pub(crate) producer: &'a ProducerSummary,
-    /// All consumers together.
+    /// The combined summary of all consumers.
     pub(crate) consumer: &'a ConsumerSummary,
     pub(crate) subscriptions: &'a [SubscriptionReport],
     pub(crate) lost_leases: &'a [LostLease],
     pub(crate) timeline: &'a [TimelineRow],
 }
 
-/// One late wake-up may delay a producer by this much.
+/// A producer may always end this far behind its schedule, since one late wake-up can cause such a
+/// delay.
 const MAX_LATE_WAKE_UP_SECONDS: f64 = 0.2;
 /// At the end of sending, a consumer may lag by this many commit intervals, plus its usual latency.
 const MAX_LAG_INTERVALS: f64 = 3.0;
@@ -43,7 +44,7 @@ pub(super) struct Judgement {
     pub(super) is_tentative: bool,
 }
 
-/// Judges a rate. The verdict lists all reasons against `sustained`.
+/// Decides whether a rate was sustained. If it wasn't, the verdict lists all reasons.
 pub(super) fn judge(evidence: &Evidence<'_>) -> Judgement {
     let mut reasons = evidence.lost_lease_reasons();
     reasons.extend(evidence.never_caught_up());
@@ -97,7 +98,8 @@ pub(super) fn judge(evidence: &Evidence<'_>) -> Judgement {
     }
 }
 
-/// The reason to give for a latency that rises by `slope` ± `margin` seconds a second.
+/// Describes a growing backlog for the verdict. The latency rises by `slope` ± `margin` seconds per
+/// second.
 fn backlog_growth(slope: f64, margin: Option<f64>) -> String {
     let rise_ms = 1e3 * slope;
     let percent = 100.0 / (1.0 + slope);
@@ -167,8 +169,8 @@ impl Evidence<'_> {
             })
     }
 
-    /// The reasons to think that the queue falls behind. The trend of the latency decides. Without
-    /// a trend, a rate is sustained unless it is plainly behind.
+    /// Lists the evidence that the queue is falling behind. The latency's trend decides if it is
+    /// known. Otherwise only obvious signs of falling behind count.
     fn falling_behind(&self) -> Vec<String> {
         let mut reasons = Vec::new();
         match self.trend {
@@ -186,8 +188,8 @@ impl Evidence<'_> {
         reasons
     }
 
-    /// The reason to give if the paused consumer never caught up. What it receives while it is
-    /// behind counts neither in the latencies nor in the trend.
+    /// The reason to give if the paused consumer never caught up. This needs a separate check,
+    /// because the latencies and the trend exclude the messages that it receives while catching up.
     fn never_caught_up(&self) -> Option<String> {
         let pause = self.consumer.pause.as_ref()?;
         if pause.caught_up_seconds.is_some() || self.producer.interrupted {
@@ -212,7 +214,8 @@ impl Evidence<'_> {
         let achieved = self.producer.achieved_rate?;
         let target = self.rate.per_second();
 
-        // A low rate alone proves nothing, because a random schedule may be below the target.
+        // A low achieved rate alone proves nothing, because random arrivals may fall short of the
+        // target by chance.
         let is_behind = late_seconds > max_late_seconds && achieved < 0.99 * target;
         if self.has_committed_all() && !is_behind {
             return None;
@@ -226,8 +229,8 @@ impl Evidence<'_> {
     /// The reason to give if the consumer was far behind when the producers ended.
     fn lag(&self) -> Option<String> {
         let at_end = self.last_sending_row()?;
-        // The lag is capped at the backlog's length in seconds, because a table whose keys are rare
-        // shows a lag even while no message is due.
+        // The lag is capped at the backlog's length in seconds, because a table that gets only rare
+        // keys appears to lag even while no message is due for it.
         let backlog_seconds = at_end.backlog as f64 / self.rate.per_second();
         let lag_seconds = (at_end.lag_us? as f64 / 1e6).min(backlog_seconds);
 
@@ -238,8 +241,8 @@ impl Evidence<'_> {
             .map_or(0.0, |latency| latency.p99_us as f64 / 1e6);
         // The usual latency is capped, because a stall that lasts to the end raises the p99 too.
         let usual_seconds = p99_seconds.min((self.producer.sending_seconds / 4.0).max(1.0));
-        // The row has the lag at the end of its interval, which is up to one interval after the
-        // last message was due.
+        // One timeline interval is added, because the lag is sampled at the end of an interval,
+        // which may be that long after the last message was due.
         let max_seconds = MAX_LAG_INTERVALS * self.commit_interval.as_secs_f64()
             + usual_seconds
             + self.interval_seconds;
@@ -252,8 +255,8 @@ impl Evidence<'_> {
         ))
     }
 
-    /// The reason to give if messages are under way for most of the run. Such a run can't tell a
-    /// slow store from one that falls behind.
+    /// The reason to give if the median latency spans most of the run. Such a run is too short to
+    /// distinguish a high but steady latency from a growing backlog.
     fn too_short(&self) -> Option<String> {
         let p50_seconds = self.consumer.latency.as_ref()?.p50_us as f64 / 1e6;
         let seconds = self.producer.sending_seconds;

@@ -18,7 +18,7 @@ use crate::transport::delta::{Preload, Table, connect_store};
 use crate::transport::kafka::Cluster;
 use s3mq_queue::storage::LakePath;
 
-/// What a bench has passed to this process.
+/// The role and the command line that a bench has passed to this child process.
 pub(super) struct BenchChild {
     /// The value of [`ROLE_VARIABLE`].
     pub(super) role_json: String,

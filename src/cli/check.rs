@@ -201,7 +201,7 @@ impl Suitability {
     }
 }
 
-/// The conclusions from the round trips, as lines for the user.
+/// Explains the measured round-trip times in lines to print.
 fn findings(trips: &[RoundTrip], why_no_notifications: Option<String>) -> Option<Vec<String>> {
     let floor_ms = floor::floor_us(trips)? as f64 / 1e3;
     let floor = format!(
@@ -233,8 +233,8 @@ fn findings(trips: &[RoundTrip], why_no_notifications: Option<String>) -> Option
     Some(lines)
 }
 
-/// Whether a GET during a PUT of the same object takes much longer than both requests in turn.
-/// Such a delay comes from a lock on the key.
+/// Whether a GET during a PUT of the same object takes much longer than a PUT followed by a GET.
+/// Such a delay means that the store locks the key while writing.
 fn writes_delay_reads(trips: &[RoundTrip]) -> Option<bool> {
     // The p90 is compared, because only some GETs wait for the lock, and the median could miss
     // them.

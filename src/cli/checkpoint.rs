@@ -103,8 +103,8 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     }
 }
 
-/// Parses the log entries that the producer passed on. If they can't be parsed, the checkpoint
-/// fetches all entries.
+/// Parses the log entries that the producer passed on. Invalid input gives an empty map, so that
+/// all entries are fetched from the store instead.
 fn parse_entries(line: &str) -> BTreeMap<u64, Bytes> {
     let entries: BTreeMap<u64, String> = serde_json::from_str(line).unwrap_or_default();
     entries

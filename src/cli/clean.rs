@@ -64,8 +64,8 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
 async fn clean(args: Args, stop: &CancellationToken) -> Result<Exit, Failure> {
     let has_tables = args.lake_path.is_some() || args.prefix.is_some();
     let has_place = has_tables || args.run.is_some();
-    // If the user names a table or a run, Kafka is cleaned too only if a flag asks for it. An
-    // environment variable must not cause more to be deleted.
+    // If the user names a table or a run, cleaning Kafka as well requires an explicit flag. An
+    // environment variable must not widen the deletion.
     let may_clean_kafka =
         !has_place || is_typed(|flag| flag == "transport" || flag.starts_with("kafka-"));
     let cluster = if may_clean_kafka {
@@ -105,7 +105,7 @@ fn confirm_kafka_deletion(
     tokio::task::block_in_place(|| futures::executor::block_on(answer))
 }
 
-/// Deletes what a fleet has left at its `--run`.
+/// Deletes the objects that a fleet has left below its `--run` path.
 async fn clean_run(args: &Args, run: &LakePath) -> Result<(), Failure> {
     let store = connect_store(args.storage.resolve_lake(run)?).await?;
     if !fleet::is_run(&store, &run.prefix).await? {
@@ -203,8 +203,8 @@ async fn delete(tables: &[(Queue, u64)]) -> Result<(), Failure> {
     Ok(Queue::delete_tables(&tables).await?)
 }
 
-/// Waits until another process takes over one of the locks, and returns the text with which that
-/// process identifies itself.
+/// Waits until another process takes over one of the locks, and returns the new holder's
+/// description.
 async fn superseded(locks: &[Lease]) -> String {
     if locks.is_empty() {
         return std::future::pending().await;
@@ -223,7 +223,7 @@ async fn confirm() -> Result<bool, Failure> {
     }
     print_verbatim("delete them? [y/N]");
 
-    // A thread of its own reads the answer, so that the process can end while the read blocks.
+    // A detached thread reads the answer, so that the process can exit while the read blocks.
     let (sender, receiver) = oneshot::channel();
     std::thread::spawn(move || sender.send(stdin().lines().next()));
     let Ok(Some(Ok(answer))) = receiver.await else {

@@ -150,7 +150,7 @@ fn without_variables_of_benches(command: clap::Command) -> clap::Command {
     without_variables(command, |id| ignored.contains(&id.as_str()))
 }
 
-/// Makes the options whose id `is_chosen` ignore their environment variables.
+/// Disables the environment variable of each option whose id satisfies `is_chosen`.
 fn without_variables(command: clap::Command, is_chosen: impl Fn(&Id) -> bool) -> clap::Command {
     command.mut_args(|option| {
         if is_chosen(option.get_id()) {

@@ -1,4 +1,4 @@
-//! Faults of the embedded server, for the commands that have one.
+//! The options that inject faults into the embedded server.
 
 use std::fmt::Display;
 use std::path::PathBuf;
@@ -25,7 +25,7 @@ pub(super) struct FaultArgs {
 }
 
 impl FaultArgs {
-    /// The rules of the file and of `--delay`; `None` if there are none.
+    /// Reads the fault rules from the `--faults` file and `--delay`; `None` if there are none.
     pub(super) fn faults(&self) -> Result<Option<Faults>, Failure> {
         self.read(|_| Ok(()))
     }
@@ -54,7 +54,8 @@ impl FaultArgs {
         }
     }
 
-    /// The file's path as it was given, then `--delay`; empty if there is neither.
+    /// A label for the fault rules: the `--faults` path as typed, followed by any `--delay`. It is
+    /// empty if neither option was given.
     pub(super) fn name(&self) -> String {
         let path = self.faults.iter().map(|path| path.display().to_string());
         path.chain(self.delays.name()).collect::<Vec<_>>().join(" ")

@@ -1,5 +1,6 @@
-//! Removes line endings and byte order marks from the ends of flags and variables. A script or a
-//! `.env` file that was saved on Windows leaves them there. Spaces around a choice go too.
+//! Trims line endings and byte order marks from flags and environment variables. A script or a
+//! `.env` file that was saved on Windows leaves them there. Spaces are trimmed too if the option
+//! has a fixed list of possible values.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -8,14 +9,16 @@ use super::options::name_in;
 use super::values::trim_choice;
 use s3mq_queue::command::user_text::trim_file_marks;
 
-/// The beginnings of the names of the variables that configure s3mq.
+/// The prefixes of the environment variables that configure s3mq.
 const VARIABLE_PREFIXES: [&str; 4] = ["S3MQ_", "MINIO_S3_", "AWS_", "RUST_LOG"];
 
-/// A delimiter is taken as it is, because it may really end with a carriage return.
+/// This variable's value is never trimmed, because a delimiter may really end with a carriage
+/// return.
 const DELIMITER_VARIABLE: &str = "S3MQ_KEY_DELIMITER";
 
-/// The variables that have such marks, with their trimmed names and values. The program sets them
-/// when it starts, because clap and the AWS SDK read the environment themselves.
+/// Returns the trimmed name and value of each environment variable that has a stray line ending or
+/// byte order mark. The program writes them back to the environment at startup, because clap and
+/// the AWS SDK read it directly.
 pub fn corrected_variables() -> BTreeMap<String, String> {
     let mut corrected = BTreeMap::new();
     for (given_name, given_value) in std::env::vars_os() {
@@ -44,14 +47,15 @@ pub fn corrected_variables() -> BTreeMap<String, String> {
     corrected
 }
 
-/// The command line without such marks, except in the value of `--key-delimiter`.
+/// Trims line endings and byte order marks from each argument, except from the value of
+/// `--key-delimiter`.
 pub(super) fn corrected_line(line: &[OsString]) -> Vec<OsString> {
     let mut corrected = Vec::new();
     let mut previous = "";
     for word in line {
         let text = word.to_str().unwrap_or_default();
         let is_delimiter = is_delimiter_flag(text) || is_followed_by_delimiter(previous);
-        // A word of nothing but marks stays, so that the error can show it.
+        // An argument that trimming would leave empty is kept, so that the error can show it.
         if is_delimiter || trim_file_marks(text).is_empty() {
             corrected.push(word.clone());
         } else {
@@ -84,7 +88,7 @@ fn is_delimiter_flag(word: &str) -> bool {
     }
 }
 
-/// Whether a word is the delimiter's flag without its value.
+/// Whether `word` is `--key-delimiter` or `-K` with its value in the next argument.
 fn is_followed_by_delimiter(word: &str) -> bool {
     is_delimiter_flag(word) && (word.ends_with("delimiter") || word.ends_with('K'))
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 use super::failure::Failure;
 use crate::input;
 
-/// The Rust types that serde's errors name, each with the words that a user knows.
+/// Plain descriptions that replace the names of Rust types in serde's error messages.
 const TYPES_IN_WORDS: [(&str, &str); 10] = [
     ("f64", "a number"),
     ("u16", "a whole number from 0 to 65,535"),

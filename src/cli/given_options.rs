@@ -35,7 +35,8 @@ pub(super) fn remember(matches: &ArgMatches, definition: &Command) {
     }
 }
 
-/// All options of a command by name, each with the flags that repeat the user's values.
+/// Maps the name of each option to the flags that would reproduce the user's values. The list is
+/// empty for an option that wasn't given.
 fn flags_by_option(matches: &ArgMatches, command: &Command) -> BTreeMap<String, Vec<String>> {
     let mut flags = BTreeMap::new();
     for name in command.get_arguments().filter_map(Arg::get_long) {
@@ -65,7 +66,7 @@ impl OptionValues<'_> {
         self.option.get_long().unwrap_or_default()
     }
 
-    /// The flags that give the option these values in a shell.
+    /// Formats the option and its values as shell-quoted flags.
     fn flags(&self) -> Vec<String> {
         let name = self.name();
         if is_switch(self.option) {
@@ -83,7 +84,8 @@ impl OptionValues<'_> {
     }
 }
 
-/// The options that have a value, without secrets, `--config` and `--print-config`.
+/// Lists the options that have a value, except `--config` and `--print-config`. Secrets are
+/// redacted.
 pub(super) fn option_values<'a>(
     matches: &ArgMatches,
     command: &'a Command,
@@ -133,7 +135,8 @@ pub(super) fn is_typed(is_wanted: impl Fn(&str) -> bool) -> bool {
         .any(is_wanted)
 }
 
-/// The wanted options of the command line and the `--config` file, as flags for a shell.
+/// Formats the options from the command line and the `--config` file as shell-quoted flags. Only
+/// options whose name satisfies `is_wanted` are included.
 pub(super) fn given_flags(is_wanted: impl Fn(&str) -> bool) -> Vec<String> {
     let mut flags = Vec::new();
     for typed in typed_options(&Cli::definition()) {

@@ -20,7 +20,7 @@ pub(super) struct Args {
     arguments: Vec<OsString>,
 }
 
-/// Replaces this process with the program, and returns only if that fails.
+/// Replaces this process with `PROGRAM`, and returns only if the `exec` fails.
 pub(super) fn run(args: &Args) -> Failure {
     let error = Command::new(PROGRAM).args(&args.arguments).exec();
     match error.kind() {

@@ -86,7 +86,7 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
         .map_err(report_failure)
 }
 
-/// Describes a round for a person at a terminal.
+/// Summarizes a round of maintenance in human-readable lines.
 fn summary(round: &Maintained, seconds: f64, args: &Args) -> Vec<String> {
     let expired = grouped(round.expired_files);
     let compacted = grouped(round.compacted_files);
@@ -113,7 +113,7 @@ fn summary(round: &Maintained, seconds: f64, args: &Args) -> Vec<String> {
     lines
 }
 
-/// Runs one round or, with `--every`, rounds without end.
+/// Runs one round of maintenance or, with `--every`, repeats it indefinitely.
 async fn run_rounds(queue: &Queue, args: &Args) -> Result<Exit, Failure> {
     let options = RetentionOptions {
         retention: args.retention.as_duration(),
@@ -156,8 +156,9 @@ async fn run_rounds(queue: &Queue, args: &Args) -> Result<Exit, Failure> {
     }
 }
 
-/// The failure for an error of the first round. The Delta kernel's error for a missing table is
-/// obscure, so it is replaced with the clear error that listing the subscriptions gives.
+/// Converts an error of the first maintenance round into a failure. The Delta kernel's error for a
+/// missing table is obscure, so it is replaced with the clearer error from listing the
+/// subscriptions.
 async fn explain_failure(queue: &Queue, error: s3mq_queue::Error) -> Failure {
     if error.kind() == ErrorKind::Other
         && let Err(listing_error) = queue.subscriptions().await

@@ -16,8 +16,8 @@ use crate::model::units::parse_number;
 use crate::output::console::eprint_warning;
 use s3mq_queue::command::user_text::path_warning;
 
-/// The name that `typed` is a misspelling of. clap's own suggestions are too loose: for
-/// `--commit-period`, it suggests `--checkpoint-interval`.
+/// Finds the name among `names` that `typed` probably misspells. clap's own suggestions are too
+/// loose: for `--commit-period`, it suggests `--checkpoint-interval`.
 pub(super) fn intended_name<'a>(
     typed: &str,
     names: impl IntoIterator<Item = &'a str>,
@@ -39,7 +39,7 @@ pub(super) fn option_names(command: &Command) -> impl Iterator<Item = &str> {
     shown.flat_map(|option| option.get_long_and_visible_aliases().unwrap_or_default())
 }
 
-/// Adds the name that was meant to an error about an unknown command, option or value.
+/// Adds a spelling suggestion to an error about an unknown command, option or value.
 pub(super) fn with_suggestion(
     mut error: clap::Error,
     line: &[OsString],
@@ -84,7 +84,7 @@ pub(super) fn warn_of_misreadings(line: &[OsString], definition: &Command) {
     let Some(command) = command_in(line, definition) else {
         return;
     };
-    // Hidden commands are started by s3mq, which has warned already.
+    // Hidden commands run as child processes, and the parent has already printed the warnings.
     if command.is_hide_set() {
         return;
     }
@@ -116,7 +116,7 @@ pub(super) fn warn_of_odd_paths(matches: &ArgMatches, definition: &Command) {
     let Some(command) = definition.find_subcommand(name) else {
         return;
     };
-    // A producer starts these commands again and again, and has warned already.
+    // A producer spawns these commands repeatedly, and has already warned about the same paths.
     if matches!(name, "checkpoint" | "maintain") && matches.get_flag("exit_on_stdin_eof") {
         return;
     }
@@ -135,7 +135,7 @@ pub(super) fn warn_of_odd_paths(matches: &ArgMatches, definition: &Command) {
     }
 }
 
-/// Warns of an `--slo` that says what must not happen, as `--fail-on` does.
+/// Warns of an `--slo` that states the failure condition, as `--fail-on` does, instead of the goal.
 pub(super) fn warn_of_reversed_objectives(matches: &ArgMatches) {
     let Some((_, matches)) = matches.subcommand() else {
         return;
@@ -176,7 +176,8 @@ fn warn_of_variable(variable: &str, command: &Command, definition: &Command) {
         .iter()
         .find(|renamed| renamed.usual_name == name)
     {
-        // A renamed option reads its usual variable unless the variable of its old name is set.
+        // The variable is spelled correctly, but the option was renamed, and the variable for its
+        // old name takes precedence.
         eprint_warning(&format!(
             "the variable {variable} is ignored, since {} is set too",
             variable_of(renamed.pathway_name)
@@ -201,7 +202,7 @@ pub(super) fn warn_of_missing_unit(name: &str, value: &str) {
         return;
     }
 
-    // In a single interval, a comma groups thousands.
+    // If the option takes one interval rather than a list, a comma is a thousands separator.
     if value.contains(',') && !normalized_name.ends_with("intervals") {
         return;
     }

@@ -7,7 +7,7 @@ use clap::{Arg, ArgAction, ArgMatches, Command};
 
 use super::config_file::CONFIG;
 
-/// The command that a command line names after the program.
+/// Looks up the subcommand that the first argument of a command line names.
 pub(super) fn command_in<'a>(line: &[OsString], definition: &'a Command) -> Option<&'a Command> {
     definition.find_subcommand(line.get(1)?)
 }

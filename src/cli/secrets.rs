@@ -35,7 +35,7 @@ pub(super) fn hidden_in_help(option: Arg) -> Arg {
     option
 }
 
-/// A message without the secrets in the values that it repeats.
+/// Redacts the secrets in any command-line values that `message` quotes.
 pub(super) fn redact_message(message: &str) -> String {
     // A secret may have spaces, and only the command line shows where such a secret ends.
     let mut message = message.to_owned();
@@ -74,7 +74,7 @@ fn follows_secret_name(rejected: &str) -> bool {
     })
 }
 
-/// The text to print in place of an error of clap, if the word that clap has rejected has
+/// Returns a sanitized replacement for clap's error message, if the rejected argument contains
 /// credentials or invisible characters.
 pub(super) fn rewritten_error(error: &clap::Error) -> Option<String> {
     let rejected = error
@@ -109,7 +109,7 @@ pub(super) fn why_invalid(error: &clap::Error, value: &str) -> String {
     };
     let reason = reason.replace(value, &printable(value));
 
-    // A parser may also repeat a part of the value, such as its beginning.
+    // A parser's error may quote just a fragment of a secret, which redaction would miss.
     if redact_refused(value) != value && !reason.contains("***") && reason.contains(['`', '"']) {
         return "this option takes no credentials; see its help".to_owned();
     }

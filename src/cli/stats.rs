@@ -110,7 +110,7 @@ fn row(stats: &SubscriptionStats) -> Vec<(&'static str, String)> {
     ]
 }
 
-/// A position as `s3mq subscription seek --to` takes it.
+/// Formats a position in the syntax of `s3mq subscription seek --to`.
 fn position_text(position: Position) -> String {
     format!(
         "{}/{}/{}",

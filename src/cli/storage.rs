@@ -88,7 +88,7 @@ const PREFLIGHT_REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
 const PREFLIGHT_RETRY_TIMEOUT: Duration = Duration::from_secs(12);
 
 impl StorageArgs {
-    /// The backend that was chosen, or that the environment suggests.
+    /// The backend from `--s3-backend`, or else the one inferred from other flags and variables.
     pub fn backend(&self) -> BackendArg {
         self.backend_of(self.bucket.as_deref())
     }
@@ -111,7 +111,8 @@ impl StorageArgs {
         BackendArg::S3
     }
 
-    /// Refuses flags and variables that name another store if the embedded one is used.
+    /// Refuses flags and variables that configure an external store. Call this when the embedded
+    /// store is used.
     pub fn refuse_other_store(&self) -> Result<(), Failure> {
         let flags = [
             ("--endpoint", self.endpoint.is_some()),

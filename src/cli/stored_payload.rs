@@ -48,8 +48,8 @@ pub(super) fn copy_of(file: &Path, storage: &StorageArgs) -> Result<Option<Rerea
         .map_err(|error| cannot_use(FLAG, file, &error))
 }
 
-/// Points `args` at a local copy of the object. The copy exists for as long as the returned value
-/// lives.
+/// Downloads an `s3://` payload file, and points `args` at the local copy. The copy exists until
+/// the returned value is dropped.
 pub(super) fn localize(
     args: &mut PayloadFileArgs,
     rows: Option<&RowTable>,
@@ -119,8 +119,8 @@ async fn download(store: &Store, key: &Key) -> Result<Vec<u8>, Failure> {
     Ok(content)
 }
 
-/// Fetches an object's metadata. If access is denied, a GET asks for the reason, because the answer
-/// to a HEAD has no body.
+/// Fetches an object's metadata with a HEAD request. If access is denied, a GET follows to obtain
+/// the reason, because a HEAD response has no body.
 async fn metadata(store: &Store, key: &Key) -> object_store::Result<ObjectMeta> {
     let answer = store.objects().head(key).await;
     if let Err(object_store::Error::PermissionDenied { .. }) = answer {

@@ -12,8 +12,9 @@ use crate::output::advice::quoted;
 use crate::transport::delta::connect_store;
 use s3mq_queue::storage::{Config, LakePath, Prefix};
 
-/// The command that makes a report of the run at this place. It names the store in flags, because
-/// the leader may run in a Pod, whose variables the user's shell lacks.
+/// Builds the `s3mq report` command for the results stored at `run`. The command names the store in
+/// flags, because the fleet's leader may run in a Kubernetes Pod, whose environment variables the
+/// user's shell lacks.
 pub(super) fn report_command(store: &Config, run: &Prefix) -> String {
     let place = format!("s3://{}/{run}", store.bucket);
     let mut words = vec![format!("s3mq report {}", quoted(&place))];

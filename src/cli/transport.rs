@@ -175,7 +175,7 @@ struct TransportChoice<'a> {
     has_delta: bool,
     has_kafka: bool,
     has_fleet: bool,
-    /// Whether an option of Kafka is enough to choose Kafka.
+    /// Whether a `--kafka-*` option selects Kafka even without `--transport`.
     may_imply_kafka: bool,
 }
 

@@ -29,7 +29,7 @@ const OUTPUTS: [&str; 8] = [
     "save-payloads",
 ];
 
-/// Makes an option read its value like all other options of its kind.
+/// Gives an option the value parser and the parsing rules that all options of its type share.
 pub(super) fn with_common_parser(mut option: Arg) -> Arg {
     if is_boolean(&option) {
         option = option.value_parser(SwitchParser);
@@ -92,7 +92,7 @@ pub(super) fn parse_switch(text: &str) -> Result<bool, &'static str> {
     user_text::parse_switch(text).ok_or("must be true or false")
 }
 
-/// Whether an option is a switch that its variable turns off.
+/// Whether an option is a switch whose environment variable is set to false.
 pub(super) fn is_switched_off(option: &Arg) -> bool {
     if !is_switch(option) {
         return false;
@@ -101,8 +101,8 @@ pub(super) fn is_switched_off(option: &Arg) -> bool {
     variable(&name).is_some_and(|value| parse_switch(&value) == Ok(false))
 }
 
-/// Parses a place in a queue. A version is spelled like any count, but without a suffix, because
-/// `5m` is an age.
+/// Parses a start position in a queue. A version number is parsed like any count, except that it
+/// can't have a suffix, because `5m` means five minutes ago.
 pub(super) fn parse_start(text: &str) -> Result<StartAt, String> {
     if !text.contains(char::is_alphabetic)
         && let Some(version) = parse_count(text)
@@ -112,8 +112,8 @@ pub(super) fn parse_start(text: &str) -> Result<StartAt, String> {
     text.parse::<StartAt>().map_err(|error| error.to_string())
 }
 
-/// Removes the spaces around a value, if the option of this `name` takes a choice. This happens
-/// before parsing, because clap has no way to wrap the parser of an option.
+/// Trims the spaces around `value` if the option called `name` has a fixed list of possible values.
+/// This happens before parsing, because clap has no way to wrap the parser of an option.
 pub(super) fn trim_choice<'a>(name: &str, value: &'a str) -> &'a str {
     let trimmed = value.trim();
     if trimmed != value && takes_choice(name) {
@@ -125,7 +125,8 @@ pub(super) fn trim_choice<'a>(name: &str, value: &'a str) -> &'a str {
 
 fn takes_choice(name: &str) -> bool {
     let name = name.to_lowercase().replace('_', "-");
-    // `Cli::definition` would keep the variables as they are before their correction.
+    // `Cli::definition` can't be used yet, because it would cache the environment variables before
+    // they have been trimmed.
     let definition = Cli::command();
     definition
         .get_subcommands()
@@ -136,8 +137,8 @@ fn takes_choice(name: &str) -> bool {
         })
 }
 
-/// Refuses `-` as an output. Other programs take it for standard output, where our commands print
-/// their events and answers.
+/// Refuses `-` as an output path. By convention it means standard output, but s3mq already prints
+/// its events and results there.
 fn refuse_dash(path: PathBuf) -> Result<PathBuf, &'static str> {
     if path.as_os_str() == "-" {
         return Err("`-` doesn't stand for standard output here; give a path");
@@ -145,8 +146,8 @@ fn refuse_dash(path: PathBuf) -> Result<PathBuf, &'static str> {
     Ok(path)
 }
 
-/// The name to look up for an option that takes a built-in name or a file. Like any choice, such a
-/// name may have capital letters, unless a file is spelled that way.
+/// Normalizes the value of an option that takes either a built-in name or a file. Built-in names
+/// are case-insensitive, so `text` is lowercased unless it names an existing file.
 pub(super) fn built_in_name(text: &str) -> String {
     if Path::new(text).exists() {
         text.to_owned()

@@ -1,5 +1,5 @@
-//! The released groups of flags that `cli` resolves into settings. They can't gain or rename a
-//! field, so no code below `cli` uses them.
+//! Groups of flags that are part of the public API, and that `cli` resolves into settings. Adding
+//! or renaming a field would break that API, so the layers below `cli` don't use these types.
 
 use clap::Args;
 use schemars::JsonSchema;
@@ -108,8 +108,8 @@ impl RunArgs {
         self.unchecked().resolve(self.timing(), transport)
     }
 
-    /// The flags as settings, before any check. Group commit is off and there is no warm-up unless
-    /// the user has asked for them, and the measured time isn't known yet.
+    /// Converts the flags to settings without validating them. Group commit and the warm-up are off
+    /// unless the user has asked for them, and the measured time isn't computed yet.
     pub(crate) fn unchecked(&self) -> RunSettings {
         RunSettings {
             duration: self.seconds_to_stream,
@@ -224,7 +224,7 @@ impl KeyArgs {
         self.keys
     }
 
-    /// The keys, drawn from this seed.
+    /// Creates the generator of message keys from `seed`; `None` if messages have no key.
     pub fn keys(&self, seed: u64) -> Option<Keys> {
         self.keys
             .map(|count| Keys::new(count, self.key_distribution, seed))

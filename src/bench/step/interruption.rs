@@ -13,8 +13,8 @@ use crate::model::fleet::FleetReport;
 use crate::model::role::Kind;
 use s3mq_clock::Anchor;
 
-/// After an interruption, producers keep sending until their commit interval ends. For this
-/// purpose, the interval is capped at this length.
+/// After an interruption, producers keep sending until their commit interval ends. Longer commit
+/// intervals are treated as having this length, so that the bench still stops promptly.
 const MAX_LAST_INTERVAL: Duration = Duration::from_secs(1);
 /// How long the producers may take to commit the messages that are due.
 const COMMIT_GRACE: Duration = Duration::from_secs(1);

@@ -47,7 +47,8 @@ pub(super) struct Measurement {
     pub(super) timeline: WholeTimeline,
 }
 
-/// How much later than its children a bench may receive a signal that was sent to all of them.
+/// When a signal goes to the whole process group, the bench may receive it this much later than its
+/// children.
 const SIGNAL_SKEW: Duration = Duration::from_secs(1);
 
 /// How long a consumer may take to end when it is asked to.

@@ -63,8 +63,8 @@ impl SetupArgs {
         }
         let store = connected?.with_hedging(info.hedging);
 
-        // Round trips are not measured on a store with faults, because their requests would use up
-        // faults that are meant for the run.
+        // Round trips are not measured if faults are injected, because the probe requests would use
+        // up faults that are meant for the run.
         if !traits.with_header(store.server().as_deref()).has_faults {
             config.round_trips_us = floor::measure(&store, prefix, stop).await;
         }
@@ -114,7 +114,7 @@ impl SetupArgs {
 
     /// The flags and secrets that make the children use this store.
     fn store_flags(&self, store: &storage::Config) -> StoreFlags {
-        // To the roles, the embedded store is an S3 server like any other.
+        // Child processes connect to the embedded store as they would to MinIO.
         let s3_backend = if store.backend == Backend::S3 {
             BackendArg::S3
         } else {

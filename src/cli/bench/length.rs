@@ -13,11 +13,11 @@ const DURATION: &str = "seconds_to_stream";
 /// What the user has given as `--duration`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::cli) enum RunLength {
-    /// Nothing, so the command's default applies.
+    /// The option wasn't given, so the command's default applies.
     Default,
-    /// A time.
+    /// An explicit duration, such as `30s`.
     Fixed,
-    /// `auto`: each rate runs until its objective is decided.
+    /// `auto`: each rate runs until the objective is clearly met or missed.
     Auto,
 }
 
@@ -41,7 +41,8 @@ impl RunLength {
         option.value_parser(parse).help(help)
     }
 
-    /// Reads the choice from the matches of a whole command line, whose command has `--duration`.
+    /// Determines how `--duration` was given. `matches` are the top-level matches, and their
+    /// subcommand must have that option.
     pub(in crate::cli) fn chosen_in(matches: &ArgMatches) -> Self {
         let Some((_, options)) = matches.subcommand() else {
             return Self::Default;

@@ -28,7 +28,7 @@ use crate::system::signals;
 use crate::transport::kafka::Cluster;
 use s3mq_queue::storage::{self, LakePath};
 
-/// What becomes of the results that the output directory already has.
+/// How to treat existing results in the output directory.
 #[derive(Clone, Copy)]
 pub(in crate::cli) enum EarlierResults {
     Replaced,
@@ -97,7 +97,8 @@ impl Setup {
         })
     }
 
-    /// Checks the limits that come from starting processes. They don't apply to a plan.
+    /// Checks the limits on the number of child processes and on the size of the schema passed to
+    /// them. A plan starts no processes, so it skips this check.
     fn check_process_limits(&self) -> Result<(), Failure> {
         let info = &self.config.info;
         if self.args.fleet.run.is_none() {
@@ -110,7 +111,8 @@ impl Setup {
     }
 }
 
-/// Creates the output directory. Other benches are kept out of it while the returned file is open.
+/// Creates the output directory, and locks it against other benches until the returned file is
+/// closed.
 fn claim_output_dir(directory: &Path) -> Result<File, Failure> {
     prepare_directory(directory).map_err(|error| {
         Failure::usage(format!("cannot write results to --output-dir: {error}"))

@@ -27,8 +27,8 @@ use s3mq_queue::{
     SubscriptionName, SubscriptionType,
 };
 
-/// How many bytes of data files are fetched ahead of the output at first. The consumer fetches more
-/// if that raises its throughput.
+/// The initial prefetch limit, in bytes of data files. The consumer raises it if that improves the
+/// throughput.
 const INFLIGHT_BYTES: usize = 20 << 20;
 /// How often a subscription is checked for having reached the tip: the version that was the latest
 /// at the start.
@@ -157,7 +157,8 @@ pub(crate) async fn receive(
     choose_exit(result, &receiver.losses, stop)
 }
 
-/// Decides how `receive` exits. A signal takes precedence over a failure, and both over losses.
+/// Chooses the exit status of `receive`. A signal takes precedence over a failure, and a failure
+/// over lost messages.
 fn choose_exit(
     result: Result<(), Failure>,
     losses: &Losses,
@@ -234,7 +235,8 @@ impl Receiver<'_> {
         Ok(())
     }
 
-    /// Opens a consumer of the table. Without `--follow`, the consumer ends at the tip.
+    /// Opens a consumer of the table. Without `--follow`, it stops after the version that is the
+    /// latest now.
     async fn open_consumer(&self, start: StartAt) -> Result<QueueConsumer, Failure> {
         let mut builder = self
             .queue
@@ -304,7 +306,7 @@ impl Receiver<'_> {
         start: StartAt,
     ) -> Result<(QueueSubscription, Option<u64>), Failure> {
         let Self { queue, options, .. } = self;
-        // A mistyped path must not get a subscription.
+        // Check that the table exists, so that no subscription is created at a mistyped path.
         if !options.follow && !queue.exists().await.map_err(queue_failure)? {
             return Err(self.no_table());
         }
@@ -341,8 +343,8 @@ impl Receiver<'_> {
         subscription: &mut QueueSubscription,
         tip: Option<u64>,
     ) -> Result<(), Failure> {
-        // Versions without messages move the cursor and deliver nothing, so the tip is checked on
-        // a timer too.
+        // A version without messages advances the cursor but yields no batch, so a timer also
+        // checks whether `tip` has been reached.
         let mut tip_checks = interval(TIP_CHECK_INTERVAL);
         let mut may_have_reached_tip = false;
         while self.wants_more() {

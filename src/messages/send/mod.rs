@@ -1,6 +1,6 @@
-//! From standard input to a table. A thread reads chunks, which are split into messages here while
-//! the library's producer commits earlier ones. Every queue between them is bounded, so a slow
-//! store slows the reading down.
+//! Sends standard input to a table. A thread reads chunks, which are split into messages here while
+//! the library's producer commits earlier messages. All buffers between these stages are bounded,
+//! so a slow store applies backpressure to the reader.
 
 mod bad_messages;
 mod rejected;
@@ -64,7 +64,7 @@ pub(crate) struct SendOptions {
     metrics: MetricsArgs,
 }
 
-/// What became of the input.
+/// The counts of committed messages, and of input lines that were blank or rejected.
 pub(crate) struct SendSummary {
     messages: u64,
     pub(crate) blank_lines: u64,

@@ -1,5 +1,5 @@
-//! The errors of the queue as the command line reports them: with an exit code, and the option that
-//! helps.
+//! Converts the queue's errors for the command line, adding an exit code and advice on which option
+//! to use.
 
 use std::io;
 

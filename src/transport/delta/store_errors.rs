@@ -1,5 +1,5 @@
-//! The errors of the store as the command line reports them: with an exit code, and the option that
-//! helps.
+//! Converts the store's errors for the command line, adding an exit code and advice on which option
+//! to use.
 
 use crate::exit::Failure;
 use crate::output::advice::may_advise;
@@ -11,7 +11,8 @@ pub(crate) async fn connect_store(config: Config) -> Result<Store, Error> {
     command::connect(config, wording).await
 }
 
-/// Like [`connect_store`], for a caller that obeys `--create-bucket`. Its errors advise it.
+/// Like [`connect_store`], but errors may suggest `--create-bucket`, so the caller must support
+/// that flag.
 pub(crate) async fn connect_offering_creation(config: Config) -> Result<Store, Error> {
     command::connect(config, wording_with_creation).await
 }

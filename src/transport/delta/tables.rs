@@ -17,11 +17,11 @@ use s3mq_queue::storage::{Prefix, Store};
 use s3mq_queue::{Error, ErrorKind, Foreign, Lease, Queue};
 use s3mq_server::Server;
 
-/// How long releasing the lock of the prefix may take. If a bench ends early, this includes
-/// emptying its tables.
+/// The time budget for cleanup: releasing the prefix's lock and, if the bench ends early, emptying
+/// its tables.
 const TIDY_GRACE: Duration = Duration::from_secs(2);
-/// How long a bench searches the log of a finished rate's table for real messages, before it
-/// empties that table.
+/// Before a bench empties a table that it has used, it searches the log for real (non-test)
+/// messages. This is the timeout of that search.
 const LOG_SEARCH_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) struct Tables {
@@ -29,9 +29,9 @@ pub(crate) struct Tables {
     prefix: Prefix,
     /// The embedded store, if the bench uses it.
     server: Option<Server>,
-    /// Keeps other benches off the prefix.
+    /// The lock that stops other benches from using the same prefix.
     lock: Mutex<Option<Lease>>,
-    /// What is left of [`TIDY_GRACE`].
+    /// The remaining time budget for cleanup, which starts at [`TIDY_GRACE`].
     grace: Mutex<Duration>,
 }
 
@@ -90,8 +90,8 @@ fn all_directories(run: &RunSettings, rate: Rate) -> Vec<String> {
 #[async_trait]
 impl Transport for Tables {
     async fn check(&self, run: &RunSettings, rates: &[Rate]) -> Result<(), Failure> {
-        // Foreign objects are looked for before locking, because the lock leaves an object below
-        // the prefix.
+        // Check for other programs' objects before locking, because the lock would leave an object
+        // among them.
         let root = Queue::at(&self.store, self.prefix.clone())?;
         let directories: Vec<_> = rates
             .iter()
@@ -224,8 +224,8 @@ async fn empty_own_table(table: &Queue, patience: Duration) -> Result<Option<For
     table.empty_directory().await
 }
 
-/// Empties a table of a failed rate within `grace`, and subtracts the time that it took from
-/// `grace`. The next run of that rate removes what is left.
+/// Empties a table after a failed run, within the time budget `grace`, and deducts the time spent.
+/// The next run at the same rate removes any remaining objects.
 async fn tidy(table: &Queue, grace: &mut Duration) {
     let started = Instant::now();
     let emptied = tokio::time::timeout(*grace, empty_own_table(table, *grace / 4)).await;
@@ -239,7 +239,7 @@ async fn tidy(table: &Queue, grace: &mut Duration) {
             tracing::warn!(
                 "objects are left below {url}: they can't be deleted with these credentials"
             );
-            // The lock can't be released with these credentials either.
+            // Skip the remaining cleanup, since these credentials can't release the lock either.
             *grace = Duration::ZERO;
         }
         Ok(Err(error)) => tracing::warn!("objects are left below {url}: {error}"),
