@@ -104,7 +104,7 @@ impl FigureLimit {
         self.figure.unit().show_beside(value, self.threshold)
     }
 
-    /// Why a rate doesn't meet the limit; `None` if it does.
+    /// Returns why the run `step` violates this limit, or `None` if it meets the limit.
     fn failure(self, step: &StepReport) -> Option<String> {
         let figure = self.figure;
         if let Some(gap) = figure.gap(step) {
@@ -346,7 +346,7 @@ impl Assertion {
         self.limit()?.allows_range(low - margin, high + margin)
     }
 
-    /// Whether a longer run might judge the assertion differently. Figures without a confidence
+    /// Whether a longer run might change the assertion's outcome. Figures without a confidence
     /// interval count as decided.
     pub(super) fn is_undecided(&self, step: &StepReport) -> bool {
         if !self.applies_to(step.rate) {
@@ -357,7 +357,8 @@ impl Assertion {
         };
 
         match limit.figure {
-            // A degrading rate fails every limit on its cost, but a tentative verdict may change.
+            // A degrading run fails every cost assertion. If the "degrading" verdict is only
+            // tentative, so is that failure.
             Figure::Cost => step.tentative && step.verdict.outcome == Outcome::Degrading,
             Figure::Percentile(percentile) if step.bounds(percentile).is_some() => {
                 let margin = step.uncertainty_seconds().unwrap_or(0.0);
@@ -374,8 +375,8 @@ impl Assertion {
         self.applies_to(step.rate) && self.max_usd().is_some_and(|usd| cost_may_cross(step, usd))
     }
 
-    /// The assertion's [failure](Self::failure) as a clause, which calls it "missed" or "undecided"
-    /// as the answer does.
+    /// Describes the assertion's [failure](Self::failure) as a clause. It uses the same terms as
+    /// the printed answer: "missed" or "undecided".
     fn failure_in_words(&self, step: &StepReport) -> Option<String> {
         let failure = self.failure(step)?;
         if self.is_undecided(step) || self.lacks_messages(step) || self.is_near_rough_cost(step) {
@@ -385,7 +386,7 @@ impl Assertion {
         }
     }
 
-    /// Whether the assertion limits a percentile that has too few messages beyond it.
+    /// Whether the assertion is on a percentile that has too few samples above it to be estimated.
     pub(super) fn lacks_messages(&self, step: &StepReport) -> bool {
         if !self.applies_to(step.rate) {
             return false;
@@ -436,7 +437,7 @@ impl Assertion {
     /// Whether the commit interval alone takes up about all of the latency that the assertion
     /// allows: a message that is sent right after a commit waits for a whole interval.
     pub(crate) fn is_below_commit_wait(&self, commit_interval: Duration) -> bool {
-        /// This factor leaves room for the time that the store takes.
+        /// Adds 10 % to the wait, to allow for the store's own latency.
         const HEADROOM: f64 = 1.1;
 
         let Some(max_seconds) = self.max_seconds() else {
@@ -448,8 +449,8 @@ impl Assertion {
         max_seconds < share * commit_interval.as_secs_f64() * HEADROOM
     }
 
-    /// The share of a commit interval that is part of the latency which this assertion limits. For
-    /// example, the mean latency includes half an interval of waiting.
+    /// The fraction of a commit interval that the asserted latency spends waiting for the next
+    /// commit. For example, the mean latency includes half an interval.
     pub(super) fn share_of_interval(&self) -> Option<f64> {
         match self.upper_limit()?.figure {
             Figure::Percentile(percentile) => Some(percentile / 100.0),
@@ -459,8 +460,8 @@ impl Assertion {
         }
     }
 
-    /// The latency that this assertion limits, in seconds, plus the clocks' uncertainty. The upper
-    /// end of the latency's confidence interval is used if it is known.
+    /// A pessimistic estimate of the asserted latency, in seconds: the upper confidence bound (or
+    /// else the measured value), plus the clock uncertainty.
     pub(super) fn highest_seconds(&self, step: &StepReport) -> Option<f64> {
         let measured = self.upper_limit()?.figure.value(step).ok()?;
         let high_us = self
@@ -548,8 +549,8 @@ pub(crate) fn failed_assertions(assertions: &[Assertion], steps: &[StepReport]) 
     lines
 }
 
-/// Returns a warning if a rate isn't sustained, but still passes an objective that includes a limit
-/// on `achieved`.
+/// Returns a warning if a run isn't sustained, but still passes an objective that checks `achieved`
+/// (the send rate).
 pub(crate) fn misleading_pass(objective: &[Assertion], step: &StepReport) -> Option<String> {
     let limits_achieved = objective
         .iter()

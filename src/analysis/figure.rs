@@ -7,11 +7,12 @@ use crate::measure::LatencySummary;
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::{Rate, Seconds, grouped, parse_count, parse_number};
 
-/// The warning for a limit of `achieved` at a rate that isn't sustained.
+/// The warning shown when `--assert` or `--fail-on` checks `achieved` (the send rate) on a run that
+/// isn't sustained. Producers can send faster than the store delivers, so the check may mislead.
 pub(super) const SENT_NOT_CARRIED: &str =
     "`achieved` counts what was sent, not what the store carried";
 
-/// A figure of a rate.
+/// A metric of the benchmark run at one message rate.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Figure {
     /// `p99`: a percentile of the latency, in seconds.
@@ -105,8 +106,8 @@ impl Figure {
         self == Self::Achieved
     }
 
-    /// Why the figure leaves out some of a rate's messages. Such a figure may look too good, so it
-    /// passes no limit.
+    /// Returns the reason why this figure covers only some of the run's messages, if that is so. An
+    /// incomplete figure may look too good, so every assertion on it fails.
     pub(super) fn gap(self, step: &StepReport) -> Option<&'static str> {
         let outcome = step.verdict.outcome;
         if outcome == Outcome::Collapsed {
@@ -116,7 +117,7 @@ impl Figure {
             return Some("messages were lost, duplicated or reordered");
         }
 
-        // The remaining gaps only concern the latencies of a run that wasn't interrupted.
+        // The remaining checks apply only to latencies, and only if the run wasn't interrupted.
         if self.unit() != Unit::Seconds || step.producer.interrupted {
             return None;
         }
@@ -180,8 +181,9 @@ impl Unit {
             }
             Self::Seconds => text.parse::<Seconds>().map(Seconds::as_f64),
             Self::Messages => {
-                // Results store a limit such as `12,345`, which an option would refuse as a
-                // possible list. Only a comma that may be a decimal point is refused here.
+                // Accept thousands separators, because results store thresholds such as `12,345`.
+                // Other options reject them as a possible list. Reject only a comma that may be a
+                // decimal point.
                 let has_fraction = text
                     .rsplit_once(',')
                     .is_some_and(|(_, last_group)| last_group.len() != 3);
@@ -204,7 +206,7 @@ impl Unit {
         }
     }
 
-    /// The value as text, precise enough to differ from a limit that it misses.
+    /// Formats a value precisely, so that a near miss doesn't look equal to its threshold.
     pub(super) fn show(self, value: f64) -> String {
         match self {
             Self::Seconds if value >= 10.0 => format!("{} s", (value * 1e6).round() / 1e6),
@@ -237,7 +239,7 @@ impl Unit {
         }
     }
 
-    /// A limit as people write it: `1 s`, `$400 a month`.
+    /// Formats a threshold as people write it: `1 s`, `$400 a month`.
     pub(super) fn show_limit(self, value: f64) -> String {
         match self {
             Self::Seconds if value >= 1.0 => format!("{} s", (value * 1e6).round() / 1e6),

@@ -46,14 +46,14 @@ pub(crate) struct Interval {
     /// The messages that some consumer had yet to receive at the end of the interval. If consumers
     /// share the messages, a message counts until one consumer has received it.
     pub(crate) backlog: u64,
-    /// At the end of the interval: how long ago the last delivered message had been due, in
-    /// seconds.
+    /// The age of the last delivered message at the end of the interval, in seconds since its
+    /// scheduled send time.
     pub(crate) lag: Option<f64>,
     /// Checkpoints that began in the interval.
     pub(crate) checkpoints: u64,
 }
 
-/// What was read from the directory of one run.
+/// The results and notes loaded from one run's directory.
 pub(crate) struct DirectoryResults {
     /// The rates of one sweep, lowest first.
     pub(crate) rates: Vec<RateResult>,

@@ -1,7 +1,7 @@
-//! Writes the commands that messages advise, so that a user can paste them into a shell.
+//! Builds the commands that s3mq suggests in its messages, ready to paste into a shell.
 //!
-//! An advised command repeats some options of the running command. Without `--endpoint`, for
-//! example, an advised `s3mq clean` would delete a table on another store.
+//! A suggested command repeats some options of the running command. Without `--endpoint`, for
+//! example, a suggested `s3mq clean` would delete a table on another store.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -18,19 +18,20 @@ const STORE_OPTIONS: [&str; 7] = [
     "insecure",
 ];
 
-/// All options of the running command by name, each with the flags that repeat the user's values.
-/// This stays unset in the child of a bench, and in a simulated process.
+/// Maps each option of the running command to the arguments that reproduce the user's value. This
+/// stays unset in a bench's child process, and in a simulated process.
 static FLAGS_BY_OPTION: OnceLock<BTreeMap<String, Vec<String>>> = OnceLock::new();
 
 /// Keeps the options of the running command. An option that wasn't given has no flags.
 pub(crate) fn remember_options(flags_by_option: BTreeMap<String, Vec<String>>) {
-    // Simulated processes would share the options of whichever process came first.
+    // Simulated processes share this static, so they would all see the first process's options.
     if !s3mq_seam::is_simulated() {
         FLAGS_BY_OPTION.get_or_init(|| flags_by_option);
     }
 }
 
-/// Whether a message may advise this option, because the running command has it or is unknown.
+/// Whether a message may suggest this option. True if the running command accepts it, or if the
+/// command's options were never recorded.
 pub(crate) fn may_advise(option: &str) -> bool {
     FLAGS_BY_OPTION
         .get()
@@ -42,7 +43,7 @@ pub(crate) fn is_given(option: &str) -> bool {
     !given_flags(option).is_empty()
 }
 
-/// The flags that repeat what the user has given for this option.
+/// The command-line arguments that reproduce the user's value for this option.
 pub(crate) fn given_flags(option: &str) -> &'static [String] {
     match FLAGS_BY_OPTION
         .get()
@@ -53,7 +54,7 @@ pub(crate) fn given_flags(option: &str) -> &'static [String] {
     }
 }
 
-/// Appends to `command` those of `options` that the running command was given.
+/// Appends each of `options` to `command` with the user's value. Options not given are skipped.
 pub(crate) fn repeating(command: &str, options: &[&str]) -> String {
     let mut words = vec![command.to_owned()];
     for option in options {

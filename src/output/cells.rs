@@ -74,7 +74,7 @@ pub(super) fn marked_ms(us: u64, percentile: Percentile, unsupported: &[u8]) -> 
     format!("{mark}{:.1}", us as f64 / 1e3)
 }
 
-/// The times of one stage of a rate, if they were measured.
+/// The latency statistics of one stage in a run, if that stage was measured.
 pub(super) fn stage_summary(step: &StepReport, stage: Stage) -> Option<&StageSummary> {
     let summaries = &step.consumer.stages;
     summaries.iter().find(|summary| summary.stage == stage)

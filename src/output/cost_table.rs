@@ -135,7 +135,8 @@ fn request_notes(info: &RunInfo, steps: &[StepReport]) -> String {
     text
 }
 
-/// Lines on what else decides the cost in production: retention, machines, a broker and clients.
+/// Formats notes on the other cost factors in production: retention, machines, a broker and
+/// clients.
 fn deployment_notes(info: &RunInfo, steps: &[StepReport]) -> String {
     let Some(last_step) = steps.last() else {
         return String::new();

@@ -9,7 +9,8 @@ use crate::analysis::{Answer, Comparison, ExamplePrograms, Kind, ResultSet};
 const MAX_BYTES: usize = 64_000;
 const CUT_SHORT: &str = "The HTML report has further details, which don't fit into a comment.";
 
-/// The short answer. All that it leaves out is folded away, as far as it fits into a comment.
+/// Renders the short answer, followed by a collapsed section with as many details as fit into a
+/// GitHub comment.
 pub(crate) fn render_results(results: &ResultSet, answer: &Answer) -> String {
     let rows = match &results.kind {
         Kind::Comparison(comparison) => comparison_rows(comparison),

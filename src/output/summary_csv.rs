@@ -164,7 +164,8 @@ fn add_verdict_and_counts(row: &mut SummaryRow, step: &StepReport) {
     row.rate("achieved_rate", producer.achieved_rate);
 }
 
-/// Adds the latency from due to delivered, with the percentiles that the user chose.
+/// Adds the end-to-end latency (scheduled send to delivery), at the percentiles that the user
+/// chose.
 fn add_latency(row: &mut SummaryRow, info: &RunInfo, step: &StepReport) {
     let latency = step.consumer.latency.as_ref();
     row.count("measured", latency.map_or(0, |latency| latency.count));

@@ -7,7 +7,8 @@ use crate::analysis::{Found, RunContext};
 use crate::model::result::StepReport;
 
 impl Answer {
-    /// Names the rate that a search `found`, and says how certain it is.
+    /// Builds the answer of a capacity search: the message rate that it found, and how certain that
+    /// result is.
     pub(in crate::analysis) fn from_capacity(side: &Side, found: Option<Found>) -> Option<Self> {
         let Some(found) = found else {
             return Self::from_sweep(side);

@@ -22,12 +22,12 @@ pub(super) enum Caveat {
         /// Whether the store or the broker may be one of those programs.
         may_include_server: bool,
     },
-    /// s3mq or its machine may be the limit. The clause gives the evidence, if there is any.
+    /// s3mq or its machine may be the bottleneck. The string gives the evidence, if there is any.
     Machine(Option<String>),
-    /// Kafka's client or a quota held messages back.
+    /// Kafka's client or a quota throttled the messages.
     Kafka {
         limits: String,
-        /// Whether the rate fails, and might pass without these limits.
+        /// Whether the run failed, and might have passed without the throttling.
         may_explain_failure: bool,
     },
     /// A search found only a lower bound of the capacity.
@@ -37,7 +37,7 @@ pub(super) enum Caveat {
     /// The cost differs between the three thirds of the run. The range goes from the cheapest third
     /// to the most expensive.
     UnevenCost(BillRange),
-    /// The run was uneven, and the answer shows requests instead of dollars.
+    /// Like `UnevenCost`, for an answer that reports request rates instead of dollars.
     UnevenRequests,
     /// No long run has confirmed the capacity.
     Unconfirmed,

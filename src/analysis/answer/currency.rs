@@ -1,5 +1,5 @@
-//! Decides whether an answer gives the cost of a rate in dollars. Nobody pays Amazon's prices for
-//! their own store, so its owner is told what the store must provide instead.
+//! Decides whether an answer gives costs in dollars. Amazon's prices don't apply to a self-hosted
+//! store, so the answer reports the requests and storage that it needs instead.
 
 use crate::analysis::{RunContext, Sweep};
 use crate::model::result::RunInfo;
@@ -18,8 +18,8 @@ pub(in crate::analysis) enum Currency {
 }
 
 impl Currency {
-    /// The currency that follows from a run's store and options. `server` is the store's `Server`
-    /// header, which names the model of a separate `s3mq serve`.
+    /// Chooses the currency from a run's store and options. `server` is the store's `Server`
+    /// header. If the store is a separate `s3mq serve` process, that header names its store model.
     pub(in crate::analysis) fn of(info: &RunInfo, server: Option<&str>) -> Self {
         let model = match &info.store_model {
             Some(model) => Some(model.name.as_str()),
@@ -42,14 +42,14 @@ impl Currency {
 }
 
 impl RunContext {
-    /// Whether the answer gives costs in dollars. A limit on the cost asks for them on any store.
+    /// Whether the answer gives costs in dollars. It always does if the objective limits the cost.
     pub(crate) fn shows_dollars(&self) -> bool {
         let limits_cost = self.objective.iter().any(|limit| limit.max_usd().is_some());
         self.currency == Currency::Dollars || limits_cost
     }
 }
 
-/// Gives dollars to all sweeps if any of them has dollars, so that their costs can be compared.
+/// Reports all sweeps in dollars if any of them uses dollars, so that their costs can be compared.
 pub(in crate::analysis) fn unify(sweeps: &mut [Sweep]) {
     let has_dollars = sweeps.iter().any(|sweep| {
         let server = sweep.first().producer.store_server.as_deref();

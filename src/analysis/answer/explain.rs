@@ -20,7 +20,7 @@ const DISTANT_ROUND_TRIP_SECONDS: f64 = 0.07;
 pub(super) const SHORTER_THAN_INTERVAL: &str =
     "a run shorter than its commit interval understates latency";
 
-/// The one or two rates of a side that an answer is about.
+/// The results that an answer discusses for one store or cluster: at most two message rates.
 pub(super) struct Focus<'a> {
     pub(super) side: &'a Side<'a>,
     /// The rate whose figures the answer shows.
@@ -29,7 +29,7 @@ pub(super) struct Focus<'a> {
     pub(super) failed: Option<&'a StepReport>,
 }
 
-/// Whether the verdict of an answer rests on a rate.
+/// Whether the result at one message rate determines the answer's verdict.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Relevance {
     Deciding,
@@ -74,7 +74,7 @@ impl Focus<'_> {
         }
     }
 
-    /// Adds the doubts about every rate of the side.
+    /// Adds warnings about short or uneven runs, for every message rate that was measured.
     fn add_doubts(&self, findings: &mut Findings) {
         let context = self.side.context;
 
@@ -94,7 +94,7 @@ impl Focus<'_> {
         }
     }
 
-    /// Adds what may have limited or delayed a rate.
+    /// Adds findings about bottlenecks that may have reduced the run's throughput or delayed it.
     fn add_limits(&self, findings: &mut Findings, step: &StepReport) {
         let context = self.side.context;
         let subject = self.subject(step);
@@ -241,8 +241,8 @@ pub(super) fn ended_within_first_interval(step: &StepReport, context: &RunContex
     is_shorter && step.has_store() && step.producer.files > 0
 }
 
-/// Whether a rate leaves room for a shorter commit interval. A shorter interval costs more, and
-/// adds to the load of a store that may be behind already.
+/// Whether a shorter commit interval is safe to recommend after this run. A shorter interval costs
+/// more, and adds to the load of a store that may be behind already.
 fn can_afford_shorter_interval(step: &StepReport, context: &RunContext) -> bool {
     step.verdict.outcome == Outcome::Sustained && !context.is_too_expensive(step)
 }
@@ -289,7 +289,7 @@ fn slow_client_caveat(step: &StepReport) -> Option<Caveat> {
     let strongest_sign = signs.pop();
     let evidence = strongest_sign.or(step.client_limit.map(|limit| limit.to_string()));
 
-    // A slow Kafka client also sets `harness_bound`, but gets a caveat of its own.
+    // A slow Kafka client also sets `harness_bound`, but `kafka_caveat` reports that case.
     if evidence.is_none() && step.kafka_limits.held_back_ms != 0 {
         return None;
     }

@@ -13,10 +13,10 @@ use crate::model::units::grouped;
 pub(crate) struct KeyFigure {
     pub(crate) name: String,
     pub(crate) value: String,
-    /// What the value is compared with, or consists of.
+    /// Context for the value, such as a comparison or a breakdown.
     pub(crate) note: String,
     pub(crate) bars: Option<CostBars>,
-    /// The index of the figure's side, if there are several sides.
+    /// The index of the store, cluster or run that the figure describes, if several are compared.
     pub(crate) side: Option<usize>,
 }
 
@@ -28,7 +28,7 @@ pub(crate) struct CostBars {
     pub(crate) broker_usd: f64,
 }
 
-/// Where the figures show what a broker costs.
+/// Selects which list of key figures shows the broker's cost.
 #[derive(Clone, Copy)]
 pub(super) enum BrokerCost {
     /// The store's figures include the broker's price, or the estimate for Kafka.
@@ -171,7 +171,7 @@ impl KeyFigure {
         Self::new("requests a second", marked_requests(step), note)
     }
 
-    /// What the store would hold in production.
+    /// The key figure for the bytes and objects that the store would hold in production.
     fn stored(stored: Stored, step: &StepReport, context: &RunContext) -> Self {
         let traffic = Traffic::billed(step, &context.deployment);
         let checkpoints = context.deployment.checkpoints(&traffic);

@@ -31,7 +31,7 @@ pub(super) struct Findings {
     pub(super) details: FindingList<String>,
 }
 
-/// The findings in words.
+/// The findings formatted as sentences, grouped by where they are shown.
 #[derive(Debug)]
 pub(crate) struct Sentences {
     /// One paragraph with the conditions, and one with the caveats. Both are always shown.

@@ -1,4 +1,4 @@
-//! Which side is cheaper, and what may distort a cost.
+//! Compares the costs of the store and a broker, and explains what may distort them.
 
 use std::fmt;
 
@@ -13,9 +13,10 @@ use crate::model::store::StoreKind;
 /// The broker that a store is compared with.
 pub(super) struct Broker<'a> {
     pub(super) name: &'static str,
-    /// The run whose bytes the estimate uses. This is the store's run, unless Kafka ran too.
+    /// The run whose byte counts are used to estimate Kafka's cost: Kafka's own run if there is
+    /// one, and otherwise the store's.
     pub(super) step: &'a StepReport,
-    /// The settings of that run.
+    /// The settings with which `step` was run.
     pub(super) context: &'a RunContext,
 }
 
@@ -235,7 +236,7 @@ impl fmt::Display for CostComparison {
 }
 
 impl Findings {
-    /// Takes the advice on saving dollars out of the short answer.
+    /// Moves the cost-saving advice from the short answer to the report's details.
     pub(super) fn leave_saving_to_report(&mut self) {
         if let Some(saving) = self.saving.take() {
             let advice = saving.to_string();

@@ -5,7 +5,8 @@ use crate::analysis::{Decision, RunContext};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;
 
-/// One of the things that an answer compares, or the only thing that it describes.
+/// The results of one store, cluster, run or tuning candidate. An answer describes one such side,
+/// or compares several.
 pub(crate) struct Side<'a> {
     /// The side's name; `None` if there are no other sides.
     pub(crate) name: Option<String>,
@@ -42,7 +43,8 @@ impl<'a> Side<'a> {
         self.highest_passed().or_else(|| self.first_failed())
     }
 
-    /// The decision on a rate. A rate that passes stays undecided while a lower rate is undecided.
+    /// Decides whether the run `step` meets the objective. A pass counts as undecided if the run at
+    /// any lower message rate is undecided.
     pub(super) fn decision(&self, step: &StepReport) -> Decision {
         if self.is_inconclusive(step) {
             return Decision::Undecided;

@@ -75,8 +75,9 @@ impl Answer {
     }
 }
 
-/// Chooses among the rates that both sides ran: the highest up to which both pass, or else the
-/// lowest. A side that passes no rate doesn't restrict the choice.
+/// Picks the message rate at which to compare the store with Kafka. Of the rates that both ran, it
+/// takes the highest up to which both pass, or else the lowest. A transport that fails at every
+/// rate doesn't restrict the choice.
 fn rate_to_compare(store: &Side, kafka: &Side) -> Option<Rate> {
     let mut common: Vec<_> = store.steps.iter().map(|step| step.rate).collect();
     common.retain(|&rate| kafka.step_at(rate).is_some());
@@ -89,8 +90,8 @@ fn rate_to_compare(store: &Side, kafka: &Side) -> Option<Rate> {
     highest_passed.or(common.first()).copied()
 }
 
-/// The decision on the store. Without an objective there is nothing to meet or miss, so this
-/// returns `None` unless the result is undecided.
+/// Decides whether the store meets the objective. Without an objective there is nothing to meet or
+/// miss, so this returns `None` unless the result is undecided.
 fn store_decision(store: &Side) -> Option<Decision> {
     let decision = store.decision(store.deciding_step()?);
     if store.context.objective.is_empty() && decision != Decision::Undecided {
@@ -99,7 +100,7 @@ fn store_decision(store: &Side) -> Option<Decision> {
     Some(decision)
 }
 
-/// Adds how the sides differ in compression and durability.
+/// Adds findings on how the store and Kafka differ in compression and durability.
 fn add_differences(findings: &mut Findings, on_store: &Focus, kafka: &Side) {
     let store = on_store.side;
     let store_name = store.context.name(on_store.shown);

@@ -126,7 +126,7 @@ fn recommendation(sweeps: &[Sweep], best: &Sweep) -> String {
     }
 
     let mut clause = format!("commit every {}", best.context.commits_name());
-    // The clause says that group commit is off, because a bench with several producers may turn it
+    // Say explicitly that group commit is off, because a bench with several producers may turn it
     // on by default.
     let has_tried_group_commit = sweeps.iter().any(|sweep| sweep.context.has_group_commit());
     if has_tried_group_commit && !best.context.has_group_commit() {

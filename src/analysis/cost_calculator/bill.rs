@@ -22,20 +22,20 @@ const FILE_BYTES: FileBytes = FileBytes {
     live: 22.0,
     removed: 16.0,
 };
-/// With group commit a file takes more bytes, because its name is longer.
+/// A data file's size in a checkpoint with group commit, which makes file names longer.
 const GROUP_FILE_BYTES: FileBytes = FileBytes {
     live: 34.0,
     removed: 27.0,
 };
-/// A checkpoint compresses statistics to this share of their size.
+/// The compression ratio of statistics in a checkpoint: compressed size over raw size.
 const STATISTICS_SHARE: f64 = 0.2;
-/// How long checkpoints name a removed file: until a round of retention has deleted it.
+/// How long a removed file's tombstone stays in checkpoints, until retention deletes the file.
 const REMOVED_FILE_SECONDS: f64 = RetentionOptions::DELETED_FILE_RETENTION.as_secs_f64();
 /// After a checkpoint, the table's version must grow by at least this fraction before a producer
 /// writes the next one.
 const CHECKPOINT_GROWTH: f64 = 0.05;
 
-/// The keys in one answer to a LIST.
+/// The page size of a LIST response, in keys.
 const KEYS_PER_LIST: f64 = 1_000.0;
 /// The requests that a round of retention sends even if the table has nothing new. They are for the
 /// round's lease, for opening the table, and for the checkpoint.
@@ -46,14 +46,16 @@ const EMPTY_ROUND: Load = Load {
     bytes_sent: 0.0,
     bytes_received: 0.0,
 };
-/// The same for a long log, which is opened by GETs. The LIST is for the subscriptions.
+/// Like `EMPTY_ROUND`, but for a table whose log is so long that opening it uses GETs instead of
+/// LISTs. The one remaining LIST finds the subscriptions.
 const EMPTY_ROUND_OF_A_LONG_LOG: Load = Load {
     gets: 250.0,
     lists: 1.0,
     ..EMPTY_ROUND
 };
-/// The requests for cutting a long log, besides the pages of its expired entries. The round notes
-/// its cut and its deletions, and lists the log's first key and a page that is partly kept.
+/// The fixed requests for truncating a long log; listing the expired entries is counted separately.
+/// Retention records the truncation point and its deletions. It also lists the log's first key, and
+/// one page that has only partly expired.
 const CUT_OF_A_LONG_LOG: Load = Load {
     puts: 2.0,
     gets: 30.0,
@@ -61,16 +63,16 @@ const CUT_OF_A_LONG_LOG: Load = Load {
     bytes_sent: 0.0,
     bytes_received: 0.0,
 };
-/// How often a round reads each log entry that was written since the last round.
+/// How many times a retention round reads each log entry written since the previous round.
 const ENTRY_READS: f64 = 3.0;
-/// How often a round lists each of those entries, if the log is short.
+/// How many times a retention round lists each new log entry, if the log is short.
 const ENTRY_LISTINGS: f64 = 4.0;
-/// How often a round reads a checkpoint.
+/// How many times a retention round reads a checkpoint.
 const CHECKPOINT_READS: f64 = 3.0;
 
 impl Deployment {
-    /// The bill of a rate that was run; `None` if the result doesn't record what its requests were
-    /// for.
+    /// Calculates the monthly bill from a measured run. Returns `None` if the result doesn't break
+    /// its requests down by purpose.
     pub(crate) fn measured_bill(&self, step: &StepReport) -> Option<Bill> {
         if step.loads.is_some() {
             let traffic = Traffic::billed(step, self);
@@ -81,7 +83,8 @@ impl Deployment {
         }
     }
 
-    /// The dollars a month of a rate that was run, if its roles had sent these `loads`.
+    /// Recalculates a run's monthly cost in dollars, with `loads` in place of its measured
+    /// requests.
     pub(crate) fn usd_with(&self, step: &StepReport, loads: Loads) -> f64 {
         let changed = StepReport {
             loads: Some(loads),
@@ -91,9 +94,9 @@ impl Deployment {
         self.paced_like(step).charges(&traffic).total()
     }
 
-    /// The most dollars a month that polling would add, for a run whose store sent notifications of
-    /// commits. A plan gives an upper bound for the GETs and LISTs of the log. This is the price of
-    /// the difference between that bound and what the run sent.
+    /// An upper bound on the monthly dollars that polling would add to a run that used commit
+    /// notifications. It prices the difference between the predicted maximum of GETs and LISTs on
+    /// the log and the number that the run sent.
     pub(in crate::analysis) fn polling_usd(&self, step: &StepReport) -> f64 {
         let deployment = self.paced_like(step);
         let sent = Traffic::billed(step, self);
@@ -148,7 +151,7 @@ impl Deployment {
         let commits = group_commits.min(traffic.entries.objects);
         let mut least = self.least_traffic(traffic.messages, traffic.files, commits);
 
-        // At the minimum, producers only write, and there are no subscriptions.
+        // The minimum cost assumes that producers never read, and that there are no subscriptions.
         least.loads.uploads.gets = 0.0;
         least.loads.commits.gets = 0.0;
         least.loads.commits.lists = 0.0;
@@ -259,7 +262,7 @@ impl Deployment {
         checkpoints
     }
 
-    /// What a data file takes in a checkpoint, including the statistics of its rows.
+    /// The bytes per data file in a checkpoint, including the statistics of the file's rows.
     fn file_bytes(&self) -> FileBytes {
         let mut bytes = if self.has_group_commit {
             GROUP_FILE_BYTES
@@ -312,7 +315,7 @@ fn seconds_between_rounds(retention: Seconds) -> f64 {
     RetentionOptions::pause_for(retention.as_duration()).as_secs_f64()
 }
 
-/// What a round of retention finds in a table.
+/// The amount of work for one retention round on one table.
 struct Round {
     is_log_long: bool,
     new_entries: f64,

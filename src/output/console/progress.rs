@@ -95,7 +95,8 @@ impl Progress {
         }
     }
 
-    /// Reports an event of a role as a line of JSON, in the metrics, and as progress.
+    /// Reports an event from a producer or consumer: prints it as a line of JSON, and updates the
+    /// metrics and the progress display.
     pub(crate) fn report(&mut self, event: &Event) {
         if let Event::Progress { messages, .. } = event {
             self.set_done(*messages);

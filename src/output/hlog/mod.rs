@@ -30,7 +30,7 @@ pub(crate) use writer::{Hlog, HlogRun};
 
 /// The unit of the values, as the first line of a log states it.
 const UNIT: &str = "latencies in microseconds";
-/// The tag of the latency from due to delivered.
+/// The tag of the end-to-end latency, from a message's scheduled send time to its delivery.
 const E2E_TAG: &str = "e2e";
 /// The field of the run comment that has the number of consumers.
 const CONSUMERS_FIELD: &str = "consumers";

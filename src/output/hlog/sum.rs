@@ -60,7 +60,8 @@ pub(crate) struct HlogSum {
 
 struct AddedLog {
     name: String,
-    /// The fields are empty for a log of an earlier build, which has no run comment.
+    /// The run's metadata from the log's `#[run: ...]` comment; empty for older logs, which lack
+    /// it.
     run: RunFields,
 }
 

@@ -161,7 +161,7 @@ impl<W: Write> Hlog<W> {
 
 /// The sum of the lines that several logs have for one interval and tag.
 struct LineSum {
-    /// The line that gives the sum its tag and its times.
+    /// The first of the summed lines. It supplies the sum's tag, start time and duration.
     first_line: HistogramLine,
     latencies: Latencies,
 }

@@ -1,4 +1,4 @@
-//! The metrics of a role. They are updated from the events that the role reports.
+//! The Prometheus metrics of a producer or consumer, updated from the events that it reports.
 
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
@@ -31,7 +31,7 @@ const RECEIVER_PERMITS: Metric = Metric {
     ..catalog::PERMITS
 };
 
-/// The metrics of this process. They exist only if they are served.
+/// The metrics of this process. They are initialized only if the metrics endpoint is enabled.
 static METRICS: OnceLock<Mutex<RoleMetrics>> = OnceLock::new();
 
 /// Tells whether messages may be held up in the transport. [`watch_transport`] sets it.

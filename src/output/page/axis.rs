@@ -25,7 +25,7 @@ pub(super) enum Scale {
     Percentile,
 }
 
-/// Values are far apart if the highest is more than this many times the lowest.
+/// `Scale::Auto` becomes logarithmic if the ratio of the highest value to the lowest exceeds this.
 const FAR_APART: f64 = 15.0;
 /// The approximate number of ticks.
 const TICKS: f64 = 5.0;
@@ -90,7 +90,8 @@ impl Axis {
         }
     }
 
-    /// Whether the labels grow by factors. Those of percentiles don't.
+    /// Whether the tick labels form a logarithmic scale. A percentile axis doesn't count, although
+    /// its positions are logarithmic.
     pub(super) fn is_logarithmic(&self) -> bool {
         self.is_log && self.scale != Scale::Percentile
     }
@@ -131,7 +132,7 @@ impl Axis {
         }
     }
 
-    /// The multiples of a round step.
+    /// Returns evenly spaced ticks, whose step is 1, 2 or 5 times a power of ten.
     fn linear_ticks(&self) -> Vec<f64> {
         let exact_step = (self.max - self.min) / TICKS;
         let mut step = round_numbers(exact_step * JUST_BELOW, exact_step * 10.0)
@@ -148,7 +149,8 @@ impl Axis {
             .collect()
     }
 
-    /// All round numbers on the axis or, if they are too many, some of the powers of ten.
+    /// Returns ticks at 1, 2 and 5 times each power of ten. If that gives too many, it keeps only
+    /// some of the powers of ten.
     fn log_ticks(&self) -> Vec<f64> {
         let mut ticks: Vec<_> =
             round_numbers(self.min * JUST_BELOW, self.max * JUST_ABOVE).collect();

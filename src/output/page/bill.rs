@@ -1,4 +1,4 @@
-//! What a month's bill pays for.
+//! The report's breakdown of the monthly bill.
 
 use maud::{Markup, html};
 

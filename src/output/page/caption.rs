@@ -1,5 +1,5 @@
-//! What a chart must say about itself once it has left the report. The answer explains only the
-//! rates that decide it, but a chart shows all rates, so its caption covers them all.
+//! The caption of a chart that is exported as a standalone image. The answer explains only the
+//! message rates that decide its verdict, but a chart shows all rates, so its caption covers all.
 
 use crate::analysis::{ResultSet, Sweep, latency};
 use crate::model::result::{Outcome, StepReport};
@@ -14,7 +14,7 @@ pub(super) struct Caption {
     pub(super) notes: Vec<String>,
 }
 
-/// Something that a reader must know about a rate.
+/// A warning in a chart's caption, with a predicate that selects the runs it applies to.
 struct Warning {
     words: &'static str,
     applies: fn(&StepReport) -> bool,

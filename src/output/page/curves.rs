@@ -38,7 +38,7 @@ struct Point {
     ms: f64,
 }
 
-/// What a chart can show of one percentile of one rate. Each figure is `None` if it is unknown.
+/// A chart's data for one latency percentile at one message rate. Unknown values are `None`.
 #[derive(Default)]
 pub(super) struct Reading {
     pub(super) ms: Option<f64>,
@@ -46,7 +46,7 @@ pub(super) struct Reading {
     pub(super) floor_ms: Option<f64>,
 }
 
-/// The readings along a line, with one element for each place of its chart.
+/// The data of one line in a chart. Each vector has one element per x position.
 #[derive(Default)]
 pub(super) struct Series {
     pub(super) latencies: Vec<Option<f64>>,
@@ -61,7 +61,7 @@ impl Series {
         self.floors.push(reading.floor_ms);
     }
 
-    /// Adds a place at which the line has no value.
+    /// Appends an x position at which the line has no value.
     pub(super) fn push_gap(&mut self) {
         self.push(Reading::default());
     }

@@ -40,7 +40,8 @@ pub(super) fn cost_limits(sweeps: &[Sweep], rates: ShownRates) -> Vec<Limit> {
     limits
 }
 
-/// A limit for each distinct condition of the objectives for which `max_of` returns a value.
+/// Builds a threshold line for each distinct assertion in the objectives. `max_of` extracts the
+/// threshold, or returns `None` to skip the assertion.
 fn objective_limits(
     sweeps: &[Sweep],
     rates: ShownRates,

@@ -126,7 +126,7 @@ fn is_minor(head: &[String], name: &str) -> bool {
     MINOR_COLUMNS.contains(&name) && name != head[0]
 }
 
-/// The key figures of the rate that the answer is about, with one list for each side.
+/// Renders the answer's key figures, with one list for each store, cluster or run compared.
 pub(super) fn key_figures(answer: &Answer) -> Markup {
     if answer.figures.is_empty() {
         return html! {};

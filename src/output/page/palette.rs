@@ -62,7 +62,7 @@ pub(super) fn variables_css() -> String {
     format!(":root{{{light}}}{IF_DARK}{{:root{{{dark}}}}}")
 }
 
-/// The rules that turn a chart dark.
+/// The CSS rules that switch a chart to the dark theme.
 pub(super) fn dark_chart_css() -> String {
     let mut rules = String::new();
     for Ink { light, dark, .. } in all() {

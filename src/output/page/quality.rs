@@ -22,8 +22,8 @@ impl Curves<'_> {
     }
 }
 
-/// Whether a percentile is in doubt. Charts also show percentiles that have no confidence interval.
-/// Such a percentile is rough if a lower one is.
+/// Whether the estimate of a percentile is imprecise. A percentile without a confidence interval
+/// counts as imprecise if a lower percentile is.
 fn is_rough(step: &StepReport, percentile: f64) -> bool {
     let is_marked = |percentile| !latency_mark(step, percentile).is_empty();
     if step.bounds(percentile).is_some() {

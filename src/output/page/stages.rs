@@ -1,4 +1,4 @@
-//! Where the time of a message went.
+//! The report's breakdown of latency by stage.
 
 use maud::{Markup, html};
 use strum::VariantArray;

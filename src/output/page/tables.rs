@@ -40,7 +40,7 @@ pub(super) fn rates(sweeps: &[Sweep]) -> Markup {
     }
 }
 
-/// What became of the messages of each rate.
+/// Renders the table that accounts for the messages of each run, such as lost or duplicated ones.
 pub(super) fn integrity(sweeps: &[Sweep]) -> Markup {
     let mut rows = Vec::new();
     for sweep in sweeps {
@@ -161,7 +161,7 @@ pub(super) fn hosts(sweeps: &[Sweep]) -> Markup {
     titled("Hosts", &rows)
 }
 
-/// A cell with a bar for its `share` of the row.
+/// Renders a table cell with a bar. `share` is the cell's fraction of the row's total, from 0 to 1.
 pub(super) fn share_cell(text: &str, share: f64) -> Markup {
     let percent = (100.0 * share).clamp(0.0, 100.0);
     html! { td.share style=(format!("--share:{percent:.1}%")) { (text) } }

@@ -12,13 +12,12 @@ use crate::analysis::{Interval, Sweep};
 use crate::model::result::StepReport;
 use crate::model::units::Rate;
 
-/// The approximate number of places in the timelines of all rates together. It keeps a page of a
-/// hundred rates small enough for e-mail.
+/// The approximate budget of x positions for all timelines together. It keeps a report of a hundred
+/// rates small enough for e-mail.
 const TOTAL_PLACES: usize = 20_000;
-/// The maximum number of places on the horizontal axis of one timeline.
+/// The maximum number of x positions in one timeline.
 pub(super) const MAX_PLACES: usize = 600;
-/// Each timeline is allowed at least this many places, even if its share of [`TOTAL_PLACES`] is
-/// smaller.
+/// Each timeline may have this many x positions, even if the report then exceeds [`TOTAL_PLACES`].
 const MIN_PLACES: usize = 150;
 /// With more rates than this, the timelines are folded at first.
 const MAX_UNFOLDED_RATES: usize = 4;
@@ -166,7 +165,7 @@ fn lag_ms(interval: &Interval) -> Option<f64> {
     in_ms(interval.lag)
 }
 
-/// Divides the time into equal buckets, each of which becomes one place of a chart.
+/// Downsamples a timeline into buckets of equal duration. Each bucket is one x position of a chart.
 struct Buckets {
     count: usize,
     bucket_seconds: f64,
@@ -178,8 +177,8 @@ impl Buckets {
     /// A duration is raised to this minimum before it is used as a divisor. An empty timeline would
     /// otherwise cause a division by zero.
     const MIN_SECONDS: f64 = 1e-9;
-    /// This share of a bucket is subtracted from a time, so that the end of a bucket counts as
-    /// part of that bucket.
+    /// An epsilon, as a fraction of a bucket. Subtracting it puts a timestamp that lies exactly on
+    /// a boundary into the earlier bucket.
     const TOLERANCE: f64 = 1e-6;
 
     fn new(timelines: &[Timeline], max_count: usize) -> Self {

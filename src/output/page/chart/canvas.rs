@@ -59,7 +59,7 @@ impl Canvas {
         }
     }
 
-    /// The coordinates of a corner of a path or a polygon, for use within [`Self::stretched`].
+    /// Formats a vertex of a path or a polygon, for use within [`Self::stretched`].
     pub(super) fn corner(self, point: Point) -> String {
         match self {
             Self::Page => format!("{:.2} {:.1}", point.x, point.y),
@@ -67,8 +67,8 @@ impl Canvas {
         }
     }
 
-    /// Stretches `shapes` over the area. The page needs this because SVG allows no percentages in
-    /// the corners of a shape.
+    /// Scales `shapes` to fill the plot area. The HTML page needs this because SVG allows no
+    /// percentages in the vertices of a shape.
     pub(super) fn stretched(self, shapes: Markup) -> Markup {
         match self {
             Self::Page => html! {

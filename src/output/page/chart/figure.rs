@@ -56,7 +56,7 @@ impl Chart {
         }
     }
 
-    /// The source of the values, the limits and the marks, as text.
+    /// Renders the chart's data source, threshold lines and event markers as text.
     fn notes(&self) -> Markup {
         html! {
             p { (self.source) }

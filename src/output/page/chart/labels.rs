@@ -32,7 +32,7 @@ impl Area {
 /// The labels of a chart whose values are milliseconds.
 pub(super) fn latency_labels(chart: &Chart, plot: &Plot) -> Markup {
     let mut taken = taken_areas(chart, plot);
-    // Solid lines choose their places first, since they show p99.
+    // Place the labels of solid lines first, because they show the p99, which matters most.
     let mut lines: Vec<_> = chart.lines.iter().collect();
     lines.sort_by_key(|line| line.dash != Dash::Solid);
 
@@ -75,7 +75,7 @@ fn label(chart: &Chart, line: &Line, index: usize) -> Option<String> {
     ))
 }
 
-/// The areas of the markers, and of the names of limits.
+/// The rectangles that labels must avoid: the markers, and the names of threshold lines.
 fn taken_areas(chart: &Chart, plot: &Plot) -> Vec<Area> {
     let mut areas = Vec::new();
     for line in &chart.lines {

@@ -16,7 +16,7 @@ const PIN_NAMES: [(PinKind, &str); 3] = [
 ];
 
 pub(super) struct Entry {
-    /// A drawing around the origin.
+    /// The SVG of the entry's symbol, centred on (0, 0).
     pub(super) symbol: Markup,
     pub(super) name: String,
 }

@@ -23,10 +23,10 @@ use super::axis::Scale;
 use super::palette::{Ink, LINES};
 use crate::analysis::Sweep;
 
-/// The number of colours that sides can have.
+/// The number of colours available for the stores, clusters or runs that are compared.
 pub(super) const COLOURS: usize = LINES.len() - 1;
 pub(super) const FIRST_COLOUR: usize = 0;
-/// The colour of a line that doesn't show a side's latency, such as a floor.
+/// The colour of a reference line, such as the lower bound of the latency.
 pub(super) const GREY: usize = COLOURS;
 
 /// The index of a sweep's colour.
@@ -43,13 +43,13 @@ pub(super) struct Chart {
     pub(super) x_name: &'static str,
     pub(super) x_scale: Scale,
     pub(super) y_scale: Scale,
-    /// The places on the horizontal axis at which lines have values, in ascending order.
+    /// The x positions at which lines have values, in ascending order.
     pub(super) places: Vec<Place>,
-    /// Whether the horizontal axis names the places instead of round numbers, if there is room.
+    /// Whether the x axis has its ticks at `places` instead of at round numbers, if there is room.
     pub(super) has_ticks_at_places: bool,
     pub(super) lines: Vec<Line>,
     pub(super) bands: Vec<Band>,
-    /// Whether lines continue across places without a value.
+    /// Whether lines are drawn across missing values.
     pub(super) joins_gaps: bool,
     /// Events on the horizontal axis.
     pub(super) marks: Vec<Mark>,
@@ -63,7 +63,7 @@ pub(super) struct Chart {
     pub(super) source: String,
 }
 
-/// A place on the horizontal axis.
+/// An x position at which a chart has data points.
 #[derive(Clone, Debug)]
 pub(super) struct Place {
     pub(super) at: f64,
@@ -82,13 +82,13 @@ impl Place {
 
 pub(super) struct Line {
     pub(super) name: String,
-    /// The entry of the legend that this line shares with the other runs of its set.
+    /// The legend entry that this line shares with the lines of other repetitions of the benchmark.
     pub(super) shared_name: Option<String>,
-    /// One value for each place of the chart.
+    /// One y value for each x position in `Chart::places`.
     pub(super) values: Vec<Option<f64>>,
     /// The quality of each value.
     pub(super) qualities: Vec<Quality>,
-    /// The index of the colour of the line's side.
+    /// The palette index for the store, cluster or run that the line shows.
     pub(super) colour: usize,
     pub(super) dash: Dash,
 }
@@ -106,14 +106,14 @@ pub(super) enum Dash {
 pub(super) enum Quality {
     #[default]
     Firm,
-    /// The answer marks the value with `~`.
+    /// The value is imprecise, and is printed with a `~` prefix.
     Rough,
     /// The rate was not sustained. If it collapsed, it has no value.
     Unsustained,
 }
 
 impl Quality {
-    /// What stands before the value in a text.
+    /// The prefix to print before a value of this quality.
     pub(super) fn mark(self) -> &'static str {
         if self == Self::Rough { "~" } else { "" }
     }
@@ -155,7 +155,7 @@ impl Line {
 /// The 95 % confidence intervals of a line's values.
 pub(super) struct Band {
     line_index: usize,
-    /// One interval for each place of the chart.
+    /// One confidence interval for each x position in `Chart::places`.
     intervals: Vec<Option<ConfidenceInterval>>,
 }
 
@@ -174,7 +174,7 @@ pub(super) struct Mark {
     pub(super) to: f64,
 }
 
-/// A limit across the whole chart, such as the objective.
+/// A threshold line across the whole chart, such as the latency objective.
 #[derive(PartialEq)]
 pub(super) struct Limit {
     pub(super) name: String,
@@ -215,8 +215,8 @@ impl Chart {
         self.lines.push(line);
     }
 
-    /// Writes the values beside their markers. A label takes the place of the arrow for an unknown
-    /// upper bound, and its `~` says the same.
+    /// Turns on the labels that show each value beside its marker. It also removes the arrows for
+    /// unknown upper bounds, because the `~` in a label already shows that uncertainty.
     pub(super) fn label_latencies(&mut self) {
         self.has_latency_labels = true;
         for band in &mut self.bands {

@@ -68,7 +68,8 @@ impl Chart {
     }
 }
 
-/// A name from outside may have characters with which no program would open the file.
+/// Whether a character could make the SVG file invalid XML. Untrusted names may contain such
+/// characters.
 fn is_unfit_for_xml(character: char) -> bool {
     character.is_control() || matches!(character, '\u{fffe}' | '\u{ffff}')
 }

@@ -11,9 +11,9 @@ use crate::output::page::palette::{GRID, SOFT_TEXT, TEXT};
 /// Beyond these positions, a label must be aligned inwards to stay within the chart.
 const NEAR_LEFT_EDGE: f64 = 10.0;
 const NEAR_RIGHT_EDGE: f64 = 85.0;
-/// The smallest width of a mark, which keeps an event without a duration visible.
+/// The minimum width of an event marker, which keeps an event without a duration visible.
 const MIN_MARK_WIDTH: f64 = 0.3;
-/// Two labels of the horizontal axis need this distance.
+/// The minimum distance between two labels on the x axis, in percent of the plot's width.
 const MIN_TICK_DISTANCE: f64 = 11.0;
 /// A timeline has too many values to mark each, so its lines get about this many markers.
 const TIMELINE_MARKERS: usize = 5;
@@ -26,7 +26,7 @@ pub(super) struct Plot<'a> {
     y_axis: Axis,
 }
 
-/// The position of a confidence interval.
+/// The coordinates of an error bar, which shows a confidence interval.
 struct Bar {
     x: f64,
     bottom: f64,
@@ -190,8 +190,8 @@ impl<'a> Plot<'a> {
         }
     }
 
-    /// Draws a band as an area, with a bar for each interval. An interval without an upper end
-    /// interrupts the area, and gets a short arrow.
+    /// Draws a confidence band as a shaded area with error bars. An interval without an upper bound
+    /// leaves a gap in the area, and is drawn as a short arrow.
     fn band(&self, band: &Band) -> Markup {
         let line = self.chart.line_of(band);
         let colour = self.chart.pen(line).ink.light;
@@ -248,7 +248,7 @@ impl<'a> Plot<'a> {
         if !self.chart.joins_gaps {
             stride = (markers.len() / TIMELINE_MARKERS).max(1);
         }
-        // Each line begins at another place, so that equal lines don't hide each other's markers.
+        // Stagger the markers, so that overlapping lines don't hide each other's markers.
         let first = pen.number * stride.div_ceil(self.chart.lines.len()) % stride;
         html! {
             g.series data-name=(line.legend_name()) {
@@ -283,8 +283,8 @@ impl<'a> Plot<'a> {
         path
     }
 
-    /// Draws a cross above the chart if a rate was not sustained and has no value. The markers of
-    /// the lines concerned stand before the cross.
+    /// Draws a cross above the chart if a rate was not sustained and has no value. The cross is
+    /// preceded by the marker of each affected line.
     fn off_the_chart(&self, place_index: usize) -> Option<Markup> {
         let chart = self.chart;
         let mut lines: Vec<_> = chart.lines.iter().collect();
@@ -345,7 +345,7 @@ impl<'a> Plot<'a> {
         Some(self.canvas.at(Point { x, y }, drawing))
     }
 
-    /// Puts the label of a pin at `x` on the side where the line leaves room.
+    /// Draws the label of a highlighted point at `x`, offset so that it doesn't cover the line.
     fn pin_label(&self, label: &str, x: f64) -> Markup {
         if !self.chart.is_falling {
             let anchor = if x < NEAR_LEFT_EDGE { "start" } else { "end" };

@@ -25,13 +25,14 @@ pub(super) struct Pen {
     pub(super) ink: Ink,
     dash: Dash,
     width: f64,
-    /// The line's number among the lines with the same dashes. It selects the marker.
+    /// The line's index among the lines with the same dash pattern. It selects the marker's shape.
     pub(super) number: usize,
 }
 
 impl Chart {
-    /// The pen of a line. Lines with the same dashes get different markers, unless they share an
-    /// entry of the legend. If they all belong to one side, they also get different colours.
+    /// Chooses the style of a line. Lines with the same dash pattern get different markers, unless
+    /// they share a legend entry. If they all show the same store, cluster or run, they also get
+    /// different colours.
     pub(super) fn pen(&self, line: &Line) -> Pen {
         let mut names = Vec::new();
         for other in &self.lines {
@@ -64,7 +65,7 @@ impl Chart {
 }
 
 impl Pen {
-    /// The pen with which the legend explains what applies to all lines.
+    /// The style of legend symbols that apply to all lines.
     pub(super) const NEUTRAL: Self = Self {
         ink: SOFT_TEXT,
         dash: Dash::Solid,
