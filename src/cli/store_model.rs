@@ -20,6 +20,10 @@ pub(super) struct ModelArgs {
 }
 
 impl ModelArgs {
+    pub(super) fn is_given(&self) -> bool {
+        self.store_model.is_some()
+    }
+
     /// The model; `None` if none is asked for.
     pub(super) fn model(&self) -> Result<Option<Model>, Failure> {
         let Some(name) = &self.store_model else {

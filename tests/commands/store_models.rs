@@ -34,8 +34,7 @@ fn a_model_that_is_wrong_is_refused_by_file_and_key() {
     texts.push(
         s3mq(BENCH)
             .env("MINIO_S3_ENDPOINT", &closed_endpoint())
-            .env("MINIO_S3_BUCKET", "queue")
-            .arg("--store-model=s3-express")
+            .args(["--bucket=queue", "--store-model=s3-express"])
             .run()
             .refusal(),
     );

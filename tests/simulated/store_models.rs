@@ -3,6 +3,7 @@
 use s3mq_testkit::S3;
 
 use crate::support::benches::{model_file, without_figures};
+use crate::support::closed_port::closed_endpoint;
 use crate::support::excerpts::lines_with;
 use crate::support::harness::s3mq;
 use crate::world;
@@ -100,5 +101,27 @@ async fn a_modelled_express_is_billed_at_its_prices() {
         let finished = store.run(&format!("{bench} {further}")).await;
         finished.exits(0);
         finished.check(finished.stdout.contains("at S3 Express"), "the prices");
+    }
+}
+
+#[test]
+fn only_the_flag_of_a_model_overrides_the_variables_of_a_store() {
+    let bench = |options: &str| {
+        s3mq(&format!("bench --rate 20 --duration 1s {options}"))
+            .env("MINIO_S3_ENDPOINT", &closed_endpoint())
+            .env("MINIO_S3_BUCKET", "mine")
+    };
+    let modelled = bench("--store-model s3-standard").run();
+    let store = &modelled.exits(0).result(20)["run"]["store"];
+    assert_eq!(store, "embedded, in memory, modelled: s3-standard");
+
+    let from_file = bench("--config model.toml");
+    std::fs::write(from_file.path("model.toml"), "store-model = 's3-standard'").unwrap();
+    for refused in [
+        from_file,
+        bench("").env("S3MQ_STORE_MODEL", "s3-standard"),
+        bench("--store-model s3-standard --bucket mine"),
+    ] {
+        refused.run().exits(2).complains(&["--s3-backend embedded"]);
     }
 }

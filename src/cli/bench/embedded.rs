@@ -2,6 +2,7 @@
 
 use super::setup::SetupArgs;
 use crate::cli::failure::Failure;
+use crate::cli::given_options::{is_from_file, is_typed};
 use crate::cli::storage::BackendArg;
 use crate::model::units::{Rate, Seconds, grouped};
 use s3mq_queue::storage;
@@ -23,6 +24,24 @@ pub(super) struct InjectedBehavior {
 }
 
 impl SetupArgs {
+    /// Chooses the embedded store if `--store-model` is a flag and no option names another store.
+    /// Like any flag, it then overrides variables such as `MINIO_S3_ENDPOINT`. The figures can't be
+    /// taken for those of that store, because every answer calls them a simulation.
+    pub(super) fn prefer_model_to_store_variables(&mut self) {
+        const MODEL: &str = "store-model";
+        let storage = &mut self.storage;
+        let names_store = storage.s3_backend.is_some()
+            || storage.endpoint.is_some()
+            || storage.bucket.is_some()
+            || self.fleet.run.is_some();
+        if names_store || !self.model.is_given() {
+            return;
+        }
+        if is_typed(|name| name == MODEL) && !is_from_file(MODEL) {
+            storage.s3_backend = Some(BackendArg::Embedded);
+        }
+    }
+
     /// Reads the latency model and the faults. Refuses flags of the embedded store if another store
     /// is used.
     pub(super) fn injected(&self) -> Result<InjectedBehavior, Failure> {

@@ -175,6 +175,8 @@ impl SetupArgs {
         let compression_ratio = self.compressibility.compression_ratio;
         let generated_share =
             compression_ratio.map(|ratio| Payload::compressed_share(self.message.bytes(), ratio));
+        // This follows the reading of the payload file, which may be in the user's store.
+        self.prefer_model_to_store_variables();
         let injected = self.injected()?;
         let price_file = self
             .prices
