@@ -3,7 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
-use super::ownership::{InvocationKey, RateFile, RunDirectories, entries};
+use super::ownership::{InvocationKey, RateFile, RunDirectories, places_of_sweeps};
 use super::rate_result::DirectoryResults;
 use super::{Attempt, RateResult, ReadError, Upgrade, rates_in};
 use crate::input;
@@ -137,7 +137,7 @@ pub(super) fn runs_with_interrupted(
     directory: &Path,
     upgrade: Upgrade,
 ) -> Result<RunDirectories, ReadError> {
-    let candidates = entries(directory).chain([directory.to_owned()]);
+    let candidates = places_of_sweeps(directory).into_iter();
     let Some(interrupted) = candidates.filter_map(InterruptedRun::read).max() else {
         return RunDirectories::find(directory);
     };

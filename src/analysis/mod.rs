@@ -17,7 +17,9 @@ mod figure;
 pub(crate) mod fixtures;
 mod floor;
 mod interrupted;
+mod intervals;
 mod machine;
+mod naming;
 mod notes;
 mod objective;
 pub(crate) mod ownership;
@@ -43,6 +45,7 @@ pub(crate) use doubt::{cost_mark, interval_in_words, latency_mark, marked_latenc
 pub(crate) use example_programs::ExamplePrograms;
 pub(crate) use figure::{dollars, latency};
 pub(crate) use machine::machine_limits;
+pub(crate) use naming::MAX_NAME_CHARS;
 pub(crate) use notes::notes;
 pub(crate) use objective::{Decision, decision};
 pub(crate) use ownership::rates_in;

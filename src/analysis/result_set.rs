@@ -4,21 +4,26 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use super::answer::Side;
 use super::answer::currency;
+use super::answer::{INTERVAL_HEADING, Side};
 use super::interrupted::{Preference, rates_and_notes, runs_with_interrupted};
+use super::intervals::{
+    are_intervals_of_one_bench, distinct_intervals, lack_turns, one_sweep_for_each, span_intervals,
+};
+use super::naming::name_by_settings;
 use super::rate_result::DirectoryResults;
 use super::search::{Attempt, Found, Search};
 use super::settings::{Settings, differing_settings, is_same_workload};
 use super::{Answer, Comparison, RateResult, ReadError, RunContext, RunSet, Upgrade};
-use crate::model::result::StepReport;
+use crate::model::result::{RunInfo, StepReport};
 use crate::model::units::Rate;
 
 /// The results in one directory.
 pub(crate) struct Sweep {
     /// The name that distinguishes this sweep from the others.
     pub(crate) name: String,
-    /// The name of the directory that the user gave, which repeated runs share.
+    /// The name that repeated runs share: that of the directory that the user gave, or of the
+    /// setting in which they differ from other runs.
     pub(crate) set: String,
     /// The index of the sweep's colour, which the runs of a set and the candidates of a tuning
     /// share.
@@ -77,6 +82,28 @@ impl Sweep {
         self.steps().find(|step| step.rate == rate)
     }
 
+    /// The settings of the lowest rate.
+    pub(crate) fn info(&self) -> &RunInfo {
+        &self.rates[0].run
+    }
+
+    /// The name that this sweep shares with its repetitions: that of its set, followed by its
+    /// commit interval if the set has several.
+    pub(crate) fn series(&self, sweeps: &[Self]) -> String {
+        let own_set = sweeps.iter().filter(|sweep| sweep.set == self.set);
+        if span_intervals(own_set.map(Self::info)) {
+            format!("{}, {}", self.set, self.context.commits_name())
+        } else {
+            self.set.clone()
+        }
+    }
+
+    /// Whether the sweep's bench had `--repeat`.
+    fn is_repeated(&self) -> bool {
+        let invocation = self.info().invocation.as_ref();
+        invocation.is_some_and(|invocation| invocation.repeat.is_some())
+    }
+
     /// The result of the lowest rate.
     pub(crate) fn first(&self) -> &StepReport {
         &self.rates[0].result
@@ -129,7 +156,7 @@ pub(crate) enum Kind {
     Sweep,
     /// A search for the capacity, with what it found.
     Capacity(Option<Found>),
-    /// One rate with several commit intervals.
+    /// The candidates of `tune`, or other runs of one rate that differ only in how they commit.
     Tuning,
     /// Several runs of the same sweep.
     Runs,
@@ -137,7 +164,8 @@ pub(crate) enum Kind {
     Comparison(Comparison),
     /// The same workload on Delta and on Kafka.
     Transports,
-    /// Sweeps that differ in any other way, such as in their store.
+    /// The commit intervals of one bench, or sweeps that differ in any other way, such as in their
+    /// store.
     SideBySide,
 }
 
@@ -210,9 +238,19 @@ fn have_same_settings(sweeps: &[Sweep], retain: fn(&mut Settings)) -> bool {
     differing_settings(&settings, retain).is_empty()
 }
 
+/// Whether the sweeps are repetitions of one bench, which may have several commit intervals.
+fn is_set_of_runs(sweeps: &[Sweep]) -> bool {
+    let settings = sweeps.iter().map(Sweep::info);
+    if !span_intervals(settings.clone()) {
+        return are_repeated_runs(sweeps);
+    }
+    sweeps.len() > distinct_intervals(settings).len()
+        && have_same_settings(sweeps, Settings::retain_untuned)
+}
+
 /// Compares two sets of sweeps, if each consists of repeated runs and they have a rate in common.
 fn compare_runs(before: &[Sweep], after: &[Sweep]) -> Option<Comparison> {
-    if !are_repeated_runs(before) || !are_repeated_runs(after) {
+    if !is_set_of_runs(before) || !is_set_of_runs(after) {
         return None;
     }
     let before = RunSet::from_sweeps(before);
@@ -299,30 +337,41 @@ impl ResultSet {
         let mut sweep_names = distinct_names(&sets.concat()).into_iter();
         let mut sweeps = Vec::new();
         for (directories, set_name) in sets.iter().zip(distinct_names(given)) {
+            let mut set = Vec::new();
             for (directory, name) in directories.iter().zip(&mut sweep_names) {
                 let sweep = Sweep::read(directory, name, set_name.clone(), upgrade, preference)?;
-                sweeps.push(sweep);
+                set.push(sweep);
             }
+            if span_intervals(set.iter().map(Sweep::info)) {
+                set.sort_by_key(|sweep| sweep.context.commit_interval().as_duration());
+            }
+            sweeps.extend(set);
         }
 
         currency::unify(&mut sweeps);
-        let kind = Kind::detect(sets, &sweeps)?;
-        if matches!(kind, Kind::Transports) {
-            arrange_transports(&mut sweeps);
-        }
-        for (index, sweep) in sweeps.iter_mut().enumerate() {
-            sweep.colour = match kind {
-                Kind::Comparison(_) if index < sets[0].len() => 0,
-                Kind::Comparison(_) => 1,
-                Kind::Tuning | Kind::Runs => 0,
-                _ => index,
-            };
-        }
-
-        let is_partial = sweeps
+        let mut is_partial = sweeps
             .iter()
             .flat_map(Sweep::steps)
             .any(|step| step.producer.interrupted);
+
+        // The repetitions of two intervals are compared if the user gave them as two sets.
+        let has_sets_of_runs = sets.len() > 1 && sweeps.len() > sets.len();
+        let kind = if are_intervals_of_one_bench(&sweeps) && !has_sets_of_runs {
+            is_partial |= lack_turns(&sweeps);
+            sweeps = one_sweep_for_each(sweeps);
+            Kind::SideBySide
+        } else {
+            let kind = Kind::detect(sets, &sweeps)?;
+            match kind {
+                Kind::Transports => arrange_transports(&mut sweeps),
+                Kind::SideBySide | Kind::Comparison(_) => name_by_settings(&mut sweeps),
+                Kind::Tuning if given.len() > 1 => name_by_settings(&mut sweeps),
+                Kind::Tuning | Kind::Sweep | Kind::Capacity(_) | Kind::Runs => {}
+            }
+            kind
+        };
+        assign_colours(&mut sweeps, &kind);
+
         Ok(Self {
             kind,
             sweeps,
@@ -356,13 +405,23 @@ impl ResultSet {
 
         let heading = match self.kind {
             Kind::Tuning => "commit interval",
+            Kind::SideBySide if self.is_by_interval() => INTERVAL_HEADING,
             _ => "",
         };
         let mut answer = answer.completed(&sides, heading);
+        if self.is_by_interval() && self.sweeps.iter().any(Sweep::is_repeated) {
+            answer.mark_as_worst_runs();
+        }
         if self.is_partial {
             answer.mark_partial();
         }
         Ok(answer)
+    }
+
+    /// Whether there is one sweep for each commit interval of a bench.
+    fn is_by_interval(&self) -> bool {
+        let intervals = distinct_intervals(self.sweeps.iter().map(Sweep::info));
+        are_intervals_of_one_bench(&self.sweeps) && intervals.len() == self.sweeps.len()
     }
 
     /// What the answer calls a sweep. A single sweep needs no name, except in a tuning.
@@ -381,6 +440,7 @@ impl ResultSet {
             Kind::Sweep => Answer::from_sweep(sides.first()?),
             Kind::Capacity(found) => Answer::from_capacity(sides.first()?, *found),
             Kind::Tuning => Answer::from_tuning(sweeps, sides),
+            Kind::SideBySide if self.is_by_interval() => Answer::from_intervals(sides),
             Kind::Runs => Answer::from_runs(sweeps),
             Kind::Comparison(comparison) => Answer::from_comparison(sweeps, comparison),
             Kind::Transports => {
@@ -393,6 +453,24 @@ impl ResultSet {
             }
             Kind::SideBySide => Answer::side_by_side(sweeps, sides),
         }
+    }
+}
+
+/// Gives each sweep its own colour, except that repetitions and the candidates of a tuning share
+/// one.
+fn assign_colours(sweeps: &mut [Sweep], kind: &Kind) {
+    for index in 1..sweeps.len() {
+        let previous = &sweeps[index - 1];
+        let shares_colour = match kind {
+            Kind::Comparison(_) => previous.series(sweeps) == sweeps[index].series(sweeps),
+            Kind::Tuning | Kind::Runs => true,
+            _ => false,
+        };
+        sweeps[index].colour = if shares_colour {
+            previous.colour
+        } else {
+            previous.colour + 1
+        };
     }
 }
 

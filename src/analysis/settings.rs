@@ -86,10 +86,15 @@ impl Settings {
 
     /// Leaves out what has no effect on the figures.
     pub(super) fn retain_comparable(&mut self) {
+        self.retain_comparable_and_tags();
+        self.info.tags.clear();
+    }
+
+    /// Like [`Self::retain_comparable`], but keeps the user's tags.
+    pub(super) fn retain_comparable_and_tags(&mut self) {
         self.clear_incidental();
         let info = &mut self.info;
         info.broker_usd_per_month = None;
-        info.tags.clear();
         info.run.percentiles = Default::default();
         if let Some(faults) = &mut info.faults {
             // Only the fault rules count, not the file or flag that they came from.

@@ -2,36 +2,24 @@
 //! answer.
 
 use super::capacity::Capacity;
-use super::resume::{resume, say_how_to_resume};
+use super::resume::say_how_to_resume;
 use super::runs::{Runs, announce, refuse_any_lossy, refuse_failed_checks};
-use super::{Config, OutdatedMark, PreviousResults, Session, unless_stopped};
+use super::turns::{new_sweeps, resume_sweeps, take_turns};
+use super::{Config, PreviousResults, Session, unless_stopped};
 use crate::analysis::{Assertion, Completion, Found, rates_in};
 use crate::exit::{Exit, Failure};
-use crate::model::result::{RunInfo, StepReport, TransportKind};
+use crate::model::result::TransportKind;
 use crate::model::units::Rate;
 
-/// The sweep of one transport.
-struct TransportSweep {
-    /// The configuration, with the rates that this bench has to run.
-    config: Config,
-    /// The finished rates, including those that `--resume` keeps.
-    steps: Vec<StepReport>,
-}
-
-impl TransportSweep {
-    fn has_results(&self) -> bool {
-        !self.steps.is_empty()
-    }
-}
-
-/// Runs each rate on one transport and then on the other, so that both see the machine and the
-/// network alike.
+/// Runs each rate on one transport and then on the other.
 pub(crate) async fn sweep(session: &mut Session, runs: &Runs) -> Result<(), Failure> {
     check(session, &runs.rates).await?;
+    let configs = assign_directories(session, &runs.rates);
     let mut sweeps = if runs.resumes {
-        resume_sweeps(session, &runs.rates)?
+        refuse_results_of_one_transport(session)?;
+        resume_sweeps(session, configs)?
     } else {
-        new_sweeps(session, &runs.rates)?
+        new_sweeps(session, configs)?
     };
     announce(session, sweeps.iter().map(|sweep| &sweep.config));
     let swept = take_turns(session, &runs.rates, &mut sweeps).await;
@@ -40,7 +28,7 @@ pub(crate) async fn sweep(session: &mut Session, runs: &Runs) -> Result<(), Fail
     // misses are only shown in the answer.
     let delta = &sweeps[0];
     let failed_checks = runs.log_failed_checks("delta, ", &delta.steps);
-    if swept.is_err() && sweeps.iter().any(TransportSweep::has_results) {
+    if swept.is_err() && session.has_results {
         say_how_to_resume(session.config());
     }
     session.conclude_or_warn(&runs.objective, Completion::of(&swept));
@@ -50,81 +38,15 @@ pub(crate) async fn sweep(session: &mut Session, runs: &Runs) -> Result<(), Fail
     refuse_failed_checks(failed_checks)
 }
 
-/// Prepares a sweep for each transport. These sweeps will replace all earlier results.
-fn new_sweeps(session: &mut Session, rates: &[Rate]) -> Result<Vec<TransportSweep>, Failure> {
-    let configs = assign_directories(session, rates);
-    session.earlier = PreviousResults::all(&session.output_dir, &configs)?;
-    let sweeps = configs.into_iter().map(|config| TransportSweep {
-        config,
-        steps: Vec::new(),
-    });
-    Ok(sweeps.collect())
-}
-
-/// Prepares a sweep for each transport, for `--resume`. Each sweep keeps the results that its
-/// transport already has, and runs only the other rates.
-fn resume_sweeps(session: &mut Session, rates: &[Rate]) -> Result<Vec<TransportSweep>, Failure> {
-    if !rates_in(&session.output_dir).is_empty() {
-        return Err(Failure::usage(
-            "--resume: these results are of one transport, Delta or Kafka, and this bench runs \
-             both; give the same options, or another --output-dir",
-        ));
+/// Refuses to resume a bench that ran only one transport.
+fn refuse_results_of_one_transport(session: &Session) -> Result<(), Failure> {
+    if rates_in(&session.output_dir).is_empty() {
+        return Ok(());
     }
-    let configs = assign_directories(session, rates);
-    session.earlier = PreviousResults::reports(&session.output_dir, &configs)?;
-
-    let mut sweeps = Vec::new();
-    for mut config in configs {
-        let steps = resume(&mut config, session)?;
-        sweeps.push(TransportSweep { config, steps });
-    }
-
-    let Some(resumed) = sweeps.iter().find(|sweep| sweep.has_results()) else {
-        session.outdated = OutdatedMark::set(&session.output_dir)?;
-        return Ok(sweeps);
-    };
-    let resumed_info = resumed.config.info.clone();
-    for sweep in &mut sweeps {
-        if sweep.has_results() {
-            session.add_result_directory(&sweep.config.output.output_dir);
-        } else {
-            join_invocation(&mut sweep.config.info, &resumed_info);
-        }
-    }
-    Ok(sweeps)
-}
-
-/// Makes a transport that has finished no rate part of the bench that the other transport resumes.
-fn join_invocation(info: &mut RunInfo, resumed: &RunInfo) {
-    let own_subdirectory = info.transport().to_string();
-    info.begun.clone_from(&resumed.begun);
-    info.invocation.clone_from(&resumed.invocation);
-    if let Some(invocation) = &mut info.invocation
-        && let Some(subdirectory) = &mut invocation.subdirectory
-    {
-        *subdirectory = own_subdirectory;
-    }
-}
-
-/// Runs each rate on every transport that still has to run it.
-async fn take_turns(
-    session: &mut Session,
-    rates: &[Rate],
-    sweeps: &mut [TransportSweep],
-) -> Result<(), Failure> {
-    for &rate in rates {
-        for sweep in &mut *sweeps {
-            if sweep.config.rates.contains(&rate) {
-                let config = Config {
-                    rates: vec![rate],
-                    ..sweep.config.clone()
-                };
-                session.sweep(&config, &mut sweep.steps).await?;
-            }
-            session.next_transport();
-        }
-    }
-    Ok(())
+    Err(Failure::usage(
+        "--resume: these results are of one transport, Delta or Kafka, and this bench runs both; \
+         give the same options, or another --output-dir",
+    ))
 }
 
 /// Searches the capacity of one transport and then of the other, and passes each to `on_found`.

@@ -6,9 +6,10 @@ use std::time::Duration;
 use indicatif::HumanDuration;
 use tokio::time::Instant;
 
-use crate::analysis::marked_latency;
 use crate::analysis::timeline::TimelineRow;
-use crate::model::result::{FaultCount, StepReport, TransportKind};
+use crate::analysis::{interval_name, marked_latency};
+use crate::model::config::CommitInterval;
+use crate::model::result::{FaultCount, RunInfo, StepReport, TransportKind};
 use crate::model::units::{Rate, grouped};
 use crate::output::console::{
     Progress, can_redraw_stderr, eprint_wrapped, print_faults, print_wrapped,
@@ -19,6 +20,8 @@ pub(crate) struct Console {
     progress: Option<Progress>,
     /// The transport of the current rate, if there are several.
     pub(super) transport: Option<TransportKind>,
+    /// The commit interval of the current rate, if the bench has several.
+    pub(super) interval: Option<CommitInterval>,
     quiet: bool,
     /// The latest notes, which a terminal shows above the progress bar.
     notes: Vec<String>,
@@ -66,6 +69,7 @@ impl Console {
         Self {
             progress: None,
             transport: None,
+            interval: None,
             quiet,
             notes: Vec::new(),
             remaining: Remaining::default(),
@@ -80,6 +84,38 @@ impl Console {
             eprint_wrapped(&format!(
                 "the runs send for at most {minutes} minutes{explanation}"
             ));
+        }
+    }
+
+    /// Prints how long it takes to make this many `runs`, each of one rate.
+    pub(super) fn announce_runs(&self, runs: usize, info: &RunInfo) {
+        if runs == 0 || self.quiet {
+            return;
+        }
+        let each = info.run.duration;
+        let total = HumanDuration(each.as_duration().mul_f64(runs as f64));
+        let plural = if runs == 1 { "" } else { "s" };
+        let line = if info.until_decided {
+            format!("{runs} run{plural} of up to {each} s will send for at most {total}")
+        } else {
+            format!(
+                "{runs} run{plural} of {each} s will take about {total}, or longer if a rate \
+                 isn't sustained"
+            )
+        };
+        eprint_wrapped(&line);
+    }
+
+    /// Makes the remaining time cover this many `rates`, which may belong to several sweeps.
+    pub(super) fn expect_rates(&mut self, rates: usize) {
+        self.remaining.rates = rates;
+    }
+
+    /// Names a rate, with its commit interval if the bench has several.
+    fn name_of(&self, rate: Rate) -> String {
+        match self.interval {
+            Some(interval) => format!("rate {rate} ({})", interval_name(interval)),
+            None => format!("rate {rate}"),
         }
     }
 
@@ -98,7 +134,7 @@ impl Console {
     /// A sweep of `rates` rates begins, each of which streams for `seconds_per_rate`.
     pub(super) fn sweep_started(&mut self, rates: usize, seconds_per_rate: f64) {
         self.remaining = Remaining {
-            rates,
+            rates: rates.max(self.remaining.rates),
             seconds_per_rate,
             ..Remaining::default()
         };
@@ -120,7 +156,7 @@ impl Console {
         self.remaining.rates = self.remaining.rates.saturating_sub(1);
         self.remaining.messages = messages;
         self.remaining.began = Some(Instant::now());
-        self.start_progress(&format!("rate {rate}"), messages, "messages");
+        self.start_progress(&self.name_of(rate), messages, "messages");
     }
 
     pub(super) fn preload_progress(&mut self, versions: u64) {
@@ -166,9 +202,10 @@ impl Console {
     pub(super) fn step_ended(&mut self, step: &StepReport, timeline: &[TimelineRow]) {
         self.progress = None;
 
+        let name = self.name_of(step.rate);
         let mut line = match self.transport {
-            Some(transport) => format!("rate {} on {transport}: {}", step.rate, step.verdict),
-            None => format!("rate {}: {}", step.rate, step.verdict),
+            Some(transport) => format!("{name} on {transport}: {}", step.verdict),
+            None => format!("{name}: {}", step.verdict),
         };
         if let Some(latency) = &step.consumer.latency {
             let p50 = marked_latency(step, 50.0, latency.p50_us as f64 / 1e6);
@@ -176,12 +213,12 @@ impl Console {
             line += &format!(", p50 {p50}, p99 {p99} {}", sparkline(timeline));
         }
         self.note(line.trim_end());
-        print_faults(&format!("rate {}: ", step.rate), &step.faults);
+        print_faults(&format!("{name}: "), &step.faults);
     }
 
     pub(super) fn step_failed(&mut self, rate: Rate, faults: &[FaultCount]) {
         self.progress = None;
-        print_faults(&format!("rate {rate}: "), faults);
+        print_faults(&format!("{}: ", self.name_of(rate)), faults);
     }
 }
 

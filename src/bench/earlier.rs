@@ -36,12 +36,7 @@ impl PreviousResults {
         for sweep in sweeps {
             let directory = &sweep.output.output_dir;
             if directory != output_dir {
-                if directory.is_symlink() {
-                    return Err(in_the_way(
-                        directory,
-                        "is a link, and results would replace what is behind it",
-                    ));
-                }
+                refuse_links(output_dir, directory)?;
                 reports.push(directory.clone());
             }
             check_sweep(sweep)?;
@@ -56,8 +51,10 @@ impl PreviousResults {
     /// subdirectories that the same kind of command made.
     pub(super) fn all(output_dir: &Path, sweeps: &[Config]) -> Result<Self, Failure> {
         let mut directories = Self::reports(output_dir, sweeps)?.reports;
-        if let [_output_dir, first_subdirectory, ..] = directories.as_slice() {
-            let siblings = made_beside(first_subdirectory);
+        if let [_output_dir, first_sweep, ..] = directories.as_slice()
+            && let Some(subdirectory) = path_up_to(output_dir, first_sweep).pop()
+        {
+            let siblings = made_beside(subdirectory);
             directories.extend(siblings);
         }
         Ok(Self {
@@ -120,6 +117,23 @@ impl OutdatedMark {
             let _ = remove_ours(self.written.take());
         }
     }
+}
+
+/// `directory`, and then the directories above it that are below `output_dir`.
+fn path_up_to<'a>(output_dir: &Path, directory: &'a Path) -> Vec<&'a Path> {
+    let ancestors = directory.ancestors();
+    ancestors.take_while(|above| *above != output_dir).collect()
+}
+
+/// Fails if the way from `output_dir` to its `directory` leads through a link.
+fn refuse_links(output_dir: &Path, directory: &Path) -> Result<(), Failure> {
+    for path in path_up_to(output_dir, directory) {
+        if path.is_symlink() {
+            let problem = "is a link, and results would replace what is behind it";
+            return Err(in_the_way(path, problem));
+        }
+    }
+    Ok(())
 }
 
 /// Fails if a sweep would write over a file of the user.

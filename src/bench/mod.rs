@@ -11,6 +11,7 @@ pub(crate) mod duration;
 mod earlier;
 mod files;
 mod growth;
+pub(crate) mod intervals;
 mod problem;
 mod resume;
 mod roles;
@@ -21,6 +22,7 @@ pub(crate) mod simulation;
 mod step;
 mod totals;
 pub(crate) mod tune;
+mod turns;
 mod verdict;
 
 use std::path::{Path, PathBuf};
@@ -39,6 +41,7 @@ use files::Files;
 
 pub(crate) use console::Console;
 pub(crate) use earlier::{OutdatedMark, PreviousResults};
+pub(crate) use resume::refuse_other_intervals;
 pub(crate) use session::{Session, Side, now};
 use step::{Measurement, Step};
 
@@ -105,6 +108,9 @@ impl Session {
     async fn sweep(&mut self, config: &Config, steps: &mut Vec<StepReport>) -> Result<(), Failure> {
         let has_several_transports = self.sides.len() > 1;
         self.console.transport = has_several_transports.then(|| config.info.transport());
+        if config.info.has_listed_interval() {
+            self.console.interval = Some(config.info.run.commit_interval);
+        }
         let mut sweep = Sweep {
             config,
             transport: &*self.sides[0].transport,

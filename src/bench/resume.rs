@@ -1,12 +1,39 @@
 //! `--resume`: keeps the rates that the latest sweep has finished, so that only the rest is run.
 
+use std::path::Path;
+
 use super::earlier::discard_interrupted;
 use super::{BenchError, Config, Session};
 use crate::analysis::ownership::RunDirectories;
-use crate::analysis::{RateResult, rates_in};
+use crate::analysis::{RateResult, interval_name, rates_in};
 use crate::exit::Failure;
+use crate::model::config::CommitInterval;
 use crate::model::result::StepReport;
 use crate::output::console::{eprint_warning, print_wrapped};
+
+/// Refuses to resume if the latest bench or this bench has several commit intervals, and their
+/// lists differ. [`resume`] can't see that, because it looks into the directory of one interval.
+pub(crate) fn refuse_other_intervals(
+    output_dir: &Path,
+    intervals: &[CommitInterval],
+) -> Result<(), Failure> {
+    let Ok(latest) = RunDirectories::find(output_dir) else {
+        return Ok(());
+    };
+    let earlier = if latest.directories == [output_dir] && intervals.len() > 1 {
+        "one --commit-interval".to_owned()
+    } else if !latest.commit_intervals.is_empty() && latest.commit_intervals != intervals {
+        let listed = latest.commit_intervals.into_iter();
+        let listed: Vec<_> = listed.map(CommitInterval::with_unit).collect();
+        format!("--commit-interval {}", listed.join(","))
+    } else {
+        return Ok(());
+    };
+    Err(Failure::usage(format!(
+        "--resume: {} was made with {earlier}; give the same options, or another --output-dir",
+        output_dir.display()
+    )))
+}
 
 /// Continues the latest sweep, and removes its finished rates from the configuration. Returns all
 /// results of that sweep, even of rates that aren't asked for now, since the report shows them all.
@@ -41,11 +68,16 @@ pub(super) fn resume(config: &mut Config, session: &Session) -> Result<Vec<StepR
     config
         .rates
         .retain(|&rate| kept.iter().all(|step| step.rate != rate));
-    print_wrapped(&format!(
+
+    let mut progress = format!(
         "rates finished: {}, left: {}",
         kept.len(),
         config.rates.len()
-    ));
+    );
+    if config.info.has_listed_interval() {
+        progress += &format!(" ({})", interval_name(config.info.run.commit_interval));
+    }
+    print_wrapped(&progress);
     Ok(kept)
 }
 

@@ -136,12 +136,15 @@ impl Runs {
 }
 
 /// Says how long the rates that are left take.
-pub(super) fn announce<'a>(session: &Session, configs: impl IntoIterator<Item = &'a Config>) {
+pub(super) fn announce<'a>(session: &mut Session, configs: impl IntoIterator<Item = &'a Config>) {
     let mut seconds = 0.0;
+    let mut rates = 0;
     for config in configs {
+        rates += config.rates.len();
         seconds += config.rates.len() as f64 * config.info.run.duration.as_f64();
     }
     session.console.announce(seconds, "");
+    session.console.expect_rates(rates);
 }
 
 /// Fails if any checks of the objective have failed.

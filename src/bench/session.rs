@@ -62,12 +62,9 @@ impl Session {
     /// The user's configuration, with another timing.
     pub(super) fn config_with(&self, timing: Timing) -> Result<Config, Failure> {
         let mut config = self.config().clone();
-        let info = &mut config.info;
-        info.run = info.run.clone().resolve(timing, info.transport())?;
-        let poll = info
-            .poll
-            .polling(info.run.commit_interval, self.given_poll_interval_ms);
-        info.poll_interval_ms = poll.interval().as_secs_f64() * 1e3;
+        config.info = config
+            .info
+            .with_timing(timing, self.given_poll_interval_ms)?;
         Ok(config)
     }
 
@@ -116,6 +113,8 @@ impl Session {
         if !self.has_results {
             return Ok(());
         }
+        self.launcher.include_results(&self.directories).await;
+
         let grace_is_over = async {
             self.stop.cancelled().await;
             tokio::time::sleep(PUBLISH_GRACE).await;

@@ -209,9 +209,10 @@ pub(super) struct Baseline {
 
 impl Baseline {
     /// Refuses a bench whose results could not be compared with the baseline, as far as that is
-    /// known before it runs.
-    pub(super) fn check(&self, info: &RunInfo, rates: &[Rate]) -> Result<(), Failure> {
-        refuse_differences(&self.runs.differences_from_planned(info, rates)).map_err(Failure::usage)
+    /// known before it runs. `infos` has the bench's settings for each commit interval.
+    pub(super) fn check(&self, infos: &[&RunInfo], rates: &[Rate]) -> Result<(), Failure> {
+        refuse_differences(&self.runs.differences_from_planned(infos, rates))
+            .map_err(Failure::usage)
     }
 
     /// Compares the results in these directories with the baseline.

@@ -9,6 +9,7 @@ use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 use toml::{Spanned, Value};
 
+use super::bench::intervals;
 use super::failure::Failure;
 use super::given_options::{OptionValues, option_values, remember_file_flags};
 use super::options::{
@@ -328,13 +329,8 @@ fn flags_of_value(option: &Arg, value: &Value) -> Result<Vec<String>, String> {
         value => vec![text_of(value)?],
     };
     if texts.len() > 1 && !is_repeatable(option) {
-        let takes_list = option
-            .get_value_names()
-            .is_some_and(|names| names == ["LIST"]);
-        if !takes_list {
-            return Err("takes one value, not a list".to_owned());
-        }
-        texts = vec![texts.join(",")];
+        let separator = list_separator(option).ok_or("takes one value, not a list")?;
+        texts = vec![texts.join(separator)];
     }
 
     let mut flags = Vec::new();
@@ -344,6 +340,16 @@ fn flags_of_value(option: &Arg, value: &Value) -> Result<Vec<String>, String> {
         flags.push(format!("--{name}={text}"));
     }
     Ok(flags)
+}
+
+/// What separates the items of a list in the option's value; `None` if it takes no list.
+fn list_separator(option: &Arg) -> Option<&'static str> {
+    match option.get_value_names()?.first()?.as_str() {
+        "LIST" => Some(","),
+        // Without the space, `[1, 500]` would become the single interval `1,500`.
+        intervals::VALUE_NAME => Some(", "),
+        _ => None,
+    }
 }
 
 /// A single TOML value as it would be typed on a command line.

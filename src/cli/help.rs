@@ -28,6 +28,7 @@ const MODEL: Summary = (
 );
 
 const RANGE: &[Summary] = &[
+    ("rates", "Several rates: 10k,30k,70k"),
     ("range-start", "First rate of a sweep"),
     ("range-end", "Last rate of a sweep"),
     ("range-step", "Step between rates"),
@@ -81,7 +82,7 @@ const PAGES: [Page; 8] = [
         ],
         examples: &[
             "s3mq bench --rate 10k --duration 10s",
-            "s3mq bench --range-start 10k --range-end 50k --range-step 20k --duration 30s",
+            "s3mq bench --rates 10k,30k,70k --commit-interval 100ms,1s --duration 30s",
             "s3mq bench --bucket my-bucket --rate 5k --commit-interval 200ms --assert 'p99<1s'",
             "s3mq bench --bucket my-bucket --rate 5k --transport delta,kafka --kafka-bootstrap \
              kafka:9092",

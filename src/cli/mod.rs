@@ -251,8 +251,8 @@ impl Command {
         Box::pin(async move {
             match self {
                 Self::Profile(args) => profile::run(args).await,
-                Self::Bench(args) => bench::run(*args, RunLength::chosen_in(&matches)).await,
-                Self::Plan(args) => bench::plan(*args, RunLength::chosen_in(&matches)),
+                Self::Bench(args) => bench::run(*args, &matches).await,
+                Self::Plan(args) => bench::plan(*args, &matches),
                 Self::Capacity(args) => capacity::run(*args, RunLength::chosen_in(&matches)).await,
                 Self::Tune(args) => tune::run(*args, RunLength::chosen_in(&matches)).await,
                 Self::Compare(args) => compare::run(args).await,

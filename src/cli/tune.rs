@@ -2,7 +2,7 @@
 
 use clap::Args as ClapArgs;
 
-use super::bench::{EarlierResults, ObjectiveArgs, RunLength, SetupArgs};
+use super::bench::{EarlierResults, ObjectiveArgs, RunLength, SetupArgs, intervals};
 use super::given_options::{given_flags, is_typed};
 use crate::analysis::{Assertion, RunContext, interval_name};
 use crate::bench::{duration, tune};
@@ -24,7 +24,7 @@ use crate::output::console::print_verbatim;
 #[command(
     mut_arg("seconds_to_stream", duration_option),
     mut_arg("output_dir", |arg| arg.default_value("tune-results")),
-    mut_arg("autocommit_duration_ms", |arg| arg.hide(true))
+    mut_arg("autocommit_duration_ms", |arg| intervals::option(arg).hide(true))
 )]
 pub(super) struct Args {
     /// Messages per second

@@ -8,7 +8,7 @@ pub(crate) mod fleet;
 pub(crate) mod local;
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use std::time::Duration;
 
@@ -50,6 +50,10 @@ pub(crate) trait Launcher: Send + Sync {
     async fn end_rate(&self) -> Result<Option<FleetReport>, Failure> {
         Ok(None)
     }
+
+    /// Makes [`publish`](Self::publish) copy the results in these directories even if no role has
+    /// written there, as when `--resume` has kept all of their rates.
+    async fn include_results(&self, _directories: &[PathBuf]) {}
 
     /// Copies the results in `output_dir` to storage that outlives this host.
     async fn publish(&self, _output_dir: &Path) -> Result<(), Failure> {

@@ -14,7 +14,7 @@ use strum::IntoStaticStr;
 use super::config::RecordStats;
 use crate::measure::{Bounds, LatencySummary};
 use crate::model::bandwidth::{BandwidthLimit, ClientLimit};
-use crate::model::config::{CommitInterval, DeadlineArgs, MessageArgs, PollPolicy};
+use crate::model::config::{CommitInterval, DeadlineArgs, FlagConflict, MessageArgs, PollPolicy};
 use crate::model::cost::bill::{Bill, Loads};
 use crate::model::cost::{Cost, KafkaPrices, Prices};
 use crate::model::events::{
@@ -24,7 +24,7 @@ use crate::model::fleet::FleetReport;
 use crate::model::groups::SubscriptionReport;
 use crate::model::kafka::{KafkaInfo, KafkaLimits};
 use crate::model::lease::LostLease;
-use crate::model::run::RunSettings;
+use crate::model::run::{RunSettings, Timing};
 use crate::model::store::{StoreKind, StoreTraits};
 use crate::model::units::{Rate, Seconds};
 use crate::model::workload::{MAX_BATCH_BYTES, PayloadFormat, RowsInfo};
@@ -131,6 +131,9 @@ pub(crate) struct Invocation {
     /// The number of runs that `--repeat` asked for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) repeat: Option<u16>,
+    /// The commit intervals of a bench that was given several.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) commit_intervals: Vec<CommitInterval>,
 }
 
 /// What all rates of a sweep have in common.
@@ -294,6 +297,28 @@ pub struct Deadlines {
 }
 
 impl RunInfo {
+    /// These settings with another timing, and with the defaults that follow from that timing.
+    pub(crate) fn with_timing(
+        &self,
+        timing: Timing,
+        given_poll_interval_ms: Option<u64>,
+    ) -> Result<Self, FlagConflict> {
+        let mut info = self.clone();
+        info.run = info.run.resolve(timing, self.transport())?;
+        let poll = info
+            .poll
+            .polling(info.run.commit_interval, given_poll_interval_ms);
+        info.poll_interval_ms = poll.interval().as_secs_f64() * 1e3;
+        Ok(info)
+    }
+
+    /// Whether the commit interval is one of several that a bench was given.
+    pub(crate) fn has_listed_interval(&self) -> bool {
+        self.invocation
+            .as_ref()
+            .is_some_and(|invocation| !invocation.commit_intervals.is_empty())
+    }
+
     pub(crate) fn transport(&self) -> TransportKind {
         if self.kafka.is_some() {
             TransportKind::Kafka

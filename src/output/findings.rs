@@ -79,18 +79,24 @@ fn simulation_notes(info: &RunInfo, steps: &[StepReport]) -> Vec<String> {
 }
 
 pub(super) fn comparison_rows(comparison: &Comparison) -> Vec<Row> {
-    let rows = comparison.rows.iter().map(|row| {
-        vec![
-            ("rate/s", row.rate.to_string()),
+    let mut rows = Vec::new();
+    for row in &comparison.rows {
+        let mut cells = Row::new();
+        if let Some(interval) = row.point.interval {
+            cells.push(("commit interval", interval_name(interval)));
+        }
+        cells.extend([
+            ("rate/s", row.point.rate.to_string()),
             ("figure", row.name()),
             ("before", row.before.clone()),
             ("after", row.after.clone()),
             ("change", row.change().unwrap_or_default()),
             ("95 % interval", row.interval().unwrap_or_default()),
             ("finding", row.finding.to_string()),
-        ]
-    });
-    rows.collect()
+        ]);
+        rows.push(cells);
+    }
+    rows
 }
 
 /// The table of a comparison, its notes and its verdict.
@@ -215,9 +221,14 @@ pub(super) fn settings_lines(results: &ResultSet) -> Vec<String> {
             lines.push(settings_line(&sweep.name, sweep, &results.kind));
         }
     } else {
-        for runs in results.sweeps.chunk_by(|a, b| a.set == b.set) {
+        let sweeps = &results.sweeps;
+        for runs in sweeps.chunk_by(|a, b| a.series(sweeps) == b.series(sweeps)) {
             let first_run = &runs[0];
-            lines.push(settings_line(&first_run.set, first_run, &results.kind));
+            lines.push(settings_line(
+                &first_run.series(sweeps),
+                first_run,
+                &results.kind,
+            ));
         }
     }
     lines

@@ -34,6 +34,7 @@ pub(crate) use partial::{
     finish_partial, lock_directory, partial_name, prepare_directory, remove_if_exists,
     remove_with_partial,
 };
+pub(crate) use plan::PlanDetails;
 pub(crate) use rate_csv::RateCsv;
 pub(crate) use rate_json::{rate_json, rate_json_of};
 pub(crate) use summary_csv::{summary_csv, summary_json};

@@ -10,8 +10,8 @@ use super::answer::text_width;
 use super::cost_table::{NO_NAT, billed_at};
 use super::table::{Row, text_table};
 use super::wrap::wrapped;
-use crate::analysis::Stored;
 use crate::analysis::plan::{Plan, RatePlan, Replay};
+use crate::analysis::{Stored, interval_name};
 use crate::model::units::grouped;
 
 const MINIMUM_COST: &str =
@@ -20,44 +20,103 @@ const EXTRA_DAY: &str = "Data files are stored a day longer than the retention, 
                          readers of older versions can finish.";
 const NEEDS_WORKERS: &str = "The bench has too many processes for one host, so it needs --workers.";
 
-impl fmt::Display for Plan {
+/// The plans of a bench, one for each commit interval, shortest interval first.
+pub(crate) struct PlanDetails<'a>(pub(crate) &'a [Plan]);
+
+impl fmt::Display for PlanDetails<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let kms = if self.has_kms {
-            ", with a call to KMS for each object"
-        } else {
-            ""
+        for plan in self.0 {
+            plan.write_bills(f, &self.interval_note(plan))?;
+        }
+
+        // The assumptions are the same in all plans.
+        let Some(plan) = self.0.first() else {
+            return Ok(());
         };
-        let title = format!(
-            "$/month {}{kms}:",
-            Stored::retention_phrase(self.retention_seconds)
-        );
-        let charges = self.charges();
-        let table = text_table(self.rates.iter().map(|rate| bill_row(rate, &charges)), &[]);
-        write_wrapped(f, &title)?;
-        write!(f, "{table}")?;
-        write_wrapped(f, &billed_at(self.average_rate))?;
+        write_wrapped(f, &billed_at(plan.average_rate))?;
         writeln!(f)?;
 
         write_wrapped(f, MINIMUM_COST)?;
-        if self.retention_seconds.is_some() {
+        if plan.retention_seconds.is_some() {
             write_wrapped(f, EXTRA_DAY)?;
         }
         write_wrapped(f, NO_NAT)?;
-        if self.broker_usd.is_none() {
-            write_wrapped(f, &format!("{}.", self.kafka.assumptions()))?;
+        if plan.broker_usd.is_none() {
+            write_wrapped(f, &format!("{}.", plan.kafka.assumptions()))?;
         }
-        if let Some(highest_rate) = self.rates.last() {
-            write_wrapped(f, &self.replay_sentence(highest_rate))?;
+        for plan in self.0 {
+            if let Some(highest_rate) = plan.rates.last() {
+                let sentence = plan.replay_sentence(highest_rate, &self.interval_note(plan));
+                write_wrapped(f, &sentence)?;
+            }
         }
-        write_wrapped(f, &self.bench_sentence())?;
-        if self.lacks_workers {
+        write_wrapped(f, &self.bench_sentence(plan))?;
+        if plan.lacks_workers {
             write_wrapped(f, NEEDS_WORKERS)?;
         }
         Ok(())
     }
 }
 
+impl PlanDetails<'_> {
+    /// Names the commit interval of a plan in brackets; empty if there is only one plan.
+    fn interval_note(&self, plan: &Plan) -> String {
+        if self.0.len() == 1 {
+            return String::new();
+        }
+        format!(" (commit interval {})", interval_name(plan.commit_interval))
+    }
+
+    /// Says how much time, money and storage the bench itself needs. The intervals replace each
+    /// other's tables, so the storage is that of `plan`, whose short interval makes the most files.
+    fn bench_sentence(&self, plan: &Plan) -> String {
+        let seconds = self.sum_over_runs(|rate| rate.seconds);
+        let min_usd = self.sum_over_runs(|rate| rate.usd[0] + plan.preload_usd);
+        let max_usd = self.sum_over_runs(|rate| rate.usd[1] + plan.preload_usd);
+        let bytes = plan.rates.iter().map(|rate| rate.file_bytes);
+        let peak_bytes = if plan.keeps_data {
+            bytes.sum()
+        } else {
+            bytes.max().unwrap_or(0)
+        };
+        format!(
+            "The bench takes {}, {} for requests, and up to {} MB in {}.",
+            HumanDuration(Duration::from_secs_f64(seconds)),
+            range(format!("${min_usd:.2}"), " to ", format!("${max_usd:.2}")),
+            grouped(peak_bytes / 1_000_000 + 1),
+            plan.place
+        )
+    }
+
+    /// Adds up a figure over all intervals, rates and repeats.
+    fn sum_over_runs(&self, figure: impl Fn(&RatePlan) -> f64) -> f64 {
+        let mut sum = 0.0;
+        for plan in self.0 {
+            let one_sweep: f64 = plan.rates.iter().map(&figure).sum();
+            sum += one_sweep * f64::from(plan.repeat);
+        }
+        sum
+    }
+}
+
 impl Plan {
+    /// Writes the table with the bill of each rate, and its title.
+    fn write_bills(&self, f: &mut fmt::Formatter<'_>, interval_note: &str) -> fmt::Result {
+        let kms = if self.has_kms {
+            ", with a call to KMS for each object"
+        } else {
+            ""
+        };
+        let title = format!(
+            "$/month {}{kms}{interval_note}:",
+            Stored::retention_phrase(self.retention_seconds)
+        );
+        let charges = self.charges();
+        let table = text_table(self.rates.iter().map(|rate| bill_row(rate, &charges)), &[]);
+        write_wrapped(f, &title)?;
+        write!(f, "{table}")
+    }
+
     /// The names of the charges that any rate may have to pay.
     fn charges(&self) -> HashSet<&'static str> {
         let mut charges = HashSet::new();
@@ -73,7 +132,7 @@ impl Plan {
     }
 
     /// Says what it takes to read all stored messages again.
-    fn replay_sentence(&self, rate: &RatePlan) -> String {
+    fn replay_sentence(&self, rate: &RatePlan, interval_note: &str) -> String {
         let seconds = rate.replay.seconds;
         let time = match seconds {
             ..100.0 => format!("{seconds:.1} s"),
@@ -86,7 +145,7 @@ impl Plan {
             "a month"
         };
         format!(
-            "At {}/s, replaying {period} takes {time}, {} GETs and ${:.2} \
+            "At {}/s{interval_note}, replaying {period} takes {time}, {} GETs and ${:.2} \
              (assumed: {} GETs and {} MB a second for each table).",
             rate.rate.grouped(),
             grouped(rate.replay.gets),
@@ -94,32 +153,6 @@ impl Plan {
             grouped(Replay::GETS_PER_SECOND as u64),
             Replay::BYTES_PER_SECOND / 1e6
         )
-    }
-
-    /// Says how much time, money and storage the bench itself needs.
-    fn bench_sentence(&self) -> String {
-        let seconds = self.sum_over_runs(|rate| rate.seconds);
-        let min_usd = self.sum_over_runs(|rate| rate.usd[0] + self.preload_usd);
-        let max_usd = self.sum_over_runs(|rate| rate.usd[1] + self.preload_usd);
-        let bytes = self.rates.iter().map(|rate| rate.file_bytes);
-        let peak_bytes = if self.keeps_data {
-            bytes.sum()
-        } else {
-            bytes.max().unwrap_or(0)
-        };
-        format!(
-            "The bench takes {}, {} for requests, and up to {} MB in {}.",
-            HumanDuration(Duration::from_secs_f64(seconds)),
-            range(format!("${min_usd:.2}"), " to ", format!("${max_usd:.2}")),
-            grouped(peak_bytes / 1_000_000 + 1),
-            self.place
-        )
-    }
-
-    /// Adds up a figure over all rates and all repeats.
-    fn sum_over_runs(&self, figure: impl Fn(&RatePlan) -> f64) -> f64 {
-        let one_sweep: f64 = self.rates.iter().map(figure).sum();
-        one_sweep * f64::from(self.repeat)
     }
 }
 

@@ -124,7 +124,7 @@ fn files_that_are_not_in_the_working_directory_are_sought_beside_the_config() {
 fn an_invalid_config_file_is_refused() {
     let mut texts = Vec::new();
     for text in [
-        "rates = 1000",
+        "raet = 1000",
         "rate = [",
         "rate = { value = 1 }",
         "rate = -1",

@@ -22,6 +22,7 @@ mod faults;
 mod fleet;
 mod generated;
 mod interruption;
+mod intervals;
 mod log_age;
 mod maintain;
 mod many;

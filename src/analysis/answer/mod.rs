@@ -2,9 +2,9 @@
 //! terminal, Markdown and HTML all show the same answer.
 //!
 //! Each kind of result has a module that builds its answer: `sweep`, `capacity`, `tune`,
-//! `transports`, `several` and `plan`. All but `plan` start from a [`Side`], which holds the rates
-//! of one store or cluster. `verdict` puts a side's outcome into words, `explain` collects the
-//! findings about it, and `findings` chooses those that the short answer shows.
+//! `intervals`, `transports`, `several` and `plan`. All but `plan` start from a [`Side`], which
+//! holds the rates of one store or cluster. `verdict` puts a side's outcome into words, `explain`
+//! collects the findings about it, and `findings` chooses those that the short answer shows.
 
 mod capacity;
 mod caveat;
@@ -13,6 +13,7 @@ mod explain;
 mod figures;
 mod finding_list;
 mod findings;
+mod intervals;
 mod money;
 mod plan;
 mod setting;
@@ -34,6 +35,7 @@ use wording::headline;
 
 pub(crate) use figures::{CostBars, KeyFigure};
 pub(crate) use findings::Sentences;
+pub(super) use intervals::INTERVAL_HEADING;
 pub(crate) use side::Side;
 pub(crate) use table::Table;
 pub(crate) use tune::{cheapest, expense};

@@ -4,12 +4,14 @@ use std::time::Duration;
 
 use super::findings::Findings;
 use super::table::{Row, estimate_cell};
-use super::{Answer, Table};
+use super::{Answer, INTERVAL_HEADING, Table};
 use crate::analysis::figure::{dollars, dollars_between, latency};
 use crate::analysis::plan::{Plan, RatePlan};
 use crate::analysis::workload::Workload;
-use crate::analysis::{Assertion, Decision};
+use crate::analysis::{Assertion, Decision, interval_name};
 use crate::model::units::Rate;
+
+const ONLY_CALCULATED: &str = "this is a calculation; `s3mq bench` measures it";
 
 /// Whether a plan can meet a limit. The variants are ordered from the worst news to the best.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::Display)]
@@ -27,6 +29,10 @@ enum Reach {
 }
 
 impl Reach {
+    fn depends_on_rate(self) -> bool {
+        matches!(self, Self::TooExpensive | Self::DependsOnPolls)
+    }
+
     fn decision(self) -> Decision {
         match self {
             Self::TooExpensive | Self::TooSlow => Decision::Missed,
@@ -45,17 +51,85 @@ struct Forecast<'a> {
     rate: Rate,
 }
 
+impl Answer {
+    /// The answer for the plans of a bench's commit intervals, shortest interval first.
+    pub(crate) fn from_plans(plans: &[Plan], objective: &[Assertion]) -> Option<Self> {
+        let [shortest, .., longest] = plans else {
+            return plans.first()?.answer(objective);
+        };
+        let highest = longest.rates.last()?;
+        let verdict = format!(
+            "on {}, {} messages/s would cost {} a month with a commit interval of {}, and {} \
+             with {}",
+            longest.prices,
+            highest.rate.grouped(),
+            monthly_cost(shortest.rates.last()?),
+            interval_name(shortest.commit_interval),
+            monthly_cost(highest),
+            interval_name(longest.commit_interval)
+        );
+
+        // The answer gives figures without judging them, because each interval has its own
+        // forecast.
+        let decision = None;
+        Some(Self {
+            table: table_of_intervals(plans),
+            findings: findings_of_intervals(plans, objective)?,
+            ..Self::new(decision, &verdict, highest.rate)
+        })
+    }
+}
+
+/// A row for each rate and each interval, lowest rate first.
+fn table_of_intervals(plans: &[Plan]) -> Table {
+    let mut rows = Vec::new();
+    for plan in plans {
+        for rate in &plan.rates {
+            let mut row = plan.answer_row(rate);
+            row.push_first(INTERVAL_HEADING, interval_name(plan.commit_interval));
+            rows.push((rate.rate, row));
+        }
+    }
+    rows.sort_by_key(|(rate, _)| *rate);
+    Table::new(rows.into_iter().map(|(_, row)| row).collect())
+}
+
+/// The assumptions of the plans, and what each interval means for the objective, worst news first.
+fn findings_of_intervals(plans: &[Plan], objective: &[Assertion]) -> Option<Findings> {
+    let longest = plans.last()?;
+    let mut findings = Findings {
+        assumptions: Some(longest.cost_assumptions(longest.rates.last()?)),
+        ..Findings::default()
+    };
+    let workloads: Vec<_> = plans.iter().map(|plan| &plan.workload).collect();
+    findings.conditions.add(Workload::in_words(&workloads));
+    findings.conditions.add(ONLY_CALCULATED);
+
+    let mut forecasts = Vec::new();
+    for plan in plans {
+        for forecast in plan.forecasts(objective) {
+            forecasts.push((plan, forecast));
+        }
+    }
+    forecasts.sort_by_key(|(_, forecast)| forecast.reach);
+    for (plan, Forecast { limit, reach, rate }) in forecasts {
+        let mut subject = interval_name(plan.commit_interval);
+        if reach.depends_on_rate() && plan.rates.len() > 1 {
+            subject += &format!(" from {}/s on", rate.grouped());
+        }
+        findings
+            .reasons
+            .add_about(Some(&subject), format!("{limit:#} {reach}"));
+    }
+    Some(findings)
+}
+
 impl Plan {
     /// Says what the highest rate would cost, and what is known about the objective before anything
     /// is measured. Returns `None` if the plan has no rates.
     pub(crate) fn answer(&self, objective: &[Assertion]) -> Option<Answer> {
         let highest = self.rates.last()?;
-        let mut forecasts: Vec<_> = objective
-            .iter()
-            .filter(|&limit| *limit != Assertion::SUSTAINED)
-            .filter_map(|limit| self.forecast(limit))
-            .collect();
-        forecasts.sort_by_key(|forecast| forecast.reach);
+        let forecasts = self.forecasts(objective);
 
         let worst = forecasts.first();
         let decision = worst.map(|forecast| forecast.reach.decision());
@@ -70,6 +144,17 @@ impl Plan {
             findings: self.findings(highest, &forecasts),
             ..Answer::new(decision, &verdict, highest.rate)
         })
+    }
+
+    /// The forecast for each limit of the objective, worst first.
+    fn forecasts<'a>(&self, objective: &'a [Assertion]) -> Vec<Forecast<'a>> {
+        let mut forecasts: Vec<_> = objective
+            .iter()
+            .filter(|&limit| *limit != Assertion::SUSTAINED)
+            .filter_map(|limit| self.forecast(limit))
+            .collect();
+        forecasts.sort_by_key(|forecast| forecast.reach);
+        forecasts
     }
 
     /// The forecast for a limit; `None` if the limit applies to none of the rates.
@@ -150,14 +235,11 @@ impl Plan {
         findings
             .conditions
             .add(Workload::in_words(&[&self.workload]));
-        findings
-            .conditions
-            .add("this is a calculation; `s3mq bench` measures it");
+        findings.conditions.add(ONLY_CALCULATED);
 
         for Forecast { limit, reach, rate } in forecasts {
             let reason = format!("{limit:#} {reach}");
-            let depends_on_rate = matches!(reach, Reach::TooExpensive | Reach::DependsOnPolls);
-            if depends_on_rate && self.rates.len() > 1 {
+            if reach.depends_on_rate() && self.rates.len() > 1 {
                 let subject = format!("From {}/s on", rate.grouped());
                 findings.reasons.add_about(Some(&subject), reason);
             } else {

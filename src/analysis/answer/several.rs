@@ -150,9 +150,12 @@ fn place_and_duration_at(sweeps: &[Sweep], rate: Rate) -> String {
 
 fn comparison_table(comparison: &Comparison, rate: Rate) -> Table {
     let mut rows = Vec::new();
-    for compared in comparison.rows.iter().filter(|row| row.rate == rate) {
+    for compared in comparison.rows.iter().filter(|row| row.point.rate == rate) {
         let mut row = Row::default();
-        row.push(&format!("at {}/s", rate.grouped()), compared.name());
+        row.push(
+            &format!("at {}/s", rate.grouped()),
+            compared.name_with_interval(),
+        );
         row.push("before", compared.before.clone());
         row.push("after", compared.after.clone());
         row.push("change", compared.change().unwrap_or_default());
@@ -164,8 +167,8 @@ fn comparison_table(comparison: &Comparison, rate: Rate) -> Table {
 
 fn comparison_figures(comparison: &Comparison, rate: Rate) -> Vec<KeyFigure> {
     let mut figures = Vec::new();
-    for row in comparison.rows.iter().filter(|row| row.rate == rate) {
-        let name = format!("{} at {}/s", row.name(), rate.grouped());
+    for row in comparison.rows.iter().filter(|row| row.point.rate == rate) {
+        let name = format!("{} at {}/s", row.name_with_interval(), rate.grouped());
         let value = row.change().unwrap_or_else(|| row.after.clone());
         let note = format!("{} to {}: {}", row.before, row.after, row.finding);
         figures.push(KeyFigure::new(name, value, note));

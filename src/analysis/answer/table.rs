@@ -35,6 +35,12 @@ impl Row {
         });
     }
 
+    /// Adds a cell before all other cells.
+    pub(super) fn push_first(&mut self, heading: &str, text: String) {
+        self.push(heading, text);
+        self.cells.rotate_right(1);
+    }
+
     /// Adds a cell that stays empty if there is no text.
     fn push_optional(&mut self, heading: &str, text: Option<String>) {
         self.push(heading, text.unwrap_or_default());
@@ -75,6 +81,15 @@ impl Table {
 
     /// Builds a row for each rate of each side. `heading` heads the column with the sides' names.
     pub(super) fn from_sides(heading: &str, sides: &[Side]) -> Self {
+        Self::with_cheapest(heading, sides, |_, _| false)
+    }
+
+    /// Like [`Self::from_sides`], with a last column that marks the cheapest choices.
+    pub(super) fn with_cheapest(
+        heading: &str,
+        sides: &[Side],
+        is_cheapest: impl Fn(&Side, &StepReport) -> bool,
+    ) -> Self {
         let mut steps = Vec::new();
         for side in sides {
             for &step in &side.steps {
@@ -84,8 +99,18 @@ impl Table {
         steps.sort_by_key(|(_, step)| step.rate);
 
         let columns = Columns::new(heading, &steps);
-        let rows = steps.iter().map(|(side, step)| columns.row(side, step));
-        Self::new(rows.collect())
+        let mut rows = Vec::new();
+        for (side, step) in steps {
+            let choice = if is_cheapest(side, step) {
+                "cheapest"
+            } else {
+                ""
+            };
+            let mut row = columns.row(side, step);
+            row.push("choice", choice.to_owned());
+            rows.push(row);
+        }
+        Self::new(rows)
     }
 }
 

@@ -23,6 +23,15 @@ pub(super) fn sentence(clause: &str) -> String {
     }
 }
 
+/// Joins phrases as in `a, b and c`.
+pub(super) fn listed(phrases: &[String]) -> String {
+    match phrases {
+        [] => String::new(),
+        [only] => only.clone(),
+        [others @ .., last] => format!("{} and {last}", others.join(", ")),
+    }
+}
+
 /// Whether a clause starts with a name such as `p99` or `s3mq`, or with a limit such as `lost = 0`.
 fn starts_with_name(clause: &str) -> bool {
     let mut words = clause.split(' ');

@@ -5,12 +5,11 @@ use std::fmt;
 use std::str::FromStr;
 
 use super::samples::{NotComparable, RateRuns, all_sustained, count_sustained};
-use super::{CompareError, Comparison, Finding, RunSet, percent, ranks};
+use super::{CompareError, Comparison, Finding, Point, RunSet, percent, ranks};
 use crate::analysis::figure::{Figure, SENT_NOT_CARRIED, Unit};
 use crate::analysis::welch::{LEVEL, MIN_RUNS, holm};
 use crate::measure::Percentiles;
 use crate::model::result::Outcome;
-use crate::model::units::Rate;
 
 impl Comparison {
     /// A sentence that says that the limits hold; `None` if there are no limits, or a limit fails.
@@ -29,7 +28,8 @@ impl Comparison {
         ))
     }
 
-    /// Checks each limit at each rate of `before`. A limit that can't be checked fails.
+    /// Checks each limit at each rate and commit interval of `before`. A limit that can't be
+    /// checked fails.
     pub(super) fn check(&mut self, before: &RunSet, after: &RunSet, limits: &[Limit]) {
         if limits.is_empty() {
             return;
@@ -39,13 +39,13 @@ impl Comparison {
         self.check_all_runs_finished(after);
 
         let mut tests = Vec::new();
-        for rate in before.rates() {
-            let runs = RateRuns::new(rate, before, after);
-            let missing = after.len() - runs.after.len();
+        for point in before.points_beside(after) {
+            let runs = RateRuns::new(point, before, after);
+            let expected = after.runs_with(point.interval).count().max(after.len());
+            let missing = expected - runs.after.len();
             if missing > 0 {
                 self.failures.push(format!(
-                    "rate {rate} was not run in {missing} of {} new runs",
-                    after.len()
+                    "{point} was not run in {missing} of {expected} new runs"
                 ));
                 continue;
             }
@@ -55,7 +55,7 @@ impl Comparison {
                 match limit.test(&runs) {
                     Ok(test) => tests.push(test),
                     Err(reason) => {
-                        let failure = format!("rate {rate}: '{limit}' can't be checked: {reason}");
+                        let failure = format!("{point}: '{limit}' can't be checked: {reason}");
                         self.failures.push(failure);
                     }
                 }
@@ -77,10 +77,10 @@ impl Comparison {
             self.failures.push(failure.to_owned());
         }
         if after.unfinished > 0 {
-            let all = after.len() + after.unfinished;
+            let all = after.runs.len() + after.unfinished;
             self.failures.push(format!(
                 "only {} of {all} new runs have results",
-                after.len()
+                after.runs.len()
             ));
         }
     }
@@ -88,13 +88,13 @@ impl Comparison {
     /// Fails the comparison if over three quarters of the old runs sustained a rate, but no new run
     /// does. Also adds a note if a limit on `achieved` may be misleading at this rate.
     fn check_still_sustained(&mut self, runs: &RateRuns) {
-        let rate = runs.rate;
+        let point = runs.point;
         // This check isn't adjusted for the number of rates, because only a rate at the store's
         // limit can fail it by chance.
         let was_mostly_sustained = 4 * count_sustained(&runs.before) > 3 * runs.before.len();
         if was_mostly_sustained && count_sustained(&runs.after) == 0 {
             self.failures
-                .push(format!("rate {rate} is no longer sustained in any run"));
+                .push(format!("{point} is no longer sustained in any run"));
         }
 
         let limits_achieved = self
@@ -103,20 +103,20 @@ impl Comparison {
             .any(|limit| limit.figure == Figure::Achieved);
         if limits_achieved && !all_sustained(&runs.after) {
             self.notes.push(format!(
-                "rate {rate} is not sustained in every new run, and {SENT_NOT_CARRIED}"
+                "{point} is not sustained in every new run, and {SENT_NOT_CARRIED}"
             ));
         }
     }
 
     /// Records that a limit is significantly exceeded.
     fn record_failure(&mut self, test: LimitTest) {
-        let LimitTest { rate, limit, .. } = test;
+        let LimitTest { point, limit, .. } = test;
         let reason = match test.excess {
             Excess::Measured(ratio) => {
                 // The table's row is marked as worse too. The table uses Welch's test, which can
                 // miss the difference if one run is very slow.
                 for row in &mut self.rows {
-                    if row.rate == rate && row.figure == Some(limit.figure) {
+                    if row.point == point && row.figure == Some(limit.figure) {
                         row.finding = Finding::Worse;
                     }
                 }
@@ -128,13 +128,13 @@ impl Comparison {
             }
         };
         self.failures
-            .push(format!("rate {rate}: '{limit}' fails: {reason}"));
+            .push(format!("{point}: '{limit}' fails: {reason}"));
     }
 }
 
 /// The result of testing one limit at one rate.
 struct LimitTest {
-    rate: Rate,
+    point: Point,
     limit: Limit,
     /// The p-value of the hypothesis that the figure is no worse than the limit allows.
     p_value: f64,
@@ -258,7 +258,7 @@ impl Limit {
         }
 
         Ok(LimitTest {
-            rate: runs.rate,
+            point: runs.point,
             limit: self,
             p_value: ranks::p_value(&before, &after),
             excess,

@@ -1,7 +1,9 @@
-//! Compares two sets of runs, rate by rate and figure by figure.
+//! Compares two sets of runs, rate by rate and figure by figure. If a bench ran several commit
+//! intervals, each interval is compared with the same interval of the other set.
 
 mod gate;
 mod notes;
+mod point;
 mod ranks;
 mod run_set;
 mod samples;
@@ -13,9 +15,11 @@ use std::collections::BTreeSet;
 use strum::Display;
 
 use super::figure::Figure;
+use super::interval_name;
 use super::welch::{LEVEL, LogRatio, MIN_RUNS, holm};
 use crate::model::result::StepReport;
 use crate::model::units::Rate;
+use point::Point;
 use samples::{NotComparable, RateRuns, all_sustained, count_sustained, geometric_mean};
 
 pub(crate) use gate::{Limit, RunCount};
@@ -36,6 +40,10 @@ const MIN_DIFFERENCE: f64 = 0.01;
 pub(crate) enum CompareError {
     #[error("the two sets have no rate in common")]
     NoCommonRate,
+    #[error(
+        "the two sets have no commit interval in common; give the directory of one interval of each"
+    )]
+    NoCommonInterval,
     #[error(
         "--fail-on needs at least {MIN_RUNS} runs a side, but {}; use --repeat {MIN_RUNS}",
         .shortfalls.join(" and ")
@@ -70,7 +78,7 @@ impl Finding {
 
 /// A row of the table.
 pub(crate) struct Row {
-    pub(crate) rate: Rate,
+    pub(crate) point: Point,
     /// `None` in the row that shows in how many runs the rate is sustained.
     figure: Option<Figure>,
     pub(crate) before: String,
@@ -91,7 +99,7 @@ impl Row {
     fn of_figure(figure: Figure, runs: &RateRuns) -> Result<Self, NotComparable> {
         let samples = runs.samples(figure)?;
         Ok(Self {
-            rate: runs.rate,
+            point: runs.point,
             figure: Some(figure),
             before: shown_mean(figure, &runs.before, &samples.before),
             after: shown_mean(figure, &runs.after, &samples.after),
@@ -119,7 +127,7 @@ impl Row {
         };
 
         Self {
-            rate: runs.rate,
+            point: runs.point,
             figure: None,
             before: format!("{sustained_before} of {}", runs.before.len()),
             after: format!("{sustained_after} of {}", runs.after.len()),
@@ -134,6 +142,14 @@ impl Row {
         match self.figure {
             Some(figure) => figure.to_string(),
             None => "sustained".to_owned(),
+        }
+    }
+
+    /// The name, followed by the commit interval if the comparison has several.
+    pub(crate) fn name_with_interval(&self) -> String {
+        match self.point.interval {
+            Some(interval) => format!("{} ({})", self.name(), interval_name(interval)),
+            None => self.name(),
         }
     }
 
@@ -165,19 +181,22 @@ impl Comparison {
     /// Compares the rates that both sets have. `limits` come from `--fail-on`.
     ///
     /// # Errors
-    /// If the sets have no rate in common.
+    /// If the sets have no rate or no commit interval in common.
     pub(crate) fn new(
         before: &RunSet,
         after: &RunSet,
         limits: &[Limit],
     ) -> Result<Self, CompareError> {
+        if !before.shares_interval_with(after) {
+            return Err(CompareError::NoCommonInterval);
+        }
         let mut comparison = Self {
             losses: after.losses(),
             notes: notes::on_sets(before, after),
             ..Self::default()
         };
-        for rate in before.rates() {
-            comparison.add_rate(&RateRuns::new(rate, before, after));
+        for point in before.points_beside(after) {
+            comparison.add_rate(&RateRuns::new(point, before, after));
         }
         if comparison.rows.is_empty() {
             return Err(CompareError::NoCommonRate);
@@ -190,10 +209,10 @@ impl Comparison {
 
     /// Adds the rows and the notes of one rate.
     fn add_rate(&mut self, runs: &RateRuns) {
-        let rate = runs.rate;
+        let point = runs.point;
         if runs.after.is_empty() {
             self.notes
-                .push(format!("rate {rate} is in the first set alone"));
+                .push(format!("{point} is in the first set alone"));
             return;
         }
         self.notes.extend(notes::on_rate(runs));
@@ -205,7 +224,7 @@ impl Comparison {
             match Row::of_figure(figure, runs) {
                 Ok(row) => self.rows.push(row),
                 Err(reason) => {
-                    let note = format!("rate {rate}: {figure} is not compared: {reason}");
+                    let note = format!("{point}: {figure} is not compared: {reason}");
                     self.notes.push(note);
                 }
             }
@@ -261,7 +280,7 @@ impl Comparison {
         let last_worse = self.rows_with(Finding::Worse).last();
         let last_better = self.rows_with(Finding::Better).last();
         let row = last_worse.or(last_better).or(self.rows.last())?;
-        Some(row.rate)
+        Some(row.point.rate)
     }
 
     /// Whether the second set is better; `None` if it is neither better nor worse, or both.

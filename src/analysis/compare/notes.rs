@@ -3,6 +3,7 @@
 use super::samples::RateRuns;
 use super::{RunSet, is_mixed};
 use crate::analysis::answer::currency::Currency;
+use crate::analysis::interval_name;
 use crate::analysis::settings::later_kafka_defaults;
 use crate::analysis::welch::MIN_RUNS;
 use crate::model::result::StepReport;
@@ -42,6 +43,16 @@ pub(super) fn on_sets(before: &RunSet, after: &RunSet) -> Vec<String> {
             "only the second set has the rate {}",
             new_rates.join(", ")
         ));
+    }
+
+    let old_intervals = before.intervals_beside(after);
+    for interval in after.intervals_beside(before).into_iter().flatten() {
+        if !old_intervals.contains(&Some(interval)) {
+            let name = interval_name(interval);
+            notes.push(format!(
+                "only the second set has the commit interval {name}"
+            ));
+        }
     }
     notes
 }
@@ -92,7 +103,7 @@ fn on_costs(before: &RunSet, after: &RunSet) -> Vec<&'static str> {
 
 /// The notes on ways in which the runs of one rate were measured differently.
 pub(super) fn on_rate(runs: &RateRuns) -> Vec<String> {
-    let rate = runs.rate;
+    let point = runs.point;
     let mostly_notified = runs
         .iter()
         .filter_map(|run| run.consumer.discovery.as_ref())
@@ -101,12 +112,12 @@ pub(super) fn on_rate(runs: &RateRuns) -> Vec<String> {
     let mut notes = Vec::new();
     if is_mixed(mostly_notified) {
         notes.push(format!(
-            "rate {rate}: some runs found commits by notification, others by polling"
+            "{point}: some runs found commits by notification, others by polling"
         ));
     }
     if is_mixed(runs.iter().map(StepReport::has_steady_state)) {
         notes.push(format!(
-            "rate {rate}: only some costs are of the steady state; the others include the start"
+            "{point}: only some costs are of the steady state; the others include the start"
         ));
     }
     notes

@@ -3,14 +3,16 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use super::is_mixed;
+use super::{Point, is_mixed};
+use crate::analysis::intervals::{distinct_intervals, span_intervals};
 use crate::analysis::ownership::RunDirectories;
 use crate::analysis::settings::{differing_settings, display_name, refit_note};
 use crate::analysis::{RateResult, ReadError, Settings, Sweep, Upgrade};
+use crate::model::config::CommitInterval;
 use crate::model::result::{Outcome, RunInfo, StepReport};
 use crate::model::units::Rate;
 
-/// Runs of the same sweep.
+/// Runs of the same sweep, or of the sweeps of a bench with several commit intervals.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RunSet {
     /// The rates of each run.
@@ -97,9 +99,57 @@ impl RunSet {
         }
     }
 
-    /// The number of runs.
+    /// The number of runs. With several commit intervals, the interval with the fewest counts.
     pub(crate) fn len(&self) -> usize {
-        self.runs.len()
+        let intervals = self.intervals_beside(self).into_iter();
+        let counts = intervals.map(|interval| self.runs_with(interval).count());
+        counts.min().unwrap_or(0)
+    }
+
+    /// What each run was made with.
+    fn infos(&self) -> impl Iterator<Item = &RunInfo> {
+        let first_rates = self.runs.iter().filter_map(|run| run.first());
+        first_rates.map(|rate| &rate.run)
+    }
+
+    /// The commit intervals by which this set is divided when it is compared with `other`. If
+    /// neither set has several intervals, the only item is `None`, which stands for all runs.
+    pub(super) fn intervals_beside(&self, other: &Self) -> Vec<Option<CommitInterval>> {
+        if !span_intervals(self.infos()) && !span_intervals(other.infos()) {
+            return vec![None];
+        }
+        distinct_intervals(self.infos())
+            .into_iter()
+            .map(Some)
+            .collect()
+    }
+
+    pub(super) fn shares_interval_with(&self, other: &Self) -> bool {
+        let others = other.intervals_beside(self);
+        let own = self.intervals_beside(other);
+        own.iter().any(|interval| others.contains(interval))
+    }
+
+    /// The points of this set when it is compared with `other`, lowest rate first.
+    pub(super) fn points_beside(&self, other: &Self) -> Vec<Point> {
+        let intervals = self.intervals_beside(other);
+        let mut points = Vec::new();
+        for rate in self.rates() {
+            points.extend(intervals.iter().map(|&interval| Point { rate, interval }));
+        }
+        points.retain(|&point| !self.at(point).is_empty());
+        points
+    }
+
+    /// The runs with this commit interval, or all runs for `None`.
+    pub(super) fn runs_with(
+        &self,
+        interval: Option<CommitInterval>,
+    ) -> impl Iterator<Item = &Vec<RateResult>> {
+        self.runs.iter().filter(move |run| {
+            let own = run.first().map(|rate| rate.run.run.commit_interval);
+            interval.is_none() || own == interval
+        })
     }
 
     /// The results of all rates in all runs.
@@ -107,11 +157,10 @@ impl RunSet {
         self.runs.iter().flatten().map(|rate| &rate.result)
     }
 
-    /// The result of `rate` in each run that has this rate.
-    pub(super) fn at_rate(&self, rate: Rate) -> Vec<&StepReport> {
-        self.runs
-            .iter()
-            .filter_map(|run| run.iter().find(|stored| stored.result.rate == rate))
+    /// The result at `point` of each run that has this point.
+    pub(super) fn at(&self, point: Point) -> Vec<&StepReport> {
+        self.runs_with(point.interval)
+            .filter_map(|run| run.iter().find(|stored| stored.result.rate == point.rate))
             .map(|stored| &stored.result)
             .collect()
     }
@@ -123,15 +172,15 @@ impl RunSet {
     /// A line for each rate at which runs were lossy.
     pub(super) fn losses(&self) -> Vec<String> {
         let mut lines = Vec::new();
-        for rate in self.rates() {
-            let runs = self.at_rate(rate);
+        for point in self.points_beside(self) {
+            let runs = self.at(point);
             let lossy = runs
                 .iter()
                 .filter(|run| run.verdict.outcome == Outcome::Lossy)
                 .count();
             if lossy > 0 {
                 lines.push(format!(
-                    "rate {rate}: {lossy} of {} new runs lost, duplicated or reordered messages",
+                    "{point}: {lossy} of {} new runs lost, duplicated or reordered messages",
                     runs.len()
                 ));
             }
@@ -173,15 +222,20 @@ impl RunSet {
     }
 
     /// Why this set can't be compared with planned runs of these settings and rates, as far as that
-    /// is known before they are made.
-    pub(crate) fn differences_from_planned(&self, info: &RunInfo, rates: &[Rate]) -> Vec<String> {
+    /// is known before they are made. `infos` has the settings for each commit interval.
+    pub(crate) fn differences_from_planned(
+        &self,
+        infos: &[&RunInfo],
+        rates: &[Rate],
+    ) -> Vec<String> {
         let mut baseline = self.settings();
         // Planned runs have no `Server` header yet, so the baseline's header isn't compared.
         for settings in &mut baseline {
             settings.missing.settings.push("store_server");
         }
 
-        let mut lines = differences(&baseline, &[Settings::planned(info)]);
+        let planned: Vec<_> = infos.iter().copied().map(Settings::planned).collect();
+        let mut lines = differences(&baseline, &planned);
         if !rates.iter().any(|rate| self.rates().contains(rate)) {
             lines.push("they have no rate in common".to_owned());
         }
@@ -189,8 +243,39 @@ impl RunSet {
     }
 }
 
-/// The settings that aren't the same in all runs of both sets, with their values.
+/// The settings that differ between runs that would be compared, with their values.
 fn differences(before: &[Settings], after: &[Settings]) -> Vec<String> {
+    let has_several = |set: &[Settings]| span_intervals(set.iter().map(|run| &run.info));
+    if !has_several(before) && !has_several(after) {
+        return differences_of_all(before, after);
+    }
+
+    let mut common = distinct_intervals(before.iter().map(|run| &run.info));
+    common.retain(|&interval| !with_interval(after, interval).is_empty());
+    if common.is_empty() {
+        return vec!["they have no commit interval in common".to_owned()];
+    }
+
+    let mut lines = Vec::new();
+    for interval in common {
+        let before = with_interval(before, interval);
+        let after = with_interval(after, interval);
+        for line in differences_of_all(&before, &after) {
+            if !lines.contains(&line) {
+                lines.push(line);
+            }
+        }
+    }
+    lines
+}
+
+fn with_interval(runs: &[Settings], interval: CommitInterval) -> Vec<Settings> {
+    let has_it = |run: &&Settings| run.info.run.commit_interval == interval;
+    runs.iter().filter(has_it).cloned().collect()
+}
+
+/// The settings that aren't the same in all runs of both sets, with their values.
+fn differences_of_all(before: &[Settings], after: &[Settings]) -> Vec<String> {
     let all_runs = [before, after].concat();
     let mut names = differing_settings(&all_runs, Settings::retain_comparable);
 

@@ -1,10 +1,9 @@
 //! The values that a comparison tests: one figure at one rate, in each run of both sets.
 
-use super::RunSet;
+use super::{Point, RunSet};
 use crate::analysis::figure::{Figure, NoValue, Unit};
 use crate::analysis::welch::MIN_RUNS;
 use crate::model::result::{Outcome, StepReport};
-use crate::model::units::Rate;
 
 /// Why a figure can't be compared at a rate.
 #[derive(Debug, thiserror::Error)]
@@ -20,19 +19,19 @@ pub(super) enum NotComparable {
     TooFewRuns,
 }
 
-/// The runs of one rate in both sets.
+/// The runs of one rate and commit interval in both sets.
 pub(super) struct RateRuns<'a> {
-    pub(super) rate: Rate,
+    pub(super) point: Point,
     pub(super) before: Vec<&'a StepReport>,
     pub(super) after: Vec<&'a StepReport>,
 }
 
 impl<'a> RateRuns<'a> {
-    pub(super) fn new(rate: Rate, before: &'a RunSet, after: &'a RunSet) -> Self {
+    pub(super) fn new(point: Point, before: &'a RunSet, after: &'a RunSet) -> Self {
         Self {
-            rate,
-            before: before.at_rate(rate),
-            after: after.at_rate(rate),
+            point,
+            before: before.at(point),
+            after: after.at(point),
         }
     }
 

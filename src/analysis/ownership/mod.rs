@@ -9,6 +9,7 @@
 //! A command that ends before it has finished a rate leaves no result. It leaves the file
 //! [`UNFINISHED`] instead, so that earlier results aren't mistaken for those of that command.
 
+mod layout;
 mod origin;
 mod runs;
 
@@ -21,6 +22,8 @@ use crate::input::{self, PayloadFormat};
 use crate::model::result::FORMAT_FIELD;
 use crate::model::units::Rate;
 
+pub(crate) use layout::interval_directory;
+pub(super) use layout::places_of_sweeps;
 pub(crate) use origin::next_invocation;
 pub(super) use origin::{InvocationKey, Origin};
 pub(crate) use runs::{RunDirectories, made_beside};
@@ -154,7 +157,7 @@ fn file_contains(path: &Path, text: &str, within_bytes: u64) -> bool {
 }
 
 /// The paths in a directory. Whatever can't be listed is skipped.
-pub(super) fn entries(directory: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+fn entries(directory: &Path) -> impl Iterator<Item = PathBuf> + use<> {
     let listing = fs::read_dir(directory).into_iter().flatten();
     listing.filter_map(Result::ok).map(|entry| entry.path())
 }

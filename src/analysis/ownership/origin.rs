@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde::Deserialize;
 
-use super::{RateFile, entries, name_of};
+use super::{RateFile, places_of_sweeps};
 use crate::input;
 use crate::model::result::{Invocation, RunInfo};
 
@@ -73,7 +73,8 @@ impl Origin {
     pub(super) fn creator_of(&self, subdirectory: &Path) -> Option<&Invocation> {
         let invocation = self.invocation.as_ref()?;
         let created = invocation.subdirectory.as_deref()?;
-        (created == name_of(subdirectory)).then_some(invocation)
+        let path = std::path::absolute(subdirectory).ok()?;
+        path.ends_with(created).then_some(invocation)
     }
 }
 
@@ -87,7 +88,7 @@ fn time_as_number(time: &str) -> u64 {
 /// even if the clock was set back.
 pub(crate) fn next_invocation(output_dir: &Path, begun: &str) -> Invocation {
     let mut order = time_as_number(begun);
-    for directory in entries(output_dir).chain([output_dir.to_owned()]) {
+    for directory in places_of_sweeps(output_dir) {
         for file in RateFile::all_in(&directory) {
             if let Some(earlier) = Origin::read(&file) {
                 order = order.max(earlier.key().order.saturating_add(1));
@@ -100,5 +101,6 @@ pub(crate) fn next_invocation(output_dir: &Path, begun: &str) -> Invocation {
         order,
         subdirectory: None,
         repeat: None,
+        commit_intervals: Vec::new(),
     }
 }

@@ -2,8 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
+use super::layout::{Purpose, repetitions_in};
 use super::{Origin, RateFile, entries, is_outdated, name_of, rates_in, why_no_results};
 use crate::analysis::ReadError;
+use crate::model::config::CommitInterval;
 use crate::model::result::Invocation;
 
 /// The runs that were found in a directory or in its subdirectories.
@@ -13,6 +15,8 @@ pub(crate) struct RunDirectories {
     pub(crate) directories: Vec<PathBuf>,
     /// The number of further runs that were planned or begun, and have no results.
     pub(crate) unfinished: usize,
+    /// The commit intervals of the bench, if it made a subdirectory here for each of them.
+    pub(crate) commit_intervals: Vec<CommitInterval>,
     /// Whether some run is outdated: a later bench began in its directory, but finished no rate.
     pub(crate) is_outdated: bool,
     /// Which subdirectories are left out, and which results are outdated.
@@ -32,7 +36,7 @@ impl RunDirectories {
             .directories
             .iter()
             .map(PathBuf::as_path)
-            .chain([directory])
+            .chain([directory, output_dir_of(directory)])
             .find(|path| is_outdated(path));
         if let Some(outdated) = outdated {
             runs.is_outdated = true;
@@ -66,7 +70,7 @@ impl RunDirectories {
             return Err(why_no_results(directory));
         }
         match latest_creator {
-            Some(invocation) => Self::created_by(invocation, &subdirectories),
+            Some(invocation) => Self::created_by(invocation, directory, &subdirectories),
             None => Ok(Self::arranged_by_user(directory, subdirectories)),
         }
     }
@@ -87,6 +91,7 @@ impl RunDirectories {
     /// Selects the subdirectories that `invocation` created, and notes which are left out.
     fn created_by(
         invocation: &Invocation,
+        directory: &Path,
         subdirectories: &[Subdirectory],
     ) -> Result<Self, ReadError> {
         let mut runs = Self::default();
@@ -95,7 +100,7 @@ impl RunDirectories {
             // A damaged run stays in the set, so that reading the set fails.
             if subdirectory.is_created_by(invocation) || subdirectory.is_damaged() {
                 runs.directories.push(path);
-            } else if subdirectory.is_named_like_run_of(invocation) {
+            } else if subdirectory.is_named_like_run_of(invocation, directory) {
                 // Leaving this run out could make `--fail-on` pass.
                 return Err(ReadError::RunOfAnotherBench(path));
             } else {
@@ -106,7 +111,15 @@ impl RunDirectories {
             }
         }
 
-        let planned_runs = usize::from(invocation.repeat.unwrap_or(0));
+        let mut planned_runs = usize::from(invocation.repeat.unwrap_or(1));
+        // The user may also have given the directory of a single interval, with its repetitions.
+        let created = directory.join(invocation.subdirectory.as_deref().unwrap_or_default());
+        let is_output_dir = runs.directories.contains(&created);
+        if is_output_dir && !invocation.commit_intervals.is_empty() {
+            runs.commit_intervals
+                .clone_from(&invocation.commit_intervals);
+            planned_runs *= runs.commit_intervals.len();
+        }
         runs.unfinished = planned_runs.saturating_sub(runs.directories.len());
         Ok(runs)
     }
@@ -129,11 +142,39 @@ impl Subdirectory {
 
     /// The subdirectories of `directory` that have a finished rate, in the order of their numbers.
     fn all_with_results(directory: &Path) -> Vec<Self> {
-        let mut paths: Vec<_> = entries(directory)
-            .filter(|path| !rates_in(path).is_empty())
-            .collect();
-        paths.sort_by_key(|path| (leading_number(path).unwrap_or(u64::MAX), path.clone()));
-        paths.iter().map(|path| Self::read(path)).collect()
+        let mut found = Vec::new();
+        for path in entries(directory) {
+            found.extend(Self::repetitions_of_interval(&path));
+            if !rates_in(&path).is_empty() {
+                found.push(Self::read(&path));
+            }
+        }
+        found.sort_by_key(|run| {
+            (
+                leading_number(&run.path).unwrap_or(u64::MAX),
+                run.path.clone(),
+            )
+        });
+        found
+    }
+
+    /// The repetitions that a bench with several intervals made in the directory of one interval.
+    /// There are none if that directory was itself the `--output-dir` of a bench.
+    fn repetitions_of_interval(directory: &Path) -> Vec<Self> {
+        let mut repetitions = Vec::new();
+        for path in repetitions_in(directory) {
+            let run = Self::read(&path);
+            if run.has_listed_interval() {
+                repetitions.push(run);
+            }
+        }
+        repetitions
+    }
+
+    /// Whether a bench with several commit intervals created this subdirectory.
+    fn has_listed_interval(&self) -> bool {
+        self.creator()
+            .is_some_and(|creator| !creator.commit_intervals.is_empty())
     }
 
     fn is_damaged(&self) -> bool {
@@ -147,9 +188,13 @@ impl Subdirectory {
 
     /// Whether the name is the number of a run that `invocation` planned with `--repeat`. The next
     /// higher number counts too if a later bench wrote it, because the user meant to add a run.
-    fn is_named_like_run_of(&self, invocation: &Invocation) -> bool {
+    fn is_named_like_run_of(&self, invocation: &Invocation, directory: &Path) -> bool {
         let mut last_number = usize::from(invocation.repeat.unwrap_or(0));
-        if last_number == 0 {
+        // The runs of a bench with several intervals aren't directly in its output directory.
+        let is_beside_runs = self.path.parent() == Some(directory)
+            && (invocation.commit_intervals.is_empty()
+                || Purpose::of(directory) == Purpose::CommitInterval);
+        if last_number == 0 || !is_beside_runs {
             return false;
         }
         if let Some(origin) = &self.origin
@@ -193,33 +238,37 @@ fn has_partial_files(directory: &Path) -> bool {
         .any(|file| file.is_partial)
 }
 
-/// What a command made a subdirectory for, judging by its name.
-#[derive(PartialEq)]
-enum Purpose {
-    RepeatedRun,
-    Transport,
-    TuningCandidate,
-}
-
-impl Purpose {
-    fn of(subdirectory: &Path) -> Self {
-        match name_of(subdirectory) {
-            "delta" | "kafka" => Self::Transport,
-            name if name.parse::<u16>().is_ok() => Self::RepeatedRun,
-            _ => Self::TuningCandidate,
-        }
+/// The `--output-dir` above the directory of a commit interval. Any other `directory` is returned
+/// as it is.
+fn output_dir_of(directory: &Path) -> &Path {
+    match directory.parent() {
+        Some(parent) if Purpose::of(directory) == Purpose::CommitInterval => parent,
+        _ => directory,
     }
 }
 
 /// The subdirectories that earlier commands of the same kind made beside `subdirectory`: the runs
-/// of `--repeat`, the transports, or the candidates of `tune`. Links are left out.
+/// of `--repeat`, the transports, the commit intervals, or the candidates of `tune`. The
+/// repetitions of an interval come before its own directory. Links are left out.
 pub(crate) fn made_beside(subdirectory: &Path) -> Vec<PathBuf> {
     let Some(parent) = subdirectory.parent() else {
         return Vec::new();
     };
-    entries(parent)
-        .filter(|path| !path.is_symlink())
-        .filter(|path| Purpose::of(path) == Purpose::of(subdirectory))
-        .filter(|path| Subdirectory::read(path).creator().is_some())
-        .collect()
+    let mut made = Vec::new();
+    for path in entries(parent) {
+        if path.is_symlink() || Purpose::of(&path) != Purpose::of(subdirectory) {
+            continue;
+        }
+        let repetitions = Subdirectory::repetitions_of_interval(&path);
+        let has_only_repetitions = !repetitions.is_empty() && rates_in(&path).is_empty();
+        for run in repetitions {
+            if !run.path.is_symlink() {
+                made.push(run.path);
+            }
+        }
+        if has_only_repetitions || Subdirectory::read(&path).creator().is_some() {
+            made.push(path);
+        }
+    }
+    made
 }

@@ -38,6 +38,7 @@ pub(crate) struct Plan {
     /// The cost of the PUTs that preload the tables of one rate with versions.
     pub(crate) preload_usd: f64,
     pub(crate) broker_usd: Option<f64>,
+    pub(crate) commit_interval: CommitInterval,
     pub(crate) commit_seconds: f64,
     pub(crate) retention_seconds: Option<f64>,
     pub(crate) average_rate: Option<Rate>,
@@ -80,6 +81,8 @@ pub(crate) struct RatePlan {
     pub(crate) replay: Replay,
     /// The estimate of the same topic on Kafka.
     pub(crate) kafka: KafkaCost,
+    /// The commit interval, under the name that it has in `summary.csv`.
+    autocommit_duration_ms: CommitInterval,
 }
 
 /// The effort of reading all stored messages again, with one consumer on each table. Without a
@@ -198,6 +201,7 @@ impl Plan {
             lacks_workers: !fits_one_host && info.workers.is_none(),
             keeps_data: output.keep_data,
             broker_usd: info.broker_usd_per_month,
+            commit_interval: info.run.commit_interval,
             commit_seconds,
             average_rate: info.average_rate,
             has_kms: info.kms_per_million.is_some(),
@@ -271,6 +275,7 @@ impl Planner<'_> {
                 &info.prices,
             ),
             kafka: self.kafka_cost(billed_rate, files),
+            autocommit_duration_ms: info.run.commit_interval,
         })
     }
 

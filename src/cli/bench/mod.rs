@@ -2,30 +2,37 @@
 
 mod delta;
 mod embedded;
+pub(super) mod intervals;
 mod kafka;
 mod length;
 mod objective;
+mod plan;
 mod prices;
+mod rates;
 mod setup;
 mod start;
 
-use clap::Args as ClapArgs;
+use std::path::PathBuf;
+
+use clap::{ArgMatches, Args as ClapArgs};
 
 use super::compare::{Baseline, BaselineArgs};
 use super::failure::Failure;
 use crate::analysis::Assertion;
 use crate::analysis::ownership::is_outdated;
-use crate::analysis::plan::{Place, Plan};
 use crate::bench::capacity::Capacity;
 use crate::bench::runs::Runs;
-use crate::bench::{Session, both, duration};
+use crate::bench::{self, Session, both, refuse_other_intervals};
 use crate::exit::Exit;
-use crate::model::config::MAX_UNTIL_DECIDED;
-use crate::model::units::{Rate, Seconds, count, grouped};
-use crate::output::console::{self, print_verbatim, print_wrapped};
-use crate::output::short_answer;
+use crate::model::config::{CommitInterval, MAX_UNTIL_DECIDED};
+use crate::model::run::RunSettings;
+use crate::model::units::{Rate, Seconds, count};
+use crate::output::console::{eprint_warning, print_wrapped};
+use rates::RateArgs;
+
 pub(super) use length::RunLength;
 pub(super) use objective::ObjectiveArgs;
+pub(super) use plan::plan;
 pub(super) use setup::SetupArgs;
 pub(super) use start::EarlierResults;
 
@@ -37,29 +44,14 @@ pub(super) use start::EarlierResults;
 /// summary.csv, report.html and latency.svg.
 #[derive(Debug, ClapArgs)]
 #[command(override_usage = "s3mq bench [OPTIONS] --rate <PER_SECOND>
+       s3mq bench [OPTIONS] --rates <LIST>
        s3mq bench [OPTIONS] --range-start <PER_SECOND> --range-end <PER_SECOND> \
        --range-step <PER_SECOND>")]
 #[command(mut_arg("seconds_to_stream", RunLength::option))]
+#[command(mut_arg("autocommit_duration_ms", intervals::option))]
 pub(super) struct Args {
-    /// Messages per second, instead of a range
-    #[arg(
-        long,
-        value_name = "PER_SECOND",
-        conflicts_with_all = ["range_start", "range_end", "range_step"]
-    )]
-    rate: Option<Rate>,
-
-    /// First rate, whole or fractional
-    #[arg(long, value_name = "PER_SECOND")]
-    range_start: Option<Rate>,
-
-    /// Last rate, included
-    #[arg(long, value_name = "PER_SECOND")]
-    range_end: Option<Rate>,
-
-    /// Step between rates
-    #[arg(long, value_name = "PER_SECOND")]
-    range_step: Option<Rate>,
+    #[command(flatten)]
+    rates: RateArgs,
 
     /// Run the sweep this many times, with the results in OUTPUT_DIR/1, OUTPUT_DIR/2 and so on.
     /// `s3mq compare` needs five repetitions to tell a difference from noise
@@ -90,33 +82,31 @@ pub(super) struct Args {
     setup: SetupArgs,
 }
 
-/// The maximum number of rates in a sweep. More are probably a mistake.
-const MAX_RATES: usize = 10_000;
-
 /// Runs `s3mq bench`: resolves the flags, connects to the store, and runs the rates.
-pub(super) async fn run(args: Args, length: RunLength) -> Result<Exit, Failure> {
+pub(super) async fn run(args: Args, matches: &ArgMatches) -> Result<Exit, Failure> {
     if args.dry_run {
-        return plan(args, length);
+        return plan(args, matches);
     }
 
-    let rates = args.rates()?;
+    let rates = args.rates.resolve()?;
+    let intervals = args.intervals(matches)?;
     let limit = args.max_auto_duration(&rates);
-    let mut setup = args.setup.resolve_for(length, limit)?;
+    let mut setup = args
+        .setup
+        .resolve_for(RunLength::chosen_in(matches), limit)?;
     let objective = args.objective.record(&mut setup.config.info, &rates)?;
     let baseline = args.baseline.read(
         &setup.config.info,
         args.repeat,
         &setup.config.output.output_dir,
     )?;
-    // An objective that will probably be missed causes a warning and not an error, because a bench
-    // that misses its objective must still write results and exit with 4.
-    if setup.args.transport.has_delta()
-        && let Err(obstacle) = Capacity::check(&objective, &setup.config.info.run)
-    {
-        console::eprint_warning(&format!(
-            "this bench will probably miss {}",
-            obstacle.message
-        ));
+    if setup.args.transport.has_delta() {
+        // An interval that the other options rule out is refused before anything is run.
+        for &interval in &intervals {
+            let run = setup.info_with(interval)?.run;
+            args.objective.check(&run, &rates)?;
+            warn_of_unreachable_objective(&objective, &run);
+        }
     }
 
     let earlier = if args.resume {
@@ -136,80 +126,53 @@ pub(super) async fn run(args: Args, length: RunLength) -> Result<Exit, Failure> 
         repeat: args.repeat,
         resumes,
     };
-    let outcome = run_sweeps(runs, &mut session, baseline).await;
+    let outcome = run_sweeps(runs, &intervals, &mut session, baseline).await;
     session.end(outcome).await?;
     Ok(Exit::Ok)
 }
 
-/// Runs the rates on each transport of the session, and compares the results with the `baseline`.
+/// Warns if messages wait longer for their commit than the objective allows. That is not an error,
+/// because a bench that misses its objective must still write results and exit with 4.
+fn warn_of_unreachable_objective(objective: &[Assertion], run: &RunSettings) {
+    if let Err(obstacle) = Capacity::check(objective, run) {
+        eprint_warning(&format!(
+            "this bench will probably miss {}",
+            obstacle.message
+        ));
+    }
+}
+
+/// Runs the rates on each transport of the session or with each of the `intervals`, and compares
+/// the results with the `baseline`.
 async fn run_sweeps(
     runs: Runs,
+    intervals: &[CommitInterval],
     session: &mut Session,
     baseline: Option<Baseline>,
 ) -> Result<(), Failure> {
+    if runs.resumes {
+        refuse_other_intervals(&session.output_dir, intervals)?;
+    }
     if session.sides.len() > 1 {
         return both::sweep(session, &runs).await;
     }
+
+    let configs = match intervals {
+        [_] => vec![session.config().clone()],
+        several => bench::intervals::configs(session, several)?,
+    };
     if let Some(baseline) = &baseline {
-        baseline.check(&session.config().info, &runs.rates)?;
+        let infos: Vec<_> = configs.iter().map(|config| &config.info).collect();
+        baseline.check(&infos, &runs.rates)?;
     }
-    runs.run(session, |directories| match baseline {
+    let compare = |directories: &[PathBuf]| match baseline {
         Some(baseline) => baseline.compare(directories),
         None => Ok(()),
-    })
-    .await
-}
-
-/// Runs `s3mq plan`, or `s3mq bench --dry-run`.
-pub(super) fn plan(args: Args, length: RunLength) -> Result<Exit, Failure> {
-    let rates = args.rates()?;
-    let limit = args.max_auto_duration(&rates);
-    let mut setup = args.setup.resolve_for(length, limit)?;
-    setup.price_without_requests()?;
-    let objective = args.objective.all();
-    setup.config.info.objective = objective.iter().map(Assertion::to_text).collect();
-    duration::check_rates(&rates, &setup.config.info.run)?;
-
-    let records = setup.records()?;
-    let place = if setup.args.is_embedded() {
-        Place::EmbeddedStore
-    } else {
-        Place::Bucket
     };
-    let plan = Plan::new(
-        &setup.config.info,
-        records.as_ref(),
-        &rates,
-        args.repeat,
-        &setup.config.output,
-        place,
-    )
-    .map_err(Failure::usage_from)?;
-    setup.warn_of_repeated_rows(&rates);
-
-    if setup.config.output.json {
-        console::reserve_stdout_for_json();
-        for rate in &plan.rates {
-            console::print_json(rate);
-        }
-    } else {
-        print_verbatim(plan.to_string().trim_end());
+    if configs.len() > 1 {
+        return bench::intervals::sweep(session, &runs, &configs, compare).await;
     }
-    if length == RunLength::Auto {
-        print_wrapped(
-            "the bench may take less: with --duration auto, a rate ends once it is decided",
-        );
-    }
-    if setup.args.transport.has_kafka() {
-        print_wrapped("this plan covers only the Delta side; the runs on Kafka take as long again");
-    }
-    if let Some(answer) = plan.answer(&objective) {
-        for sentence in &answer.sentences().report_only {
-            print_wrapped(sentence);
-        }
-        print_verbatim(&format!("\n{}", short_answer(&answer, None)));
-    }
-    Ok(Exit::Ok)
+    runs.run(session, compare).await
 }
 
 impl Args {
@@ -221,31 +184,20 @@ impl Args {
         }
     }
 
-    /// The rates to run, in ascending order. `--rate` counts as a range of one rate.
-    fn rates(&self) -> Result<Vec<Rate>, Failure> {
-        let start = self.range_start.or(self.rate);
-        let end = self.range_end.or(self.rate);
-        let step = self.range_step.or(self.rate);
-        let (Some(start), Some(end), Some(step)) = (start, end, step) else {
-            return Err(Failure::usage(
-                "give --rate for one rate, or --range-start, --range-end and --range-step for \
-                 several",
-            ));
+    /// The commit intervals to run, shortest first. There is at least one.
+    fn intervals(&self, matches: &ArgMatches) -> Result<Vec<CommitInterval>, Failure> {
+        let transport = &self.setup.transport;
+        // A bench on Kafka alone ignores the intervals of a variable or a `--config` file.
+        let intervals = match intervals::chosen_in(matches) {
+            Some(intervals) if transport.has_delta() => intervals,
+            _ => vec![self.setup.run.timing().commit_interval],
         };
-        if start > end {
-            return Err(Failure::usage(format!(
-                "--range-start {start} is above --range-end {end}"
-            )));
+        if intervals.len() > 1 && transport.has_kafka() {
+            return Err(Failure::usage(
+                "Kafka is compared with one --commit-interval at a time; run the list with \
+                 --transport delta, and then the best interval beside Kafka",
+            ));
         }
-
-        let sweep = start.sweep(end, step);
-        let rates: Vec<_> = sweep.take(MAX_RATES + 1).collect();
-        if rates.len() > MAX_RATES {
-            return Err(Failure::usage(format!(
-                "these are more than {} rates; raise --range-step",
-                grouped(MAX_RATES as u64)
-            )));
-        }
-        Ok(rates)
+        Ok(intervals)
     }
 }

@@ -7,6 +7,7 @@ use crate::analysis::{Assertion, parse_objective};
 use crate::bench::duration::check;
 use crate::exit::Failure;
 use crate::model::result::RunInfo;
+use crate::model::run::RunSettings;
 use crate::model::units::Rate;
 use crate::output::console::eprint_warning;
 
@@ -80,14 +81,19 @@ impl ObjectiveArgs {
         self
     }
 
+    /// Fails if no run of these rates could meet the objective.
+    pub(super) fn check(&self, run: &RunSettings, rates: &[Rate]) -> Result<(), Failure> {
+        check("--slo", &self.slo, rates, run)?;
+        check("--assert", &self.assertions, rates, run)
+    }
+
     /// Notes the objective in `info` and returns it. Fails if no run of these rates could meet it.
     pub(in crate::cli) fn record(
         &self,
         info: &mut RunInfo,
         rates: &[Rate],
     ) -> Result<Vec<Assertion>, Failure> {
-        check("--slo", &self.slo, rates, &info.run)?;
-        check("--assert", &self.assertions, rates, &info.run)?;
+        self.check(&info.run, rates)?;
         let all = self.all();
         info.objective = all.iter().map(Assertion::to_text).collect();
         Ok(all)

@@ -18,10 +18,13 @@ use crate::cli::{VERSION, given_file, stored_payload};
 use crate::compat::flags::{PollArgs, RunArgs};
 use crate::exit::Failure;
 use crate::input::{MAX_MESSAGE_BYTES, Rereadable};
-use crate::model::config::{CompressibilityArgs, MessageArgs, OutputArgs, PayloadFileArgs};
+use crate::model::config::{
+    CommitInterval, CompressibilityArgs, MessageArgs, OutputArgs, PayloadFileArgs,
+};
 use crate::model::cost::{PriceFile, StorePrices};
 use crate::model::fleet::FleetArgs;
 use crate::model::result::{Deadlines, PayloadFile, RunInfo, TransportKind};
+use crate::model::run::Timing;
 use crate::model::store::{BucketType, StoreKind, StoreTraits, model_in_header};
 use crate::model::units::{Rate, Seconds};
 use crate::model::workload::{Payload, Records, RowTable, RowsInfo};
@@ -391,6 +394,16 @@ pub(super) fn traits_of(store: &storage::Config) -> StoreTraits {
 }
 
 impl Setup {
+    /// The settings of the bench with one of its commit intervals.
+    pub(super) fn info_with(&self, commit_interval: CommitInterval) -> Result<RunInfo, Failure> {
+        let timing = Timing {
+            commit_interval,
+            ..self.args.run.timing()
+        };
+        let info = &self.config.info;
+        Ok(info.with_timing(timing, self.args.poll.poll_interval_ms)?)
+    }
+
     /// The user's own messages, if there are any.
     pub(super) fn records(&self) -> Result<Option<Records>, Failure> {
         match (&self.config.info.payload_file, &self.payload_source) {

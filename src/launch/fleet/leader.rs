@@ -1,7 +1,7 @@
 //! The launcher that spreads the roles of each rate over the workers of a run.
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -404,6 +404,11 @@ impl Launcher for Leader {
             requests: self.take_unrecorded_requests(),
             uncertainty_us: uncertainty_us(&shares, &clocks_after),
         }))
+    }
+
+    async fn include_results(&self, directories: &[PathBuf]) {
+        let mut published = self.published.lock().await;
+        published.directories.extend(directories.iter().cloned());
     }
 
     async fn publish(&self, output_dir: &Path) -> Result<(), Failure> {

@@ -155,6 +155,26 @@ impl CommitInterval {
         }
     }
 
+    /// The interval as a user would type it: `100ms`, `2s`, `auto`.
+    pub(crate) fn with_unit(self) -> String {
+        match self {
+            Self::Ms(ms) if ms.is_multiple_of(1_000) => format!("{}s", ms / 1_000),
+            Self::Ms(ms) => format!("{ms}ms"),
+            Self::Auto => "auto".to_owned(),
+        }
+    }
+
+    /// Each of the `intervals` once: `auto` first, and then from the shortest to the longest.
+    pub(crate) fn sorted(intervals: impl IntoIterator<Item = Self>) -> Vec<Self> {
+        let mut intervals: Vec<_> = intervals.into_iter().collect();
+        intervals.sort_by_key(|interval| match interval {
+            Self::Auto => 0,
+            Self::Ms(ms) => *ms,
+        });
+        intervals.dedup();
+        intervals
+    }
+
     /// Refuses group commit with `auto`, because commits that follow each other at once leave no
     /// time to wait for other producers.
     pub(crate) fn check_group_commit(self) -> Result<(), FlagConflict> {

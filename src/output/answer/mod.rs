@@ -7,7 +7,7 @@ use std::path::Path;
 
 use super::table::Layout;
 use super::wrap::{terminal_width, wrapped};
-use crate::analysis::{Answer, Table};
+use crate::analysis::{Answer, MAX_NAME_CHARS, Table};
 
 /// The limits of a short answer, without the rows of its table.
 const MAX_LINES: usize = 12;
@@ -29,8 +29,6 @@ const OPTIONAL_COLUMNS: [&str; 10] = [
 ];
 /// Columns of words are aligned left, while figures are aligned right.
 const WORD_COLUMNS: [&str; 4] = ["", "verdict", "a month", "on Kafka"];
-/// The most characters in the name of a row, which may be a long path.
-const MAX_NAME_CHARS: usize = 26;
 
 /// The width of sentences on standard output.
 pub(super) fn text_width() -> usize {

@@ -1,0 +1,130 @@
+//! Runs the same rates with several commit intervals, each with a directory of its own, and gives
+//! one answer.
+
+use std::path::PathBuf;
+
+use super::resume::say_how_to_resume;
+use super::runs::{Runs, refuse_any_lossy, refuse_failed_checks};
+use super::turns::{Participant, new_sweeps, resume_sweeps, take_turns};
+use super::{Config, Session, now, unless_stopped};
+use crate::analysis::ownership::interval_directory;
+use crate::analysis::{Completion, interval_name};
+use crate::exit::Failure;
+use crate::model::config::CommitInterval;
+use crate::model::run::Timing;
+
+/// The session's configuration for each of the `intervals`, without rates.
+pub(crate) fn configs(
+    session: &Session,
+    intervals: &[CommitInterval],
+) -> Result<Vec<Config>, Failure> {
+    let mut configs = Vec::new();
+    for &commit_interval in intervals {
+        let mut config = session.config_with(Timing {
+            commit_interval,
+            ..session.given_timing
+        })?;
+        if let Some(invocation) = &mut config.info.invocation {
+            invocation.commit_intervals = intervals.to_vec();
+        }
+        configs.push(config);
+    }
+    Ok(configs)
+}
+
+/// Runs the rates with each of the configurations that [`configs`] has made. `compare` gets the
+/// directories of all sweeps, if they are finished and none is lossy.
+pub(crate) async fn sweep(
+    session: &mut Session,
+    runs: &Runs,
+    intervals: &[Config],
+    compare: impl FnOnce(&[PathBuf]) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    // The tables of all rates are checked first, because each turn checks only its own rate.
+    let side = &session.sides[0];
+    let checking = side.transport.check(&side.config.info.run, &runs.rates);
+    unless_stopped(&session.stop, checking).await?;
+
+    let configs = assign_directories(runs, intervals);
+    let mut sweeps = if runs.resumes {
+        resume_sweeps(session, configs)?
+    } else {
+        new_sweeps(session, configs)?
+    };
+    let rates_left = sweeps.iter().map(|sweep| sweep.config.rates.len()).sum();
+    let info = &session.sides[0].config.info;
+    session.console.announce_runs(rates_left, info);
+    session.console.expect_rates(rates_left);
+
+    let mut repetitions: Vec<_> = sweeps.chunks_mut(intervals.len()).collect();
+    let swept = run_repetitions(session, runs, &mut repetitions).await;
+    let completion = Completion::of(&swept);
+
+    // Errors are returned last, because the user gets an answer even after a failure.
+    let judged = judge(runs, &repetitions);
+    let compared = swept
+        .and_then(|()| refuse_any_lossy(sweeps.iter().flat_map(|sweep| &sweep.steps)))
+        .and_then(|()| compare(&session.directories));
+    if completion == Completion::EndedEarly && runs.repeat == 1 && session.has_results {
+        say_how_to_resume(session.config());
+    }
+    session.conclude_or_warn(&runs.objective, completion);
+    compared?;
+    judged
+}
+
+/// The configurations of all sweeps: those of the first repetition, then those of the second, and
+/// so on. Repetitions get numbered directories within their interval's directory.
+fn assign_directories(runs: &Runs, intervals: &[Config]) -> Vec<Config> {
+    let mut configs = Vec::new();
+    for number in 1..=runs.repeat {
+        for mut config in intervals.iter().cloned() {
+            config.rates.clone_from(&runs.rates);
+            let mut directory = interval_directory(config.info.run.commit_interval);
+            if runs.repeat > 1 {
+                directory += &format!("/{number}");
+                if let Some(invocation) = &mut config.info.invocation {
+                    invocation.repeat = Some(runs.repeat);
+                }
+            }
+            configs.push(config.in_directory(&directory));
+        }
+    }
+    configs
+}
+
+/// Runs one repetition after the other. Each repetition has a sweep for every interval.
+async fn run_repetitions(
+    session: &mut Session,
+    runs: &Runs,
+    repetitions: &mut [&mut [Participant]],
+) -> Result<(), Failure> {
+    for (number, sweeps) in (1..).zip(repetitions) {
+        if runs.repeat > 1 {
+            let note = format!("run {number} of {}", runs.repeat);
+            session.console.note(&note);
+            for sweep in sweeps.iter_mut() {
+                sweep.config.info.begun = now();
+            }
+        }
+        take_turns(session, &runs.rates, sweeps).await?;
+    }
+    Ok(())
+}
+
+/// Fails unless every interval meets the objective at every rate. One good interval isn't enough,
+/// because it would hide a regression of the others.
+fn judge(runs: &Runs, repetitions: &[&mut [Participant]]) -> Result<(), Failure> {
+    let mut failed_checks = 0;
+    for (number, sweeps) in (1..).zip(repetitions) {
+        for sweep in sweeps.iter() {
+            let interval = interval_name(sweep.config.info.run.commit_interval);
+            let mut prefix = format!("interval {interval}, ");
+            if runs.repeat > 1 {
+                prefix += &format!("run {number}, ");
+            }
+            failed_checks += runs.log_failed_checks(&prefix, &sweep.steps);
+        }
+    }
+    refuse_failed_checks(failed_checks)
+}

@@ -1,0 +1,294 @@
+//! A bench with lists of rates and of commit intervals, and the commands that read its results.
+
+use std::fs;
+use std::os::unix::fs::symlink;
+
+use s3mq_testkit::S3;
+
+use crate::support::benches::{json_lines, without_figures};
+use crate::support::excerpts::lines_with;
+use crate::support::harness::{Finished, s3mq};
+use crate::world;
+
+const BENCH: &str = "bench --duration 3s --rates 20,40";
+const ONE_RATE: &str = "bench --duration 2s --rate 40 --quiet";
+
+/// Runs a command in the working directory of an earlier command.
+fn run_after(earlier: &Finished, command: &str) -> Finished {
+    s3mq(command).in_directory_of(earlier).run()
+}
+
+/// The result files below the default output directory, without their ending.
+fn results(bench: &Finished) -> Vec<String> {
+    let files = bench.files();
+    let inside = files
+        .iter()
+        .filter_map(|file| file.strip_prefix("benchmark-results/"));
+    let stems = inside.filter_map(|file| file.strip_suffix(".json"));
+    stems.map(str::to_owned).collect()
+}
+
+/// The rate and the interval of each line that `--json` has printed.
+fn json_runs(command: &Finished) -> Vec<String> {
+    let mut runs = Vec::new();
+    for line in json_lines(command.exits(0)) {
+        let rate = line["rate"].as_f64().unwrap();
+        runs.push(format!("{rate}/{}", line["autocommit_duration_ms"]));
+    }
+    runs
+}
+
+#[test]
+fn each_interval_has_a_directory_and_all_have_one_answer() {
+    let bench =
+        s3mq("bench --duration 15s --rates 40,20,40 --commit-interval 1s,200ms,1000ms").run();
+    assert_eq!(
+        results(bench.exits(0)),
+        [
+            "interval-1s/20",
+            "interval-1s/40",
+            "interval-200ms/20",
+            "interval-200ms/40"
+        ]
+    );
+    for (interval, commits) in [("1s", 15), ("200ms", 75)] {
+        let summary = bench.rows(&format!("interval-{interval}/summary.csv"));
+        let counted: u32 = summary[1]["commits"].parse().unwrap();
+        assert!(counted.abs_diff(commits) <= 2, "{interval}: {counted}");
+    }
+
+    run_after(&bench, "report").exits(0);
+    let is_same = bench.read("report.html") == bench.read("benchmark-results/report.html");
+    bench.check(is_same, "the bench wrote another report");
+    snapshot!([lines_with(&bench.stderr, "will take"), bench.verdict()]);
+}
+
+#[test]
+fn a_list_of_one_interval_makes_no_subdirectory() {
+    let bench = s3mq(BENCH).arg("--commit-interval=1s,1000ms").run();
+    assert_eq!(results(bench.exits(0)), ["20", "40"]);
+}
+
+#[test]
+fn the_cheapest_interval_is_named_and_any_miss_fails_the_gate() {
+    let bench = "bench --duration 15s --rate 40 --commit-interval 200ms,400ms,1s --quiet --slo";
+    let some = s3mq(bench).arg("p50<350ms").run();
+    let all = s3mq(bench).arg("p50<2s").run();
+    snapshot!([
+        some.exits(4).verdict(),
+        without_figures(&some.errors()),
+        all.exits(0).verdict()
+    ]);
+}
+
+#[test]
+fn lists_come_from_flags_variables_and_files() {
+    let all = ["20/200", "20/500", "40/200", "40/500"];
+    let bench = s3mq("bench --duration 1s --json")
+        .env("S3MQ_RATES", "20,40")
+        .env("S3MQ_COMMIT_INTERVAL", "200ms,500ms")
+        .run();
+    assert_eq!(json_runs(&bench), all);
+
+    let file = "rates = [40, '20']\ncommit-interval = ['500ms', '200ms']\nduration = 1";
+    fs::write(bench.path("a.toml"), file).unwrap();
+    let printed = run_after(&bench, "bench --config a.toml --print-config");
+    fs::write(bench.path("b.toml"), &printed.exits(0).stdout).unwrap();
+    assert_eq!(
+        json_runs(&run_after(&bench, "bench --config b.toml --json")),
+        all
+    );
+
+    let plan = run_after(&bench, "bench --config a.toml --json --dry-run --rate 7");
+    assert_eq!(json_runs(&plan), ["7/200", "7/500"]);
+    run_after(
+        &bench,
+        "tune --config a.toml --rate 20 --commit-intervals 100",
+    )
+    .exits(0);
+
+    fs::write(bench.path("c.toml"), "commit-interval = [1, 500]").unwrap();
+    let refused = run_after(&bench, "bench --rate 1 --config c.toml");
+    refused.exits(2).complains(&["needs a unit"]);
+}
+
+#[test]
+fn wrong_lists_are_refused_before_anything_starts() {
+    let cases = [
+        "--rates 10,000",
+        "--rates 10k,,20k",
+        "--rates 10k,fast",
+        "--rates 10k --rate 5",
+        "--rate 5 --commit-interval 100,1s",
+        "--rate 5 --commit-interval 1s,0ms",
+        "--rate 5 --commit-interval 1s,auto --producers 2",
+        "--rate 5 --commit-interval 100ms,1s --transport delta,kafka",
+        "--rate 100 --commit-interval 100ms,5s --duration 14s --slo p99<9s",
+    ];
+    snapshot!(cases.map(|options| s3mq(&format!("bench {options}")).run().refusal()));
+}
+
+#[test]
+fn a_plan_covers_all_intervals() {
+    let options = "--rates 1k,3k --commit-interval 100ms,1s --duration 59s --repeat 2";
+    let plan = s3mq(&format!("bench {options} --slo p99<500ms --dry-run")).run();
+    snapshot!([plan.exits(0).transcript()]);
+}
+
+#[test]
+fn results_with_other_intervals_are_replaced_or_left_out() {
+    let bench = |options| format!("{ONE_RATE} --commit-interval {options}");
+    let first = s3mq(&bench("200ms,300ms --repeat 2")).run();
+    let own = "900ms --repeat 2 --output-dir benchmark-results/interval-mine";
+    run_after(first.exits(0), &bench(own)).exits(0);
+
+    for options in [
+        "300ms,400ms",
+        "500ms",
+        "200ms,400ms --repeat 2",
+        "300ms --repeat 2",
+        "200ms,500ms --repeat 2",
+    ] {
+        let latest = run_after(&first, &bench(options));
+        let report = run_after(&first, "report");
+        assert_eq!(report.exits(0).verdict(), latest.exits(0).verdict());
+        for ms in [200, 300, 400, 500, 900] {
+            let is_named = lines_with(&report.stdout, "Messages of").contains(&format!("{ms} ms"));
+            report.check(is_named == options.contains(&format!("{ms}ms")), ms);
+        }
+    }
+    assert!(!first.path("benchmark-results/interval-400ms").exists());
+    assert!(
+        first
+            .path("benchmark-results/interval-mine/2/40.json")
+            .exists()
+    );
+}
+
+#[test]
+fn no_repetition_is_written_through_a_link() {
+    let bench = s3mq(ONE_RATE).args(["--commit-interval=200ms,1s", "--repeat=2"]);
+    fs::create_dir(bench.path("benchmark-results")).unwrap();
+    fs::create_dir(bench.path("saved")).unwrap();
+    symlink("../saved", bench.path("benchmark-results/interval-1s")).unwrap();
+    bench.run().exits(2).complains(&["interval-1s is a link"]);
+}
+
+#[test]
+fn an_interrupted_bench_is_resumed_only_with_its_intervals() {
+    let bench = |options| format!("{BENCH} --commit-interval {options}");
+    let first = s3mq(&bench("200ms,500ms"))
+        .env("SIMULATION_SIGTERM_AT", "5")
+        .run();
+    assert_eq!(results(first.exits(130)), ["interval-200ms/20"]);
+    assert!(run_after(&first, "report").verdict().starts_with("partial"));
+
+    let mut refusals = Vec::new();
+    for other in [
+        "200ms --resume",
+        "200ms,1s --resume",
+        "200ms,500ms --resume --keys 3",
+    ] {
+        refusals.push(run_after(&first, &bench(other)).failure(2));
+    }
+    let rest = run_after(&first, &bench("500ms,200ms --resume --json"));
+    assert_eq!(json_runs(&rest), ["20/500", "40/200", "40/500"]);
+    assert!(!run_after(&first, "report").verdict().contains("partial"));
+
+    run_after(&first, &bench("200ms")).exits(0);
+    refusals.push(run_after(&first, &bench("200ms,500ms --resume")).failure(2));
+    snapshot!(refusals);
+}
+
+#[test]
+fn a_repeated_bench_shows_the_worst_run_of_each_interval() {
+    let bench = s3mq(ONE_RATE)
+        .args(["--commit-interval=100ms,200ms", "--repeat=3"])
+        .run();
+    let file = "benchmark-results/interval-200ms/2/40.json";
+    let mut result = bench.exits(0).json(file);
+    let mut verdicts = Vec::new();
+    for outcome in ["degrading", "lossy"] {
+        result["result"]["verdict"]["outcome"] = outcome.into();
+        fs::write(bench.path(file), result.to_string()).unwrap();
+        verdicts.push(run_after(&bench, "report").verdict());
+    }
+    snapshot!(verdicts);
+}
+
+#[test]
+fn each_interval_is_compared_with_itself() {
+    let bench = format!("{ONE_RATE} --repeat 5 --commit-interval 200ms,500ms --output-dir");
+    let gate = "--fail-on p50>30%";
+    let old = s3mq(&format!("{bench} old")).run();
+    run_after(old.exits(0), &format!("{bench} new --baseline old {gate}")).exits(0);
+
+    // Only the short interval gets slower. It stays faster than the long interval.
+    for run in 1..=5 {
+        let file = format!("new/interval-200ms/{run}/40.json");
+        let mut result = old.json(&file);
+        result["result"]["consumer"]["percentiles"][0]["us"] = (200_000 + run).into();
+        fs::write(old.path(&file), result.to_string()).unwrap();
+    }
+    let slower = run_after(&old, &format!("compare old new {gate}"));
+    slower
+        .exits(4)
+        .complains(&["rate 40 (200 ms): 'p50>30%' fails"]);
+    run_after(&old, &format!("compare old/interval-500ms new {gate}")).exits(0);
+    let lacking = run_after(&old, &format!("compare old new/interval-500ms {gate}"));
+
+    snapshot!([
+        lacking.failure(4),
+        run_after(&old, "report old new").verdict(),
+        run_after(&old, "report old/interval-200ms old/interval-500ms").verdict(),
+    ]);
+}
+
+#[test]
+fn a_report_names_runs_by_the_setting_that_differs() {
+    let bench = "bench --duration 1s --rates 20,40 --quiet --output-dir";
+    let plain = s3mq(&format!("{bench} plain")).run();
+    for (options, names) in [
+        ("--producers 2", ["1 producer", "2 producers"]),
+        ("--producers 4", ["1 producer", "group commit, 4 producers"]),
+        ("--commit-interval 200ms", ["1000 ms", "200 ms"]),
+        ("--message-size 1kB", ["17 bytes", "1,000 bytes"]),
+        ("--no-hedging", ["hedging", "no hedging"]),
+        ("--tag disk=ssd", ["no disk", "disk ssd"]),
+        (
+            "--store-model s3-express",
+            ["embedded store", "modelled s3-express"],
+        ),
+        ("--producers 2 --consumers 2 --keys 9", ["plain", "other"]),
+        ("", ["plain", "other"]),
+    ] {
+        run_after(&plain, &format!("{bench} other {options}")).exits(0);
+        let report = run_after(&plain, "report plain other");
+        for name in names {
+            report.check(report.stdout.contains(&format!("\n{name}  ")), name);
+        }
+    }
+}
+
+#[s3mq_testkit::test]
+async fn a_resumed_fleet_stores_the_results_of_all_intervals() {
+    let store = world::start(S3::default()).await;
+    let directory = tempfile::tempdir().unwrap();
+    let results = directory.path().display();
+    for run in ["first", "second"] {
+        let worker = store.spawn(&format!("worker --run runs/{run} --name a"));
+        let leader = format!(
+            "{ONE_RATE} --commit-interval 200ms,1s --run runs/{run} --workers 1 --resume \
+             --output-dir {results}"
+        );
+        store.run(&leader).await.exits(0);
+        worker.finish().await.exits(0);
+        fs::remove_dir_all(directory.path().join("interval-1s")).unwrap();
+    }
+
+    let bucket = &store.store.config().bucket;
+    let report = format!("report --markdown s3://{bucket}/runs/second");
+    let report = store.run(&report).await;
+    let has_both = report.stdout.contains("commit interval 200 ms or 1000 ms");
+    report.exits(0).check(has_both, "an interval is missing");
+}
