@@ -7,7 +7,7 @@ use std::time::Duration;
 use s3mq_clock::wall_us;
 
 use super::evidence::{Files, Reported, Table, deliveries};
-use super::judge::{self, Run, Shown};
+use super::judge::{self, Cell, Grid, Run, Shown};
 use super::scenario::{BenchKind, Command, Commands, Scenario};
 use super::store::Limit;
 use super::{phrases, undisturbed};
@@ -86,14 +86,13 @@ impl<'a> Player<'a> {
             self.sweep_started_us = started_us;
         }
         let finished = self.run_bench(kind, interrupted_after).await;
-        let directory = match kind {
-            // The store keeps only the tables of the last repetition.
-            BenchKind::Repeated => self.results.join("2"),
-            BenchKind::New | BenchKind::Resumed => self.results.clone(),
-        };
+        let workload = &self.scenario.workload;
         match finished.status.code() {
             Some(INTERRUPTED) if interrupted_after.is_some() => {
-                self.judge_interrupted(&finished, &directory, started_us);
+                for interval in self.commands.intervals(workload) {
+                    let directory = self.last_run(interval, kind);
+                    self.judge_interrupted(&finished, &directory, started_us);
+                }
                 return Vec::new();
             }
             Some(OBJECTIVE_MISSED) if self.commands.limits_cost => {}
@@ -106,7 +105,54 @@ impl<'a> Player<'a> {
             }
         }
         let shown = self.shown(finished).await;
+        self.judge_lists(kind, &shown);
+        let directory = self.last_run(workload.interval, kind);
         self.judge_rates(&directory, &shown, started_us).await
+    }
+
+    /// The directory for the results of a commit interval.
+    fn directory_of(&self, interval: f64) -> PathBuf {
+        if self.commands.interval_list.is_none() {
+            self.results.clone()
+        } else if interval.fract() == 0.0 {
+            self.results.join(format!("interval-{interval}s"))
+        } else {
+            self.results
+                .join(format!("interval-{:.0}ms", 1e3 * interval))
+        }
+    }
+
+    /// The directory of an interval's last repetition. The store keeps no tables of earlier ones.
+    fn last_run(&self, interval: f64, kind: BenchKind) -> PathBuf {
+        match kind {
+            BenchKind::Repeated => self.directory_of(interval).join("2"),
+            BenchKind::New | BenchKind::Resumed => self.directory_of(interval),
+        }
+    }
+
+    /// Judges whether a finished bench has run and shown each rate with each interval.
+    fn judge_lists(&mut self, kind: BenchKind, shown: &Shown) {
+        let workload = &self.scenario.workload;
+        let mut cells = Vec::new();
+        for rate in self.commands.rates(workload) {
+            for interval in self.commands.intervals(workload) {
+                let directory = self.last_run(interval, kind);
+                let delivered = deliveries(&directory, rate, workload.consumers, Files::Whole);
+                cells.push(Cell {
+                    rate,
+                    interval,
+                    reported: Reported::read(&directory.join(format!("{rate}.json"))).unwrap(),
+                    delivered: delivered.len(),
+                });
+            }
+        }
+        let grid = Grid {
+            cells,
+            kind,
+            sweep_started_us: self.sweep_started_us,
+            shown,
+        };
+        self.objections.extend(judge::lists(&grid).err());
     }
 
     /// Judges and returns the rates that were measured since `started_us`. Resumed rates are older.
@@ -119,9 +165,6 @@ impl<'a> Player<'a> {
         let mut runs = Vec::new();
         for rate in self.commands.rates(&self.scenario.workload) {
             let reported = Reported::read(&directory.join(format!("{rate}.json"))).unwrap();
-            if first_due_us(&reported) < self.sweep_started_us {
-                self.object(&format!("rate {rate} is answered from an earlier sweep"));
-            }
             if first_due_us(&reported) >= started_us {
                 let run = self.gather(rate, reported, directory, shown).await;
                 self.objections.extend(judge::objections(&run));
@@ -183,7 +226,7 @@ impl<'a> Player<'a> {
             scenario: self.scenario,
             commands: self.commands,
             rate,
-            is_repeated: directory != self.results,
+            has_other_sweeps: directory != self.results,
             store_started_us: self.store_started_us,
             table: self.read_table(rate).await,
             delivered: deliveries(directory, rate, consumers, Files::Whole),
@@ -242,11 +285,12 @@ impl<'a> Player<'a> {
     /// When the run of the newest result began; `None` if there are no results.
     fn newest_result_us(&self) -> Option<i64> {
         let mut newest_us = None;
-        for directory in [
-            self.results.clone(),
-            self.results.join("1"),
-            self.results.join("2"),
-        ] {
+        let mut directories = Vec::new();
+        for interval in self.commands.intervals(&self.scenario.workload) {
+            let directory = self.directory_of(interval);
+            directories.extend([directory.join("1"), directory.join("2"), directory]);
+        }
+        for directory in directories {
             for rate in self.commands.rates(&self.scenario.workload) {
                 let reported = Reported::read(&directory.join(format!("{rate}.json")));
                 newest_us = newest_us.max(reported.as_ref().map(first_due_us));
@@ -259,7 +303,10 @@ impl<'a> Player<'a> {
         let has_reference = self.scenario.workload.is_light()
             && self.scenario.store.limit == Limit::Latency
             && run.rate == self.scenario.workload.rate;
-        if !has_reference || !judge::has_firm_bill(run) {
+        // The report of repeated intervals shows only the worst run's bill, with or without a mark.
+        let is_shown = self.commands.interval_list.is_none()
+            || run.reported.number_or_zero("/run/invocation/repeat") == 0.0;
+        if !has_reference || !is_shown || !judge::has_firm_bill(run) {
             return;
         }
         let usd = match self.undisturbed_usd {

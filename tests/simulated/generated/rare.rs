@@ -3,7 +3,7 @@
 use s3mq_testkit::run_seeded;
 
 use super::objections;
-use super::scenario::{BenchKind, Command, Commands, Roles, Scenario, Usage};
+use super::scenario::{BenchKind, Command, Commands, ListOrder, Roles, Scenario, Usage};
 use super::store::{Change, ChangeKind, Limit, Store};
 use super::workload::{HEAVY_BYTES_PER_SECOND, Workload};
 
@@ -107,6 +107,29 @@ fn a_repeated_bench_that_is_interrupted_and_resumed() {
             Command::whole(BenchKind::Resumed),
             Command::Report,
         ]);
+        assert_right(&scenario);
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn lists_that_are_interrupted_in_each_turn_and_resumed() {
+    for seconds in [8.0, 24.0, 40.0, 56.0] {
+        let mut scenario = plain();
+        scenario.workload.interval = 1.0;
+        scenario.usage = Usage::Commands(Commands {
+            sequence: vec![
+                Command::whole(BenchKind::Repeated),
+                interrupted_after(seconds),
+                Command::Report,
+                Command::Compare,
+                Command::whole(BenchKind::Resumed),
+            ],
+            is_sweep: true,
+            rate_list: Some(ListOrder::Twice),
+            interval_list: Some(ListOrder::Descending),
+            ..Commands::one_bench()
+        });
         assert_right(&scenario);
     }
 }

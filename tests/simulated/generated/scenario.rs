@@ -26,12 +26,44 @@ pub(super) struct Commands {
     pub(super) sequence: Vec<Command>,
     /// Whether each bench runs half of the workload's rate before the whole.
     pub(super) is_sweep: bool,
+    /// How the benches write `--rates`; `None` if they give a range instead.
+    pub(super) rate_list: Option<ListOrder>,
+    /// How the benches write a list of the workload's commit interval and half of it; `None` if
+    /// they run only the workload's interval.
+    pub(super) interval_list: Option<ListOrder>,
     /// Whether the benches have `--duration auto`.
     pub(super) runs_until_decided: bool,
     pub(super) pause_seconds: Option<f64>,
     pub(super) drain_seconds: u32,
     /// Whether the benches assert a cost well below that of an undisturbed run.
     pub(super) limits_cost: bool,
+}
+
+/// The ways to write a list, which all mean the same.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum ListOrder {
+    Ascending,
+    Descending,
+    Twice,
+}
+
+impl ListOrder {
+    fn draw(random: &mut SmallRng) -> Self {
+        pick(random, &[Self::Ascending, Self::Descending, Self::Twice])
+    }
+
+    fn write(self, ascending: &[f64], unit: &str) -> String {
+        let mut items: Vec<_> = ascending
+            .iter()
+            .map(|item| format!("{item}{unit}"))
+            .collect();
+        match self {
+            Self::Ascending => {}
+            Self::Descending => items.reverse(),
+            Self::Twice => items.extend_from_within(..),
+        }
+        items.join(",")
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -100,7 +132,7 @@ impl Usage {
             Self::Commands(commands) => {
                 let is_bench = |command: &&Command| matches!(command, Command::Bench { .. });
                 let benches = commands.sequence.iter().filter(is_bench).count();
-                (benches * commands.rates(workload).len()) as f64 * workload.seconds
+                benches as f64 * commands.bench_seconds(workload)
             }
         }
     }
@@ -112,6 +144,8 @@ impl Commands {
         Self {
             sequence: vec![Command::whole(BenchKind::New)],
             is_sweep: false,
+            rate_list: None,
+            interval_list: None,
             runs_until_decided: false,
             pause_seconds: None,
             drain_seconds: 60,
@@ -131,8 +165,19 @@ impl Commands {
         }
         commands.limits_cost =
             workload.is_light() && store.limit == Limit::Latency && random.random_bool(0.3);
+        if random.random_bool(0.5) {
+            commands.rate_list = Some(ListOrder::draw(random));
+        }
+        // Four runs of a heavy or overloaded workload would take too long to simulate.
+        if workload.is_light()
+            && store.load <= 2.0
+            && !commands.runs_until_decided
+            && random.random_bool(0.35)
+        {
+            commands.interval_list = Some(ListOrder::draw(random));
+        }
 
-        let seconds = commands.rates(workload).len() as f64 * workload.seconds;
+        let seconds = commands.bench_seconds(workload);
         commands.sequence = vec![Command::draw_bench(random, BenchKind::New, seconds)];
         for _ in 0..pick(random, &[0, 0, 0, 1, 2, 3]) {
             commands.sequence.push(Command::draw(random, seconds));
@@ -148,19 +193,45 @@ impl Commands {
         }
     }
 
+    /// The commit intervals in seconds. The workload's own interval is the longest, so it runs
+    /// last, and its tables stay in the store.
+    pub(super) fn intervals(&self, workload: &Workload) -> Vec<f64> {
+        match self.interval_list {
+            Some(_) => vec![workload.interval / 2.0, workload.interval],
+            None => vec![workload.interval],
+        }
+    }
+
+    /// About how long a bench without `--repeat` takes.
+    fn bench_seconds(&self, workload: &Workload) -> f64 {
+        let runs = self.rates(workload).len() * self.intervals(workload).len();
+        runs as f64 * workload.seconds
+    }
+
+    fn rate_options(&self, workload: &Workload) -> String {
+        let rates = self.rates(workload);
+        let first = rates[0];
+        let last = workload.rate;
+        match self.rate_list {
+            Some(order) => format!("--rates {}", order.write(&rates, "")),
+            None => format!("--range-start {first} --range-end {last} --range-step {first}"),
+        }
+    }
+
     /// The options that all benches of the sequence have.
     pub(super) fn bench_options(&self, scenario: &Scenario) -> String {
         let workload = &scenario.workload;
-        let first_rate = self.rates(workload)[0];
+        let order = self.interval_list.unwrap_or(ListOrder::Ascending);
+        let intervals = order.write(&self.intervals(workload), "s");
         let duration = if self.runs_until_decided {
             "auto".to_owned()
         } else {
             format!("{}s", workload.seconds)
         };
         let mut options = format!(
-            "--range-start {first_rate} --range-end {} --range-step {first_rate} \
+            "{} --commit-interval {intervals} \
              --duration {duration} --drain-timeout-seconds {} {} {}",
-            workload.rate,
+            self.rate_options(workload),
             self.drain_seconds,
             workload.bench_options(),
             scenario.store.handler_option(workload)

@@ -35,8 +35,9 @@ pub(super) async fn requests_usd(scenario: &Scenario, rate: f64) -> f64 {
     let seconds = (messages / rate).max(60.0).ceil();
     let results = tempfile::tempdir().unwrap();
     let bench = store.spawn(&format!(
-        "bench --rate {rate} --duration {}s {} --quiet --output-dir {}",
+        "bench --rate {rate} --duration {}s --commit-interval {}s {} --quiet --output-dir {}",
         seconds + 2.0 * SETTLING_SECONDS,
+        workload.interval,
         workload.bench_options(),
         results.path().display()
     ));

@@ -95,9 +95,18 @@ impl Workload {
 
     /// The options of the producers, apart from the rate and the duration.
     pub(super) fn sending_options(&self) -> String {
+        format!(
+            "--commit-interval {}s {}",
+            self.interval,
+            self.message_options()
+        )
+    }
+
+    /// The options of the producers, apart from the rate, the duration and the commit interval.
+    fn message_options(&self) -> String {
         let mut options = format!(
-            "--commit-interval {}s --arrival {} --seed {} --message-size {} --group-commit={}",
-            self.interval, self.arrival, self.seed, self.message_bytes, self.has_group_commit
+            "--arrival {} --seed {} --message-size {} --group-commit={}",
+            self.arrival, self.seed, self.message_bytes, self.has_group_commit
         );
         if self.subscription.is_some() {
             options += " --keys 4 --key-distribution zipf";
@@ -112,11 +121,11 @@ impl Workload {
         }
     }
 
-    /// The options of a bench, apart from the rates and the duration.
+    /// The options of a bench, apart from the rates, the duration and the commit intervals.
     pub(super) fn bench_options(&self) -> String {
         format!(
             "{} --producers {} --consumers {} {}",
-            self.sending_options(),
+            self.message_options(),
             self.producers,
             self.consumers,
             self.subscription_options()

@@ -12,6 +12,7 @@ macro_rules! require {
 
 mod bill;
 mod latency;
+mod lists;
 mod marks;
 mod messages;
 mod verdict;
@@ -22,6 +23,7 @@ use super::store::{Change, Limit};
 
 pub(super) use bill::{bill, has_firm_bill};
 pub(super) use latency::{ConsumerByHand, consumer_by_hand};
+pub(super) use lists::{Cell, Grid, lists};
 pub(super) use messages::producers_by_hand;
 
 /// An objection, or none.
@@ -32,8 +34,9 @@ pub(super) struct Run<'a> {
     pub(super) scenario: &'a Scenario,
     pub(super) commands: &'a Commands,
     pub(super) rate: f64,
-    /// Whether the bench had `--repeat`, so that its answer is about several runs.
-    pub(super) is_repeated: bool,
+    /// Whether the bench had `--repeat` or several intervals, so that its answer is about several
+    /// sweeps.
+    pub(super) has_other_sweeps: bool,
     pub(super) store_started_us: i64,
     pub(super) table: Table,
     pub(super) delivered: Vec<Delivery>,
@@ -112,7 +115,7 @@ impl Run<'_> {
 
     /// Whether the answer explains this rate. With several rates or runs, it explains only some.
     fn is_whole_answer(&self) -> bool {
-        !self.commands.is_sweep && !self.is_repeated
+        !self.commands.is_sweep && !self.has_other_sweeps
     }
 
     fn is_decided(&self) -> bool {
