@@ -409,7 +409,7 @@ impl ResultSet {
             _ => "",
         };
         let mut answer = answer.completed(&sides, heading);
-        if self.is_by_interval() && self.sweeps.iter().any(Sweep::is_repeated) {
+        if self.shows_worst_runs() {
             answer.mark_as_worst_runs();
         }
         if self.is_partial {
@@ -422,6 +422,11 @@ impl ResultSet {
     fn is_by_interval(&self) -> bool {
         let intervals = distinct_intervals(self.sweeps.iter().map(Sweep::info));
         are_intervals_of_one_bench(&self.sweeps) && intervals.len() == self.sweeps.len()
+    }
+
+    /// Whether each rate of each commit interval is the worst of several repeated runs.
+    pub(crate) fn shows_worst_runs(&self) -> bool {
+        self.is_by_interval() && self.sweeps.iter().any(Sweep::is_repeated)
     }
 
     /// What the answer calls a sweep. A single sweep needs no name, except in a tuning.

@@ -323,6 +323,7 @@ fn sustained_rate(side: &Side) -> String {
     let steps = side.steps.iter().copied();
     let rate = match steps.clone().take_while(is_sustained).last() {
         Some(highest) => format!("{} messages/s", highest.rate.grouped()),
+        None if steps.clone().any(|step| is_sustained(&step)) => "only higher rates".to_owned(),
         None => "no rate".to_owned(),
     };
 

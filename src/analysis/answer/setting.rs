@@ -39,6 +39,9 @@ fn conditions(results: &ResultSet) -> Vec<String> {
     if results.is_partial {
         list.add("partial, since the run ended early");
     }
+    if results.shows_worst_runs() {
+        list.add("each point is the worst of its repeated runs");
+    }
     for sweep in sweeps {
         for condition in conditions_of(sweep) {
             if sweeps

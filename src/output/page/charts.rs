@@ -84,7 +84,8 @@ fn percentiles_over_rates(curves: &Curves) -> Chart {
                 .filter(|run| run.colour == sweep.colour)
                 .count();
             if runs > 1 {
-                line.shared_name = Some(format!("{}: p{percentile} of {runs} runs", sweep.set));
+                let name = sweep.series(sweeps);
+                line.shared_name = Some(format!("{name}: p{percentile} of {runs} runs"));
             }
             if sweeps.len() <= MAX_SWEEPS_WITH_BANDS {
                 chart.add_line_with_band(line, series.intervals);

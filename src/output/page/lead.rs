@@ -268,7 +268,7 @@ fn by_run(curves: &Curves, rate: Rate) -> Chart {
     let sweeps = curves.sweeps;
     let sweep_indices: Vec<_> = (0..sweeps.len()).collect();
     let sets: Vec<_> = sweep_indices
-        .chunk_by(|&a, &b| sweeps[a].set == sweeps[b].set)
+        .chunk_by(|&a, &b| sweeps[a].series(sweeps) == sweeps[b].series(sweeps))
         .collect();
     let runs = sets.iter().map(|set| set.len()).max().unwrap_or(0);
 
@@ -312,7 +312,7 @@ fn add_set_of_runs(chart: &mut Chart, curves: &Curves, sweep_indices: &[usize], 
     }
 
     let first_run = &curves.sweeps[sweep_indices[0]];
-    let name = &first_run.set;
+    let name = first_run.series(curves.sweeps);
     let mut latency = Line::solid(name.clone(), colour(first_run), series.latencies);
     for (quality, &sweep_index) in latency.qualities.iter_mut().zip(sweep_indices) {
         *quality = curves.quality(sweep_index, rate, curves.main_percentile);

@@ -10,7 +10,7 @@ use crate::output::page::palette::{Ink, SOFT_TEXT};
 pub(super) const SYMBOL_WIDTH: f64 = 40.0;
 
 const PIN_NAMES: [(PinKind, &str); 3] = [
-    (PinKind::Chosen, "the answer"),
+    (PinKind::Chosen, "passes"),
     (PinKind::Undecided, "undecided"),
     (PinKind::Failed, "misses the objective"),
 ];

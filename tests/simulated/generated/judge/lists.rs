@@ -143,7 +143,7 @@ fn sustained_rates(grid: &Grid) -> Ruling {
         let sustained = sweep.take_while(|other| other.reported.has_outcome("sustained"));
         let limit = match sustained.last() {
             Some(highest) => format!("{} messages/s", highest.rate),
-            None => "no rate".to_owned(),
+            None => "(no rate|only higher rates)".to_owned(),
         };
         let ms = cell.interval_ms();
         let claim = format!(r" {limit}( \([^)]*\))? with (each interval|{ms} ms)");
