@@ -123,6 +123,10 @@ fn body_row(head: &[String], cells: &[String]) -> Markup {
 
 /// Whether a phone hides this column. The first column always stays, because it names the rows.
 fn is_minor(head: &[String], name: &str) -> bool {
+    if matches!(name, "requests/s" | "a month") {
+        // The column that marks the cheapest interval takes the place of the cost.
+        return head.iter().any(|other| other == "choice");
+    }
     MINOR_COLUMNS.contains(&name) && name != head[0]
 }
 
