@@ -205,3 +205,36 @@ fn an_answer_has_dollars_only_on_amazons_store_or_on_request() {
         bench.check(is_aside != has_dollars, "the report's dollars");
     }
 }
+
+#[test]
+fn two_intervals_have_one_picture_and_a_table_for_the_owner() {
+    const INTERVALS: &str =
+        "bench --duration 4s --rates 400,800 --commit-interval 100ms,200ms --repeat 2";
+    let bench = s3mq(INTERVALS).run();
+    let mut pictures = bench.exits(0).files();
+    pictures.retain(|file| file.ends_with(".svg"));
+    assert_eq!(pictures, ["benchmark-results/latency.svg"]);
+    let picture = bench.read(&pictures[0]);
+    for words in [
+        "interval 100 ms: p50",
+        "interval 100 ms: p99",
+        "interval 200 ms: p50",
+        "interval 200 ms: p99",
+        "the worst of its repeated runs",
+    ] {
+        bench.check(picture.contains(words), words);
+    }
+    let is_for_owner = bench.stdout.contains("bytes/month") && !bench.stdout.contains('$');
+    bench.check(is_for_owner, "the table");
+
+    // In a comparison, each set has its own lines for each interval.
+    let later = s3mq(INTERVALS).arg("--output-dir=later");
+    later.in_directory_of(&bench).run().exits(0);
+    let report = s3mq("report benchmark-results later")
+        .in_directory_of(&bench)
+        .run();
+    let page = report.exits(0).read("report.html");
+    for words in ["later, 100 ms: p99 of 2 runs", "later, 200 ms: floor"] {
+        report.check(page.contains(words), words);
+    }
+}
