@@ -108,8 +108,10 @@ fn a_dumb_terminal_has_lines_alone() {
 #[test]
 #[ignore = "needs script (util-linux)"]
 fn tables_are_as_wide_as_the_terminal() {
+    // The column of dollars makes the table too wide for the narrow terminals.
     let bench = format!(
-        "bench --rate 200 --duration 1 --warmup-seconds 0 --commit-interval 50ms --quiet {EARLY}"
+        "bench --rate 200 --duration 1 --warmup-seconds 0 --commit-interval 50ms --quiet \
+         --prices s3-standard {EARLY}"
     );
     let program = env!("CARGO_BIN_EXE_s3mq");
     for (line, columns, width) in [
