@@ -40,9 +40,9 @@ impl RateResult {
 /// bench.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Preference {
-    /// The earlier bench counts, because it has finished rates.
+    /// Use the results of the earlier bench, because it has finished rates.
     Finished,
-    /// The interrupted bench counts.
+    /// Use the partial results of the interrupted bench.
     Latest,
 }
 

@@ -128,7 +128,7 @@ impl Settings {
         info.objective.clear();
         if let Some(kafka) = &mut info.kafka {
             kafka.librdkafka_version.clear();
-            // This property follows from the linger and the build.
+            // s3mq derives this property from `linger.ms`, and older builds didn't record it.
             kafka.settings.remove(STICKY_MS);
         }
 

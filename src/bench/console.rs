@@ -106,7 +106,7 @@ impl Console {
         eprint_wrapped(&line);
     }
 
-    /// Makes the remaining time cover this many `rates`, which may belong to several sweeps.
+    /// Sets how many rates are still to run in all sweeps, for estimating the remaining time.
     pub(super) fn expect_rates(&mut self, rates: usize) {
         self.remaining.rates = rates;
     }
@@ -119,7 +119,8 @@ impl Console {
         }
     }
 
-    /// Shows a line about the progress. On a terminal, the line is gone when the answer comes.
+    /// Shows a line about the progress. A terminal shows it only temporarily, above the progress
+    /// bars that follow.
     pub(crate) fn note(&mut self, line: &str) {
         const MAX_NOTES: usize = 12;
         if can_redraw_stderr() {

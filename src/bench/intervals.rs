@@ -60,7 +60,8 @@ pub(crate) async fn sweep(
     let swept = run_repetitions(session, runs, &mut repetitions).await;
     let completion = Completion::of(&swept);
 
-    // Errors are returned last, because the user gets an answer even after a failure.
+    // Errors are held back until the end of this function, so that the report is written and the
+    // conclusion is printed even after a failure.
     let judged = judge(runs, &repetitions);
     let compared = swept
         .and_then(|()| refuse_any_lossy(sweeps.iter().flat_map(|sweep| &sweep.steps)))

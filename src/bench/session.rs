@@ -30,7 +30,7 @@ pub(crate) struct Session {
     pub(crate) given_poll_interval_ms: Option<u64>,
     /// The directory that all results are in or below.
     pub(crate) output_dir: PathBuf,
-    /// How results are read back, including the results of an earlier bench.
+    /// Converts a result file to the current format when the file is read.
     pub(crate) upgrade: Upgrade,
     /// Whether a rate was finished or resumed.
     pub(crate) has_results: bool,

@@ -120,8 +120,8 @@ const DATA_FILES: &[&str] = &["*/part-*.parquet", "*/batches/*.parquet"];
 const LOG_ENTRIES: &[&str] = &["*/_delta_log/*.json"];
 const DELAY_FLAG: &str = "--delay ";
 
-/// A value of `--delay`, such as `commit-put=200ms`. It is rounded up to the whole milliseconds of
-/// a fault rule.
+/// A value of `--delay`, such as `commit-put=200ms`. The duration is rounded up, because fault
+/// rules take whole milliseconds.
 #[derive(Clone, Copy, Debug)]
 struct Delay {
     kind: DelayKind,
@@ -189,7 +189,8 @@ impl DelayArgs {
         Some(format!("{DELAY_FLAG}{values}"))
     }
 
-    /// The value of `run.delays` and the column `delays`.
+    /// Formats the nonzero delays as a comma-separated list. Results record it in the field
+    /// `run.delays` and the column `delays`.
     pub(crate) fn values(&self) -> String {
         self.in_effect()
             .map(Delay::to_string)

@@ -224,8 +224,9 @@ impl<'a> Index<'a> {
             .and_then(|answer| self.correct(partition, time_ms, *answer)))
     }
 
-    /// Corrects the broker's `answer` to a look-up if it missed hidden records. The corrected
-    /// answer may be another future-dated record, which is then corrected in turn.
+    /// Corrects the broker's `answer` to a look-up if the broker missed records, as it does after a
+    /// future-dated record. If the corrected answer is itself a future-dated record, it is
+    /// corrected again.
     fn correct(
         &self,
         partition: usize,

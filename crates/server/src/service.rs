@@ -762,7 +762,8 @@ impl S3 for Service {
     }
 }
 
-/// Whether the listing groups keys under `name`. It never does so under its own prefix.
+/// Whether `name` is a common prefix of this listing: it extends the requested prefix and ends with
+/// the delimiter. The requested prefix itself doesn't count.
 fn is_common_prefix(name: &str, listing: &ListObjectsInput) -> bool {
     let prefix = listing.prefix.as_deref().unwrap_or_default();
     let delimiter = listing.delimiter.as_deref().unwrap_or_default();

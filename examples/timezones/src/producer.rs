@@ -33,7 +33,8 @@ pub(crate) async fn run(
         .of_source(source)?;
     let mut output = TransactionalTable::open(&table, OF_SOURCE, PRODUCER_TXNS).await?;
     let [mut events, next_due_ns] = output.txns.unwrap_or_default();
-    // Skip the events that would have been due between the previous run and this one.
+    // Skip the events that were due before the whole pipeline started. A producer that is restarted
+    // after a crash keeps the same `started_ms`, so it leaves no gap.
     let mut next_due_ns = next_due_ns.max(args.started_ms * 1_000_000);
     let period_ns = 1_000_000_000 / i64::from(args.rate);
     let mut ticks = interval(Duration::from_millis(args.commit_interval_ms));

@@ -103,7 +103,8 @@ impl Add for Stored {
 /// The request load and the storage that a measured step would need in production.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Footprint {
-    /// The requests at the measured rate, since the store has to handle the peak.
+    /// The request load at the measured message rate. That rate is taken to be the peak in
+    /// production, which the store has to handle.
     pub(crate) load: Load,
     /// The data files, log entries and checkpoints that accumulate over one retention period. They
     /// are calculated for the average message rate, which may be below the measured peak.

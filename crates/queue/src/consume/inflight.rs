@@ -140,7 +140,7 @@ pub(crate) struct Room {
     before: oneshot::Receiver<()>,
     /// Dropping this sender gives the next file its turn.
     next: Option<oneshot::Sender<()>>,
-    /// Whether the file has its turn, and waits for earlier messages to be dropped.
+    /// Whether the file is next to be decoded, but waits for memory that earlier messages hold.
     pub is_waiting: Arc<AtomicBool>,
 }
 

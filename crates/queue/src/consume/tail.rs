@@ -84,8 +84,8 @@ pub const IDLE_LIST_INTERVAL: Duration = Duration::from_secs(60);
 /// The shortest pause between two checks of an idle log. The pause grows with the idle time.
 const MIN_CHECK_PAUSE: Duration = Duration::from_secs(5);
 
-/// An idle log is listed only up to this version: for each LIST, MinIO reads all names in the
-/// directory.
+/// Up to this version, a consumer checks an idle log with a LIST. Beyond it, the consumer prefers
+/// GETs, because MinIO reads all names in the directory for each LIST.
 const SHORT_LOG: u64 = 1_000;
 
 const MAX_LOOK_AFTER: u64 = 64;

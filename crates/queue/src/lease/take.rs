@@ -140,7 +140,7 @@ pub(super) struct Claim<T> {
 }
 
 impl<T: LeaseState> Claim<T> {
-    /// Gives the lease back if the PUT has taken it.
+    /// Releases the lease if this claim's PUT succeeded in acquiring it.
     fn release(self) -> BoxFuture<'static, ()> {
         let Self { object, id } = self;
         Box::pin(async move {

@@ -66,8 +66,9 @@ async fn expected_oldest(lake: &Lake) -> Result<Option<u64>, CoreError> {
 /// Whether the log begins at the cut. It begins earlier until retention has finished deleting, and
 /// later if somebody else has cleaned it since.
 async fn begins_at(lake: &Lake, cut: &Cut) -> Result<bool, CoreError> {
-    // The version before the cut is requested twice, since a single 404 may be wrong. One request
-    // is a poll, so that a store without `NoSuchKey` gets only one listing.
+    // The version before the cut is requested twice, since a single 404 may be wrong. If a store
+    // doesn't send `NoSuchKey`, a listing has to confirm each 404. Polls skip that listing, so one
+    // of the two requests is a poll.
     let (at_cut, before, before_again) = try_join3(
         lake.poll_entry(cut.version),
         lake.read_backlog_entry(cut.version - 1),

@@ -103,7 +103,8 @@ fn is_by_s3mq(read: &ReadEntry) -> bool {
 
 /// The version of a checkpoint from which `version` can be read.
 async fn find_checkpoint(lake: &Lake, hint: u64, version: u64) -> Option<u64> {
-    // The version's own checkpoint comes first, so that it is never written a second time.
+    // Try `version` before the hint. If it already has a checkpoint, the caller must learn that, or
+    // it might write the checkpoint again.
     for candidate in [version, hint] {
         let key = lake.checkpoint_key(candidate);
         if answered(lake.head(&key)).await?.is_some() {
@@ -159,9 +160,9 @@ async fn was_just_written(lake: &Lake, version: u64) -> Result<bool, CoreError> 
     Ok(store.clock().is_some() && store.now_ms().abs_diff(read.written_ms) <= RUNNING_MS)
 }
 
-/// Requests a sample of the versions after `version`, and returns the last entry that it finds.
-/// This sees past a gap that is shorter than [`NEXT_VERSIONS`], or no longer than the run of
-/// entries after it.
+/// Requests each of the [`NEXT_VERSIONS`] versions after `version`, and further versions at
+/// doubling distances. Returns the latest entry found. Entries beyond a gap are found if the gap is
+/// shorter than `NEXT_VERSIONS`, or if they span at least as many versions as the gap.
 async fn look_ahead(lake: &Lake, version: u64) -> Result<Option<ReadEntry>, CoreError> {
     let far = (1..=DOUBLINGS).map(|doublings| NEXT_VERSIONS << doublings);
     let distances = (1..=NEXT_VERSIONS).chain(far);

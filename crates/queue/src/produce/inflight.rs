@@ -51,7 +51,8 @@ impl InFlight {
         if options.widens {
             window.allow_widening();
         }
-        // A producer that continues after an outage keeps each batch beside its file.
+        // A producer that may be fenced retries its batches in a new epoch after an outage. So it
+        // keeps each batch in memory as well as the encoded file.
         if options.may_be_fenced {
             window.count_twice();
         }

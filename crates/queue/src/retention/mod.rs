@@ -20,12 +20,13 @@
 //! - `_s3mq/cleaned.json` names the deleted versions that held no messages, so that a consumer
 //!   doesn't report them as lost. It also shows that retention cut the log, and not another client.
 //!
-//! Compaction keeps the order of messages. Saved positions refer to a snapshot's files by their
-//! place, so a rule that sorts those files must never change: a new rule is a new `Order`, which
-//! the position names. Compaction therefore reads the order of the commits from the log, and gives
-//! the merged files dates that sort in the same order.
+//! Compaction must keep the order of messages. A saved position holds an index into a snapshot's
+//! sorted list of files, so an existing sort rule must never change. A new rule needs a new variant
+//! of `Order`, and each position records which variant it uses. To fit the existing rules,
+//! compaction reads the commit order from the log, and gives the merged files timestamps that sort
+//! in that order.
 //!
-//! - A file that can't be merged is added to the table again with such a date.
+//! - A file that can't be merged is added to the table again with such a timestamp.
 //! - The statistics of a file that can't be read keep only its number of rows.
 //! - Releases up to 0.1.4 passed over large files. These files sort after the files that those
 //!   releases merged, and expire no earlier.

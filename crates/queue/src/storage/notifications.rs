@@ -101,8 +101,9 @@ impl Store {
         !matches!(self.refusal(), Some(Refusal::NotOffered))
     }
 
-    /// Finds out [`Store::may_lock_keys`] in the background, with one request. Does nothing if the
-    /// store was already asked for notifications. The credentials must allow listing `directory`.
+    /// Asks the store for a notification stream in the background, since its response decides
+    /// [`Store::may_lock_keys`]. Does nothing if the store was already asked. The credentials must
+    /// allow listing `directory`.
     pub fn probe_key_lock(&self, directory: &Prefix) {
         if self.refusal().is_some() {
             return;

@@ -234,8 +234,8 @@ async fn state_from_entries(lake: &Lake, problem: String) -> Result<State, CoreE
     let first = lake.first_of_run(first).await?;
 
     if first > 0 {
-        // A cleaned log has a checkpoint in place of the missing entries, even if the kernel can't
-        // read it. A log without any checkpoint has a gap.
+        // The first entries are missing. If the log has no checkpoint, that gap is the error.
+        // Otherwise a checkpoint should have replaced them, so the kernel's error is reported too.
         let gap = gap_error(0, first);
         return Err(match lake.list_checkpoints(None).await {
             Ok(checkpoints) if checkpoints.is_empty() => gap,

@@ -135,7 +135,7 @@ impl Opened {
                 let element_bytes = chunk.num_values().saturating_mul(LIST_ELEMENT_BYTES);
                 decoded_bytes.max(element_bytes)
             } else {
-                // Only the bytes that the encoding has saved are missing from the headers.
+                // The page headers give the encoded size, so they hide only what decoding adds.
                 decoded_bytes.saturating_sub(page_bytes).max(0)
             };
             hidden_bytes = hidden_bytes.saturating_add(hidden);

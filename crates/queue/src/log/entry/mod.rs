@@ -208,7 +208,8 @@ impl Protocol {
     }
 
     /// Whether the table supports a writer feature. The writer versions from `since` to 6 imply the
-    /// feature. Its properties count only if it is supported (Delta protocol, "Table Features").
+    /// feature. The table properties that configure a feature apply only if the feature is
+    /// supported (Delta protocol, "Table Features").
     pub(crate) fn supports(&self, feature: &str, since: i32) -> bool {
         has_feature(
             self.min_writer_version,

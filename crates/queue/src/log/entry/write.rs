@@ -194,7 +194,8 @@ pub(crate) struct CompactedFile {
     pub size: u64,
     pub rows: u64,
     pub stats: Option<String>,
-    /// The time by which the file expires and is sorted, in Unix milliseconds.
+    /// The file's `modificationTime` in the log, in Unix milliseconds. It decides when the file
+    /// expires, and where it sorts among the table's files.
     pub dated_ms: i64,
 }
 

@@ -99,7 +99,8 @@ impl Queue {
         Ok(ownership::refuse_foreign(&self.lake, directories).await?)
     }
 
-    /// Returns each table that s3mq made with the number of its objects, and all other objects.
+    /// Returns the tables that s3mq made, each with its object count. Also returns a summary of the
+    /// objects that s3mq didn't make.
     pub async fn find_owned(
         &self,
         nested: bool,

@@ -274,7 +274,7 @@ impl Keys {
         })
     }
 
-    /// The times of the held credentials, if their renewal is due.
+    /// Returns the renewal and expiry times of the current credentials, if a renewal is due.
     fn due_renewal(&self) -> Option<RenewalTimes> {
         self.held
             .lock()

@@ -37,8 +37,8 @@ use crate::table::transaction::{TxnProposal, last_transactions};
 /// reaches it.
 const MAX_FILLED: u64 = 1_000;
 
-/// Makes the log in the place of `lake` whole again, if `entry` has strayed into it at this
-/// version. `access` is what the entry's files need of a table.
+/// Repairs the log of the table that has replaced `lake`'s table, if `entry` was written to it at
+/// `version`. The writer's `files` are stored again only if the new table allows `access`.
 pub(super) fn repair<'a>(
     lake: &'a Lake,
     access: &'a Access,

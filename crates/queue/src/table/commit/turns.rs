@@ -124,7 +124,8 @@ impl Turns {
         );
         tokio::time::sleep_until(self.last_commit_ended + pause).await;
         self.has_paused = true;
-        // Back off exponentially until a rival commits, since the rivals may be idle or dead.
+        // Pause exponentially less often until a rival commits, since the rivals may be idle or
+        // dead.
         self.turn_length = 2 * self.turn_began.elapsed();
     }
 }

@@ -165,8 +165,9 @@ impl Schedule {
         self.slots
             .revoke(&assignment.slots, self.options.ack_timeout);
         self.release_timed_out();
-        // The keys of a revoked slot stay on hold until the slot is lost. Its messages that were
-        // counted in advance can still be delivered, and must not overtake a refused message.
+        // The keys of a revoked slot stay on hold as long as this consumer owns the slot. The slot
+        // can still deliver messages whose attempt is already counted, and those must not overtake
+        // a refused message.
         self.key_order.retain(|slot| self.slots.owns(slot));
         self.redelivery.retain(|slot| self.slots.owns(slot));
         let own = assignment
@@ -390,7 +391,8 @@ impl Schedule {
     }
 
     /// Records a message's last attempt as failed before it is made. If the attempt crashes the
-    /// process, the next owner can then see that the message has failed alone.
+    /// process, the next owner can then see that the message failed when it was delivered by
+    /// itself, and not as part of a batch.
     #[inline]
     fn note_last_attempt(&mut self, messages: &Messages) {
         if let Some(limit) = self.options.max_redeliveries
