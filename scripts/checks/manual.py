@@ -22,6 +22,8 @@ FOLDERS = (
     "benches crates deploy docs examples python schemas scripts src "
     "tests/commands tests/simulated tests/support tests/system"
 )
+# A build of the wheel keeps files here for a while, and may run beside this check.
+WHEEL_DATA = ROOT / "python/backend/data"
 SUFFIXES = ("", ".md", ".rs", ".py", ".sh", ".js", ".json", ".toml", ".yaml", ".yml")
 CODE_BLOCK = re.compile(r"^ *```(\w*)[^\n]*\n(.*?)^ *```$", re.DOTALL | re.MULTILINE)
 # A command goes on after a backslash, and to the end of a here-document.
@@ -41,6 +43,7 @@ SHORT_RUNS = {
 def sources() -> list[Path]:
     """The pages, and the files that may name a page."""
     files = [*ROOT.iterdir(), *(file for folder in FOLDERS.split() for file in (ROOT / folder).rglob("*"))]
+    files = [file for file in files if not file.is_relative_to(WHEEL_DATA)]
     return sorted(file for file in files if file.is_file() and file.suffix in SUFFIXES)
 
 
