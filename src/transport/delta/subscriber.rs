@@ -45,6 +45,8 @@ pub(super) struct Subscriber {
     lease: Duration,
     /// The consumer's final statistics, saved when another consumer took over its lease.
     superseded: Option<Closed>,
+    /// Cancelled when the consumer is asked to end.
+    stop: CancellationToken,
 }
 
 /// An open subscription and its handlers.
@@ -96,7 +98,8 @@ impl Subscriber {
                     {
                         subscription.close().await?;
                     }
-                    return Ok(Self { link, active: None, lease, superseded: None });
+                    let stop = stop.clone();
+                    return Ok(Self { link, active: None, lease, superseded: None, stop });
                 }
                 _ = tick.tick() => {
                     // Sample a standby's requests while it waits. Waiting is its steady state,
@@ -118,6 +121,7 @@ impl Subscriber {
             active: Some(Active::new(subscription, subscribed)),
             lease,
             superseded: None,
+            stop: stop.clone(),
         })
     }
 }
@@ -174,6 +178,26 @@ impl Active {
             first_position: self.first_version,
             subscription: Some(self.summary()),
             ..Closed::default()
+        }
+    }
+
+    /// Closes the subscription, but gives up soon after `stop`, so that the consumer can still
+    /// report its figures. The stop may also come while a slow store is delaying the close.
+    async fn close_in_time(self, ended: Ended, stop: &CancellationToken) -> Result<Closed, Error> {
+        let so_far = self.figures_so_far();
+        let grace_ended = async {
+            stop.cancelled().await;
+            tokio::time::sleep(CLOSING_GRACE).await;
+        };
+        tokio::select! {
+            biased;
+            closed = self.close(ended) => closed,
+            () = grace_ended => {
+                if ended != Ended::Interrupted {
+                    tracing::warn!("this consumer was stopped while it closed its subscription");
+                }
+                Ok(so_far)
+            }
         }
     }
 
@@ -339,14 +363,7 @@ impl transport::Receiver for Subscriber {
 
     async fn close(self: Box<Self>, ended: Ended) -> Result<Closed, ReceiveError> {
         let closed = match self.active {
-            Some(active) if ended == Ended::Interrupted => {
-                let so_far = active.figures_so_far();
-                match timeout(CLOSING_GRACE, active.close(ended)).await {
-                    Ok(closed) => closed?,
-                    Err(_elapsed) => so_far,
-                }
-            }
-            Some(active) => active.close(ended).await?,
+            Some(active) => active.close_in_time(ended, &self.stop).await?,
             None => self.superseded.unwrap_or_default(),
         };
         Ok(Closed {
