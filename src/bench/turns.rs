@@ -9,7 +9,7 @@ use crate::exit::Failure;
 use crate::model::result::{RunInfo, StepReport};
 use crate::model::units::Rate;
 
-/// One of the sweeps that take turns.
+/// A sweep that takes turns with other sweeps at each rate.
 pub(super) struct Participant {
     /// The configuration, with the rates that this bench has to run.
     pub(super) config: Config,
