@@ -17,6 +17,9 @@ use crate::model::workload::Arrival;
 pub(crate) struct RunContext {
     /// The conditions, such as a latency limit, that a sustained rate must also meet to pass.
     pub(crate) objective: Vec<Assertion>,
+    /// The conditions of the objective that every commit interval of a bench must meet. For the
+    /// other conditions, one interval at each rate is enough.
+    pub(crate) asserted: Vec<Assertion>,
     /// The user's price for a Kafka broker, in US dollars a month.
     pub(crate) broker_usd: Option<f64>,
     /// Describes the Kafka cluster and client; `None` if the run didn't use Kafka.
@@ -68,11 +71,8 @@ impl RunContext {
         };
 
         Self {
-            objective: info
-                .objective
-                .iter()
-                .filter_map(|text| text.parse().ok())
-                .collect(),
+            objective: parse_conditions(&info.objective),
+            asserted: parse_conditions(&info.asserted),
             broker_usd: info.broker_usd_per_month,
             kafka: info.kafka.clone(),
             prices: info.prices.name.clone(),
@@ -193,6 +193,10 @@ impl RunContext {
         }
         name
     }
+}
+
+fn parse_conditions(texts: &[String]) -> Vec<Assertion> {
+    texts.iter().filter_map(|text| text.parse().ok()).collect()
 }
 
 /// Returns a warning if the run compresses messages that compress better than real ones.

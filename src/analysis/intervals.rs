@@ -63,9 +63,10 @@ fn share_latest_objective(runs: &mut [Sweep]) {
     let Some(latest) = rates.max_by_key(|rate| rate.result.first_due_us) else {
         return;
     };
-    let objective = RunContext::new(&latest.run).objective;
+    let latest = RunContext::new(&latest.run);
     for run in runs {
-        run.context.objective.clone_from(&objective);
+        run.context.objective.clone_from(&latest.objective);
+        run.context.asserted.clone_from(&latest.asserted);
     }
 }
 
@@ -95,6 +96,7 @@ fn badness(step: &StepReport, context: &RunContext) -> impl Ord + use<> {
         !step.producer.interrupted,
         outcome == Outcome::Collapsed,
         outcome == Outcome::Degrading,
+        context.failed_assertion(step).is_some(),
         !context.is_met(step),
         Reverse(context.decision(step)),
         p99_us,

@@ -126,6 +126,7 @@ impl Settings {
         info.version = Default::default();
         info.deltalake_version = Default::default();
         info.objective.clear();
+        info.asserted.clear();
         if let Some(kafka) = &mut info.kafka {
             kafka.librdkafka_version.clear();
             // s3mq derives this property from `linger.ms`, and older builds didn't record it.

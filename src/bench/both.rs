@@ -3,7 +3,7 @@
 
 use super::capacity::Capacity;
 use super::resume::say_how_to_resume;
-use super::runs::{Runs, announce, refuse_any_lossy, refuse_failed_checks};
+use super::runs::{Runs, announce, log_failed_checks, refuse_any_lossy, refuse_failed_checks};
 use super::turns::{new_sweeps, resume_sweeps, take_turns};
 use super::{Config, PreviousResults, Session, unless_stopped};
 use crate::analysis::{Assertion, Completion, Found, rates_in};
@@ -27,7 +27,7 @@ pub(crate) async fn sweep(session: &mut Session, runs: &Runs) -> Result<(), Fail
     // Only Delta is judged, because the exit code says whether S3 is enough. Objectives that Kafka
     // misses are only shown in the answer.
     let delta = &sweeps[0];
-    let failed_checks = runs.log_failed_checks("delta, ", &delta.steps);
+    let failed_checks = log_failed_checks(&runs.objective, "delta, ", &delta.steps);
     if swept.is_err() && session.has_results {
         say_how_to_resume(session.config());
     }

@@ -32,7 +32,9 @@ impl Session {
 
         // Rates that `--resume` has kept may have been run with another objective.
         for sweep in &mut results.sweeps {
-            sweep.context.objective = objective.to_vec();
+            sweep
+                .context
+                .adopt_objective(objective, &self.config().info);
         }
         Ok(Some(results))
     }

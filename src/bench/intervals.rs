@@ -1,17 +1,20 @@
 //! Runs the same rates with several commit intervals, each with a directory of its own, and gives
 //! one answer.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::slice;
 
 use super::resume::say_how_to_resume;
-use super::runs::{Runs, refuse_any_lossy, refuse_failed_checks};
+use super::runs::{Runs, log_failed_checks, refuse_any_lossy, refuse_failed_checks};
 use super::turns::{Participant, new_sweeps, resume_sweeps, take_turns};
 use super::{Config, Session, now, unless_stopped};
 use crate::analysis::ownership::interval_directory;
-use crate::analysis::{Completion, interval_name};
+use crate::analysis::{Completion, RunContext, interval_name};
 use crate::exit::Failure;
 use crate::model::config::CommitInterval;
 use crate::model::run::Timing;
+use crate::model::units::Rate;
 
 /// The session's configuration for each of the `intervals`, without rates.
 pub(crate) fn configs(
@@ -62,7 +65,7 @@ pub(crate) async fn sweep(
 
     // Errors are held back until the end of this function, so that the report is written and the
     // conclusion is printed even after a failure.
-    let judged = judge(runs, &repetitions);
+    let judged = judge(runs, intervals, &sweeps);
     let compared = swept
         .and_then(|()| refuse_any_lossy(sweeps.iter().flat_map(|sweep| &sweep.steps)))
         .and_then(|()| compare(&session.directories));
@@ -113,19 +116,53 @@ async fn run_repetitions(
     Ok(())
 }
 
-/// Fails unless every interval meets the objective at every rate. One good interval isn't enough,
-/// because it would hide a regression of the others.
-fn judge(runs: &Runs, repetitions: &[&mut [Participant]]) -> Result<(), Failure> {
+/// Fails unless some interval meets the objective at each rate, and every interval meets the
+/// conditions of `--assert`. `sweeps` is in the order of [`assign_directories`].
+fn judge(runs: &Runs, intervals: &[Config], sweeps: &[Participant]) -> Result<(), Failure> {
+    let mut met_rates = BTreeSet::new();
+    for interval in intervals {
+        met_rates.extend(rates_met_by(&context_of(runs, interval), sweeps));
+    }
+
     let mut failed_checks = 0;
-    for (number, sweeps) in (1..).zip(repetitions) {
-        for sweep in sweeps.iter() {
-            let interval = interval_name(sweep.config.info.run.commit_interval);
-            let mut prefix = format!("interval {interval}, ");
-            if runs.repeat > 1 {
-                prefix += &format!("run {number}, ");
-            }
-            failed_checks += runs.log_failed_checks(&prefix, &sweep.steps);
+    for (index, sweep) in sweeps.iter().enumerate() {
+        let context = context_of(runs, &sweep.config);
+        let mut prefix = format!("interval {}, ", interval_name(context.commit_interval()));
+        if runs.repeat > 1 {
+            prefix += &format!("run {}, ", index / intervals.len() + 1);
+        }
+        for step in &sweep.steps {
+            let required = if met_rates.contains(&step.rate) {
+                &context.asserted
+            } else {
+                &runs.objective
+            };
+            failed_checks += log_failed_checks(required, &prefix, slice::from_ref(step));
         }
     }
     refuse_failed_checks(failed_checks)
+}
+
+fn context_of(runs: &Runs, config: &Config) -> RunContext {
+    let mut context = RunContext::new(&config.info);
+    context.adopt_objective(&runs.objective, &config.info);
+    context
+}
+
+/// The rates at which the interval of `context` meets the objective in each of its repetitions.
+fn rates_met_by(context: &RunContext, sweeps: &[Participant]) -> BTreeSet<Rate> {
+    let own_sweeps = sweeps
+        .iter()
+        .filter(|sweep| sweep.config.info.run.commit_interval == context.commit_interval());
+
+    let mut met = BTreeSet::new();
+    let mut missed = BTreeSet::new();
+    for step in own_sweeps.flat_map(|sweep| &sweep.steps) {
+        if context.is_met(step) {
+            met.insert(step.rate);
+        } else {
+            missed.insert(step.rate);
+        }
+    }
+    met.difference(&missed).copied().collect()
 }

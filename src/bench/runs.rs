@@ -112,27 +112,31 @@ impl Runs {
             } else {
                 String::new()
             };
-            failed_checks += self.log_failed_checks(&prefix, steps);
+            failed_checks += log_failed_checks(&self.objective, &prefix, steps);
         }
         refuse_failed_checks(failed_checks)
     }
+}
 
-    /// Prints each check of the objective that a rate fails, and returns their number. Also warns
-    /// of passes that are misleading. Each line begins with `prefix`.
-    pub(super) fn log_failed_checks(&self, prefix: &str, steps: &[StepReport]) -> usize {
-        for step in steps {
-            if let Some(warning) = analysis::misleading_pass(&self.objective, step) {
-                console::eprint_warning(&format!("{prefix}{warning}"));
-            }
+/// Prints each of the `conditions` that a rate fails, and returns their number. Also warns of
+/// passes that are misleading. Each line begins with `prefix`.
+pub(super) fn log_failed_checks(
+    conditions: &[Assertion],
+    prefix: &str,
+    steps: &[StepReport],
+) -> usize {
+    for step in steps {
+        if let Some(warning) = analysis::misleading_pass(conditions, step) {
+            console::eprint_warning(&format!("{prefix}{warning}"));
         }
-
-        let mut count = 0;
-        for check in analysis::failed_assertions(&self.objective, steps) {
-            console::eprint_wrapped(&format!("{prefix}{check}"));
-            count += 1;
-        }
-        count
     }
+
+    let mut count = 0;
+    for check in analysis::failed_assertions(conditions, steps) {
+        console::eprint_wrapped(&format!("{prefix}{check}"));
+        count += 1;
+    }
+    count
 }
 
 /// Says how long the rates that are left take.

@@ -231,6 +231,9 @@ pub(crate) struct RunInfo {
     pub(crate) kafka_prices: KafkaPrices,
     /// The conditions that rates should meet, as `--assert` and `--slo` take them.
     pub(crate) objective: Vec<String>,
+    /// The conditions of `objective` that `--assert` gave. Every commit interval must meet them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) asserted: Vec<String>,
     /// The price of a broker to compare with, in US dollars a month; `None` if not given.
     pub(crate) broker_usd_per_month: Option<f64>,
     /// The machine of the bench. Without a fleet, the roles ran on it.

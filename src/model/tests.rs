@@ -80,6 +80,7 @@ pub(crate) fn info_of(flags: &str) -> RunInfo {
         region: None,
         average_rate: None,
         objective: Vec::new(),
+        asserted: Vec::new(),
         broker_usd_per_month: None,
         machine: Machine::this(),
     }

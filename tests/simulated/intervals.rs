@@ -38,6 +38,15 @@ fn json_runs(command: &Finished) -> Vec<String> {
     runs
 }
 
+/// Asserts that a bench and a later report of its results both have this mark.
+#[track_caller]
+fn assert_mark(bench: &Finished, mark: char) {
+    for command in [bench, &run_after(bench, "report")] {
+        let has_mark = command.stdout.lines().any(|line| line.starts_with(mark));
+        command.check(has_mark, mark);
+    }
+}
+
 #[test]
 fn each_interval_has_a_directory_and_all_have_one_answer() {
     let bench =
@@ -70,15 +79,29 @@ fn a_list_of_one_interval_makes_no_subdirectory() {
 }
 
 #[test]
-fn the_cheapest_interval_is_named_and_any_miss_fails_the_gate() {
-    let bench = "bench --duration 15s --rate 40 --commit-interval 200ms,400ms,1s --quiet --slo";
-    let some = s3mq(bench).arg("p50<350ms").run();
-    let all = s3mq(bench).arg("p50<2s").run();
+fn one_interval_meets_an_slo_but_all_must_meet_an_assertion() {
+    let bench = "bench --duration 15s --rate 40 --commit-interval 200ms,400ms,1s --quiet";
+    let some = s3mq(bench).arg("--slo=p50<350ms").run();
+    let asserted = s3mq(bench).arg("--assert=p50<350ms").run();
+    let all = s3mq(bench).arg("--slo=p50<2s").run();
+    assert_mark(some.exits(0), '✓');
+    assert_mark(asserted.exits(4), '✗');
     snapshot!([
-        some.exits(4).verdict(),
-        without_figures(&some.errors()),
+        some.verdict(),
+        some.errors(),
+        asserted.verdict(),
+        without_figures(&asserted.errors()),
         all.exits(0).verdict()
     ]);
+}
+
+#[test]
+fn an_slo_is_missed_if_no_interval_meets_it_at_some_rate() {
+    let bench =
+        s3mq("bench --duration 15s --rates 20,40 --commit-interval 200ms,1s --slo achieved>30")
+            .run();
+    assert_mark(bench.exits(4), '✗');
+    bench.check(bench.verdict().contains("none at 20/s"), "the verdict");
 }
 
 #[test]

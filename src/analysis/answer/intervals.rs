@@ -8,7 +8,7 @@ use super::findings::Findings;
 use super::money::{Broker, CostComparison};
 use super::wording::{listed, place_and_duration, sentence};
 use super::{Answer, KeyFigure, Side, Table, expense};
-use crate::analysis::Decision;
+use crate::analysis::{Assertion, Decision, RunContext};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;
 
@@ -67,11 +67,24 @@ impl Answer {
         shown: &Contest,
         sustained: &str,
     ) -> Self {
-        // As in a single sweep, the mark is about the rates that pass, if there are any.
-        let won = contests.iter().filter(|contest| contest.winner().is_some());
-        let decision = won.map(Contest::decision).min().unwrap_or(shown.decision());
+        let counted = contests.iter().filter(|contest| contest.counts_for_mark());
+        let mut decision = counted
+            .map(Contest::decision)
+            .min()
+            .unwrap_or(shown.decision());
+        let mut verdict = cheapest_clause(contests);
 
-        let mut answer = Self::new(Some(decision), &cheapest_clause(contests), shown.rate);
+        // A failed assertion fails the bench, however well the other intervals do.
+        let runs = contests.iter().flat_map(|contest| &contest.runs);
+        let failures = runs.filter_map(|run| run.failed_assertion());
+        if let Some(worst) = failures.min_by_key(|failure| failure.decision)
+            && worst.decision <= decision
+        {
+            decision = worst.decision;
+            verdict = worst.clause;
+        }
+
+        let mut answer = Self::new(Some(decision), &verdict, shown.rate);
         answer.headline += &format!(" {}", sentence(sustained));
 
         let winners: Vec<_> = contests.iter().filter_map(Contest::winner).collect();
@@ -154,12 +167,41 @@ impl<'a> Run<'a> {
     fn is_cheaper_than(self, other: Self) -> bool {
         expense(self.step) < expense(other.step)
     }
+
+    fn failed_assertion(self) -> Option<FailedAssertion> {
+        let context = self.side.context;
+        let assertion = context.failed_assertion(self.step)?;
+        let without_slo = RunContext {
+            objective: context.asserted.clone(),
+            ..context.clone()
+        };
+        let decision = if self.side.is_inconclusive(self.step) {
+            Decision::Undecided
+        } else {
+            without_slo.decision(self.step)
+        };
+        let clause = format!(
+            "--assert '{assertion:#}' fails with {} at {}/s",
+            self.interval(),
+            self.step.rate.grouped()
+        );
+        Some(FailedAssertion { decision, clause })
+    }
+}
+
+/// A run's failure to meet a condition of `--assert`.
+struct FailedAssertion {
+    decision: Decision,
+    /// The failure in words, for the headline.
+    clause: String,
 }
 
 /// The runs of all intervals at one rate.
 struct Contest<'a> {
     rate: Rate,
     runs: Vec<Run<'a>>,
+    /// Whether the bench ended before each interval had its turn.
+    lacks_runs: bool,
 }
 
 impl<'a> Contest<'a> {
@@ -176,7 +218,12 @@ impl<'a> Contest<'a> {
                     runs.push(Run { side, step });
                 }
             }
-            contests.push(Self { rate, runs });
+            let lacks_runs = runs.len() < sides.len();
+            contests.push(Self {
+                rate,
+                runs,
+                lacks_runs,
+            });
         }
         contests
     }
@@ -208,12 +255,25 @@ impl<'a> Contest<'a> {
             .find(|run| run.side.context.interval_ms > winner_ms && !run.step.has_steady_state())
     }
 
+    /// Whether the answer's mark depends on this rate. A rate without a winner counts only if the
+    /// objective requires sustained rates, as `--slo` does. The exit code follows the same rule.
+    fn counts_for_mark(&self) -> bool {
+        let needs_winner = self
+            .runs
+            .iter()
+            .any(|run| run.side.context.objective.contains(&Assertion::SUSTAINED));
+        needs_winner || self.winner().is_some()
+    }
+
     fn decision(&self) -> Decision {
         if self.rival_with_rough_cost().is_some() {
             return Decision::Undecided;
         }
         if let Some(winner) = self.winner() {
             return winner.decision();
+        }
+        if self.lacks_runs {
+            return Decision::Undecided;
         }
         let decisions = self.runs.iter().map(|run| run.decision());
         decisions.max().unwrap_or(Decision::Missed)
@@ -264,6 +324,12 @@ fn cheapest_clause(contests: &[Contest]) -> String {
         });
     }
     if stretches.len() > MAX_STRETCHES {
+        if let Some(lost) = contests.iter().find(|contest| contest.winner().is_none()) {
+            return format!(
+                "no interval meets {objective} at {}/s; the table marks the cheapest elsewhere",
+                lost.rate.grouped()
+            );
+        }
         return format!(
             "the table marks the cheapest interval that meets {objective} at each rate"
         );
@@ -339,7 +405,6 @@ fn sustained_rate(side: &Side) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::analysis::RunContext;
     use crate::analysis::fixtures::costing;
     use Outcome::{Degrading, Sustained};
 
@@ -405,5 +470,15 @@ mod tests {
         let missed = answer(&["p99<1ms"], &short, &long);
         assert_eq!(missed.mark(), '✗');
         assert!(missed.headline.starts_with("No interval meets p99 < 1 ms."));
+    }
+
+    #[test]
+    fn an_slo_needs_one_interval_at_each_rate() {
+        let slo = ["sustained", "lost=0"];
+        let good = steps(&[(Sustained, 9.0), (Sustained, 9.0)]);
+        let weak = steps(&[(Sustained, 1.0), (Degrading, 1.0)]);
+        assert_eq!(answer(&slo, &weak, &good).mark(), '✓');
+        assert_eq!(answer(&slo, &weak, &weak).mark(), '✗');
+        assert_eq!(answer(&slo, &weak, &good[..1]).mark(), '?');
     }
 }

@@ -105,7 +105,12 @@ pub(super) async fn run(args: Args, matches: &ArgMatches) -> Result<Exit, Failur
         for &interval in &intervals {
             let run = setup.info_with(interval)?.run;
             args.objective.check(&run, &rates)?;
-            warn_of_unreachable_objective(&objective, &run);
+            // One interval is enough for `--slo`, and the shortest has the best chance.
+            if interval == intervals[0] {
+                warn_of_unreachable_objective(&objective, &run);
+            } else {
+                warn_of_unreachable_objective(args.objective.asserted(), &run);
+            }
         }
     }
 

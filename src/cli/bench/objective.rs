@@ -19,7 +19,8 @@ pub(in crate::cli) struct ObjectiveArgs {
     /// Write a figure, one of <, <=, >, >= and =, and a limit. The figures of latency are max, mean
     /// and percentiles such as p99. The others are achieved (messages sent a second), cost (dollars
     /// a month), and lost, duplicated and unsent (numbers of messages). The exit code is 4 if the
-    /// objective is missed. May be repeated
+    /// objective is missed. With several commit intervals, it is enough if one of them meets the
+    /// objective at each rate. May be repeated
     #[arg(
         long,
         value_name = "FIGURE<LIMIT",
@@ -31,8 +32,8 @@ pub(in crate::cli) struct ObjectiveArgs {
     /// Add one condition to the objective: p99<1s, sustained, or 10k:p99<250ms
     ///
     /// Unlike --slo, a condition can be for a single rate, such as 10k above. It also doesn't make
-    /// a bench require that the rate is sustained: add `--assert sustained` for that. May be
-    /// repeated
+    /// a bench require that the rate is sustained: add `--assert sustained` for that. With several
+    /// commit intervals, each of them must meet the condition. May be repeated
     #[arg(
         long = "assert",
         value_name = "FIGURE<LIMIT|sustained",
@@ -54,6 +55,11 @@ impl ObjectiveArgs {
             }
         }
         conditions
+    }
+
+    /// The conditions of `--assert` alone.
+    pub(super) fn asserted(&self) -> &[Assertion] {
+        &self.assertions
     }
 
     /// Keeps the conditions that apply to `rate`.
@@ -96,6 +102,7 @@ impl ObjectiveArgs {
         self.check(&info.run, rates)?;
         let all = self.all();
         info.objective = all.iter().map(Assertion::to_text).collect();
+        info.asserted = self.assertions.iter().map(Assertion::to_text).collect();
         Ok(all)
     }
 }

@@ -232,6 +232,7 @@ impl SetupArgs {
             kms_per_million: None,
             kafka_prices: price_file.kafka.clone(),
             objective: Vec::new(),
+            asserted: Vec::new(),
             broker_usd_per_month: self.prices.broker_cost_per_month,
             machine: Machine::this(),
         };
