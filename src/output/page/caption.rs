@@ -2,6 +2,7 @@
 //! message rates that decide its verdict, but a chart shows all rates, so its caption covers all.
 
 use crate::analysis::{ResultSet, Sweep, latency};
+use crate::measure::is_supported;
 use crate::model::result::{Outcome, StepReport};
 
 /// A note lists at most this many rates of a sweep, and otherwise gives their range.
@@ -20,7 +21,7 @@ struct Warning {
     applies: fn(&StepReport) -> bool,
 }
 
-const WARNINGS: [Warning; 7] = [
+const WARNINGS: [Warning; 9] = [
     Warning {
         words: "Messages were lost, duplicated or reordered",
         applies: |step| step.verdict.outcome == Outcome::Lossy,
@@ -32,6 +33,14 @@ const WARNINGS: [Warning; 7] = [
     Warning {
         words: "Collapsed, so the latency is unknown",
         applies: |step| step.verdict.outcome == Outcome::Collapsed,
+    },
+    Warning {
+        words: "Too few messages to show the run's p99",
+        applies: |step| lacks_messages(step, 99.0) && !lacks_messages(step, 50.0),
+    },
+    Warning {
+        words: "Too few messages to show the run's p50 or p99",
+        applies: |step| lacks_messages(step, 50.0),
     },
     Warning {
         words: "Too short to show whether the backlog grows",
@@ -53,6 +62,14 @@ const WARNINGS: [Warning; 7] = [
         applies: |step| !step.kafka_limits.is_empty(),
     },
 ];
+
+/// Whether the charts leave out a percentile because too few messages lie beyond it. A collapsed
+/// rate has a warning of its own.
+fn lacks_messages(step: &StepReport, percentile: f64) -> bool {
+    let latency = step.consumer.latency.as_ref();
+    let measured = latency.map_or(0, |latency| latency.count);
+    step.verdict.outcome != Outcome::Collapsed && !is_supported(percentile, measured)
+}
 
 impl Caption {
     pub(super) fn new(results: &ResultSet) -> Self {

@@ -109,6 +109,18 @@ fn a_picture_says_what_makes_its_figures_doubtful() {
 }
 
 #[test]
+fn a_picture_says_which_percentiles_have_too_few_messages() {
+    let mut results = reference("delta");
+    for (rate, count) in results.sweeps[0].rates.iter_mut().zip([10, 500]) {
+        rate.result.consumer.latency.as_mut().unwrap().count = count;
+    }
+    assert_has(
+        &picture_of(&results),
+        &["run's p50 or p99: 10,000/s.", "run's p99: 130,000/s."],
+    );
+}
+
+#[test]
 fn a_name_can_not_break_a_picture() {
     let mut results = reference(".");
     results.sweeps[0].name = "<a>\u{1b}&".to_owned();
