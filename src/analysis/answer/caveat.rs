@@ -1,5 +1,6 @@
 //! The reasons why the figures of an answer can't be taken as they stand.
 
+use std::collections::BTreeSet;
 use std::fmt::{self, Display};
 
 use strum::EnumDiscriminants;
@@ -63,8 +64,8 @@ impl Caveat {
         }
     }
 
-    /// Whether the short answer names every side that has this kind of caveat.
-    fn is_shown_for_every_side(&self) -> bool {
+    /// Whether the short answer names every rate that has this kind of caveat.
+    fn is_shown_for_every_rate(&self) -> bool {
         matches!(self, Self::Machine(_) | Self::AtLeast(_))
     }
 }
@@ -97,8 +98,8 @@ impl Display for Caveat {
 }
 
 impl FindingList<Caveat> {
-    /// The caveats for the short answer. It names each kind of caveat. If there are at most two
-    /// caveats, it also explains the more serious one.
+    /// The caveats for the short answer. It names each kind of caveat, and each side that has it.
+    /// If there are at most two main caveats, it also explains the more serious one.
     pub(super) fn brief_sentences(&self) -> Vec<String> {
         let entries = self.main_entries();
         let mut brief = FindingList::<String>::default();
@@ -110,18 +111,40 @@ impl FindingList<Caveat> {
                 entry.finding.summary().to_owned()
             };
             brief.merge(&entry.subjects, clause);
+
+            // The explanation has the figures of one side, so the other sides get only the summary.
+            for other in self.same_kind_on_other_sides(entry) {
+                brief.merge(&other.subjects, other.finding.summary().to_owned());
+            }
         }
         brief.sentences()
     }
 
-    /// The caveats that the short answer names, the most serious first. For most kinds of caveat
+    /// The first caveat of the same kind as `main` for each side that `main` isn't about.
+    fn same_kind_on_other_sides(&self, main: &Entry<Caveat>) -> Vec<&Entry<Caveat>> {
+        let mut named: BTreeSet<_> = main.sides().collect();
+        let mut others = Vec::new();
+        if main.subjects.is_empty() || main.finding.is_shown_for_every_rate() {
+            return others;
+        }
+        for entry in self.entries() {
+            let is_same_kind = Rank::from(&entry.finding) == Rank::from(&main.finding);
+            if is_same_kind && entry.sides().any(|side| !named.contains(side)) {
+                named.extend(entry.sides());
+                others.push(entry);
+            }
+        }
+        others
+    }
+
+    /// The main caveats of the short answer, the most serious first. For most kinds of caveat
     /// only the first entry is kept, because it concerns the rate that the verdict is about.
     fn main_entries(&self) -> Vec<&Entry<Caveat>> {
         let mut entries: Vec<_> = self.entries().iter().collect();
         entries.sort_by_key(|entry| Rank::from(&entry.finding));
         entries.dedup_by(|later, earlier| {
             let is_same_kind = Rank::from(&later.finding) == Rank::from(&earlier.finding);
-            is_same_kind && !later.finding.is_shown_for_every_side()
+            is_same_kind && !later.finding.is_shown_for_every_rate()
         });
         entries
     }

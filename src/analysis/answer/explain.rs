@@ -39,7 +39,13 @@ pub(super) enum Relevance {
 impl Focus<'_> {
     /// Adds all findings about these rates, except those of [`Self::explain_latency`].
     pub(super) fn explain(&self, findings: &mut Findings) {
-        self.add_doubts(findings);
+        self.explain_with(findings, Relevance::Background);
+    }
+
+    /// Like [`Self::explain`]. `other_rates` is the relevance of the side's rates that are neither
+    /// shown nor failed.
+    pub(super) fn explain_with(&self, findings: &mut Findings, other_rates: Relevance) {
+        self.add_doubts(findings, other_rates);
 
         if let Some(failed) = self.failed {
             if failed.rate != self.shown.rate {
@@ -65,17 +71,17 @@ impl Focus<'_> {
         }
     }
 
-    fn relevance(&self, step: &StepReport) -> Relevance {
+    fn relevance(&self, step: &StepReport, other_rates: Relevance) -> Relevance {
         let is_failed_rate = self.failed.is_some_and(|failed| failed.rate == step.rate);
         if step.rate == self.shown.rate || is_failed_rate {
             Relevance::Deciding
         } else {
-            Relevance::Background
+            other_rates
         }
     }
 
     /// Adds warnings about short or uneven runs, for every message rate that was measured.
-    fn add_doubts(&self, findings: &mut Findings) {
+    fn add_doubts(&self, findings: &mut Findings, other_rates: Relevance) {
         let context = self.side.context;
 
         // Undecided rates come first, and then the shown rate. The order matters because the short
@@ -90,7 +96,8 @@ impl Focus<'_> {
 
         for step in steps {
             let subject = self.subject(step);
-            findings.add_doubts(subject.as_deref(), step, context, self.relevance(step));
+            let relevance = self.relevance(step, other_rates);
+            findings.add_doubts(subject.as_deref(), step, context, relevance);
         }
     }
 

@@ -79,6 +79,15 @@ impl<T: Display + PartialEq> FindingList<T> {
 }
 
 impl<T: Display> Entry<T> {
+    /// The sides that the subjects name. A subject such as `At 1,000/s` names none.
+    pub(super) fn sides(&self) -> impl Iterator<Item = &str> {
+        let named = self
+            .subjects
+            .iter()
+            .filter(|subject| !subject.starts_with("At "));
+        named.filter_map(|subject| subject.split(" at ").next())
+    }
+
     /// Adds subjects, and drops those that a wider subject covers. The whole answer covers every
     /// subject, and `MinIO` covers `MinIO at 1,000/s`.
     fn add_subjects(&mut self, subjects: &[String]) {

@@ -134,4 +134,24 @@ mod tests {
             ]
         );
     }
+
+    #[test]
+    fn a_caveat_names_each_side_even_if_their_figures_differ() {
+        let mut found = Findings::default();
+        for (subject, cpu_percent) in [("100 ms", 70.0), ("100 ms at 5/s", 80.0), ("1000 ms", 90.0)]
+        {
+            let caveat = Caveat::BusyMachine {
+                cpu_percent,
+                may_include_server: false,
+            };
+            found.caveats.add_about(Some(subject), caveat);
+        }
+        assert_eq!(
+            found.sentences().caveats,
+            [
+                "100 ms: other programs overloaded this machine, taking 70 % of its CPU; repeat \
+                 the run. 1000 ms: other programs overloaded this machine."
+            ]
+        );
+    }
 }

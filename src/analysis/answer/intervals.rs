@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::explain::{Focus, store_conditions};
+use super::explain::{Focus, Relevance, store_conditions};
 use super::figures::BrokerCost;
 use super::findings::Findings;
 use super::money::{Broker, CostComparison};
@@ -35,7 +35,7 @@ impl Answer {
         };
         answer.show_figures_of(shown);
 
-        // The short answer has room for the doubts of only one interval, so the interval that the
+        // The short answer explains the doubts of only one interval, so the interval that the
         // reader would choose comes first.
         let mut chosen_first: Vec<_> = sides.iter().collect();
         chosen_first.sort_by_key(|side| side.name() != Some(shown.winner_name()));
@@ -48,7 +48,8 @@ impl Answer {
                 shown: side.deciding_step()?,
                 failed: side.first_failed(),
             };
-            focus.explain(&mut answer.findings);
+            // The intervals are compared at each rate, so the doubts of each rate matter.
+            focus.explain_with(&mut answer.findings, Relevance::Deciding);
         }
         Some(answer)
     }
@@ -480,5 +481,15 @@ mod tests {
         assert_eq!(answer(&slo, &weak, &good).mark(), '✓');
         assert_eq!(answer(&slo, &weak, &weak).mark(), '✗');
         assert_eq!(answer(&slo, &weak, &good[..1]).mark(), '?');
+    }
+
+    #[test]
+    fn a_caveat_names_an_interval_that_is_rough_only_at_a_low_rate() {
+        let mut short = steps(&[(Sustained, 9.0); 2]);
+        let mut long = steps(&[(Sustained, 1.0); 2]);
+        short[0].confidence_intervals[0].high_us = None;
+        long[1].confidence_intervals[0].high_us = None;
+        let caveats = answer(&[], &short, &long).sentences().caveats.concat();
+        assert!(caveats.contains("1000 ms and 100 ms at 1/s: "), "{caveats}");
     }
 }

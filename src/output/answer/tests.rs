@@ -13,7 +13,7 @@ use crate::measure::Stage;
 use crate::model::config::{CommitInterval, defaults};
 use crate::model::events::{Purpose, SubscriptionSummary};
 use crate::model::kafka::KafkaLimits;
-use crate::model::result::Outcome;
+use crate::model::result::{Invocation, Outcome};
 use crate::model::store::StoreKind;
 use crate::model::tests::info_of;
 use crate::output::markdown;
@@ -50,6 +50,22 @@ fn changed(sweep: &Sweep, name: &str, change: impl Fn(&mut RateResult)) -> Sweep
         context,
         notes: Vec::new(),
     }
+}
+
+/// Makes `sweeps` the commit intervals of one bench.
+fn as_intervals(mut sweeps: Vec<Sweep>) -> Vec<Sweep> {
+    let intervals = sweeps.iter().map(|sweep| sweep.context.commit_interval());
+    let invocation = Invocation {
+        id: "bench".to_owned(),
+        order: 1,
+        subdirectory: None,
+        repeat: None,
+        commit_intervals: intervals.collect(),
+    };
+    for rate in sweeps.iter_mut().flat_map(|sweep| &mut sweep.rates) {
+        rate.run.invocation = Some(invocation.clone());
+    }
+    sweeps
 }
 
 /// Asserts that an answer keeps within its limits. Returns its text with each sentence on one line.
@@ -259,6 +275,13 @@ fn every_kind_of_answer_is_short_whatever_went_wrong() {
                 (
                     Kind::SideBySide,
                     paths.map(|name| sweep(store, name, 100)).into(),
+                ),
+                (
+                    Kind::SideBySide,
+                    as_intervals(vec![
+                        sweep(store, "100 ms", 100),
+                        sweep(store, "1000 ms", 1_000),
+                    ]),
                 ),
             ] {
                 let is_of_store = sweeps[0].first().has_store();
