@@ -6,6 +6,7 @@ use std::time::Duration;
 use indicatif::HumanDuration;
 use tokio::time::Instant;
 
+use crate::analysis::plan::run_seconds;
 use crate::analysis::timeline::TimelineRow;
 use crate::analysis::{interval_name, marked_latency};
 use crate::model::config::CommitInterval;
@@ -76,7 +77,7 @@ impl Console {
         }
     }
 
-    /// Prints the maximum sending time of a command, if it exceeds a minute. `explanation` is
+    /// Prints the maximum sending time of a search, if it exceeds a minute. `explanation` is
     /// appended to the sentence, and may be empty.
     pub(crate) fn announce(&self, seconds: f64, explanation: &str) {
         if seconds > 60.0 && !self.quiet {
@@ -93,10 +94,10 @@ impl Console {
             return;
         }
         let each = info.run.duration;
-        let total = HumanDuration(each.as_duration().mul_f64(runs as f64));
+        let total = HumanDuration(Duration::from_secs_f64(runs as f64 * run_seconds(each)));
         let plural = if runs == 1 { "" } else { "s" };
         let line = if info.until_decided {
-            format!("{runs} run{plural} of up to {each} s will send for at most {total}")
+            format!("{runs} run{plural} of up to {each} s will take up to about {total}")
         } else {
             format!(
                 "{runs} run{plural} of {each} s will take about {total}, or longer if a rate \

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::slice;
 
 use super::resume::say_how_to_resume;
-use super::runs::{Runs, log_failed_checks, refuse_any_lossy, refuse_failed_checks};
+use super::runs::{Runs, announce, log_failed_checks, refuse_any_lossy, refuse_failed_checks};
 use super::turns::{Participant, new_sweeps, resume_sweeps, take_turns};
 use super::{Config, Session, now, unless_stopped};
 use crate::analysis::ownership::interval_directory;
@@ -54,10 +54,7 @@ pub(crate) async fn sweep(
     } else {
         new_sweeps(session, configs)?
     };
-    let rates_left = sweeps.iter().map(|sweep| sweep.config.rates.len()).sum();
-    let info = &session.sides[0].config.info;
-    session.console.announce_runs(rates_left, info);
-    session.console.expect_rates(rates_left);
+    announce(session, sweeps.iter().map(|sweep| &sweep.config));
 
     let mut repetitions: Vec<_> = sweeps.chunks_mut(intervals.len()).collect();
     let swept = run_repetitions(session, runs, &mut repetitions).await;

@@ -141,13 +141,8 @@ pub(super) fn log_failed_checks(
 
 /// Says how long the rates that are left take.
 pub(super) fn announce<'a>(session: &mut Session, configs: impl IntoIterator<Item = &'a Config>) {
-    let mut seconds = 0.0;
-    let mut rates = 0;
-    for config in configs {
-        rates += config.rates.len();
-        seconds += config.rates.len() as f64 * config.info.run.duration.as_f64();
-    }
-    session.console.announce(seconds, "");
+    let rates = configs.into_iter().map(|config| config.rates.len()).sum();
+    session.console.announce_runs(rates, &session.config().info);
     session.console.expect_rates(rates);
 }
 

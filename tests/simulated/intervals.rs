@@ -73,6 +73,15 @@ fn each_interval_has_a_directory_and_all_have_one_answer() {
 }
 
 #[test]
+fn a_short_bench_announces_the_time_that_its_dry_run_gives() {
+    let bench = s3mq(BENCH).run();
+    let is_announced = bench.stderr.contains("will take about 8 seconds");
+    bench.exits(0).check(is_announced, "the time");
+    let plan = s3mq(BENCH).arg("--dry-run").run();
+    plan.check(plan.stdout.contains("takes 8 seconds"), "the time");
+}
+
+#[test]
 fn a_list_of_one_interval_makes_no_subdirectory() {
     let bench = s3mq(BENCH).arg("--commit-interval=1s,1000ms").run();
     assert_eq!(results(bench.exits(0)), ["20", "40"]);

@@ -145,6 +145,11 @@ const START_AND_END_MISSES: f64 = 40.0;
 /// consumers.
 const LISTS_PER_ROLE: f64 = 5.0;
 
+/// About how long a bench takes for one sustained rate that streams for `duration`.
+pub(crate) fn run_seconds(duration: Seconds) -> f64 {
+    duration.as_f64() + OVERHEAD_SECONDS
+}
+
 /// Why a bench can't be planned. Each message fits on one line.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum PlanError {
@@ -256,7 +261,7 @@ impl Planner<'_> {
         Ok(RatePlan {
             rate,
             messages: rate.messages_in(duration).max(1),
-            seconds: duration.as_f64() + OVERHEAD_SECONDS,
+            seconds: run_seconds(duration),
             file_bytes: (bench.least.files.bytes * duration.as_f64()).round() as u64,
             puts: requests.least.puts as u64,
             gets: requests.pair(|total| total.gets as u64),

@@ -219,6 +219,7 @@ impl Display for Finished {
 fn is_noise(line: &str) -> bool {
     static PROGRESS: LazyLock<Regex> = LazyLock::new(|| {
         let patterns = [
+            "^[0-9]+ runs? of .* will take ",
             "^(producer |consumer: |preload|rate ).*[0-9] (messages|versions)$",
             "^rate .*[0-9][smh] (left|for all rates)$",
             "^rate .*: (sustained|degrading|collapsed|lossy)",
