@@ -25,14 +25,27 @@ pub(crate) struct PlanDetails<'a>(pub(crate) &'a [Plan]);
 
 impl fmt::Display for PlanDetails<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for plan in self.0 {
-            plan.write_bills(f, &self.interval_note(plan))?;
-        }
-
         // The assumptions are the same in all plans.
         let Some(plan) = self.0.first() else {
             return Ok(());
         };
+        if plan.shows_dollars {
+            self.write_costs(f, plan)?;
+        }
+        write_wrapped(f, &self.bench_sentence(plan))?;
+        if plan.lacks_workers {
+            write_wrapped(f, NEEDS_WORKERS)?;
+        }
+        Ok(())
+    }
+}
+
+impl PlanDetails<'_> {
+    /// Writes the bills, the assumptions of `plan`, and the cost of a replay.
+    fn write_costs(&self, f: &mut fmt::Formatter<'_>, plan: &Plan) -> fmt::Result {
+        for plan in self.0 {
+            plan.write_bills(f, &self.interval_note(plan))?;
+        }
         write_wrapped(f, &billed_at(plan.average_rate))?;
         writeln!(f)?;
 
@@ -50,15 +63,9 @@ impl fmt::Display for PlanDetails<'_> {
                 write_wrapped(f, &sentence)?;
             }
         }
-        write_wrapped(f, &self.bench_sentence(plan))?;
-        if plan.lacks_workers {
-            write_wrapped(f, NEEDS_WORKERS)?;
-        }
         Ok(())
     }
-}
 
-impl PlanDetails<'_> {
     /// Names the commit interval of a plan in brackets; empty if there is only one plan.
     fn interval_note(&self, plan: &Plan) -> String {
         if self.0.len() == 1 {
@@ -79,10 +86,15 @@ impl PlanDetails<'_> {
         } else {
             bytes.max().unwrap_or(0)
         };
+        let cost = if plan.shows_dollars {
+            let usd = range(format!("${min_usd:.2}"), " to ", format!("${max_usd:.2}"));
+            format!(", {usd} for requests,")
+        } else {
+            String::new()
+        };
         format!(
-            "The bench takes {}, {} for requests, and up to {} MB in {}.",
+            "The bench takes {}{cost} and up to {} MB in {}.",
             HumanDuration(Duration::from_secs_f64(seconds)),
-            range(format!("${min_usd:.2}"), " to ", format!("${max_usd:.2}")),
             grouped(peak_bytes / 1_000_000 + 1),
             plan.place
         )

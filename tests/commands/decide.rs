@@ -15,6 +15,32 @@ fn a_plan_needs_no_store_and_says_what_it_can_not_know() {
 }
 
 #[test]
+fn a_dry_run_shows_dollars_only_if_its_bench_would() {
+    for (options, has_dollars) in [
+        ("", false),
+        ("--s3-backend minio", false),
+        ("--s3-backend minio --commit-interval 100ms,1s", false),
+        ("--s3-backend minio --prices s3-standard", true),
+        ("--s3-backend minio --slo cost<50", true),
+        ("--s3-backend minio --broker-cost-per-month 50", true),
+        ("--store-model s3-standard", true),
+    ] {
+        let plan = s3mq(&format!("bench --dry-run --rate 100 {options}")).run();
+        plan.exits(0)
+            .check(plan.stdout.contains("requests/s"), "the requests");
+        plan.check(plan.stdout.contains('$') == has_dollars, "the dollars");
+    }
+}
+
+#[test]
+fn a_dry_run_refuses_a_bench_that_is_too_short_for_its_objective() {
+    let options = "--rate 100 --commit-interval 100ms,5s --duration 14s --slo p99<9s";
+    let dry_run = s3mq(&format!("bench --dry-run {options}")).run();
+    dry_run.refuses(&["give --duration 30s"]);
+    s3mq(&format!("plan {options}")).run().exits(0);
+}
+
+#[test]
 fn a_plan_suggests_express_unless_it_is_for_another_store() {
     for (store, is_suggested) in [
         ("", true),

@@ -8,7 +8,7 @@ use super::{Answer, INTERVAL_HEADING, Table};
 use crate::analysis::figure::{dollars, dollars_between, latency};
 use crate::analysis::plan::{Plan, RatePlan};
 use crate::analysis::workload::Workload;
-use crate::analysis::{Assertion, Decision, interval_name};
+use crate::analysis::{Assertion, Decision, Stored, interval_name};
 use crate::model::units::Rate;
 
 const ONLY_CALCULATED: &str = "this is a calculation; `s3mq bench` measures it";
@@ -58,16 +58,25 @@ impl Answer {
             return plans.first()?.answer(objective);
         };
         let highest = longest.rates.last()?;
-        let verdict = format!(
-            "on {}, {} messages/s would cost {} a month with a commit interval of {}, and {} \
-             with {}",
-            longest.prices,
-            highest.rate.grouped(),
-            monthly_cost(shortest.rates.last()?),
-            interval_name(shortest.commit_interval),
-            monthly_cost(highest),
-            interval_name(longest.commit_interval)
-        );
+        let rate = highest.rate.grouped();
+        let short = interval_name(shortest.commit_interval);
+        let long = interval_name(longest.commit_interval);
+        let verdict = if longest.shows_dollars {
+            format!(
+                "on {}, {rate} messages/s would cost {} a month with a commit interval of \
+                 {short}, and {} with {long}",
+                longest.prices,
+                monthly_cost(shortest.rates.last()?),
+                monthly_cost(highest)
+            )
+        } else {
+            format!(
+                "{rate} messages/s would take {} requests a second with a commit interval of \
+                 {short}, and {} with {long}",
+                requests_per_second(shortest.rates.last()?),
+                requests_per_second(highest)
+            )
+        };
 
         // The answer gives figures without judging them, because each interval has its own
         // forecast.
@@ -190,11 +199,14 @@ impl Plan {
     /// The clause for the headline. If the plan can tell whether the objective is met, the clause
     /// states that first.
     fn verdict(&self, highest: &RatePlan, worst: Option<&Forecast>) -> String {
+        let needs = if self.shows_dollars {
+            format!("cost {} a month on {}", monthly_cost(highest), self.prices)
+        } else {
+            format!("take {} requests a second", requests_per_second(highest))
+        };
         let prediction = format!(
-            "{} messages/s would cost {} a month on {}; p99 is {} plus the store's latency",
+            "{} messages/s would {needs}; p99 is {} plus the store's latency",
             highest.rate.grouped(),
-            monthly_cost(highest),
-            self.prices,
             latency(0.99 * self.commit_seconds)
         );
         let Some(worst) = worst else {
@@ -208,8 +220,6 @@ impl Plan {
     }
 
     fn answer_row(&self, plan: &RatePlan) -> Row {
-        let [least, most] = plan.per_second;
-        let requests = format!("{:.0}-{:.0}", least.requests(), most.requests().ceil());
         let stored = plan.stored + plan.checkpoints;
         let kafka_cost = match self.broker_usd {
             Some(usd) => dollars(usd),
@@ -218,20 +228,24 @@ impl Plan {
 
         let mut row = Row::default();
         row.push("rate/s", plan.rate.grouped());
-        row.push("requests/s", requests);
+        row.push("requests/s", requests_per_second(plan));
         row.push("objects", stored.count());
         row.push("stored", stored.size());
-        row.push("a month", monthly_cost(plan));
-        row.push("on Kafka", kafka_cost);
+        if self.shows_dollars {
+            row.push("a month", monthly_cost(plan));
+            row.push("on Kafka", kafka_cost);
+        }
         row
     }
 
     fn findings(&self, highest: &RatePlan, forecasts: &[Forecast]) -> Findings {
         let mut findings = Findings {
             assumptions: Some(self.cost_assumptions(highest)),
-            saving: highest.saving,
             ..Findings::default()
         };
+        if self.shows_dollars {
+            findings.saving = highest.saving;
+        }
         findings
             .conditions
             .add(Workload::in_words(&[&self.workload]));
@@ -249,8 +263,12 @@ impl Plan {
         findings
     }
 
-    /// The assumptions behind the costs in the table, as a clause.
+    /// The assumptions behind the costs or the stored amounts in the table, as a clause.
     fn cost_assumptions(&self, plan: &RatePlan) -> String {
+        if !self.shows_dollars {
+            let period = Stored::retention_phrase(self.retention_seconds);
+            return format!("the stored amounts are those {period}");
+        }
         let topic = &self.kafka;
         if self.broker_usd.is_some() {
             let storage =
@@ -267,4 +285,10 @@ impl Plan {
 fn monthly_cost(plan: &RatePlan) -> String {
     let [least, most] = &plan.bill;
     dollars_between(least.usd_per_month, most.usd_per_month)
+}
+
+/// The range of a rate's requests a second: `4-11`.
+fn requests_per_second(plan: &RatePlan) -> String {
+    let [least, most] = plan.per_second;
+    format!("{:.0}-{:.0}", least.requests(), most.requests().ceil())
 }

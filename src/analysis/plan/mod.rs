@@ -28,6 +28,8 @@ pub(crate) struct Plan {
     pub(crate) rates: Vec<RatePlan>,
     /// The store whose prices are used.
     pub(crate) prices: String,
+    /// Whether the plan's text gives costs. If not, it gives only requests and storage.
+    pub(crate) shows_dollars: bool,
     pub(crate) repeat: u16,
     /// Where the messages are stored.
     pub(crate) place: &'static str,
@@ -198,6 +200,7 @@ impl Plan {
         Ok(Self {
             rates: rate_plans,
             prices: info.prices.name.clone(),
+            shows_dollars: true,
             repeat,
             place: match place {
                 Place::EmbeddedStore => "the embedded store",

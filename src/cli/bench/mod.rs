@@ -68,7 +68,7 @@ pub(super) struct Args {
     #[arg(long, conflicts_with = "repeat")]
     resume: bool,
 
-    /// Only estimate requests, storage and cost, as `s3mq plan` does
+    /// Only estimate the time, requests and storage. `s3mq plan` always adds the cost
     #[arg(long)]
     dry_run: bool,
 

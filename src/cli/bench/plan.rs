@@ -2,15 +2,20 @@
 
 use clap::ArgMatches;
 
+use super::setup::Setup;
 use super::{Args, RunLength};
 use crate::analysis::plan::{Place, Plan};
-use crate::analysis::{Answer, Assertion};
+use crate::analysis::{Answer, Assertion, RunContext};
 use crate::bench::duration;
 use crate::exit::{Exit, Failure};
+use crate::model::store::StoreKind;
 use crate::output::console::{self, print_verbatim, print_wrapped};
 use crate::output::{PlanDetails, short_answer};
 
 /// Makes a plan for each commit interval, and prints the plans with one answer.
+///
+/// `s3mq plan` asks what a workload would cost. `--dry-run` asks what a bench would do, so it
+/// refuses the objectives that the bench refuses, and shows dollars only if the bench does.
 pub(in crate::cli) fn plan(args: Args, matches: &ArgMatches) -> Result<Exit, Failure> {
     let length = RunLength::chosen_in(matches);
     let rates = args.rates.resolve()?;
@@ -20,6 +25,13 @@ pub(in crate::cli) fn plan(args: Args, matches: &ArgMatches) -> Result<Exit, Fai
     setup.price_without_requests()?;
     let objective = args.objective.all();
     setup.config.info.objective = objective.iter().map(Assertion::to_text).collect();
+    if args.dry_run {
+        // The longest interval comes first, as in a bench, because it needs the longest run.
+        for &interval in intervals.iter().rev() {
+            args.objective
+                .check(&setup.info_with(interval)?.run, &rates)?;
+        }
+    }
     duration::check_rates(&rates, &setup.config.info.run)?;
 
     let records = setup.records()?;
@@ -29,11 +41,14 @@ pub(in crate::cli) fn plan(args: Args, matches: &ArgMatches) -> Result<Exit, Fai
     } else {
         Place::Bucket
     };
+    let shows_dollars = !args.dry_run || bench_shows_dollars(&setup);
     let mut plans = Vec::new();
     for interval in intervals {
         let info = setup.info_with(interval)?;
-        let plan = Plan::new(&info, records.as_ref(), &rates, args.repeat, output, place);
-        plans.push(plan.map_err(Failure::usage_from)?);
+        let mut plan = Plan::new(&info, records.as_ref(), &rates, args.repeat, output, place)
+            .map_err(Failure::usage_from)?;
+        plan.shows_dollars = shows_dollars;
+        plans.push(plan);
     }
     setup.warn_of_repeated_rows(&rates);
 
@@ -60,4 +75,14 @@ pub(in crate::cli) fn plan(args: Args, matches: &ArgMatches) -> Result<Exit, Fai
         print_verbatim(&format!("\n{}", short_answer(&answer, None)));
     }
     Ok(Exit::Ok)
+}
+
+/// Whether the answer of this bench would give its costs in dollars.
+fn bench_shows_dollars(setup: &Setup) -> bool {
+    let mut info = setup.config.info.clone();
+    // A plan that names no store assumes Amazon's, but the bench would use the embedded store.
+    if setup.args.is_embedded() {
+        info.store_traits.kind = StoreKind::Embedded;
+    }
+    setup.args.transport.has_kafka() || RunContext::new(&info).shows_dollars()
 }
