@@ -137,7 +137,12 @@ impl Deployment {
 
     /// The data files, log entries and checkpoints that accumulate with this traffic.
     pub(in crate::analysis) fn stored(&self, traffic: &Traffic) -> Stored {
-        let retained = Stored::retained(traffic.files, traffic.entries, self.retention_seconds());
+        let copies = 1.0 + traffic.hedged_share;
+        let files = Stored {
+            bytes: copies * traffic.files.bytes,
+            objects: copies * traffic.files.objects,
+        };
+        let retained = Stored::retained(files, traffic.entries, self.retention_seconds());
         retained + self.checkpoints(traffic)
     }
 

@@ -320,11 +320,7 @@ impl Deployment {
         files: Stored,
         commits: f64,
     ) -> Traffic {
-        let entry_bytes = (files.objects + commits) * ENTRY_BYTES / 2.0;
-        let entries = Stored {
-            bytes: entry_bytes + files.objects * self.statistics_bytes(),
-            objects: commits,
-        };
+        let entries = self.log_entries(files, commits);
         let entry_reads = EntryReads {
             // Each producer reads the entries that the other producers of its table commit.
             producers: commits * self.other_producers(),
@@ -353,7 +349,17 @@ impl Deployment {
             entry_reads,
             messages,
             files,
+            hedged_share: 0.0,
             entries,
+        }
+    }
+
+    /// The log entries with which this many `commits` add `files`.
+    pub(super) fn log_entries(&self, files: Stored, commits: f64) -> Stored {
+        let entry_bytes = (files.objects + commits) * ENTRY_BYTES / 2.0;
+        Stored {
+            bytes: entry_bytes + files.objects * self.statistics_bytes(),
+            objects: commits,
         }
     }
 

@@ -11,7 +11,6 @@ use super::{Deployment, Traffic};
 use crate::analysis::doubt::has_rough_traffic;
 use crate::model::config::DELETED_FILE_RETENTION;
 use crate::model::cost::Load;
-use crate::model::events::Purpose;
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::grouped;
 
@@ -33,13 +32,7 @@ impl Stored {
         if !is_steady || !step.has_store() || step.producer.file_bytes == 0 {
             return None;
         }
-
-        // A bench's log entries carry the times of its messages, which can make them ten times as
-        // large as those of production. So their size is calculated, as in a plan.
-        let measured = Traffic::billed(step, deployment);
-        let traffic =
-            deployment.least_traffic(measured.messages, measured.files, measured.entries.objects);
-        Some(deployment.stored(&traffic) + left_by_hedges(step, traffic.files, deployment))
+        Some(deployment.stored(&Traffic::billed(step, deployment)))
     }
 
     /// Calculates how much the store holds after one retention period, if `files` and `entries` are
@@ -119,19 +112,6 @@ impl Footprint {
             stored: Stored::predicted(step, deployment),
         }
     }
-}
-
-/// The second copies of data files whose PUT was hedged. No commit adds such a copy, but it stays
-/// as long as the other files. `files` are the data files of one second.
-fn left_by_hedges(step: &StepReport, files: Stored, deployment: &Deployment) -> Stored {
-    let hedges = step.producer.running_requests.attempts(Purpose::HedgedPut);
-    let share = hedges as f64 / step.producer.files.max(1) as f64;
-    let copies = Stored {
-        bytes: share * files.bytes,
-        objects: share * files.objects,
-    };
-    let no_entries = Stored::default();
-    Stored::retained(copies, no_entries, deployment.retention_seconds())
 }
 
 #[cfg(test)]

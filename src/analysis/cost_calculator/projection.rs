@@ -28,7 +28,11 @@ impl Traffic {
     /// The traffic that the bill is based on: the measured traffic, scaled down to the average rate
     /// if that is below the step's rate.
     pub(in crate::analysis) fn billed(step: &StepReport, deployment: &Deployment) -> Self {
-        let measured = Self::measured(step);
+        let mut measured = Self::measured(step);
+        // A bench's log entries carry the times of its messages, which can make them ten times as
+        // large as those of production. So their size is calculated, as in a plan.
+        measured.entries = deployment.log_entries(measured.files, measured.entries.objects);
+
         let billed_rate = deployment.billed_rate(step.rate);
         if billed_rate == step.rate {
             return measured;
@@ -75,6 +79,7 @@ impl Traffic {
             entry_reads: self.entry_reads.scaled(old.entry_reads, new.entry_reads),
             messages: self.messages * growth(old.messages, new.messages),
             files: self.files.scaled(old.files, new.files),
+            hedged_share: self.hedged_share,
             entries: self.entries.scaled(old.entries, new.entries),
         }
     }

@@ -17,6 +17,9 @@ pub(crate) struct Traffic {
     pub(in crate::analysis) messages: f64,
     /// The data files that are written each second.
     pub(in crate::analysis) files: Stored,
+    /// The share of the data files whose PUT is hedged. No commit adds the second copy of such a
+    /// file, but the copy stays as long as the other files.
+    pub(in crate::analysis) hedged_share: f64,
     /// The log entries that are written each second.
     pub(in crate::analysis) entries: Stored,
 }
@@ -47,6 +50,7 @@ impl Traffic {
         let objects_per_second = (objects / seconds).min(loads.producers().puts);
         let files_per_second = objects_per_second * producer.files as f64 / objects;
         let entries_per_second = objects_per_second * commits as f64 / objects;
+        let hedges = producer.running_requests.attempts(Purpose::HedgedPut);
 
         Self {
             loads,
@@ -56,6 +60,7 @@ impl Traffic {
                 bytes: producer.file_bytes as f64 / seconds,
                 objects: files_per_second,
             },
+            hedged_share: hedges as f64 / producer.files.max(1) as f64,
             entries: Stored {
                 bytes: entries_per_second * mean_entry_bytes(&producer.running_requests),
                 objects: entries_per_second,

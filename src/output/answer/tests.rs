@@ -11,6 +11,7 @@ use crate::analysis::{
 use crate::compat::formats::upgrade;
 use crate::measure::Stage;
 use crate::model::config::{CommitInterval, defaults};
+use crate::model::cost::GIGABYTE;
 use crate::model::events::{Purpose, SubscriptionSummary};
 use crate::model::kafka::KafkaLimits;
 use crate::model::result::{Invocation, Outcome};
@@ -668,4 +669,19 @@ fn a_store_keeps_the_copies_of_hedges_but_not_the_times_of_a_bench() {
     // Each commit now leaves three objects instead of two.
     assert!((hedged.objects / plain.objects - 1.5).abs() < 0.01);
     assert!((hedged.bytes / plain.bytes - 2.0).abs() < 0.02);
+}
+
+#[test]
+fn a_bill_charges_for_the_bytes_that_the_store_keeps() {
+    let mut results = stored(&["benchmark-results/headline"]);
+    let mut rate = results.sweeps[STORE_SWEEP].rates.remove(0);
+    let rows = &mut rate.result.producer.running_requests.rows;
+    let uploads = rows.iter_mut().find(|row| row.purpose == Purpose::DataPut);
+    uploads.unwrap().purpose = Purpose::HedgedPut;
+
+    let deployment = Deployment::new(&rate.run);
+    let kept = Stored::predicted(&rate.result, &deployment).unwrap();
+    let bill = deployment.measured_bill(&rate.result).unwrap();
+    let usd = kept.bytes / GIGABYTE * rate.run.prices.storage_gb_month;
+    assert!((bill.parts.storage - usd).abs() < 1e-6, "{bill:?}");
 }
