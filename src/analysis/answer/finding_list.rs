@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use super::wording::sentence;
+use super::wording::{both_names, sentence};
 
 /// Findings in the order in which they were added.
 #[derive(Clone, Debug)]
@@ -110,7 +110,7 @@ impl<T: Display> Entry<T> {
         match self.subjects.as_slice() {
             [] => sentence(&clause),
             [only] => format!("{only}: {clause}."),
-            [first, second] => format!("{first} and {second}: {clause}."),
+            [first, second] => format!("{}: {clause}.", both_names(first, second)),
             [first, others @ ..] => format!("{first} and {} more: {clause}.", others.len()),
         }
     }

@@ -8,7 +8,7 @@ use super::figures::BrokerCost;
 use super::findings::Findings;
 use super::table::Row;
 use super::verdict::success_phrase;
-use super::wording::{headline, place_and_duration};
+use super::wording::{both_names, headline, place_and_duration};
 use super::{Answer, KeyFigure, Side, Table};
 use crate::analysis::doubt::intervals_overlap;
 use crate::analysis::figure::Figure;
@@ -240,7 +240,7 @@ fn ranking_by_p99(passing: &[Pass]) -> Option<String> {
 
     let (best_p99, best) = ranked.first()?;
     let (second_p99, second) = ranked.get(1)?;
-    let both = format!("{} and {}", best.sweep.name, second.sweep.name);
+    let both = both_names(&best.sweep.name, &second.sweep.name);
     let is_different = second_p99 / best_p99 >= DIFFERENT_P99_RATIO;
     let clause = if !is_different {
         format!("{both} have about the same p99")

@@ -32,6 +32,15 @@ pub(super) fn listed(phrases: &[String]) -> String {
     }
 }
 
+/// Joins two names with "and". If a name is itself a list, quotes show where each name ends.
+pub(super) fn both_names(first: &str, second: &str) -> String {
+    if first.contains(", ") || second.contains(", ") {
+        format!("“{first}” and “{second}”")
+    } else {
+        format!("{first} and {second}")
+    }
+}
+
 /// Whether a clause starts with a name such as `p99` or `s3mq`, or with a limit such as `lost = 0`.
 fn starts_with_name(clause: &str) -> bool {
     let mut words = clause.split(' ');

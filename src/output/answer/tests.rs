@@ -685,3 +685,20 @@ fn a_bill_charges_for_the_bytes_that_the_store_keeps() {
     let usd = kept.bytes / GIGABYTE * rate.run.prices.storage_gb_month;
     assert!((bill.parts.storage - usd).abs() < 1e-6, "{bill:?}");
 }
+
+#[test]
+fn two_names_are_quoted_if_one_is_a_list() {
+    let store = &reference().sweeps[STORE_SWEEP];
+    let names = ["1 producer", "group commit, 2 producers"];
+    let results = ResultSet {
+        kind: Kind::SideBySide,
+        sweeps: names.map(|name| changed(store, name, shorten_run)).into(),
+        is_partial: false,
+    };
+    let text = results.answer().unwrap().to_string();
+    assert!(
+        text.contains("“1 producer” and “group commit, 2 producers”"),
+        "{text}"
+    );
+    assert!(!text.contains("producer and group"), "{text}");
+}
