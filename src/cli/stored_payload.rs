@@ -25,7 +25,13 @@ const PART_BYTES: u64 = 8 << 20;
 /// Downloads `file` to a local copy if it is an `s3://` URL, and otherwise returns `None`. The call
 /// blocks, like the reading of any other file that an option names.
 pub(super) fn copy_of(file: &Path, storage: &StorageArgs) -> Result<Option<Rereadable>, Failure> {
-    let Some(place) = file.to_str().and_then(|text| text.strip_prefix("s3://")) else {
+    let text = file.to_str().unwrap_or_default();
+    if text.starts_with("http://") || text.starts_with("https://") {
+        let problem = "s3mq reads no web address; download the file, or give an object of your \
+                       store as s3://BUCKET/KEY";
+        return Err(cannot_use(FLAG, file, &problem));
+    }
+    let Some(place) = text.strip_prefix("s3://") else {
         return Ok(None);
     };
     let (bucket, key) = place.split_once('/').unwrap_or_default();

@@ -234,3 +234,16 @@ fn warns_if_few_records_exaggerate_compression() {
     }
     snapshot!(grouped(texts));
 }
+
+#[test]
+fn a_web_address_as_a_payload_file_is_refused_with_what_to_give() {
+    let store = Store::start();
+    let option = format!("--payload-file={}/s3mq/orders", store.endpoint());
+    for command in [
+        "plan --rate 1",
+        "producer --lake-path queue --rate 1 --messages 1",
+    ] {
+        let refused = store.s3mq(command).arg(&option).run();
+        refused.refuses(&["s3://BUCKET/KEY"]);
+    }
+}
