@@ -44,12 +44,3 @@ fn seeds_a_bench_says_what_happened() {
     }
     assert!(failed.is_empty(), "these seeds fail: {failed:?}");
 }
-
-/// In this seed, the drain timeout passes while a throttled consumer closes its subscription.
-#[test]
-#[ignore = "slow"]
-fn a_consumer_that_is_stopped_while_it_closes_gives_its_figures() {
-    let seed = 112;
-    let objections = run_seeded(seed, objections(&Scenario::draw(seed)));
-    assert!(objections.is_empty(), "{objections:?}");
-}

@@ -56,7 +56,13 @@ fn interrupted_after(seconds: f64) -> Command {
 
 #[track_caller]
 fn assert_right(scenario: &Scenario) {
-    let objections = run_seeded(0, objections(scenario));
+    assert_right_in_world(0, scenario);
+}
+
+/// Like [`assert_right`], for a case that depends on the random delays that `seed` gives.
+#[track_caller]
+fn assert_right_in_world(seed: u64, scenario: &Scenario) {
+    let objections = run_seeded(seed, objections(scenario));
     assert!(objections.is_empty(), "{objections:#?}\n{scenario}");
 }
 
@@ -265,4 +271,29 @@ fn files_that_fill_before_the_first_upload_ends() {
         scenario.store.load = 10.0;
         assert_right(&scenario);
     }
+}
+
+/// The drain timeout passes while a throttled consumer closes its subscription.
+#[test]
+#[ignore = "slow"]
+fn a_consumer_that_is_stopped_while_it_closes() {
+    let mut scenario = plain();
+    scenario.workload.seconds = 60.0;
+    scenario.workload.interval = 5.0;
+    scenario.workload.seed = 655;
+    scenario.workload.message_bytes = 1_000;
+    scenario.workload.consumers = 6;
+    scenario.workload.subscription = Some("key_shared");
+    scenario.store.limit = Limit::Requests;
+    scenario.store.load = 10.0;
+    scenario.store.notifies = true;
+    scenario.store.change = Some(Change {
+        at: 17.0,
+        kind: ChangeKind::Stall,
+    });
+    scenario.usage = Usage::Commands(Commands {
+        drain_seconds: 15,
+        ..Commands::one_bench()
+    });
+    assert_right_in_world(112, &scenario);
 }
