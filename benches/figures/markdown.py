@@ -40,9 +40,15 @@ def thousands(rate: float) -> str:
     return f"{round(rate, -3):,.0f}"
 
 
+def published_p99_us(row: Json) -> float | None:
+    """A row's p99, unless its verdict leaves open whether the backlog grew. The p99 would grow with the backlog."""
+    is_sustained = row.get("verdict", "sustained").startswith("sustained")
+    return row.get("p99_us") if is_sustained else None
+
+
 def percentiles(row: Json) -> list[str]:
     """The cells for the columns `PERCENTILES`."""
-    return [ms(row["p50_us"]), ms(row["p99_us"])]
+    return [ms(row["p50_us"]), ms(published_p99_us(row))]
 
 
 def runs_of(count: int) -> str:

@@ -175,10 +175,11 @@ def read_result(directory: Path, rate: float) -> Json:
 
 
 def latency(result: Json) -> Json:
-    """The p50 and p99 of a run. The p99 is `None` if it has no confidence interval, as in a short run."""
+    """The p50 and p99 of a run. The p99 is `None` if it has no confidence interval, or the run is undecided."""
     measured = result["consumer"]["latency"]
     is_bounded = any(one["percentile"] == 99 and one["high_us"] for one in result["confidence_intervals"])
-    return {"p50_us": measured["p50_us"], "p99_us": measured["p99_us"] if is_bounded else None}
+    is_reliable = is_bounded and not result["tentative"]
+    return {"p50_us": measured["p50_us"], "p99_us": measured["p99_us"] if is_reliable else None}
 
 
 def verdict(result: Json) -> str:
