@@ -114,7 +114,7 @@ docs:
 
 # Measure the figures of the manual on an idle machine, or only some parts, and rewrite their pages; see --help
 figures *parts="":
-    python=$(scripts/setup/python-env.sh target/venv playwright==1.66.1 axe-playwright-python==0.1.8) && "$python" -m benches.figures {{parts}}
+    python=$(scripts/setup/python-env.sh target/venv) && "$python" -m benches.figures {{parts}}
 
 # What the queue costs over plain requests, on the store that the environment names; rewrites BENCHMARKS.md. --rounds 6 or more gives intervals
 layers *flags="":

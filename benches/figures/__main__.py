@@ -42,6 +42,7 @@ from . import (
     rows,
     small,
     subscriptions,
+    sweep,
 )
 from .markdown import for_page
 from .run import KAFKA, MINIO, ROOT, Json, Run, check, output, within
@@ -72,6 +73,13 @@ SEARCH = {"seconds": 5, "max_seconds": 360}
 P99_SECONDS = 28
 # The most important parts come first, and the parts that need no idle machine last.
 PARTS = {
+    "sweep": Part(
+        sweep.measure,
+        {README: sweep.render},
+        {"seconds": 30, "rates": [10_000, 30_000, 70_000, 150_000, 250_000]},
+        {"rates": [1_000, 2_000]},
+        servers=(MINIO,),
+    ),
     "headline": Part(
         beside_kafka.headline,
         {README: beside_kafka.render_headline, MEASUREMENTS: beside_kafka.render_runs},
@@ -146,7 +154,6 @@ PARTS = {
     "kafka": Part(kafka.measure, {BENCHMARKS: kafka.render}, servers=(KAFKA,)),
     "fleet": Part(fleet.measure, {BENCHMARKS: fleet.render}, {"seconds": 5, "runs": 3}, {"seconds": 3}),
     "bills": Part(bills.measure, {README: bills.render_headline, MEASUREMENTS: bills.render}, {"seconds": 27}),
-    "picture": Part(small.picture, {README: small.render_picture}),
     "code-cost": Part(code_cost.measure, {BENCHMARKS: code_cost.render}, {"batches": 20, "runs": 3}, {"batches": 2}),
     "confidence": Part(confidence.measure, {BENCHMARKS: confidence.render}),
     "reference": Part(beside_kafka.reference, {}, {"seconds": 32}, servers=(MINIO, KAFKA)),

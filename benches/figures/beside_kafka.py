@@ -58,7 +58,7 @@ def headline(run: Run) -> Json:
     directories = [run.scratch / str(number) for number in range(run["runs"])]
     for directory in directories:
         print(run.s3mq(f"{arguments} --quiet --output-dir {directory.name}"), flush=True)
-    # The picture shows a typical run. Kafka's p99 varies most, so its median chooses that run.
+    # The files of a typical run are kept. Kafka's p99 varies most, so its median chooses that run.
     by_tail = sorted(directories, key=lambda directory: row(directory, "kafka")["p99_us"] or 0)
     keep(run, by_tail[len(by_tail) // 2], "headline")
     rows = [row(directory, side) for directory in directories for side in SIDES]

@@ -1,10 +1,7 @@
-"""The small parts: a first bench, the store models, the layers, and the picture of the report."""
+"""The small parts: a first bench, the store models, and the layers."""
 
-import sys
-
-from .beside_kafka import KEPT
 from .markdown import PERCENTILES, command, origin, percentiles, release, table
-from .run import ROOT, Json, Run, latency, output, read_result, seaweedfs
+from .run import Json, Run, latency, output, read_result, seaweedfs
 
 RATE = 10_000
 MODELLED = "--commit-interval 100ms --store-model"
@@ -12,8 +9,7 @@ MODELLED = "--commit-interval 100ms --store-model"
 
 def sample(run: Run) -> Json:
     """The README's first bench. Its first rate is also the row for S3 Standard in the table of the models."""
-    rates = f"--range-start {RATE} --range-end 50000 --range-step 20000"
-    printed = run.s3mq(f"bench {rates} --duration {run['seconds']}s {MODELLED} s3-standard --quiet")
+    printed = run.s3mq(f"bench --rates {RATE},30k,50k --duration {run['seconds']}s {MODELLED} s3-standard --quiet")
     return {"printed": printed, **latency(read_result(run.scratch / "benchmark-results", RATE))}
 
 
@@ -43,18 +39,3 @@ def layers(run: Run) -> None:
     flags += [f"--output={run.scratch}/layers.json" if run.is_dry else "--page=BENCHMARKS.md"]
     with seaweedfs():
         print(output(run.binary.with_name("s3mq-layers"), "--quiet", *flags))
-
-
-def picture(run: Run) -> Json:
-    """Draws the run that the part `headline` has kept. Without such a run, a dry run draws the reference sweep."""
-    results = KEPT / "headline"
-    if run.is_dry and not results.exists():
-        results = KEPT / "reference"
-    file = (run.scratch if run.is_dry else ROOT / "docs") / "report.png"
-    browser = [sys.executable, "-m", "scripts.checks.browser"]
-    print(output(*browser, f"--binary={run.binary}", f"--screenshot={file}", results))
-    return {"file": "docs/report.png"}
-
-
-def render_picture(document: Json) -> list[str]:
-    return [f"![The HTML report of a bench of MinIO beside Kafka]({document['file']})"]

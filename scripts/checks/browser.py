@@ -181,8 +181,6 @@ def check_pictures(browser: Browser, files: list[Path]) -> list[str]:
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("directories", nargs="+", metavar="DIR")
-    parser.add_argument("--screenshot", metavar="FILE", help="keep a picture of the page, as PNG")
-    parser.add_argument("--whole", action="store_true", help="of the whole page, and not of its beginning")
     add_binary_option(parser)
     arguments = parser.parse_args()
     with tempfile.TemporaryDirectory() as directory, sync_playwright() as playwright:
@@ -194,10 +192,6 @@ def main():
         browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=["--no-sandbox"])
         problems = check(browser, report, arguments.directories)
         problems += check_pictures(browser, [picture, *save_charts(browser, report)])
-        if arguments.screenshot:
-            page = browser.new_page(viewport={"width": DESK, "height": HEIGHT}, device_scale_factor=1.5)
-            page.goto(report.as_uri())
-            page.screenshot(path=arguments.screenshot, full_page=arguments.whole)
         size = report.stat().st_size
         browser.close()
     print(f"{size / 1e6:.2f} MB, {len(problems)} problems", *problems, sep="\n")

@@ -134,8 +134,10 @@ def has_lines(printed: str, shown: str) -> bool:
 
 def shortened(code: str) -> Iterator[str]:
     """The long commands of a block, for seconds and without Kafka. So short a run may miss its objective."""
-    for name, flags in re.findall(rf"^s3mq ({'|'.join(SHORT_RUNS)})([^#\n]*)", code.replace("\\\n", " "), re.MULTILINE):
+    commands = code.replace("\\\n", " ").replace("cargo run --release -- ", "s3mq ")
+    for name, flags in re.findall(rf"^s3mq ({'|'.join(SHORT_RUNS)})([^#\n]*)", commands, re.MULTILINE):
         kept = re.sub(r"--(duration|commit-intervals|transport|kafka-bootstrap) \S+", "", flags)
+        kept = re.sub(r"--rates \S+", "--rates 1k", kept)
         yield f"s3mq {name} {kept} {SHORT_RUNS[name]} || [ $? = 4 ]\n"
 
 
