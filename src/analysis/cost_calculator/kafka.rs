@@ -1,6 +1,6 @@
 //! An estimate of what a topic costs on Kafka: traffic between zones, and replicated disks.
 //! Machines are left out, since topics share them. Clients and leaders are taken to be spread
-//! evenly over the zones. docs/cost.md has the formula.
+//! evenly over the zones. BENCHMARKS.md has the formula.
 
 use indicatif::HumanBytes;
 use serde::Serialize;
