@@ -27,7 +27,9 @@ impl KnownTable {
     /// the consumer's start has moved beyond it.
     fn is_current(&self, oldest: Option<u64>, options: &ConsumerOptions) -> bool {
         let latest = self.opened.version;
-        self.opened.asked.elapsed() < TIP_MAY_BE_STALE
+        // The time that opening took doesn't count, since a second opening would take as long.
+        let age = self.opened.asked.elapsed().saturating_sub(self.opened.took);
+        age < TIP_MAY_BE_STALE
             && oldest.is_some_and(|oldest| oldest <= latest)
             && !starts_beyond(options, latest)
     }

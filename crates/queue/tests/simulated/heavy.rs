@@ -110,8 +110,9 @@ async fn a_wide_window_decodes_only_a_few_files_for_a_handler_that_stops_acknowl
 }
 
 #[s3mq_testkit::test]
-async fn a_subscription_that_starts_reads_each_log_entry_once() {
-    let store = TestStore::embedded().await;
+async fn a_subscription_that_starts_reads_each_log_entry_once_however_long_that_takes() {
+    let slow = "method = 'GET'\nkey = '*0020.json'\naction = 'delay'\ndelay_ms = 3000";
+    let store = TestStore::of_server(S3::default().rule(slow).start().await).await;
     let queue = unhedged(&queue_at(&store.store, "heavy"));
     fill(&queue, 50, 0).await;
     for subscription_is in ["new", "resumed"] {
