@@ -25,10 +25,13 @@ MAX_LINKS = 60_000
 PAUSE_SECONDS = 20
 # A p99 takes 250 commit intervals after the warm-up.
 MIN_P99_SECONDS = 25
+# After this long without a commit, opening a long log takes a listing.
+IDLE_SECONDS = 7
 JOBS = {
     "send": "opening the queue and sending one message",
     "restart": "restarting a subscription",
     "round": "a round before anything has expired",
+    "idle": f"sending one message after {IDLE_SECONDS} s without a commit",
     "expiry": "a round that expires an hour and cleans its log",
 }
 
@@ -111,6 +114,12 @@ def jobs(run: Run, name: str, runs: int) -> Json:
     return {job: median(times) for job, times in seconds.items()}
 
 
+def idle(run: Run, name: str) -> Json:
+    """The seconds of sending one message to a queue that nobody uses."""
+    time.sleep(IDLE_SECONDS)
+    return {"idle": timed(run, f"send --lake-path {name}")}
+
+
 def stream(run: Run, name: str) -> Json:
     """The latency of a running stream."""
     flags = f"--quiet --lake-path {name} --commit-interval 100ms"
@@ -147,13 +156,13 @@ def measure(run: Run) -> Json:
     # The store's times have whole seconds.
     cutoff = time.time() + 3
     os.sync()
-    young = stream(run, "young") | jobs(run, "young", run["runs"])
+    young = stream(run, "young") | jobs(run, "young", run["runs"]) | idle(run, "young")
     time.sleep(max(0, cutoff + PAUSE_SECONDS - time.time()))
 
     log.extend_to(day)
     log.write_checkpoint(day, first_hour_ms + [int(time.time() * 1e3)] * (day - hour))
     os.sync()
-    old = stream(run, "old") | jobs(run, "old", run["runs"])
+    old = stream(run, "old") | jobs(run, "old", run["runs"]) | idle(run, "old")
 
     # One run is all that there can be, since its round writes a checkpoint.
     log.extend_to(log.latest() + hour // 2)
