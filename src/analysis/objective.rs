@@ -48,8 +48,8 @@ impl RunContext {
         why_unmet(&self.objective, step).is_none()
     }
 
-    /// Takes the objective of the running command, whose settings are `info`. The limits that
-    /// `info` itself records are rounded.
+    /// Takes the objective of the running command, whose settings are `info`. The command has the
+    /// exact limits, while `info` records only rounded ones.
     pub(crate) fn adopt_objective(&mut self, objective: &[Assertion], info: &RunInfo) {
         self.objective = objective.to_vec();
         self.asserted = objective.to_vec();

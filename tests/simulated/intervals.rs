@@ -105,6 +105,16 @@ fn one_interval_meets_an_slo_but_all_must_meet_an_assertion() {
 }
 
 #[test]
+fn an_assertion_that_a_dearer_interval_leaves_undecided_is_not_called_met() {
+    // With 200 ms, p50 is just above 100 ms.
+    let options = "--duration 15s --rate 37 --arrival poisson --commit-interval 200ms,1s";
+    let bench = s3mq(&format!("bench {options} --slo p50<2s --assert p50>100ms")).run();
+    assert_mark(bench.exits(0), '?');
+    let is_named = bench.verdict().contains("is undecided with 200 ms");
+    bench.check(is_named, "the verdict");
+}
+
+#[test]
 fn an_slo_is_missed_if_no_interval_meets_it_at_some_rate() {
     let bench =
         s3mq("bench --duration 15s --rates 20,40 --commit-interval 200ms,1s --slo achieved>30")

@@ -75,10 +75,10 @@ impl Answer {
             .unwrap_or(shown.decision());
         let mut verdict = cheapest_clause(contests);
 
-        // A failed assertion fails the bench, however well the other intervals do.
+        // Every interval must meet an assertion, however well the other intervals do.
         let runs = contests.iter().flat_map(|contest| &contest.runs);
-        let failures = runs.filter_map(|run| run.failed_assertion());
-        if let Some(worst) = failures.min_by_key(|failure| failure.decision)
+        let unmet = runs.flat_map(|run| run.unmet_assertions());
+        if let Some(worst) = unmet.min_by_key(|assertion| assertion.decision)
             && worst.decision <= decision
         {
             decision = worst.decision;
@@ -169,31 +169,48 @@ impl<'a> Run<'a> {
         expense(self.step) < expense(other.step)
     }
 
-    fn failed_assertion(self) -> Option<FailedAssertion> {
-        let context = self.side.context;
-        let assertion = context.failed_assertion(self.step)?;
-        let without_slo = RunContext {
-            objective: context.asserted.clone(),
-            ..context.clone()
+    /// The conditions of `--assert` that this run misses or leaves undecided.
+    fn unmet_assertions(self) -> Vec<UnmetAssertion> {
+        let mut unmet = Vec::new();
+        for assertion in &self.side.context.asserted {
+            let decision = self.decision_on(assertion);
+            if decision == Decision::Met {
+                continue;
+            }
+            let outcome: &str = decision.into();
+            let clause = format!(
+                "--assert '{assertion:#}' is {outcome} with {} at {}/s",
+                self.interval(),
+                self.step.rate.grouped()
+            );
+            unmet.push(UnmetAssertion { decision, clause });
+        }
+        unmet
+    }
+
+    /// Decides a single condition. The run needn't be sustained to meet it.
+    fn decision_on(self, assertion: &Assertion) -> Decision {
+        if assertion.failure(self.step).is_none() {
+            if assertion.is_undecided(self.step) || assertion.is_near_rough_cost(self.step) {
+                return Decision::Undecided;
+            }
+            return Decision::Met;
+        }
+        if self.side.is_inconclusive(self.step) {
+            return Decision::Undecided;
+        }
+        let context = RunContext {
+            objective: vec![assertion.clone()],
+            ..self.side.context.clone()
         };
-        let decision = if self.side.is_inconclusive(self.step) {
-            Decision::Undecided
-        } else {
-            without_slo.decision(self.step)
-        };
-        let clause = format!(
-            "--assert '{assertion:#}' fails with {} at {}/s",
-            self.interval(),
-            self.step.rate.grouped()
-        );
-        Some(FailedAssertion { decision, clause })
+        context.decision(self.step)
     }
 }
 
-/// A run's failure to meet a condition of `--assert`.
-struct FailedAssertion {
+/// A condition of `--assert` that a run misses or leaves undecided.
+struct UnmetAssertion {
     decision: Decision,
-    /// The failure in words, for the headline.
+    /// The decision in words, for the headline.
     clause: String,
 }
 

@@ -19,8 +19,8 @@ pub(in crate::cli) struct ObjectiveArgs {
     /// Write a figure, one of <, <=, >, >= and =, and a limit. The figures of latency are max, mean
     /// and percentiles such as p99. The others are achieved (messages sent a second), cost (dollars
     /// a month), and lost, duplicated and unsent (numbers of messages). The exit code is 4 if the
-    /// objective is missed. With several commit intervals, it is enough if one of them meets the
-    /// objective at each rate. May be repeated
+    /// objective is missed. With several commit intervals, each rate needs only one interval that
+    /// meets the objective. May be repeated
     #[arg(
         long,
         value_name = "FIGURE<LIMIT",
