@@ -31,6 +31,11 @@ impl fmt::Display for PlanDetails<'_> {
         };
         if plan.shows_dollars {
             self.write_costs(f, plan)?;
+        } else if let Some(average) = plan.average_rate {
+            let average = average.grouped();
+            let sentence =
+                format!("Rates above the average of {average}/s are planned at that average.");
+            write_wrapped(f, &sentence)?;
         }
         write_wrapped(f, &self.bench_sentence(plan))?;
         if plan.lacks_workers {

@@ -33,11 +33,18 @@ fn a_dry_run_shows_dollars_only_if_its_bench_would() {
 }
 
 #[test]
-fn a_dry_run_refuses_a_bench_that_is_too_short_for_its_objective() {
+fn a_dry_run_warns_of_a_bench_that_is_too_short_for_its_objective() {
     let options = "--rate 100 --commit-interval 100ms,5s --duration 14s --slo p99<9s";
     let dry_run = s3mq(&format!("bench --dry-run {options}")).run();
-    dry_run.refuses(&["give --duration 30s"]);
-    s3mq(&format!("plan {options}")).run().exits(0);
+    let has_warned = dry_run.stderr.contains("the bench would not start");
+    dry_run.exits(0).check(has_warned, "the warning");
+}
+
+#[test]
+fn a_dry_run_names_the_average_rate_of_its_amounts() {
+    let dry_run = s3mq("bench --dry-run --rate 1k --average-rate 17").run();
+    let is_named = dry_run.stdout.contains("17/s");
+    dry_run.exits(0).check(is_named, "the average rate");
 }
 
 #[test]

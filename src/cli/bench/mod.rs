@@ -68,7 +68,7 @@ pub(super) struct Args {
     #[arg(long, conflicts_with = "repeat")]
     resume: bool,
 
-    /// Only estimate the time, requests and storage. `s3mq plan` always adds the cost
+    /// Only estimate the time, requests and storage, and the cost if the bench would show it
     #[arg(long)]
     dry_run: bool,
 

@@ -9,13 +9,13 @@ use crate::analysis::{Answer, Assertion, RunContext};
 use crate::bench::duration;
 use crate::exit::{Exit, Failure};
 use crate::model::store::StoreKind;
-use crate::output::console::{self, print_verbatim, print_wrapped};
+use crate::output::console::{self, eprint_warning, print_verbatim, print_wrapped};
 use crate::output::{PlanDetails, short_answer};
 
 /// Makes a plan for each commit interval, and prints the plans with one answer.
 ///
 /// `s3mq plan` asks what a workload would cost. `--dry-run` asks what a bench would do, so it
-/// refuses the objectives that the bench refuses, and shows dollars only if the bench does.
+/// warns of an objective that the bench refuses, and shows dollars only if the bench does.
 pub(in crate::cli) fn plan(args: Args, matches: &ArgMatches) -> Result<Exit, Failure> {
     let length = RunLength::chosen_in(matches);
     let rates = args.rates.resolve()?;
@@ -28,8 +28,11 @@ pub(in crate::cli) fn plan(args: Args, matches: &ArgMatches) -> Result<Exit, Fai
     if args.dry_run {
         // The longest interval comes first, as in a bench, because it needs the longest run.
         for &interval in intervals.iter().rev() {
-            args.objective
-                .check(&setup.info_with(interval)?.run, &rates)?;
+            let info = setup.info_with(interval)?;
+            if let Err(refusal) = args.objective.check(&info.run, &rates) {
+                eprint_warning(&format!("the bench would not start: {}", refusal.message));
+                break;
+            }
         }
     }
     duration::check_rates(&rates, &setup.config.info.run)?;
