@@ -101,7 +101,7 @@ pub(crate) struct Replay {
 }
 
 impl Replay {
-    /// The throughput that is assumed for a consumer that reads ahead. docs/cost.md explains the
+    /// The throughput that is assumed for a consumer that reads ahead. BENCHMARKS.md explains the
     /// values.
     pub(crate) const GETS_PER_SECOND: f64 = 2_000.0;
     pub(crate) const BYTES_PER_SECOND: f64 = 500e6;
