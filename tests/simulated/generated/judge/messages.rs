@@ -79,6 +79,8 @@ fn fills_its_length(workload: &Workload, rate: f64, seconds: f64, table: &Table)
     let gaps = match workload.arrival {
         // Two exponential gaps exceed this once in 100,000 runs.
         "poisson" => 14.0 / rate,
+        // The last burst is due a second before the end, and jitter moves it within its interval.
+        "burst" => 2.0 / rate + 1.0 + workload.interval,
         _ => 2.0 / rate + workload.interval.max(1.0),
     };
     require!(
