@@ -98,7 +98,10 @@ def quota(run: Run) -> None:
         said = run.s3mq(
             f"bench --quiet {kafka()} --kafka-config client.id={role} --rate 500 --message-size 200 --duration 6"
         )
-        check("a quota throttled s3mq" in said and "librdkafka" not in said, f"{said}\nthe {role}'s quota isn't named")
+        # Only the report explains every caveat. On a busy machine, the short answer explains another one.
+        report = (run.scratch / "benchmark-results/report.html").read_text()
+        check("a quota throttled s3mq" in report, f"{said}\nthe {role}'s quota isn't named")
+        check("held messages back for" not in report, f"{said}\nthe client is blamed for the {role}'s quota")
 
 
 def strict(run: Run) -> None:
