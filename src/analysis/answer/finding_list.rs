@@ -111,7 +111,7 @@ impl<T: Display> Entry<T> {
             [] => sentence(&clause),
             [only] => format!("{only}: {clause}."),
             [first, second] => format!("{}: {clause}.", both_names(first, second)),
-            [first, others @ ..] => format!("{first} and {} more: {clause}.", others.len()),
+            [first, ..] => format!("{first} and other runs: {clause}."),
         }
     }
 }

@@ -398,7 +398,13 @@ fn sustained_clause(sides: &[Side]) -> Option<String> {
         };
         parts.push(format!("{} with {intervals}", sustained_rate(&alike[0])));
     }
-    Some(format!("{store} sustains {}", listed(&parts)))
+
+    let is_tentative = sides
+        .iter()
+        .flat_map(|side| &side.steps)
+        .any(|step| step.tentative && step.verdict.outcome == Outcome::Sustained);
+    let so_far = if is_tentative { " so far" } else { "" };
+    Some(format!("{store}{so_far} sustains {}", listed(&parts)))
 }
 
 /// The highest rate up to which a side sustains all rates, in words. The objective doesn't count.
@@ -470,6 +476,15 @@ mod tests {
 
         let failed = steps(&[(Degrading, 1.0)]);
         assert_eq!(answer(&[], &failed, &failed).mark(), '✗');
+    }
+
+    #[test]
+    fn a_rate_that_is_only_tentatively_sustained_is_sustained_so_far() {
+        let short = steps(&[(Sustained, 9.0)]);
+        let mut long = short.clone();
+        long[0].tentative = true;
+        let headline = answer(&[], &short, &long).headline;
+        assert!(headline.contains("MinIO so far sustains"), "{headline}");
     }
 
     #[test]

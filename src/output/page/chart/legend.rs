@@ -58,7 +58,7 @@ impl Chart {
                 "95 % sure; ↑ upper bound unknown",
             );
         } else if self.intervals().next().is_some() {
-            add(&mut entries, patch(SOFT_TEXT, 0.3), "95 % sure");
+            add(&mut entries, patch(SOFT_TEXT, 0.3), "shaded: 95 % sure");
         }
         for (kind, name) in PIN_NAMES {
             if self.pins.iter().any(|pin| pin.kind == kind) {
