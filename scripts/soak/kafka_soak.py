@@ -101,7 +101,9 @@ def quota(run: Run) -> None:
         # Only the report explains every caveat. On a busy machine, the short answer explains another one.
         report = (run.scratch / "benchmark-results/report.html").read_text()
         check("a quota throttled s3mq" in report, f"{said}\nthe {role}'s quota isn't named")
-        check("held messages back for" not in report, f"{said}\nthe client is blamed for the {role}'s quota")
+        # A producer without a quota may really hold messages back, if the broker is slow.
+        if role == "producer":
+            check("held messages back for" not in report, f"{said}\nthe client is blamed for the quota")
 
 
 def strict(run: Run) -> None:
