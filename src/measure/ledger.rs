@@ -1,5 +1,5 @@
 //! Counts lost, duplicated and reordered messages for each producer epoch. The messages of such a
-//! stream are numbered from 0; the ledger keeps the ranges of numbers that were received.
+//! stream are numbered from 0; the ledger keeps the numbers that were received.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -7,6 +7,8 @@ use std::ops::Range;
 use rangemap::RangeSet;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+
+use super::number_set::NumberSet;
 
 /// The maximum number of ranges of received sequence numbers that a consumer reports for one
 /// stream. It is exceeded only if a stream is divided among consumers message by message.
@@ -19,7 +21,7 @@ const MAX_LISTED_GAPS: usize = 10;
 struct Stream {
     /// The lowest sequence number that this consumer should receive.
     first_expected: u64,
-    seen: RangeSet<u64>,
+    seen: NumberSet,
     /// The sequence numbers that this consumer should have received, but had to skip because the
     /// messages were missing.
     skipped: RangeSet<u64>,
@@ -34,28 +36,16 @@ struct Stream {
 }
 
 impl Stream {
-    /// The highest sequence number received, plus one.
-    fn seen_end(&self) -> u64 {
-        self.seen.last().map_or(0, |range| range.end)
-    }
-
     fn record(&mut self, numbers: Range<u64>) {
         self.received += numbers.end - numbers.start;
-        let duplicates = self.count_seen(&numbers);
+        let duplicates = self.seen.count(numbers.clone());
         self.duplicated += duplicates;
         let below_highest = numbers
             .end
-            .min(self.seen_end())
+            .min(self.seen.end())
             .saturating_sub(numbers.start);
         self.out_of_order += below_highest.saturating_sub(duplicates);
         self.seen.insert(numbers);
-    }
-
-    /// Returns how many of `numbers` were received before.
-    fn count_seen(&self, numbers: &Range<u64>) -> u64 {
-        let seen = self.seen.overlapping(numbers);
-        seen.map(|range| range.end.min(numbers.end) - range.start.max(numbers.start))
-            .sum()
     }
 
     /// The ranges of numbers that were expected but not received.
@@ -63,19 +53,15 @@ impl Stream {
         let end = self
             .committed
             .max(self.ended_with.unwrap_or(0))
-            .max(self.seen_end());
-        if self.first_expected < end {
-            self.seen.gaps(&(self.first_expected..end)).collect()
-        } else {
-            Vec::new()
-        }
+            .max(self.seen.end());
+        self.seen.gaps(self.first_expected..end)
     }
 
     /// The ranges of sequence numbers that were skipped, and weren't received later either.
     fn still_skipped(&self) -> Vec<Range<u64>> {
         self.skipped
             .iter()
-            .flat_map(|range| self.seen.gaps(range))
+            .flat_map(|range| self.seen.gaps(range.clone()))
             .collect()
     }
 
@@ -83,7 +69,7 @@ impl Stream {
     /// stream.
     fn beyond_end(&self) -> u64 {
         self.ended_with
-            .map_or(0, |count| self.count_seen(&(count..u64::MAX)))
+            .map_or(0, |count| self.seen.count(count..u64::MAX))
     }
 }
 
@@ -197,8 +183,10 @@ impl<K: Ord + Copy> Ledger<K> {
         } else {
             0
         };
-        let received_ranges = if self.is_part() && stream.seen.len() <= MAX_REPORTED_RANGES {
-            Some(stream.seen.iter().map(inclusive).collect())
+        let received_ranges = if self.is_part()
+            && let Some(ranges) = stream.seen.to_ranges(MAX_REPORTED_RANGES)
+        {
+            Some(ranges.iter().map(inclusive).collect())
         } else {
             None
         };

@@ -8,6 +8,7 @@ mod latency;
 mod lateness;
 mod ledger;
 mod meter;
+mod number_set;
 mod pacing;
 mod percentiles;
 mod run;
