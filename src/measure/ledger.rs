@@ -409,7 +409,7 @@ mod tests {
         for i in 0..10_000 {
             stream.record(i * 3..i * 3 + 3);
         }
-        assert_eq!(stream.seen.len(), 1);
+        assert_eq!(stream.seen.to_ranges(1).unwrap()[0], 0..30_000);
         assert_eq!(
             (stream.received, stream.duplicated, stream.out_of_order),
             (30_000, 0, 0)

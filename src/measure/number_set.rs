@@ -20,6 +20,7 @@ pub(super) struct NumberSet {
 impl NumberSet {
     pub(super) fn insert(&mut self, mut numbers: Range<u64>) {
         while let Some(Span { indexes, mask }) = Span::take_from(&mut numbers) {
+            // A span of several words has a full mask, so their old bits don't matter.
             let old_word = self.words.get(&indexes.start).copied().unwrap_or(0);
             self.words.insert(indexes, old_word | mask);
         }
