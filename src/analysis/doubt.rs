@@ -12,6 +12,9 @@ use crate::model::result::{Outcome, StepReport};
 /// The number of data files that each producer must write for a reliable bill. With fewer files,
 /// the few requests at a run's start or end change the bill by a tenth or more.
 const FILES_FOR_A_BILL: u64 = 10;
+/// Replaces `FILES_FOR_A_BILL` if the producers often compete for a version. Each conflict costs
+/// requests, and the number of conflicts takes longer to average out.
+const FILES_FOR_A_CONTENDED_BILL: u64 = 20;
 
 /// The relative tolerance within which a run counts as steady. It applies to the bill of each third
 /// of the run against the overall bill, and to the achieved rate against the target rate.
@@ -41,7 +44,13 @@ fn has_uneven_cost(step: &StepReport) -> bool {
 
 /// Whether a run wrote too few files for a reliable bill, or never reached a steady state.
 fn is_short(step: &StepReport) -> bool {
-    let has_few_files = step.producer.files < FILES_FOR_A_BILL * step.producers.len() as u64;
+    let is_contended = step.producer.conflicts > step.producer.commits / 4;
+    let needed_files = if is_contended {
+        FILES_FOR_A_CONTENDED_BILL
+    } else {
+        FILES_FOR_A_BILL
+    };
+    let has_few_files = step.producer.files < needed_files * step.producers.len() as u64;
     // Older results, which have no `bill`, record no steady state however long they ran.
     let lacks_steady_state = step.bill.is_some() && !step.has_steady_state();
     has_few_files || lacks_steady_state

@@ -202,6 +202,28 @@ fn a_stall_with_a_limit_on_the_cost() {
     assert_right(&scenario);
 }
 
+/// The conflicts of twelve bursts say little about those of a long run.
+#[test]
+#[ignore = "slow"]
+fn a_few_bursts_of_competing_producers() {
+    let mut scenario = plain();
+    scenario.workload.rate = 60.0;
+    scenario.workload.seconds = 12.0;
+    scenario.workload.interval = 0.1;
+    scenario.workload.arrival = "burst";
+    scenario.workload.seed = 40;
+    scenario.workload.message_bytes = 1_000;
+    scenario.workload.producers = 4;
+    scenario.workload.consumers = 2;
+    scenario.store.latency_ms = 30;
+    scenario.usage = Usage::Commands(Commands {
+        interval_list: Some(ListOrder::Ascending),
+        drain_seconds: 15,
+        ..Commands::one_bench()
+    });
+    assert_right_in_world(20_261_892, &scenario);
+}
+
 #[test]
 fn a_long_commit_interval() {
     let mut scenario = plain();
