@@ -31,10 +31,11 @@ impl fmt::Display for PlanDetails<'_> {
         };
         if plan.shows_dollars {
             self.write_costs(f, plan)?;
-        } else if let Some(average) = plan.average_rate {
+        } else if let Some(average) = plan.average_rate
+            && plan.rates.iter().any(|planned| planned.rate > average)
+        {
             let average = average.grouped();
-            let sentence =
-                format!("Rates above the average of {average}/s are planned at that average.");
+            let sentence = format!("The stored amounts assume the average rate of {average}/s.");
             write_wrapped(f, &sentence)?;
         }
         write_wrapped(f, &self.bench_sentence(plan))?;

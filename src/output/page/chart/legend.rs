@@ -55,7 +55,7 @@ impl Chart {
             add(
                 &mut entries,
                 patch(SOFT_TEXT, 0.3),
-                "95 % sure; ↑ upper bound unknown",
+                "shaded: 95 % sure; ↑ upper bound unknown",
             );
         } else if self.intervals().next().is_some() {
             add(&mut entries, patch(SOFT_TEXT, 0.3), "shaded: 95 % sure");
