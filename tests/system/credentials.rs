@@ -78,8 +78,9 @@ fn credentials_that_can_not_be_renewed_are_used_to_their_end_and_named() {
         format_args!("asked {asked} times"),
     );
     let warnings = lines_with(&finished.stderr, "renewed yet");
-    // Any request may be the first one after the keys have expired.
+    // Any request may be the first one after the keys have expired. A commit adds a clause.
     let last = finished.stderr.lines().last().unwrap();
+    let last = last.trim_end_matches("; the log can't be read, so the commit may have succeeded");
     let error = masked(
         last,
         "^error: .*(the credentials could not)",
