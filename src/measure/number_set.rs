@@ -1,11 +1,12 @@
-//! A set of sequence numbers, stored as a run-length encoded bitmap.
+//! A set of sequence numbers, stored as a bitmap whose full words are kept as ranges.
 //!
 //! Most consumers receive long runs of numbers. A consumer of a `key_shared` subscription receives
 //! scattered numbers instead, for which a set of ranges would take about ten bytes a message.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
-use rangemap::RangeMap;
+use rangemap::RangeSet;
 
 /// A word of the bitmap has a bit for each of this many consecutive numbers.
 const WORD_BITS: u64 = u128::BITS as u64;
@@ -13,36 +14,58 @@ const FULL_WORD: u128 = u128::MAX;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct NumberSet {
-    /// The words that aren't zero, by their index. Equal neighbours share an entry.
-    words: RangeMap<u64, u128>,
+    /// The indexes of the words that have all their bits set.
+    full: RangeSet<u64>,
+    /// The other words that aren't zero, by their index.
+    partial: BTreeMap<u64, u128>,
 }
 
 impl NumberSet {
     pub(super) fn insert(&mut self, mut numbers: Range<u64>) {
         while let Some(Span { indexes, mask }) = Span::take_from(&mut numbers) {
-            // A span of several words has a full mask, so their old bits don't matter.
-            let old_word = self.words.get(&indexes.start).copied().unwrap_or(0);
-            self.words.insert(indexes, old_word | mask);
+            if mask == FULL_WORD {
+                self.fill(indexes);
+            } else if !self.full.contains(&indexes.start) {
+                let word = self.partial.entry(indexes.start).or_default();
+                *word |= mask;
+                if *word == FULL_WORD {
+                    self.fill(indexes);
+                }
+            }
         }
+    }
+
+    /// Sets all bits of these words.
+    fn fill(&mut self, indexes: Range<u64>) {
+        while let Some((&index, _)) = self.partial.range(indexes.clone()).next() {
+            self.partial.remove(&index);
+        }
+        self.full.insert(indexes);
     }
 
     /// The highest number in the set, plus one.
     pub(super) fn end(&self) -> u64 {
-        let Some((indexes, word)) = self.words.last_range_value() else {
-            return 0;
+        let full_end = self
+            .full
+            .last()
+            .map_or(0, |indexes| indexes.end * WORD_BITS);
+        let Some((index, word)) = self.partial.last_key_value() else {
+            return full_end;
         };
         let highest_bit = u64::from(word.ilog2());
-        (indexes.end - 1) * WORD_BITS + highest_bit + 1
+        full_end.max(index * WORD_BITS + highest_bit + 1)
     }
 
     /// How many of `numbers` are in the set.
     pub(super) fn count(&self, mut numbers: Range<u64>) -> u64 {
         let mut count = 0;
-        while let Some(span) = Span::take_from(&mut numbers) {
-            for (indexes, word) in self.words.overlapping(&span.indexes) {
-                let shared = intersection(indexes, &span.indexes);
-                let bits = u64::from((word & span.mask).count_ones());
-                count += (shared.end - shared.start) * bits;
+        while let Some(Span { indexes, mask }) = Span::take_from(&mut numbers) {
+            for full in self.full.overlapping(&indexes) {
+                let words = full.end.min(indexes.end) - full.start.max(indexes.start);
+                count += words * u64::from(mask.count_ones());
+            }
+            for (_, word) in self.partial.range(indexes) {
+                count += u64::from((word & mask).count_ones());
             }
         }
         count
@@ -50,44 +73,37 @@ impl NumberSet {
 
     /// The set as ascending ranges; `None` if that takes more than `max_ranges`.
     pub(super) fn to_ranges(&self, max_ranges: usize) -> Option<Vec<Range<u64>>> {
-        let ranges = self.first_ranges(0..u64::MAX, max_ranges);
+        // A range has at most two partial words, one at each end.
+        if self.partial.len() > 2 * max_ranges {
+            return None;
+        }
+        let ranges = self.ranges_in_words(0..u64::MAX);
         if ranges.len() > max_ranges {
             return None;
         }
-        Some(ranges)
+        Some(ranges.into_iter().collect())
     }
 
     /// The ranges of `numbers` that aren't in the set.
     pub(super) fn gaps(&self, numbers: Range<u64>) -> Vec<Range<u64>> {
-        let mut gaps = Vec::new();
-        let mut gap_start = numbers.start;
-        for present in self.first_ranges(numbers.clone(), usize::MAX) {
-            append(&mut gaps, gap_start..present.start);
-            gap_start = present.end;
+        if numbers.is_empty() {
+            return Vec::new();
         }
-        append(&mut gaps, gap_start..numbers.end);
-        gaps
+        let indexes = numbers.start / WORD_BITS..numbers.end.div_ceil(WORD_BITS);
+        self.ranges_in_words(indexes).gaps(&numbers).collect()
     }
 
-    /// The ranges of `numbers` that are in the set. May stop once it has more than `max_ranges`.
-    fn first_ranges(&self, mut numbers: Range<u64>, max_ranges: usize) -> Vec<Range<u64>> {
-        let mut ranges = Vec::new();
-        while let Some(span) = Span::take_from(&mut numbers) {
-            for (indexes, word) in self.words.overlapping(&span.indexes) {
-                let shared = intersection(indexes, &span.indexes);
-                let word = word & span.mask;
-                if word == FULL_WORD {
-                    append(
-                        &mut ranges,
-                        shared.start * WORD_BITS..shared.end * WORD_BITS,
-                    );
-                    continue;
-                }
-                for index in shared {
-                    append_word(&mut ranges, index, word);
-                    if ranges.len() > max_ranges {
-                        return ranges;
-                    }
+    /// The numbers of these words, and of the full words that continue them.
+    fn ranges_in_words(&self, indexes: Range<u64>) -> RangeSet<u64> {
+        let mut ranges = RangeSet::new();
+        for full in self.full.overlapping(&indexes) {
+            ranges.insert(full.start * WORD_BITS..full.end * WORD_BITS);
+        }
+        for (index, word) in self.partial.range(indexes) {
+            for bit in 0..WORD_BITS {
+                if word & (1 << bit) != 0 {
+                    let number = index * WORD_BITS + bit;
+                    ranges.insert(number..number + 1);
                 }
             }
         }
@@ -125,31 +141,6 @@ impl Span {
             indexes: index..index + 1,
             mask: ((1 << bits) - 1) << first_bit,
         })
-    }
-}
-
-fn intersection(a: &Range<u64>, b: &Range<u64>) -> Range<u64> {
-    a.start.max(b.start)..a.end.min(b.end)
-}
-
-/// Appends the numbers of the word with this index to ascending ranges.
-fn append_word(ranges: &mut Vec<Range<u64>>, index: u64, word: u128) {
-    for bit in 0..WORD_BITS {
-        if word & (1 << bit) != 0 {
-            let number = index * WORD_BITS + bit;
-            append(ranges, number..number + 1);
-        }
-    }
-}
-
-/// Appends `numbers` to ascending ranges, and joins them to the last range if they touch it.
-fn append(ranges: &mut Vec<Range<u64>>, numbers: Range<u64>) {
-    if numbers.is_empty() {
-        return;
-    }
-    match ranges.last_mut() {
-        Some(last) if last.end == numbers.start => last.end = numbers.end,
-        _ => ranges.push(numbers),
     }
 }
 
@@ -197,10 +188,11 @@ mod tests {
         for number in (0..12_800).step_by(3) {
             set.insert(number..number + 1);
         }
-        assert_eq!(set.words.len(), 100);
+        assert_eq!(set.partial.len(), 100);
         for number in 0..12_800 {
             set.insert(number..number + 1);
         }
-        assert_eq!(set.words.len(), 1);
+        assert_eq!(set.partial.len(), 0);
+        assert_eq!(set.full.len(), 1);
     }
 }
