@@ -2,6 +2,7 @@
 //!
 //! Most consumers receive long runs of numbers. A consumer of a `key_shared` subscription receives
 //! scattered numbers instead, for which a set of ranges would take about ten bytes a message.
+//! A Roaring bitmap would grow with the length of a range, and `Ledger::record` accepts any range.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
