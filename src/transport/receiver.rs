@@ -52,9 +52,16 @@ pub(crate) trait Receiver: Send {
         None
     }
 
-    /// Whether the receiver is a standby that waits for another consumer to fail. A standby never
-    /// times out.
-    fn is_standby(&self) -> bool {
+    /// Whether the receiver gets nothing because other consumers of its subscription have the
+    /// work. The consumer asks once a second, and doesn't time out while this holds.
+    fn waits_for_others(&self) -> bool {
+        false
+    }
+
+    /// Asks the server whether other consumers of the subscription have advanced since the last
+    /// call. This is for receivers that can't tell without a request, so the consumer asks only
+    /// before it would time out.
+    async fn have_others_advanced(&mut self) -> bool {
         false
     }
 

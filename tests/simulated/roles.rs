@@ -63,6 +63,44 @@ async fn a_consumer_whose_messages_never_come_gives_up_and_says_how_many_did() {
     snapshot!([consumer.failure(1), of_two.failure(1)]);
 }
 
+/// A member with short timeouts. If there is only one key, the other member may get all messages.
+const IMPATIENT_MEMBER: &str = "consumer --lake-path t --subscription a \
+    --subscription-type key_shared --wait-timeout-seconds 10 --drain-timeout-seconds 10";
+
+#[s3mq_testkit::test]
+async fn a_member_without_messages_waits_for_the_other_member() {
+    // In the second case, the busy member works for 30 s after the producer has ended.
+    for work_time_us in [0, 2_000_000] {
+        let store = world::start(S3::default()).await;
+        let member = format!("{IMPATIENT_MEMBER} --work-time-us {work_time_us}");
+        let members = [store.spawn(&member), store.spawn(&member)];
+        sleep(Duration::from_secs(5)).await;
+        let producer = "producer --lake-path t --rate 1 --messages 30 --keys 1";
+        store.run(producer).await.exits(0);
+
+        let mut received = Vec::new();
+        for member in members {
+            let consumed = member.finish().await.exits(0).event("consumed");
+            received.push(consumed["received"].as_u64().unwrap());
+        }
+        received.sort_unstable();
+        assert_eq!(received, [0, 30]);
+    }
+}
+
+#[s3mq_testkit::test]
+async fn all_members_give_up_on_a_producer_that_never_comes() {
+    let store = world::start(S3::default()).await;
+    let member = format!("{IMPATIENT_MEMBER} --producers 2");
+    let members = [store.spawn(&member), store.spawn(&member)];
+    let producer = "producer --lake-path t --rate 1 --messages 5 --keys 1";
+    store.run(producer).await.exits(0);
+    for member in members {
+        member.finish().await.exits(1);
+    }
+    assert!(s3mq_testkit::elapsed() < Duration::from_secs(25));
+}
+
 #[s3mq_testkit::test]
 async fn messages_before_the_start_version_are_not_lost() {
     let store = world::start(S3::default()).await;

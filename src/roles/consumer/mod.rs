@@ -163,7 +163,7 @@ impl<Batch: Delivery, Error: Send, S: Sink<Batch = Batch>> Consumer<'_, '_, Batc
                 }
                 () = self.stop.cancelled() => return Ok(Ended::Interrupted),
                 () = sleep_until(deadline.unwrap_or_else(Instant::now)), if deadline.is_some() => {
-                    if let Some(ended) = self.on_deadline() {
+                    if let Some(ended) = self.on_deadline().await {
                         return Ok(ended);
                     }
                 }
@@ -234,14 +234,24 @@ impl<Batch: Delivery, Error: Send, S: Sink<Batch = Batch>> Consumer<'_, '_, Batc
     }
 
     /// Handles the expiry of the idle timeout. Returns the reason to end, or `None` if the consumer
-    /// keeps waiting: either the deadline has moved, or the receiver polls the server one last
-    /// time.
-    fn on_deadline(&mut self) -> Option<Ended> {
+    /// keeps waiting: the deadline has moved, other consumers are still receiving, or the receiver
+    /// polls the server one last time.
+    async fn on_deadline(&mut self) -> Option<Ended> {
         // An outage may have extended the deadline meanwhile.
         let deadline = self.idle.deadline(self.receiver.health())?;
         if deadline > Instant::now() {
             return None;
         }
+
+        let asking = self.receiver.have_others_advanced();
+        let Some(have_others_advanced) = self.stop.run_until_cancelled(asking).await else {
+            return Some(Ended::Interrupted);
+        };
+        if have_others_advanced {
+            self.restart_timeout();
+            return None;
+        }
+
         let is_asking = self.receiver.ask_for_more();
         if !is_asking {
             return Some(self.timeout_reason());
@@ -250,14 +260,14 @@ impl<Batch: Delivery, Error: Send, S: Sink<Batch = Batch>> Consumer<'_, '_, Batc
         None
     }
 
-    /// Reports the progress, and keeps a standby from timing out.
+    /// Reports the progress, and keeps a consumer that waits for others from timing out.
     fn on_tick(&mut self) -> io::Result<()> {
         self.tally
             .report_progress(self.receiver.health(), self.sink)?;
         if let Some(summary) = self.receiver.subscription() {
             self.sink.report(Event::Subscription(Box::new(summary)));
         }
-        if self.receiver.is_standby() {
+        if self.receiver.waits_for_others() {
             self.restart_timeout();
         }
         Ok(())

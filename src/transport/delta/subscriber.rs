@@ -55,6 +55,10 @@ struct Active {
     dispatcher: Dispatch,
     has_members: bool,
     first_version: u64,
+    /// The version up to which this member had nothing left to do at the latest tick.
+    done_version: u64,
+    /// Whether other members had the work at the latest tick.
+    have_others_work: bool,
     /// The handlers that are working, or waiting for a delivery.
     handlers: FuturesUnordered<BoxFuture<'static, ReadyHandler>>,
     /// The handler that received the latest delivery. It is parked here while the consumer measures
@@ -148,6 +152,8 @@ impl Active {
             dispatcher,
             has_members,
             first_version,
+            done_version: first_version,
+            have_others_work: false,
             handlers,
             current: None,
             permits,
@@ -163,6 +169,21 @@ impl Active {
             self.handlers
                 .push(handler.process_and_receive(messages).boxed());
         }
+    }
+
+    /// Notes whether other members have the work. That is so while commits pass this member by, and
+    /// once it has finished its part of the streams.
+    fn note_work_of_others(&mut self, until: Until) {
+        let done_version = self.handle.mark_delete_position().version;
+        let has_advanced = done_version > self.done_version;
+        self.done_version = done_version;
+
+        let have_streams_ended = match until {
+            Until::Producers(count) => self.handle.ended_streams() >= count as u64,
+            Until::Messages(_) => false,
+        };
+        let has_finished = have_streams_ended && self.handle.activity().unacknowledged == 0;
+        self.have_others_work = has_advanced || has_finished;
     }
 
     fn summary(&self) -> SubscriptionSummary {
@@ -307,10 +328,10 @@ impl transport::Receiver for Subscriber {
         self.active.as_ref().map(Active::summary)
     }
 
-    fn is_standby(&self) -> bool {
+    fn waits_for_others(&self) -> bool {
         self.active
             .as_ref()
-            .is_some_and(|active| active.handle.is_standby())
+            .is_some_and(|active| active.handle.is_standby() || active.have_others_work)
     }
 
     async fn has_all(&mut self, until: Until, seen: Seen) -> Result<bool, ReceiveError> {
@@ -322,6 +343,9 @@ impl transport::Receiver for Subscriber {
         // second.
         if active.has_members && seen.is_tick && active.handle.ended_streams() == 0 {
             self.link.sample();
+        }
+        if active.has_members && seen.is_tick {
+            active.note_work_of_others(until);
         }
 
         match until {

@@ -54,6 +54,8 @@ pub(super) struct TopicReceiver {
     follows: Follows,
     /// Where reading starts in each partition, unless the group has committed an offset.
     starts: Partitions,
+    /// How far the group had read each partition when this member last asked.
+    group_progress: Partitions,
     reading: ReadState,
     fetched: VecDeque<Records>,
     has_joined: bool,
@@ -146,6 +148,10 @@ impl TopicReceiver {
         };
         let clients = open_clients(settings, group_id, starts.len(), client_of, &callbacks)?;
 
+        let starts: Partitions = starts
+            .into_iter()
+            .map(|(partition, offset)| (partition, Progress::at(offset)))
+            .collect();
         let mut receiver = Self {
             rebalances,
             pending_change: None,
@@ -153,10 +159,8 @@ impl TopicReceiver {
             address: address.clone(),
             anchor: anchor.clone(),
             follows,
-            starts: starts
-                .into_iter()
-                .map(|(partition, offset)| (partition, Progress::at(offset)))
-                .collect(),
+            group_progress: starts.clone(),
+            starts,
             reading: ReadState {
                 assigned: Partitions::new(),
                 backlog_ends,
@@ -582,8 +586,28 @@ impl Receiver for TopicReceiver {
         })
     }
 
-    fn is_standby(&self) -> bool {
+    fn waits_for_others(&self) -> bool {
         self.has_joined && (self.has_finished_own_partitions || self.reading.assigned.is_empty())
+    }
+
+    async fn have_others_advanced(&mut self) -> bool {
+        if !self.is_member() {
+            return false;
+        }
+        let mut others = self.group_progress.clone();
+        others.retain(|partition, _| !self.reading.assigned.contains_key(partition));
+        let client = self.clients.first();
+        let Ok(committed) = committed_progress(client, &self.address.topic, others).await else {
+            return false;
+        };
+
+        let mut have_advanced = false;
+        for (partition, progress) in committed {
+            let known = self.group_progress.entry(partition).or_default();
+            have_advanced |= progress.offset > known.offset;
+            *known = progress;
+        }
+        have_advanced
     }
 
     async fn has_all(&mut self, until: Until, seen: Seen) -> Result<bool, ReceiveError> {
