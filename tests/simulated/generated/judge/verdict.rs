@@ -9,12 +9,34 @@ const LIGHT_LOAD: f64 = 0.3;
 /// No store keeps up with this load.
 const OVERLOAD: f64 = 3.0;
 
+fn is_light(run: &Run) -> bool {
+    run.load() <= LIGHT_LOAD && !is_log_overloaded(run)
+}
+
+/// Whether competing producers wanted more commits than the store's latency allows, and the raw
+/// output shows that they fell behind. A commit after another producer's takes a GET and a PUT.
+fn is_log_overloaded(run: &Run) -> bool {
+    let workload = &run.scenario.workload;
+    if workload.producers == 1 || workload.has_group_commit {
+        return false;
+    }
+    let commits_per_second = (f64::from(workload.producers) / workload.interval).min(run.rate);
+    let commit_seconds = 2.0 * f64::from(run.scenario.store.latency_ms) / 1e3;
+    let is_crowded = commits_per_second * commit_seconds > 1.0;
+
+    let received_us = run.delivered.iter().map(|delivery| delivery.received_us);
+    let first_us = received_us.clone().min().unwrap_or(0);
+    let last_us = received_us.max().unwrap_or(0);
+    let receiving_seconds = (last_us - first_us) as f64 / 1e6;
+    is_crowded && receiving_seconds > 1.25 * run.seconds()
+}
+
 /// A light load is sustained, and an overload isn't.
 pub(super) fn outcome(run: &Run) -> Ruling {
     let load = run.load();
     // An outage can cost a consumer its lease, and a paused consumer may never catch up.
     let is_disturbed = run.change().is_some() || run.commands.pause_seconds.is_some();
-    if load <= LIGHT_LOAD && run.is_decided() && !is_disturbed {
+    if is_light(run) && run.is_decided() && !is_disturbed {
         require!(
             run.reported.has_outcome("sustained"),
             "a load of {load} is called overloaded: {}",
@@ -40,7 +62,7 @@ pub(super) fn growth(run: &Run) -> Ruling {
     let ends_in_outage = run
         .change()
         .is_some_and(|change| change.is_outage() && run.share_at(change.end()) > 0.75);
-    if run.load() <= LIGHT_LOAD && !ends_in_outage {
+    if is_light(run) && !ends_in_outage {
         require!(
             !run.reasons().contains(phrases::BACKLOG_GROWS),
             "the backlog is called growing: {}",
