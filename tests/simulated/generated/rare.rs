@@ -233,6 +233,22 @@ fn a_long_commit_interval() {
     assert_right(&scenario);
 }
 
+/// A consumer that keeps polling as for slow uploads turns the one drop into two.
+#[test]
+#[ignore = "slow"]
+fn sparse_uploads_that_get_faster_once() {
+    let mut scenario = plain();
+    scenario.workload.rate = 0.5;
+    scenario.workload.seconds = 60.0;
+    scenario.workload.seed = 937;
+    scenario.workload.message_bytes = 100;
+    scenario.store.change = Some(Change {
+        at: 33.0,
+        kind: ChangeKind::Faster,
+    });
+    assert_right_in_world(20_261_839, &scenario);
+}
+
 #[test]
 fn uploads_that_get_slower_once() {
     let mut scenario = plain();

@@ -15,6 +15,8 @@ const COMMITS: usize = 17;
 const FEWEST_COMMITS: usize = 3;
 /// How many of the latest commits determine the phase of the grid.
 const ANCHORS: usize = 5;
+/// This many fast commits in a row show that the store has become faster.
+const FAST_IN_A_ROW: usize = 2;
 
 #[derive(Debug, Default)]
 pub(super) struct Grid {
@@ -93,7 +95,7 @@ impl Grid {
         let median_delay_ns = delays.median();
         let extra_delay_ns = delays.quantile(0.875) - median_delay_ns;
         Some(Due {
-            at_ns: self.next_seal_ns(period_ns)? + median_delay_ns,
+            at_ns: self.next_seal_ns(period_ns)? + self.next_delay_ns(median_delay_ns),
             // Both a long delay and a long gap can make the commit later than predicted.
             spread_ns: extra_delay_ns + long_gap_ns - period_ns,
             period_ns,
@@ -109,6 +111,22 @@ impl Grid {
     /// The times from sealing a batch to sending its commit.
     fn commit_delays(&self) -> Sample {
         Sample::new(self.commits.iter().map(|sent| sent.at_ns - sent.sealed_ns))
+    }
+
+    /// Predicts the time from sealing the next batch to sending its commit.
+    ///
+    /// The median takes nine commits to follow a store that has become much faster, and each of
+    /// them would be requested too late. The latest delays replace it meanwhile.
+    fn next_delay_ns(&self, median_ns: f64) -> f64 {
+        let latest = self.commits.iter().take(FAST_IN_A_ROW);
+        let longest_ns = latest
+            .map(|sent| sent.at_ns - sent.sealed_ns)
+            .fold(0.0, f64::max);
+        if longest_ns < median_ns / 4.0 {
+            longest_ns
+        } else {
+            median_ns
+        }
     }
 
     /// Predicts when the next batch is sealed; `None` before the first commit.
