@@ -166,6 +166,27 @@ fn a_standby_that_was_started_by_hand_takes_over() {
     assert_right(&scenario);
 }
 
+/// The stalled upload looks as if it had shared a full line with the others.
+#[test]
+#[ignore = "slow"]
+fn a_stall_on_slow_connections() {
+    let mut scenario = plain();
+    scenario.workload.rate = 5.0;
+    scenario.workload.seconds = 12.0;
+    scenario.workload.interval = 1.0;
+    scenario.workload.arrival = "poisson";
+    scenario.workload.seed = 616;
+    scenario.workload.message_bytes = 480_000;
+    scenario.store.limit = Limit::EachConnection;
+    scenario.store.load = 0.8;
+    scenario.store.latency_ms = 30;
+    scenario.store.change = Some(Change {
+        at: 11.0,
+        kind: ChangeKind::Stall,
+    });
+    assert_right_in_world(20_261_739, &scenario);
+}
+
 #[test]
 fn sparse_random_arrivals() {
     let mut scenario = plain();

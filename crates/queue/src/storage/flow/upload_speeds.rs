@@ -16,6 +16,9 @@ const MIN_CONCURRENCY_RATIO: f64 = 1.5;
 /// Two uploads count as equally fast if `speed_ratio < concurrency_ratio ^ MAX_EXPONENT`. On a
 /// saturated network the two ratios would be equal: twice as many uploads get half the speed each.
 const MAX_EXPONENT: f64 = 0.3;
+/// How many uploads are kept for each concurrency. A stall of the store slows all uploads that are
+/// under way, and those must not displace every undisturbed one.
+const KEPT_UPLOADS: usize = 8;
 
 /// A finished upload.
 #[derive(Clone, Copy, Debug)]
@@ -31,6 +34,11 @@ impl Upload {
         self.bytes as f64 / self.took.as_secs_f64()
     }
 
+    /// Whether both concurrencies round to the same whole number.
+    fn has_concurrency_of(&self, other: &Self) -> bool {
+        self.concurrency.round() == other.concurrency.round()
+    }
+
     /// The higher concurrency of the two, divided by the lower.
     fn concurrency_ratio(&self, other: &Self) -> f64 {
         ratio(self.concurrency, other.concurrency)
@@ -39,8 +47,8 @@ impl Upload {
 
 #[derive(Debug, Default)]
 pub(in crate::storage) struct UploadSpeeds {
-    /// The latest upload for each concurrency, rounded to a whole number. The newest comes first.
-    by_concurrency: VecDeque<Upload>,
+    /// The latest [`KEPT_UPLOADS`] uploads of each concurrency. The newest comes first.
+    uploads: VecDeque<Upload>,
     latest_speed: Option<f64>,
 }
 
@@ -50,10 +58,13 @@ impl UploadSpeeds {
         if upload.took < MIN_TIME {
             return;
         }
-        let concurrency = upload.concurrency.round();
-        self.by_concurrency
-            .retain(|earlier| earlier.concurrency.round() != concurrency);
-        self.by_concurrency.push_front(upload);
+        self.uploads.push_front(upload);
+        let surplus = (0..self.uploads.len())
+            .filter(|&index| self.uploads[index].has_concurrency_of(&upload))
+            .nth(KEPT_UPLOADS);
+        if let Some(index) = surplus {
+            self.uploads.remove(index);
+        }
     }
 
     /// Notes that an upload has timed out, so the latest speed no longer holds.
@@ -70,14 +81,24 @@ impl UploadSpeeds {
     /// The speed of one connection in bytes per second. Returns `None` unless that speed is known
     /// to be independent of the number of concurrent uploads.
     pub(in crate::storage) fn connection_speed(&self) -> Option<f64> {
-        let newest = self.by_concurrency.front()?;
-        let earlier = self
-            .by_concurrency
-            .iter()
-            .find(|earlier| newest.concurrency_ratio(earlier) >= MIN_CONCURRENCY_RATIO)?;
+        let newest = self.uploads.front()?;
+        let earlier = self.to_compare_with(newest)?;
         let speed_ratio = ratio(newest.bytes_per_second(), earlier.bytes_per_second());
         let is_equal = speed_ratio < newest.concurrency_ratio(earlier).powf(MAX_EXPONENT);
         is_equal.then(|| newest.bytes_per_second())
+    }
+
+    /// An upload at the latest concurrency that differs enough from that of `newest`. It is the
+    /// fastest one, since a stall may have slowed the others.
+    fn to_compare_with(&self, newest: &Upload) -> Option<&Upload> {
+        let comparable = self
+            .uploads
+            .iter()
+            .filter(|earlier| newest.concurrency_ratio(earlier) >= MIN_CONCURRENCY_RATIO);
+        let latest = comparable.clone().next()?;
+        comparable
+            .filter(|earlier| earlier.has_concurrency_of(latest))
+            .max_by(|a, b| a.bytes_per_second().total_cmp(&b.bytes_per_second()))
     }
 }
 
@@ -107,5 +128,18 @@ mod tests {
         assert_eq!(speeds.connection_speed(), Some(800_000.0));
         speeds.add(upload(20, 4.0));
         assert_eq!(speeds.connection_speed(), None);
+    }
+
+    #[test]
+    fn a_few_stalled_uploads_do_not_hide_slow_connections_but_many_slow_ones_do() {
+        for (slow_uploads, expected) in [(4, Some(800_000.0)), (KEPT_UPLOADS, None)] {
+            let mut speeds = UploadSpeeds::default();
+            speeds.add(upload(10, 4.0));
+            for _ in 0..slow_uploads {
+                speeds.add(upload(40, 4.0));
+            }
+            speeds.add(upload(10, 1.0));
+            assert_eq!(speeds.connection_speed(), expected);
+        }
     }
 }
