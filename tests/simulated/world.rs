@@ -19,6 +19,9 @@ use crate::support::harness::{Finished, event};
 
 /// No wait takes longer, in simulated time.
 const DEADLINE: Duration = Duration::from_secs(900);
+/// A repeated sweep has four runs. A run of ten times what its line carries takes up to 20 minutes,
+/// since cursors take a part of the line, and the first files may be uploaded twice.
+const LONGEST_COMMAND: Duration = Duration::from_mins(4 * 20);
 
 /// Starts a store.
 pub(crate) async fn start(store: S3) -> TestStore {
@@ -107,8 +110,7 @@ impl Running {
 
     /// Waits for the command to end.
     pub(crate) async fn finish(mut self) -> Finished {
-        // A minute of ten times what a line carries takes ten minutes to upload.
-        let has_ended = timeout(3 * DEADLINE, self.child.wait()).await.is_ok();
+        let has_ended = timeout(LONGEST_COMMAND, self.child.wait()).await.is_ok();
         let finished = self.kill_and_collect().await;
         finished.check(has_ended, "it did not end and was killed");
         finished
