@@ -145,7 +145,8 @@ pub(crate) struct Reading {
     /// A cleanup from this moment on may take versions that the reader needs.
     pub needs_log_since: Moment,
     pub messages: Vec<(Id, Position)>,
-    pub largest_batch_bytes: usize,
+    /// The same messages, in the batches in which they came.
+    pub batches: Vec<Vec<Id>>,
     pub losses: Vec<Loss>,
     /// Whether the reader stopped at versions that were cleaned away.
     pub has_fallen_behind: bool,

@@ -1,5 +1,7 @@
 //! Promises about the table: commits, expiry, checkpoints, and the memory to read it.
 
+use std::collections::BTreeSet;
+
 use super::{Checked, Oracle};
 use crate::history::{LARGE_BYTES, SECOND};
 use crate::record::{Id, overlap};
@@ -81,12 +83,20 @@ pub(super) fn checkpoints(oracle: &Oracle<'_>) -> Checked {
     Ok(())
 }
 
-/// A batch is decoded as a whole, and the manual allows twice the window for decoding.
+/// A batch is decoded as a whole, and may take twice the window. A Parquet page is never split in
+/// memory, and the messages of one commit may share a page.
 pub(super) fn memory(oracle: &Oracle<'_>) -> Checked {
-    for reading in &oracle.record.readings {
-        let bytes = reading.largest_batch_bytes;
+    let readings = &oracle.record.readings;
+    for batch in readings.iter().flat_map(|reading| &reading.batches) {
+        let mut bytes = 0;
+        let mut versions = BTreeSet::new();
+        for id in batch {
+            let message = &oracle.record.messages[id];
+            bytes += message.bytes;
+            versions.extend(message.commits.first().map(|commit| commit.version));
+        }
         require!(
-            bytes <= 2 * READER_WINDOW_BYTES + LARGE_BYTES,
+            bytes <= 2 * READER_WINDOW_BYTES + LARGE_BYTES || versions.len() == 1,
             "a reader decodes {bytes} bytes at once"
         );
     }

@@ -59,10 +59,11 @@ async fn read_into(
     loop {
         match consumer.receive_batch(usize::MAX).await {
             Ok(batch) => {
-                let bytes = batch.data().map(<[u8]>::len).sum();
-                reading.largest_batch_bytes = reading.largest_batch_bytes.max(bytes);
-                let ids = batch.data().map(|content| world.identify(content));
-                reading.messages.extend(ids.zip(batch.positions()));
+                let ids: Vec<Id> = batch.data().map(|data| world.identify(data)).collect();
+                reading.batches.push(ids.clone());
+                reading
+                    .messages
+                    .extend(ids.into_iter().zip(batch.positions()));
             }
             Err(error) if error.kind() == ErrorKind::Closed => return Ok(()),
             Err(error) => match error.loss() {
