@@ -151,3 +151,19 @@ fn wrong_options_are_refused_without_showing_a_secret() {
             .check(!refused.stderr.contains("hunter2"), "the password is shown");
     }
 }
+
+#[test]
+#[ignore = "needs Kafka"]
+fn a_member_with_a_quiet_partition_does_not_time_out_while_its_group_advances() {
+    let broker = Broker::take();
+    let topic = broker.create_topic("orders", 2);
+    let member = format!(
+        "consumer --kafka-topic {topic} --subscription {topic} \
+         --wait-timeout-seconds 12 --drain-timeout-seconds 12"
+    );
+    // All messages have one key, and so go to one partition.
+    let producer = format!("producer --kafka-topic {topic} --rate 10 --duration 20s --keys 1");
+    at_once([&member, &member, &producer], |command| {
+        kafka(command).run().exits(0);
+    });
+}
