@@ -40,6 +40,10 @@ pub(crate) trait Receiver: Send {
     /// on a receiver without a subscription.
     fn restart(&mut self, _batch: Self::Batch, _pause: Duration) {}
 
+    /// Leaves the requests so far out of the steady state, which is extended to a month's bill.
+    /// Reopening and catching up after a pause don't recur in such a month.
+    fn restart_steady_state(&mut self) {}
+
     /// Starts a last poll of the server before the consumer times out. If the poll finds no
     /// messages, `next` yields [`Received::Nothing`]. Returns false if this receiver needs no such
     /// poll.

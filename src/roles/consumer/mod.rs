@@ -220,6 +220,9 @@ impl<Batch: Delivery, Error: Send, S: Sink<Batch = Batch>> Consumer<'_, '_, Batc
             self.is_warmup_placed = true;
         }
 
+        if self.tally.is_catching_up() {
+            self.receiver.restart_steady_state();
+        }
         self.tally
             .record_batch(&batch, self.receiver.health(), self.sink)?;
         self.receiver.acknowledge(batch);

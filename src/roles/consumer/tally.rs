@@ -242,7 +242,7 @@ impl<'a> Tally<'a> {
         }
     }
 
-    fn is_catching_up(&self) -> bool {
+    pub(super) fn is_catching_up(&self) -> bool {
         self.catch_up.as_ref().is_some_and(CatchUp::is_behind)
     }
 

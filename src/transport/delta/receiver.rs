@@ -90,9 +90,6 @@ impl Receiver for TableReceiver {
             State::Paused(reopening) => {
                 let reopened = reopening.await;
                 self.state = State::Open(Box::new(reopened.consumer?));
-                // Exclude the requests for reopening from the steady-state rate. That rate is
-                // extrapolated to a month, in which a real consumer opens its table only once.
-                self.link.restart_steady_state();
                 return Ok(Received::Resumed(reopened.pause_ended_us));
             }
         };
@@ -127,6 +124,10 @@ impl Receiver for TableReceiver {
                 consumer,
             }
         }));
+    }
+
+    fn restart_steady_state(&mut self) {
+        self.link.restart_steady_state();
     }
 
     fn ask_for_more(&mut self) -> bool {
