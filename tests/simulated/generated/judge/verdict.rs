@@ -137,8 +137,10 @@ pub(super) fn outages(run: &Run) -> Ruling {
         return Ok(());
     }
     // A small request does wait behind the transfers of other processes on an overloaded line.
+    let workload = &run.scenario.workload;
     let undisturbed_roles = match run.scenario.store.limit {
         Limit::Requests => &[][..],
+        Limit::Downloads if run.load() > 1.0 && workload.consumers > 1 => &[],
         Limit::Uploads if run.load() > 1.0 => &["producer"],
         Limit::Downloads if run.load() > 1.0 => &["consumer"],
         _ if slowed_uploads_are_stalls(run) => &["consumer"],
