@@ -16,6 +16,9 @@ const MIN_CONCURRENCY_RATIO: f64 = 1.5;
 /// Two uploads count as equally fast if `speed_ratio < concurrency_ratio ^ MAX_EXPONENT`. On a
 /// saturated network the two ratios would be equal: twice as many uploads get half the speed each.
 const MAX_EXPONENT: f64 = 0.3;
+/// The upload with the higher concurrency may always be faster by this factor. It tends to be the
+/// larger one, so that the store's latency weighs less.
+const SPEEDUP_BY_SIZE: f64 = 1.5;
 /// How many uploads are kept for each concurrency. A stall of the store slows all uploads that are
 /// under way, and those must not displace every undisturbed one.
 const KEPT_UPLOADS: usize = 8;
@@ -32,6 +35,14 @@ pub(in crate::storage) struct Upload {
 impl Upload {
     fn bytes_per_second(&self) -> f64 {
         self.bytes as f64 / self.took.as_secs_f64()
+    }
+
+    /// Whether this upload was about as fast as one that ran at a lower concurrency.
+    fn keeps_speed_of(&self, less_crowded: &Self) -> bool {
+        let slowdown = less_crowded.bytes_per_second() / self.bytes_per_second();
+        let max_slowdown = self.concurrency_ratio(less_crowded).powf(MAX_EXPONENT);
+        let max_speedup = max_slowdown.max(SPEEDUP_BY_SIZE);
+        (1.0 / max_speedup..max_slowdown).contains(&slowdown)
     }
 
     /// Whether both concurrencies round to the same whole number.
@@ -83,8 +94,11 @@ impl UploadSpeeds {
     pub(in crate::storage) fn connection_speed(&self) -> Option<f64> {
         let newest = self.uploads.front()?;
         let earlier = self.to_compare_with(newest)?;
-        let speed_ratio = ratio(newest.bytes_per_second(), earlier.bytes_per_second());
-        let is_equal = speed_ratio < newest.concurrency_ratio(earlier).powf(MAX_EXPONENT);
+        let is_equal = if newest.concurrency > earlier.concurrency {
+            newest.keeps_speed_of(earlier)
+        } else {
+            earlier.keeps_speed_of(newest)
+        };
         is_equal.then(|| newest.bytes_per_second())
     }
 
@@ -128,6 +142,16 @@ mod tests {
         assert_eq!(speeds.connection_speed(), Some(800_000.0));
         speeds.add(upload(20, 4.0));
         assert_eq!(speeds.connection_speed(), None);
+    }
+
+    #[test]
+    fn a_lone_upload_that_is_a_little_slower_shows_no_saturation() {
+        for (seconds, is_limit_of_connection) in [(13, true), (30, false)] {
+            let mut speeds = UploadSpeeds::default();
+            speeds.add(upload(10, 2.0));
+            speeds.add(upload(seconds, 1.0));
+            assert_eq!(speeds.connection_speed().is_some(), is_limit_of_connection);
+        }
     }
 
     #[test]
