@@ -153,7 +153,8 @@ impl Cursor {
     /// Records that the messages at these offsets can't be read. They count as acknowledged.
     pub(super) fn lost(&mut self, offsets: Range<Offset>) {
         self.received(offsets.start..offsets.start);
-        self.ack(offsets.clone());
+        // The offsets of whole versions are too many to count in 64 bits.
+        self.mark_done(offsets.clone());
         self.received = self.received.max(offsets.end);
     }
 
@@ -304,11 +305,16 @@ impl Cursor {
         } else {
             self.gaps(&offsets).map(length).sum()
         };
+        self.mark_done(offsets);
+        new
+    }
+
+    #[inline]
+    fn mark_done(&mut self, offsets: Range<Offset>) {
         self.deliveries.remove(offsets.clone());
         self.due.remove(offsets.clone());
         self.alone.remove(offsets.clone());
         self.done.insert(offsets, ());
-        new
     }
 
     /// How many gaps there are between acknowledged messages.
@@ -462,6 +468,15 @@ mod tests {
         assert_eq!(cursor.mark_delete(), position(0, 0, 1));
         assert_eq!(cursor.ack(offsets(Position::default(), 2)), 1);
         assert_eq!(convert_via_json(&cursor), cursor);
+    }
+
+    #[test]
+    fn lost_versions_may_have_acknowledged_messages() {
+        let mut cursor = Cursor::at(position(5, 0, 0));
+        cursor.ack(offsets(position(5, 0, 0), 1));
+        cursor.ack(offsets(position(6, 0, 0), 1));
+        cursor.lost(position(5, 0, 0).offset()..position(8, 0, 0).offset());
+        assert_eq!(cursor.mark_delete(), position(8, 0, 0));
     }
 
     #[test]
