@@ -60,6 +60,8 @@ pub(crate) struct Record {
     pub entries_to_open: Vec<usize>,
     /// Errors that no fault of the history explains, and calls that never returned.
     pub errors: Vec<String>,
+    /// How many producers have been started and haven't ended.
+    pub running_producers: usize,
     pub latest_version: u64,
     /// The data files in the table, by their paths.
     pub live_files: BTreeMap<String, DataFile>,

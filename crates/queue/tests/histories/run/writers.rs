@@ -20,7 +20,10 @@ pub(super) async fn produce(world: &World, round_trip: Duration, process: usize,
         Bursts::Count(bursts) => plan.interval * bursts as u32 + PATIENCE,
         Bursts::WhileOthersWrite => Duration::MAX,
     };
-    match timeout(patience, run_producer(world, round_trip, process, plan)).await {
+    world.record().running_producers += 1;
+    let outcome = timeout(patience, run_producer(world, round_trip, process, plan)).await;
+    world.record().running_producers -= 1;
+    match outcome {
         Ok(Ok(())) => {}
         Ok(Err(error)) if has_lost_first_commit(world, process, &error) => {}
         Ok(Err(error)) => world.fail(format!("p{process} fails: {error}")),
@@ -125,8 +128,9 @@ fn record_upkeep(world: &World, process: usize, plan: &Producer, began: Moment) 
         .messages
         .iter()
         .any(|(id, message)| id.process != process && span.contains(&message.committed_at()));
-    // A checkpoint is left to the writer of the version at which it is due.
-    if !has_rival && record.last_change_at < began {
+    // A checkpoint is left to the writer of the version at which it is due. Another producer that
+    // is still running may be writing it.
+    if !has_rival && record.running_producers == 1 && record.last_change_at < began {
         let log = bucket.objects.keys().filter(|key| key.starts_with("t/"));
         let newest = log.rev().take_while(|key| !key.contains(".checkpoint."));
         let entries = newest.filter_map(|key| version_of("t", key));
