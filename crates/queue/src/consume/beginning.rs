@@ -11,6 +11,7 @@ use crate::log::cleaned::held_no_message;
 use crate::log::lake::Lake;
 use crate::table::access::Access;
 use crate::table::commit::TIP_MAY_BE_STALE;
+use crate::table::commit::skip_if_late;
 use crate::table::live_files::{Order, timed_live_files};
 use crate::table::open::{Opened, open};
 
@@ -119,7 +120,13 @@ impl Beginning {
         if !lake.store().lists_in_order() {
             oldest = lake.oldest_version().await?;
         }
-        let oldest = oldest.unwrap_or(0);
+        let mut oldest = oldest.unwrap_or(0);
+        if let Start::Version(version) = options.start
+            && version <= oldest
+            && oldest > 0
+        {
+            oldest = skip_if_late(lake, oldest).await?;
+        }
 
         let first_version = beginning.first_version(lake, options, oldest).await?;
         beginning.first = Position::of_version(first_version);

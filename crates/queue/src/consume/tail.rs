@@ -31,7 +31,7 @@ use crate::log::entry::{Entry, Metadata, Protocol};
 use crate::log::lake::Lake;
 use crate::log::requests::PolledEntry;
 use crate::table::access::{Access, creator_of};
-use crate::table::commit::TIP_MAY_BE_STALE;
+use crate::table::commit::{LONG_PAUSE, TIP_MAY_BE_STALE, skip_if_late};
 use crate::table::identity::{check_entry, has_table, refuse_replaced};
 use crate::table::reading::Reading;
 use s3mq_clock::monotonic_ns;
@@ -53,6 +53,11 @@ pub(crate) struct Tail {
     read: Option<(u64, Bytes)>,
     /// When the last entry was read, or the table opened.
     read_at: BootInstant,
+    /// When the log last answered, with or without an entry.
+    answered_at: BootInstant,
+    /// Whether the consumer has paused since its last entry, for so long that retention may have
+    /// deleted the awaited version.
+    was_paused: bool,
     schedule: Schedule,
     /// The prefetched entries while the consumer catches up; `None` at the end of the log.
     backlog: Option<Backlog>,
@@ -139,6 +144,8 @@ impl Tail {
             next,
             read: None,
             read_at: BootInstant::now(),
+            answered_at: BootInstant::now(),
+            was_paused: false,
             backlog: None,
             confirmed_at: BootInstant::now(),
             found_at_once: 0,
@@ -217,6 +224,7 @@ impl Tail {
                 self.found_at_once += 1;
                 return Ok(Some((version, entry)));
             }
+            self.note_answer();
             self.schedule.miss(version, asked);
             self.is_at_end.send_replace(true);
             self.found_at_once = 0;
@@ -281,6 +289,11 @@ impl Tail {
 
         let entry = Entry::parse_version(version, &bytes)?;
         self.check_table(version, &entry).await?;
+        self.note_answer();
+        if self.was_paused {
+            self.pass_cleaned(version).await?;
+            self.was_paused = false;
+        }
         // Only versions after `opened` can change the protocol and the schema. Both were checked
         // when the table was opened, and an older schema may even lack the column `data`. If a
         // `metaData` action has no schema yet, a later entry will bring it.
@@ -302,6 +315,25 @@ impl Tail {
         self.next = version + 1;
         self.read = Some((version, bytes));
         Ok((version, entry))
+    }
+
+    /// Notes that the log has answered, and whether a long pause came before that.
+    fn note_answer(&mut self) {
+        self.was_paused |= self.answered_at.elapsed() > LONG_PAUSE.max(self.idle_after);
+        self.answered_at = BootInstant::now();
+    }
+
+    /// Returns the first version from `found` on that is part of the log, which a late entry isn't.
+    /// Fails if the consumer has missed messages before that version.
+    async fn pass_cleaned(&self, found: u64) -> Result<u64, CoreError> {
+        let oldest = skip_if_late(&self.lake, found).await?;
+        if oldest > self.next {
+            let gone = self.next..=oldest - 1;
+            if !held_no_message(&self.lake, &gone).await? {
+                return Err(CoreError::CleanedAway { gone, oldest });
+            }
+        }
+        Ok(oldest)
     }
 
     /// Fails if the entry belongs to a table which has replaced ours.
@@ -437,29 +469,22 @@ impl Tail {
             return Ok(LogProbe::Late);
         }
 
-        let gone = awaited..=later - 1;
         let begins_later = listed.first().is_some_and(|&oldest| oldest > awaited);
         // A log without a first entry or a checkpoint is the remains of a deleted table.
         let is_cleaned =
             begins_later && (self.lake.table_id().is_some() || has_table(&self.lake).await?);
         if !is_cleaned {
             return Err(CoreError::Gap {
-                missing: gone,
+                missing: awaited..=later - 1,
                 next: later,
             });
         }
-        if !held_no_message(&self.lake, &gone).await? {
-            return Err(CoreError::CleanedAway {
-                gone,
-                oldest: later,
-            });
-        }
+        self.next = self.pass_cleaned(later).await?;
         tracing::debug!(
             awaited,
-            next = later,
+            next = self.next,
             "passing over cleaned versions without messages"
         );
-        self.next = later;
         Ok(LogProbe::Late)
     }
 

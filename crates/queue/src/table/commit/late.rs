@@ -1,12 +1,13 @@
 //! Handles *late* entries. A writer that was suspended for longer than the log's retention may PUT
 //! a version that was already deleted, and the store accepts it. Such an entry isn't part of the
 //! table. Its writer deletes it again, and until then other writers must not mistake it for the end
-//! of the log.
+//! of the log. Nor may a consumer mistake it for the version that was deleted.
 
 use std::time::Duration;
 
 use crate::error::CoreError;
 use crate::log::MIN_RETENTION;
+use crate::log::cleaned::has_expired_before;
 use crate::log::lake::Lake;
 use crate::table::last_checkpoint::last_checkpoint;
 use crate::table::objects::delete_one;
@@ -14,7 +15,7 @@ use crate::table::objects::delete_one;
 /// If a writer pauses for less than this, retention can't have deleted any entry that was committed
 /// meanwhile. It is only half of the shortest retention, since the clocks of the store's nodes may
 /// differ.
-pub(super) const LONG_PAUSE: Duration = Duration::from_secs(MIN_RETENTION.as_secs() / 2);
+pub(crate) const LONG_PAUSE: Duration = Duration::from_secs(MIN_RETENTION.as_secs() / 2);
 
 /// Whether retention has cleaned the log up to a checkpoint after `version`. If so, any entry that
 /// `version` has now isn't part of the table.
@@ -43,6 +44,22 @@ pub(crate) async fn take_back_if_late(lake: &Lake, version: u64) -> Result<(), C
         delete_one(lake, lake.entry_key(version)).await?;
     }
     Ok(())
+}
+
+/// Returns `version`, whose entry a consumer has just found. If that entry is late, returns the
+/// version at which the log really begins.
+pub(crate) async fn skip_if_late(lake: &Lake, version: u64) -> Result<u64, CoreError> {
+    // Retention's note usually makes the LIST below unnecessary.
+    if !has_expired_before(lake, version + 1).await? {
+        return Ok(version);
+    }
+    let Some(oldest) = oldest_checkpoint_if_after(lake, version).await? else {
+        return Ok(version);
+    };
+    // An entry that is gone by now may have been taken back by its writer.
+    let is_late = was_written_long_after(lake, version, oldest).await?
+        || lake.read_entry(version).await?.is_none();
+    Ok(if is_late { oldest } else { version })
 }
 
 /// The version of the log's oldest checkpoint, if that comes after `version`.

@@ -49,7 +49,7 @@ use super::writing::check_file_schema;
 use crate::error::CoreError;
 use crate::log::lake::Lake;
 
-pub(crate) use late::{is_cleaned, take_back_if_late};
+pub(crate) use late::{LONG_PAUSE, is_cleaned, skip_if_late, take_back_if_late};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Committed {
