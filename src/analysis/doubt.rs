@@ -14,11 +14,14 @@ use crate::model::result::{Outcome, StepReport};
 const FILES_FOR_A_BILL: u64 = 10;
 /// Replaces `FILES_FOR_A_BILL` if the producers often compete for a version. Each conflict costs
 /// requests, and the number of conflicts takes longer to average out.
-const FILES_FOR_A_CONTENDED_BILL: u64 = 20;
+const FILES_FOR_A_CONTENDED_BILL: u64 = 40;
 
 /// The relative tolerance within which a run counts as steady. It applies to the bill of each third
 /// of the run against the overall bill, and to the achieved rate against the target rate.
 const STEADY_TOLERANCE: f64 = 0.08;
+/// The dearest third of a steady run costs at most this many times as much as the cheapest. After a
+/// change of the store, the overall bill lies between the two, and can be near enough to both.
+const MAX_RATIO_OF_THIRDS: f64 = 1.1;
 
 /// Whether the run was too short or too uneven for a reliable bill.
 pub(super) fn has_rough_cost(step: &StepReport) -> bool {
@@ -63,12 +66,14 @@ fn is_uneven(step: &StepReport) -> bool {
     let has_uneven_third = step
         .thirds_usd_per_month
         .is_some_and(|thirds| thirds.iter().any(|&usd| is_off(usd, step.total_usd())));
+    let do_thirds_differ = range_of_thirds(step)
+        .is_some_and(|range| range.highest > MAX_RATIO_OF_THIRDS * range.lowest);
     // With random arrivals, a run that ends early can deviate from its target rate.
     let misses_rate = step
         .producer
         .achieved_rate
         .is_some_and(|achieved| is_off(achieved, step.rate.per_second()));
-    has_uneven_third || misses_rate
+    has_uneven_third || do_thirds_differ || misses_rate
 }
 
 /// A range of monthly bills, in dollars.
@@ -84,6 +89,10 @@ pub(super) fn uneven_bills(step: &StepReport) -> Option<BillRange> {
     if !has_uneven_cost(step) || is_too_short_for_a_bill(step) {
         return None;
     }
+    range_of_thirds(step)
+}
+
+fn range_of_thirds(step: &StepReport) -> Option<BillRange> {
     let mut thirds = step.thirds_usd_per_month?;
     thirds.sort_by(f64::total_cmp);
     let [lowest, _, highest] = thirds;

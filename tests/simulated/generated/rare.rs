@@ -245,6 +245,68 @@ fn a_few_bursts_of_competing_producers() {
     assert_right_in_world(20_261_892, &scenario);
 }
 
+/// The producers conflict for long after the stall, which raises the bill by a fifth.
+#[test]
+#[ignore = "slow"]
+fn a_stall_of_competing_producers() {
+    let mut scenario = plain();
+    scenario.workload.rate = 200.0;
+    scenario.workload.seconds = 60.0;
+    scenario.workload.interval = 2.0;
+    scenario.workload.seed = 184;
+    scenario.workload.producers = 4;
+    scenario.store.latency_ms = 150;
+    scenario.store.change = Some(Change {
+        at: 39.0,
+        kind: ChangeKind::Stall,
+    });
+    scenario.usage = with_a_limit_on_the_cost();
+    assert_right_in_world(20_262_791, &scenario);
+}
+
+/// No third's bill is far from the whole, but the last third costs much more than the second.
+#[test]
+#[ignore = "slow"]
+fn a_slowdown_that_raises_the_bill_a_little() {
+    let mut scenario = plain();
+    scenario.workload.rate = 2.0;
+    scenario.workload.seconds = 24.0;
+    scenario.workload.interval = 2.0;
+    scenario.workload.arrival = "poisson";
+    scenario.workload.seed = 523;
+    scenario.workload.message_bytes = 100;
+    scenario.workload.consumers = 2;
+    scenario.workload.subscription = Some("failover");
+    scenario.store.latency_ms = 30;
+    scenario.store.change = Some(Change {
+        at: 15.0,
+        kind: ChangeKind::Slower,
+    });
+    scenario.usage = with_a_limit_on_the_cost();
+    assert_right_in_world(20_263_286, &scenario);
+}
+
+/// The consumer catches up for most of the time after its pause.
+#[test]
+#[ignore = "slow"]
+fn the_bill_of_a_paused_consumer_on_a_slow_store() {
+    let mut scenario = plain();
+    scenario.workload.rate = 1.0;
+    scenario.workload.seconds = 30.0;
+    scenario.workload.arrival = "burst";
+    scenario.workload.seed = 847;
+    scenario.workload.message_bytes = 1_000;
+    scenario.workload.consumers = 2;
+    scenario.store.latency_ms = 400;
+    scenario.store.notifies = true;
+    scenario.usage = Usage::Commands(Commands {
+        is_sweep: true,
+        pause_seconds: Some(5.0),
+        ..Commands::one_bench()
+    });
+    assert_right_in_world(20_262_988, &scenario);
+}
+
 #[test]
 fn a_long_commit_interval() {
     let mut scenario = plain();
