@@ -55,6 +55,8 @@ pub(crate) struct Tail {
     read_at: BootInstant,
     /// When the log last answered, with or without an entry.
     answered_at: BootInstant,
+    /// A longer time between two answers is a pause, and no ordinary wait for the next poll.
+    long_pause: Duration,
     /// Whether the consumer has paused since its last entry, for so long that retention may have
     /// deleted the awaited version.
     was_paused: bool,
@@ -145,6 +147,7 @@ impl Tail {
             read: None,
             read_at: BootInstant::now(),
             answered_at: BootInstant::now(),
+            long_pause: LONG_PAUSE.max(2 * poll.interval()),
             was_paused: false,
             backlog: None,
             confirmed_at: BootInstant::now(),
@@ -188,7 +191,9 @@ impl Tail {
     /// Waits for the next version, and returns it with its entry. Returns `None` if `asked` was
     /// notified and the log has nothing more.
     pub(crate) async fn next(&mut self) -> Result<Option<(u64, Entry)>, CoreError> {
-        if let Some(bytes) = self.next_of_backlog().await? {
+        if let Some(bytes) = self.next_of_backlog().await?
+            && !self.skip_late_entry().await?
+        {
             let (version, entry) = self.found(self.next, bytes).await?;
             self.schedule.passed(version, &entry);
             return Ok(Some((version, entry)));
@@ -219,6 +224,9 @@ impl Tail {
                 answered_ns: monotonic_ns(),
             };
             if let Some(bytes) = answer {
+                if self.skip_late_entry().await? {
+                    continue;
+                }
                 let (version, entry) = self.found(version, bytes).await?;
                 self.schedule.hit(version, &entry, asked, was_overtaken);
                 self.found_at_once += 1;
@@ -231,6 +239,9 @@ impl Tail {
             if self.is_asked || Instant::now() >= self.check_at {
                 match self.probe_log().await? {
                     LogProbe::Awaited(bytes) => {
+                        if self.skip_late_entry().await? {
+                            continue;
+                        }
                         let (version, entry) = self.found(version, bytes).await?;
                         self.schedule.passed(version, &entry);
                         return Ok(Some((version, entry)));
@@ -289,11 +300,6 @@ impl Tail {
 
         let entry = Entry::parse_version(version, &bytes)?;
         self.check_table(version, &entry).await?;
-        self.note_answer();
-        if self.was_paused {
-            self.pass_cleaned(version).await?;
-            self.was_paused = false;
-        }
         // Only versions after `opened` can change the protocol and the schema. Both were checked
         // when the table was opened, and an older schema may even lack the column `data`. If a
         // `metaData` action has no schema yet, a later entry will bring it.
@@ -319,8 +325,22 @@ impl Tail {
 
     /// Notes that the log has answered, and whether a long pause came before that.
     fn note_answer(&mut self) {
-        self.was_paused |= self.answered_at.elapsed() > LONG_PAUSE.max(self.idle_after);
+        self.was_paused |= self.answered_at.elapsed() > self.long_pause;
         self.answered_at = BootInstant::now();
+    }
+
+    /// Call this when the awaited version was found. If its entry is late, moves on to where the
+    /// log really begins, and returns true. Only a consumer that has paused can be that far behind.
+    async fn skip_late_entry(&mut self) -> Result<bool, CoreError> {
+        self.note_answer();
+        if !self.was_paused {
+            return Ok(false);
+        }
+        let found = self.next;
+        self.next = self.pass_cleaned(found).await?;
+        self.was_paused = false;
+        self.answered_at = BootInstant::now();
+        Ok(self.next > found)
     }
 
     /// Returns the first version from `found` on that is part of the log, which a late entry isn't.
@@ -469,7 +489,10 @@ impl Tail {
             return Ok(LogProbe::Late);
         }
 
-        let begins_later = listed.first().is_some_and(|&oldest| oldest > awaited);
+        let begins_later = match listed.first() {
+            Some(&first) => first > awaited || skip_if_late(&self.lake, first).await? > awaited,
+            None => false,
+        };
         // A log without a first entry or a checkpoint is the remains of a deleted table.
         let is_cleaned =
             begins_later && (self.lake.table_id().is_some() || has_table(&self.lake).await?);

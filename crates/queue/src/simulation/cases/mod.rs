@@ -5,6 +5,7 @@ mod closing;
 mod compaction;
 mod etags;
 mod integrity;
+mod late_entries;
 mod long_leases;
 mod outages;
 mod short_lives;
@@ -14,7 +15,6 @@ use object_store::ObjectStoreExt;
 use serde_json::Value;
 
 use super::*;
-use crate::consume::tail::Tail;
 use crate::log::entry::{Txn, commit_of_nothing, push_transactions};
 use crate::table::commit::Committer;
 
@@ -492,40 +492,6 @@ fn a_late_entry_does_not_let_retention_delete_files_of_older_entries() {
         world.round(Unacknowledged::Expire).await;
         world.bucket.lock().objects.remove(&key);
     });
-}
-
-#[test]
-fn a_late_entry_does_not_hide_the_loss_of_its_version() {
-    simulate(0, async |world| {
-        // Only version 1 has messages.
-        world.produce_batches(Frozen::No, 1, SECOND).await;
-        sleep(8 * SECOND).await;
-        let options = ConsumerOptions {
-            start: crate::Start::Version(1),
-            ..ConsumerOptions::default()
-        };
-        let lake = world.lake.clone();
-        let mut paused = Tail::new(lake.clone(), Some(0), 1, &options, false, Arc::default());
-        let late_entry = lake.read_entry(2).await.unwrap().unwrap();
-        for _ in 0..4 {
-            world.round(Unacknowledged::Expire).await;
-            advance(8 * RETENTION).await;
-        }
-        let cleaned = 1..=world.versions()[0] - 1;
-        lake.write_entry(1, late_entry, random::id()).await.unwrap();
-
-        let of_paused = paused.next().await.err();
-        let of_restarted = Consumer::open(&lake, options).await.err();
-        for error in [of_paused, of_restarted] {
-            let Some(CoreError::CleanedAway { gone, .. }) = error else {
-                panic!("no loss is reported: {error:?}");
-            };
-            assert_eq!(gone, cleaned);
-        }
-        let key = lake.entry_key(1).to_string();
-        world.bucket.lock().objects.remove(&key);
-    })
-    .unwrap();
 }
 
 #[test]
