@@ -87,6 +87,8 @@ pub(crate) struct Message {
     pub commits: Vec<Commit>,
     /// The times for which the message was out of the table after its commit.
     pub absences: Vec<Range<Moment>>,
+    /// For how long the data file had been stored when it was committed.
+    pub commit_delay: Duration,
     pub expired_at: Option<Moment>,
     pub merged_at: Option<Moment>,
     /// When the log entry that added the message was deleted.

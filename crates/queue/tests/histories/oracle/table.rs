@@ -37,8 +37,19 @@ pub(super) fn expiry(oracle: &Oracle<'_>) -> Checked {
     let retention = oracle.history.retention;
     for (id, message) in &oracle.record.messages {
         if let Some(expired_at) = message.expired_at {
-            let age = expired_at - message.committed_at();
+            // A file's age counts from the first attempt of its commit.
+            let age = expired_at - message.committed_at() + message.commit_delay;
             require!(age + precision >= retention, "{id:?} expires after {age:?}");
+        }
+        // Consumers get the message for as long as the log has its entry.
+        if let Some(cleaned_at) = message.cleaned_at
+            && !message.is_cleaned_by_other_client
+        {
+            let age = cleaned_at - message.committed_at();
+            require!(
+                age + precision >= retention,
+                "{id:?} leaves the log after {age:?}"
+            );
         }
     }
 

@@ -1,5 +1,7 @@
 //! Records what is written to the store and deleted from it, without the queue's own code.
 
+use std::time::Duration;
+
 use arrow_array::cast::AsArray;
 use bytes::Bytes;
 use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
@@ -9,11 +11,11 @@ use serde_json::{Deserializer, Value};
 use crate::record::{Commit, DataFile, Id, NEVER, Record};
 
 impl Ledger for Record {
-    fn written(&mut self, objects: &Objects, key: &str, body: &[u8], _now_ms: i64) {
+    fn written(&mut self, objects: &Objects, key: &str, body: &[u8], now_ms: i64) {
         if let Some(version) = version_of("t", key) {
             // An entry in a cleaned part of the log isn't part of the table.
             if version > self.latest_version {
-                self.apply_entry(objects, version, body);
+                self.apply_entry(objects, version, body, now_ms);
             }
         } else if version_of("t-dead-letter", key).is_some() {
             self.add_dead_letters(objects, body);
@@ -28,7 +30,7 @@ impl Ledger for Record {
 }
 
 impl Record {
-    fn apply_entry(&mut self, objects: &Objects, version: u64, entry: &[u8]) {
+    fn apply_entry(&mut self, objects: &Objects, version: u64, entry: &[u8], now_ms: i64) {
         self.latest_version = version;
         let info = actions(entry, "commitInfo").remove(0);
         let operation = info["operation"].as_str().unwrap();
@@ -52,7 +54,9 @@ impl Record {
 
         for add in actions(entry, "add") {
             let path = path_of(&add).to_owned();
-            let messages = match objects.get(&format!("t/{path}")) {
+            let file = objects.get(&format!("t/{path}"));
+            let stored_ms = file.map_or(now_ms, |file| file.written_ms);
+            let messages = match file {
                 Some(object) => messages_in(&object.body),
                 None => self.messages_of_lost_file(),
             };
@@ -65,6 +69,7 @@ impl Record {
                     message.absences.last_mut().unwrap().end = at;
                 } else {
                     message.commits.push(Commit { version, at });
+                    message.commit_delay = Duration::from_millis(now_ms.abs_diff(stored_ms));
                 }
             }
             changed.push(messages.clone());
