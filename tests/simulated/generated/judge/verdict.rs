@@ -28,7 +28,9 @@ fn is_log_overloaded(run: &Run) -> bool {
     let first_us = received_us.clone().min().unwrap_or(0);
     let last_us = received_us.max().unwrap_or(0);
     let receiving_seconds = (last_us - first_us) as f64 / 1e6;
-    is_crowded && receiving_seconds > 1.25 * run.seconds()
+    // At worst, the producers commit their messages one after the other.
+    let stretch = receiving_seconds / run.seconds();
+    is_crowded && (1.25..f64::from(workload.producers)).contains(&stretch)
 }
 
 /// A light load is sustained, and an overload isn't.
