@@ -57,8 +57,8 @@ struct Active {
     first_version: u64,
     /// The version up to which this member had nothing left to do at the latest tick.
     done_version: u64,
-    /// Whether other members had the work at the latest tick.
-    have_others_work: bool,
+    /// Whether the subscription had work at the latest tick, even if this member had none.
+    is_subscription_busy: bool,
     /// The handlers that are working, or waiting for a delivery.
     handlers: FuturesUnordered<BoxFuture<'static, ReadyHandler>>,
     /// The handler that received the latest delivery. It is parked here while the consumer measures
@@ -153,7 +153,7 @@ impl Active {
             has_members,
             first_version,
             done_version: first_version,
-            have_others_work: false,
+            is_subscription_busy: false,
             handlers,
             current: None,
             permits,
@@ -171,9 +171,9 @@ impl Active {
         }
     }
 
-    /// Notes whether other members have the work. That is so while commits pass this member by, and
-    /// once it has finished its part of the streams.
-    fn note_work_of_others(&mut self, until: Until) {
+    /// Notes whether the subscription has work. It has while this member passes new commits. Once
+    /// this member has finished its part of the streams, it waits for the others like a standby.
+    fn note_work(&mut self, until: Until) {
         let done_version = self.handle.mark_delete_position().version;
         let has_advanced = done_version > self.done_version;
         self.done_version = done_version;
@@ -183,7 +183,7 @@ impl Active {
             Until::Messages(_) => false,
         };
         let has_finished = have_streams_ended && self.handle.activity().unacknowledged == 0;
-        self.have_others_work = has_advanced || has_finished;
+        self.is_subscription_busy = has_advanced || has_finished;
     }
 
     fn summary(&self) -> SubscriptionSummary {
@@ -331,7 +331,7 @@ impl transport::Receiver for Subscriber {
     fn waits_for_others(&self) -> bool {
         self.active
             .as_ref()
-            .is_some_and(|active| active.handle.is_standby() || active.have_others_work)
+            .is_some_and(|active| active.handle.is_standby() || active.is_subscription_busy)
     }
 
     async fn has_all(&mut self, until: Until, seen: Seen) -> Result<bool, ReceiveError> {
@@ -345,7 +345,7 @@ impl transport::Receiver for Subscriber {
             self.link.sample();
         }
         if active.has_members && seen.is_tick {
-            active.note_work_of_others(until);
+            active.note_work(until);
         }
 
         match until {

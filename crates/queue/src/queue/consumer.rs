@@ -82,7 +82,7 @@ impl ConsumerBuilder {
     /// up to 224 MiB as long as that raises the throughput.
     ///
     /// A Parquet page is always in memory as a whole. So a limit below the size of a producer's
-    /// batch, which is up to 8 MiB, can be exceeded by that batch.
+    /// batch, which is up to 8 MiB by default, can be exceeded by that batch.
     pub fn max_inflight_bytes(mut self, bytes: usize) -> Self {
         self.options.widens = false;
         self.initial_inflight_bytes(bytes)

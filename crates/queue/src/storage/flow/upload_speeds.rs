@@ -13,7 +13,7 @@ use std::time::Duration;
 const MIN_TIME: Duration = Duration::from_secs(1);
 /// Two uploads are compared only if one had at least this many times the concurrency of the other.
 const MIN_CONCURRENCY_RATIO: f64 = 1.5;
-/// Two uploads count as equally fast if `speed_ratio < concurrency_ratio ^ MAX_EXPONENT`. On a
+/// More concurrency hasn't slowed an upload if `slowdown < concurrency_ratio ^ MAX_EXPONENT`. On a
 /// saturated network the two ratios would be equal: twice as many uploads get half the speed each.
 const MAX_EXPONENT: f64 = 0.3;
 /// The upload with the higher concurrency may always be faster by this factor. It tends to be the
