@@ -146,7 +146,8 @@ struct ConsumerArgs {
     wait_timeout_seconds: Seconds,
 
     /// Give up if messages have arrived, and then none arrives for this long. Time in which the
-    /// store doesn't answer isn't counted, but an outage of Kafka is
+    /// store doesn't answer isn't counted, but an outage of Kafka is. A subscription's consumer
+    /// keeps waiting while others have work
     #[arg(long, value_name = "SECONDS", default_value = "60")]
     drain_timeout_seconds: Seconds,
 

@@ -102,6 +102,23 @@ async fn all_members_give_up_on_a_producer_that_never_comes() {
 }
 
 #[s3mq_testkit::test]
+async fn the_commits_of_retention_keep_no_member_waiting() {
+    let store = world::start(S3::default()).await;
+    let member = store.spawn(&format!("{IMPATIENT_MEMBER} --producers 2"));
+    let producer = "producer --lake-path t --rate 1 --messages 30 --keys 1";
+    store.run(producer).await.exits(0);
+    let sent_at = s3mq_testkit::elapsed();
+
+    // Each round expires some of the messages.
+    let maintainer = store.spawn("maintain --lake-path t --retention 30s --every 4s");
+    member.finish().await.exits(1);
+    assert!(s3mq_testkit::elapsed() - sent_at < Duration::from_secs(15));
+    maintainer.terminate();
+    let rounds = maintainer.finish().await.stdout;
+    assert!(rounds.lines().count() >= 2, "{rounds}");
+}
+
+#[s3mq_testkit::test]
 async fn messages_before_the_start_version_are_not_lost() {
     let store = world::start(S3::default()).await;
     let mut producer = store.spawn(

@@ -55,8 +55,8 @@ struct Active {
     dispatcher: Dispatch,
     has_members: bool,
     first_version: u64,
-    /// The version up to which this member had nothing left to do at the latest tick.
-    done_version: u64,
+    /// The latest version that was known to have messages at the latest tick.
+    last_version_with_data: u64,
     /// Whether the subscription had work at the latest tick, even if this member had none.
     is_subscription_busy: bool,
     /// The handlers that are working, or waiting for a delivery.
@@ -152,7 +152,7 @@ impl Active {
             dispatcher,
             has_members,
             first_version,
-            done_version: first_version,
+            last_version_with_data: 0,
             is_subscription_busy: false,
             handlers,
             current: None,
@@ -171,19 +171,19 @@ impl Active {
         }
     }
 
-    /// Notes whether the subscription has work. It has while this member passes new commits. Once
+    /// Notes whether the subscription has work. It has while new messages are committed. Once
     /// this member has finished its part of the streams, it waits for the others like a standby.
     fn note_work(&mut self, until: Until) {
-        let done_version = self.handle.mark_delete_position().version;
-        let has_advanced = done_version > self.done_version;
-        self.done_version = done_version;
+        let version = self.dispatcher.last_version_with_data();
+        let has_new_messages = version > self.last_version_with_data;
+        self.last_version_with_data = version;
 
         let have_streams_ended = match until {
             Until::Producers(count) => self.handle.ended_streams() >= count as u64,
             Until::Messages(_) => false,
         };
         let has_finished = have_streams_ended && self.handle.activity().unacknowledged == 0;
-        self.is_subscription_busy = has_advanced || has_finished;
+        self.is_subscription_busy = has_new_messages || has_finished;
     }
 
     fn summary(&self) -> SubscriptionSummary {

@@ -73,6 +73,11 @@ impl Dispatch {
         Ok(self.handle.has_drained().await?)
     }
 
+    /// The latest version in which this consumer has found messages, for itself or for others.
+    pub fn last_version_with_data(&self) -> u64 {
+        self.handle.last_version_with_data()
+    }
+
     /// Stops the task, or returns the error that has stopped it.
     pub async fn end(self) -> Result<OpenSubscription, Error> {
         Ok(OpenSubscription(self.dispatcher.end().await?))

@@ -178,6 +178,10 @@ impl SubscriptionHandle {
         self.owner.schedule.lock().ended.streams
     }
 
+    pub(crate) fn last_version_with_data(&self) -> u64 {
+        self.owner.schedule.lock().last_version_with_data
+    }
+
     /// Whether a stream has ended, and consumers have acknowledged everything in the table.
     pub(crate) fn has_drained(&self) -> BoxFuture<'_, Result<bool, CoreError>> {
         Box::pin(async move {

@@ -79,8 +79,9 @@ impl TableReader {
     fn selection(&self) -> Selection {
         let subscription_type = self.options.subscription_type;
         let schedule = self.schedule.clone();
-        let wants = move |file| {
-            let schedule = schedule.lock();
+        let wants = move |file: Position| {
+            let mut schedule = schedule.lock();
+            schedule.last_version_with_data = schedule.last_version_with_data.max(file.version);
             // The sole consumer of a new subscription needs every file. It has no slot to check
             // yet, since its slot is created only once the start position is known.
             let is_new = !subscription_type.has_members() && !schedule.has(0);

@@ -92,6 +92,8 @@ pub(in crate::subscription) struct Schedule {
     copies: Copies,
     commit_times: CommitTimes,
     pub counts: Counts,
+    /// The latest version in which a data file was found, even if the file is for other members.
+    pub last_version_with_data: u64,
     /// See [`State::seeks`]. It doesn't change while a consumer has slots.
     pub seeks: u64,
     /// Whether the table has turned out to hold rows. A subscription that was opened before its
@@ -130,6 +132,7 @@ impl Schedule {
             copies: Copies::new(options.consumer.max_inflight_bytes),
             commit_times: CommitTimes::default(),
             counts: Counts::default(),
+            last_version_with_data: 0,
             seeks: 0,
             has_rows: false,
             ended: Ended::default(),
