@@ -118,3 +118,17 @@ fn a_bench_that_stood_still_says_so_and_blames_nobody_else() {
         "the store is blamed",
     );
 }
+
+#[test]
+fn a_consumer_of_a_subscription_that_was_frozen_beyond_its_timeout_goes_on() {
+    let store = Store::start();
+    let consumer = "consumer --lake-path t --subscription a --wait-timeout-seconds 10";
+    let mut consumer = store.s3mq(consumer).spawn();
+    consumer.wait_for_event("progress", |_| true);
+    consumer.signal(Signal::STOP);
+    let producer = "producer --lake-path t --rate 10 --duration 11s";
+    store.s3mq(producer).run().exits(0);
+    consumer.signal(Signal::CONT);
+    let consumed = consumer.finish().exits(0).event("consumed");
+    assert_eq!(consumed["received"], 110);
+}

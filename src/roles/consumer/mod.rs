@@ -119,6 +119,9 @@ pub(crate) async fn consume<Batch: Delivery, Error: From<io::Error> + Send>(
     Err(error)
 }
 
+/// Shorter pauses of the process are the ordinary delays of a busy machine.
+const MIN_SUSPENSION: Duration = Duration::from_secs(1);
+
 /// An error in a consumer's loop, from either the transport or the output.
 enum ConsumeError<Error> {
     Receiver(Error),
@@ -237,12 +240,19 @@ impl<Batch: Delivery, Error: Send, S: Sink<Batch = Batch>> Consumer<'_, '_, Batc
     }
 
     /// Handles the expiry of the idle timeout. Returns the reason to end, or `None` if the consumer
-    /// keeps waiting: the deadline has moved, other consumers are still receiving, or the receiver
-    /// polls the server one last time.
+    /// keeps waiting: the deadline has moved, the process was suspended, other consumers are still
+    /// receiving, or the receiver polls the server one last time.
     async fn on_deadline(&mut self) -> Option<Ended> {
         // An outage may have extended the deadline meanwhile.
         let deadline = self.idle.deadline(self.receiver.health())?;
         if deadline > Instant::now() {
+            return None;
+        }
+
+        // A process that was suspended has had no chance to receive what came meanwhile.
+        let limit = self.timeout_length();
+        if paused_within(limit) > MIN_SUSPENSION.max(limit / 2) {
+            self.restart_timeout();
             return None;
         }
 
@@ -306,12 +316,15 @@ impl<Batch: Delivery, Error: Send, S: Sink<Batch = Batch>> Consumer<'_, '_, Batc
     }
 
     fn restart_timeout(&mut self) {
-        let limit = if self.has_received {
+        self.idle = Idle::begin(self.timeout_length(), self.receiver.health());
+    }
+
+    fn timeout_length(&self) -> Duration {
+        if self.has_received {
             self.settings.drain_timeout
         } else {
             self.settings.receiver.wait_timeout
-        };
-        self.idle = Idle::begin(limit, self.receiver.health());
+        }
     }
 
     fn timeout_reason(&self) -> Ended {
