@@ -10,8 +10,7 @@ use crate::error::{CoreError, ErrorKind};
 use crate::log::cleaned::held_no_message;
 use crate::log::lake::Lake;
 use crate::table::access::Access;
-use crate::table::commit::TIP_MAY_BE_STALE;
-use crate::table::commit::skip_if_late;
+use crate::table::commit::{TIP_MAY_BE_STALE, skip_if_late};
 use crate::table::live_files::{Order, timed_live_files};
 use crate::table::open::{Opened, open};
 
@@ -121,6 +120,7 @@ impl Beginning {
             oldest = lake.oldest_version().await?;
         }
         let mut oldest = oldest.unwrap_or(0);
+        // A consumer that has fallen behind must not take a late entry for the start of the log.
         if let Start::Version(version) = options.start
             && version <= oldest
             && oldest > 0
