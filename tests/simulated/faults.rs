@@ -1,7 +1,10 @@
 //! Faults whose effect depends on how many requests a command makes, or on how long it retries.
 
-use s3mq_testkit::S3;
+use std::time::Duration;
+
+use s3mq_testkit::{S3, elapsed, run_seeded};
 use serde_json::Value;
+use tokio::time::sleep;
 
 use crate::support::benches::toml_file;
 use crate::support::excerpts::lines_with;
@@ -122,4 +125,22 @@ async fn a_check_survives_what_is_retryable() {
         Vec::from_iter(rules.iter().map(|rule| rule.fired)),
         [1, 1, 1, 5, 1]
     );
+}
+
+/// A command's first request goes through the AWS SDK, which draws its own pauses.
+#[test]
+fn a_seed_repeats_a_command_whose_first_request_is_throttled() {
+    let [first, again, other] = [1, 1, 2].map(|seed| {
+        run_seeded(seed, async {
+            let throttled =
+                "method = 'LIST'\nafter = 1\nuntil = 4\naction = 'status'\nstatus = 503";
+            let store = world::start(S3::default().rule(throttled)).await;
+            sleep(Duration::from_secs(1)).await;
+            let producer = store.run("producer --lake-path t --rate 1 --duration 1s");
+            producer.await.exits(0);
+            elapsed()
+        })
+    });
+    assert_eq!(first, again);
+    assert_ne!(first, other);
 }

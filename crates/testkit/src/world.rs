@@ -71,6 +71,8 @@ fn run_boxed(seed: u64, test: Pin<Box<dyn Future<Output = ()> + '_>>) {
     // Create this guard before the runtime, so that it is dropped last. Tasks still use the
     // simulation while they are dropped.
     let _uninstall = Uninstall;
+    // The AWS SDK draws its pauses between attempts from this thread's generator of `fastrand`.
+    fastrand::seed(seed);
     let runtime = Builder::new_current_thread()
         .enable_time()
         .start_paused(true)
