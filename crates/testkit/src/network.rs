@@ -23,6 +23,7 @@ use tokio::sync::mpsc;
 use tokio::time::error::Elapsed;
 use tokio::time::{sleep, timeout};
 
+use crate::process::Uplink;
 use crate::world::state;
 
 const FIRST_PORT: u16 = 10_000;
@@ -86,17 +87,23 @@ pub fn connect(address: SocketAddr) -> Option<DuplexStream> {
 /// An HTTP client for the simulated network. `timeout` is a read timeout, which applies to a
 /// response's headers and to each frame of its body.
 pub fn client(timeout: Duration) -> HttpClient {
-    HttpClient::new(Client { timeout })
+    let uplink = Uplink::current();
+    HttpClient::new(Client { timeout, uplink })
 }
 
 #[derive(Debug)]
 struct Client {
     timeout: Duration,
+    /// The uplink of the process that made this client.
+    uplink: Option<Uplink>,
 }
 
 #[async_trait]
 impl HttpService for Client {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        if let Some(uplink) = &self.uplink {
+            uplink.ready().await;
+        }
         let limit = self.timeout;
         let answer = timeout(limit, send(request)).await.map_err(timed_out)??;
         Ok(answer.map(|body| with_frame_timeout(body, limit)))

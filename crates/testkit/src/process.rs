@@ -3,10 +3,12 @@
 //!
 //! All simulated processes share the working directory and all statics. Tokio doesn't track which
 //! task spawned another. So a spawned task's output goes to the oldest running process, unless the
-//! task is wrapped in `s3mq_seam::in_this_process`. Killing a process drops only its main task.
+//! task is wrapped in `s3mq_seam::in_this_process`. Killing a process drops only its main task. Its
+//! other tasks stop at their next request.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
+use std::future::pending;
 use std::io;
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
@@ -113,6 +115,24 @@ pub(crate) fn current() -> Option<Arc<dyn Process>> {
     Some(oldest.clone())
 }
 
+/// The way from a process to the network.
+#[derive(Debug)]
+pub(crate) struct Uplink(Arc<Inside>);
+
+impl Uplink {
+    /// The uplink of the current task's process; `None` for a task of the test itself.
+    pub(crate) fn current() -> Option<Self> {
+        CURRENT.try_with(|process| Self(process.clone())).ok()
+    }
+
+    /// Waits until the process may send a request. A process that has ended waits forever.
+    pub(crate) async fn ready(&self) {
+        if !self.0.is_running() {
+            pending::<()>().await;
+        }
+    }
+}
+
 /// A pipe whose writer never waits.
 fn pipe() -> (mpsc::UnboundedSender<String>, DuplexStream) {
     let (sender, mut texts) = mpsc::unbounded_channel::<String>();
@@ -127,6 +147,7 @@ fn pipe() -> (mpsc::UnboundedSender<String>, DuplexStream) {
 
 /// The environment, standard streams and SIGTERM of a simulated process, for the code that runs
 /// inside it.
+#[derive(Debug)]
 struct Inside {
     environment: BTreeMap<String, String>,
     stdin: Mutex<BufReader<DuplexStream>>,

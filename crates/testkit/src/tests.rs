@@ -13,7 +13,7 @@ use s3mq_server::Server;
 use tokio::time::sleep;
 
 use crate::bucket::{Bucket, Connection};
-use crate::{ACCESS_KEY, BUCKET, S3, SECRET_KEY, elapsed, network, run, run_seeded};
+use crate::{ACCESS_KEY, BUCKET, S3, SECRET_KEY, elapsed, network, process, run, run_seeded};
 
 const SECOND: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -28,8 +28,12 @@ impl HttpConnector for Connector {
 }
 
 fn client(server: &Server) -> AmazonS3 {
+    client_of(&server.endpoint())
+}
+
+fn client_of(endpoint: &str) -> AmazonS3 {
     AmazonS3Builder::new()
-        .with_endpoint(server.endpoint())
+        .with_endpoint(endpoint)
         .with_bucket_name(BUCKET)
         .with_access_key_id(ACCESS_KEY)
         .with_secret_access_key(SECRET_KEY)
@@ -162,4 +166,28 @@ fn blocking_work_ends_with_its_world() {
 #[should_panic = "never happens"]
 fn a_deadlock_fails_its_test() {
     run(std::future::pending::<()>());
+}
+
+#[test]
+fn a_task_sends_no_request_after_its_process_has_ended() {
+    run(async {
+        let server = S3::default().start().await;
+        process::set_program(|arguments| {
+            Box::pin(async move {
+                let store = client_of(&arguments[0]);
+                store.put(&"early".into(), "".into()).await.unwrap();
+                tokio::spawn(async move {
+                    sleep(SECOND).await;
+                    store.put(&"late".into(), "".into()).await
+                });
+                0
+            })
+        });
+        let _process = process::start(&[server.endpoint()], &[]);
+        sleep(2 * SECOND).await;
+
+        let store = client(&server);
+        assert!(store.head(&"early".into()).await.is_ok());
+        assert!(store.head(&"late".into()).await.is_err());
+    });
 }
