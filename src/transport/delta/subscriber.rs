@@ -8,6 +8,7 @@ use async_trait::async_trait;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
+use tokio::sync::Notify;
 use tokio::time::{Instant, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
@@ -22,9 +23,7 @@ use crate::model::role::Kind;
 use crate::model::units::Seconds;
 use crate::transport::{self, Closed, Health, Received, Seen, Until};
 use s3mq_queue::command::{Dispatch, OpenSubscription};
-use s3mq_queue::{
-    Delivery, Error, ErrorKind, Messages, Queue, SubscriptionHandle, SubscriptionType,
-};
+use s3mq_queue::{Delivery, Error, ErrorKind, Messages, Queue, SubscriptionHandle};
 
 /// How long an interrupted consumer waits for its subscription to finish opening, so that it can
 /// release the lease.
@@ -80,19 +79,25 @@ impl Subscriber {
     ) -> Result<Self, Error> {
         let mut link = Link::begin(queue, commit_interval);
         let lease = subscribed.options.lease;
-        // A failover consumer reports `Ready` before it opens the subscription, since opening may
-        // block until another consumer ends and frees the lease.
-        let is_standby = subscribed.options.subscription_type == SubscriptionType::Failover;
-        if is_standby {
-            report(Event::Ready);
-        }
+        let found_held = Notify::new();
+        let mut is_standby = false;
 
-        let opening = queue.subscription_with(subscribed.name.clone(), subscribed.options.clone());
+        let opening = queue.subscription_or_standby(
+            subscribed.name.clone(),
+            subscribed.options.clone(),
+            || found_held.notify_one(),
+        );
         let mut opening = std::pin::pin!(opening);
         let mut tick = progress_ticks();
         let subscription = loop {
             tokio::select! {
                 opened = &mut opening => break opened?,
+                // A standby is ready before it has opened the subscription, since that takes until
+                // the active consumer ends.
+                () = found_held.notified(), if !is_standby => {
+                    is_standby = true;
+                    report(Event::Ready);
+                }
                 () = stop.cancelled() => {
                     // The consumer may already have acquired its lease. Finish opening and then
                     // close, so that the lease is released and others don't assume a crash. A

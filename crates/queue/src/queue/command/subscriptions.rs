@@ -23,6 +23,18 @@ impl Queue {
         Ok(OpenSubscription(subscription))
     }
 
+    /// Like [`Self::subscription_with`]. A `failover` consumer calls `on_standby` each time it
+    /// finds that another consumer holds the lease.
+    pub async fn subscription_or_standby(
+        &self,
+        name: SubscriptionName,
+        settings: SubscriptionSettings,
+        on_standby: impl Fn() + Sync,
+    ) -> Result<OpenSubscription, Error> {
+        let opening = Subscription::open_or_stand_by(&self.lake, name, settings, &on_standby);
+        Ok(OpenSubscription(opening.await?))
+    }
+
     /// Creates a monitor of a subscription. Sends no request.
     pub fn monitor(&self, subscription: &str) -> Result<Monitor, Error> {
         let name = name_of(subscription)?;

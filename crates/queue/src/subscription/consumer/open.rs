@@ -35,13 +35,25 @@ impl Subscription {
         name: SubscriptionName,
         options: SubscriptionOptions,
     ) -> BoxFuture<'_, Result<Self, CoreError>> {
-        Box::pin(Self::open_unboxed(lake, name, options))
+        Self::open_or_stand_by(lake, name, options, &|| {})
+    }
+
+    /// Like [`Self::open`]. A `failover` consumer calls `on_standby` each time it finds that
+    /// another consumer holds the lease.
+    pub(crate) fn open_or_stand_by<'a>(
+        lake: &'a Lake,
+        name: SubscriptionName,
+        options: SubscriptionOptions,
+        on_standby: &'a (dyn Fn() + Sync),
+    ) -> BoxFuture<'a, Result<Self, CoreError>> {
+        Box::pin(Self::open_unboxed(lake, name, options, on_standby))
     }
 
     async fn open_unboxed(
         lake: &Lake,
         name: SubscriptionName,
         mut options: SubscriptionOptions,
+        on_standby: &(dyn Fn() + Sync),
     ) -> Result<Self, CoreError> {
         Lease::warn_if_short(options.lease);
         let lake = &lake.bound();
@@ -71,11 +83,14 @@ impl Subscription {
         if subscription_type.has_members() || is_held {
             table = None;
         }
+        if is_held && subscription_type == SubscriptionType::Failover {
+            on_standby();
+        }
 
         let (taken, has_waited) = if subscription_type.has_members() {
             (join_as_member(lake, &name, id, &options).await?, false)
         } else {
-            take_over(lake, &name, id, &options).await?
+            take_over(lake, &name, id, &options, on_standby).await?
         };
         let taken = taken.with_conditions().await?;
 
@@ -233,6 +248,7 @@ async fn take_over(
     name: &SubscriptionName,
     id: Uuid,
     options: &SubscriptionOptions,
+    on_standby: &(dyn Fn() + Sync),
 ) -> Result<(Taken<State>, bool), CoreError> {
     let mut watch = Watch::default();
     let mut has_waited = false;
@@ -260,6 +276,7 @@ async fn take_over(
                 if !has_waited {
                     tracing::debug!(subscription = %name, holder, "standing by");
                 }
+                on_standby();
                 has_waited = true;
                 sleep(POLL.min(options.lease / RENEWALS)).await;
             }
