@@ -12,6 +12,9 @@ const SPACING: f64 = 1.2;
 /// The confidence level needed to stop early. It is higher than the level reported in the results,
 /// because repeated checks raise the chance of a wrong decision.
 const CONFIDENCE: f64 = 0.99;
+/// A limit on the cost needs a run of this many seconds. The bill of a shorter run is often rough,
+/// and a single outage can lower all of its thirds.
+const SECONDS_FOR_A_BILL: f64 = 60.0;
 
 /// Decides when a rate has run for long enough.
 pub(super) struct StoppingRule {
@@ -54,7 +57,7 @@ impl StoppingRule {
 
         let margin_seconds = 0.0;
         let mut is_any_missed = false;
-        let mut is_any_undecided = false;
+        let mut is_any_undecided = self.limits_cost() && seconds < SECONDS_FOR_A_BILL;
         for limit in self.percentile_limits() {
             match limit.is_surely_met(&bounds, margin_seconds) {
                 Some(true) => {}
@@ -73,6 +76,12 @@ impl StoppingRule {
             }
             Trend::Level => is_any_missed || !is_any_undecided,
         }
+    }
+
+    fn limits_cost(&self) -> bool {
+        self.objective
+            .iter()
+            .any(|assertion| assertion.max_usd().is_some())
     }
 
     /// The assertions of the objective that limit a percentile of the latency.
