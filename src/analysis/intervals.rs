@@ -93,6 +93,7 @@ fn badness(step: &StepReport, context: &RunContext) -> impl Ord + use<> {
     let p99_us = step.consumer.latency.as_ref().map(|latency| latency.p99_us);
     (
         outcome == Outcome::Lossy,
+        !step.consumer.has_only_duplicates(),
         !step.producer.interrupted,
         outcome == Outcome::Collapsed,
         outcome == Outcome::Degrading,

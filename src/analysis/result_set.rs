@@ -389,9 +389,7 @@ impl ResultSet {
             .iter()
             .map(|sweep| sweep.named_side(self.side_name(sweep)))
             .collect();
-        let mut answer = sides
-            .iter()
-            .find_map(Answer::from_loss)
+        let mut answer = Answer::from_loss(&sides)
             .or_else(|| self.answer_by_kind(&sides))
             .ok_or(ReadError::NothingToAnswer)?;
 

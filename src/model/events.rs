@@ -547,17 +547,30 @@ impl ConsumerSummary {
         self.integrity.lost() + self.lost_untracked
     }
 
-    /// Whether every committed message came once, in order and readable.
-    pub fn is_whole(&self) -> bool {
-        let removed_versions = match &self.subscription {
+    /// The number of versions that were deleted before a subscription had read them. Their messages
+    /// aren't counted in [`Self::lost`], since their number is unknown.
+    pub(crate) fn removed_versions(&self) -> u64 {
+        match &self.subscription {
             Some(subscription) => subscription.activity.removed_versions,
             None => 0,
-        };
+        }
+    }
+
+    /// Whether every committed message came once, in order and readable.
+    pub fn is_whole(&self) -> bool {
+        self.integrity.duplicated() == 0 && self.is_whole_apart_from_duplicates()
+    }
+
+    /// Whether messages came more than once, and no other fault was found.
+    pub(crate) fn has_only_duplicates(&self) -> bool {
+        self.integrity.duplicated() > 0 && self.is_whole_apart_from_duplicates()
+    }
+
+    fn is_whole_apart_from_duplicates(&self) -> bool {
         self.lost() == 0
             && self.lost_files == 0
-            && removed_versions == 0
+            && self.removed_versions() == 0
             && self.unreadable == 0
-            && self.integrity.duplicated() == 0
             && self.integrity.out_of_order() == 0
             && self.integrity.beyond_end() == 0
     }

@@ -259,6 +259,24 @@ fn a_repeated_bench_shows_the_worst_run_of_each_interval() {
 }
 
 #[test]
+fn a_repetition_with_duplicates_does_not_hide_one_with_a_loss() {
+    let bench = s3mq(ONE_RATE)
+        .args(["--commit-interval=100ms,200ms", "--repeat=2"])
+        .run();
+    let file = |run| format!("benchmark-results/interval-200ms/{run}/40.json");
+    for (run, fault, p99_us) in [(1, "duplicated", 900_000), (2, "lost", 200_000)] {
+        let mut json = bench.exits(0).json(&file(run));
+        let result = &mut json["result"];
+        result["verdict"]["outcome"] = "lossy".into();
+        result["consumer"]["integrity"]["streams"][0][fault] = 5.into();
+        result["consumer"]["latency"]["p99_us"] = p99_us.into();
+        fs::write(bench.path(&file(run)), json.to_string()).unwrap();
+    }
+    let verdict = run_after(&bench, "report").verdict();
+    assert!(verdict.contains("messages were lost"), "{verdict}");
+}
+
+#[test]
 fn each_interval_is_compared_with_itself() {
     let bench = format!("{ONE_RATE} --repeat 5 --commit-interval 200ms,500ms --output-dir");
     let gate = "--fail-on p50>30%";

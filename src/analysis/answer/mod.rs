@@ -2,9 +2,10 @@
 //! terminal, Markdown and HTML all show the same answer.
 //!
 //! Each kind of result has a module that builds its answer: `sweep`, `capacity`, `tune`,
-//! `intervals`, `transports`, `several` and `plan`. All but `plan` start from a [`Side`], which
-//! holds the rates of one store or cluster. `verdict` puts a side's outcome into words, `explain`
-//! collects the findings about it, and `findings` chooses those that the short answer shows.
+//! `intervals`, `transports`, `several`, `loss` and `plan`. All but `plan` start from a [`Side`],
+//! which holds the rates of one store or cluster. `verdict` puts a side's outcome into words,
+//! `explain` collects the findings about it, and `findings` chooses those that the short answer
+//! shows.
 
 mod capacity;
 mod caveat;
@@ -14,6 +15,7 @@ mod figures;
 mod finding_list;
 mod findings;
 mod intervals;
+mod loss;
 mod money;
 mod plan;
 mod setting;

@@ -1,14 +1,11 @@
 //! The answer of a sweep or a single rate. Most other answers build on it.
 
-use super::caveat::Caveat;
 use super::explain::Focus;
 use super::figures::BrokerCost;
 use super::findings::Findings;
 use super::money::{Broker, CostComparison};
 use super::wording::place_and_duration;
 use super::{Answer, KeyFigure, Side};
-use crate::analysis::notes::losses;
-use crate::model::result::Outcome;
 
 impl Answer {
     /// Names the highest rate up to which all rates pass, and explains why the next one fails.
@@ -20,35 +17,6 @@ impl Answer {
             failed: side.first_failed(),
         };
         Some(Self::for_rate(&focus, &side.verdict()?))
-    }
-
-    /// Reports the lowest rate that lost, duplicated or reordered messages, which outweighs any
-    /// other answer. Returns `None` if no rate did.
-    pub(in crate::analysis) fn from_loss(side: &Side) -> Option<Self> {
-        let step = side
-            .steps
-            .iter()
-            .find(|step| step.verdict.outcome == Outcome::Lossy)?;
-
-        let mut verdict = format!("at {} messages/s", step.rate.grouped());
-        if let Some(name) = side.name() {
-            verdict += &format!(" ({name})");
-        }
-        verdict += ", messages were lost, duplicated or reordered";
-
-        let focus = Focus {
-            side,
-            shown: step,
-            failed: None,
-        };
-        let mut answer = Self::for_rate(&focus, &verdict);
-        for loss in losses(step) {
-            answer.findings.caveats.add(Caveat::Loss(loss));
-        }
-        for reason in &step.verdict.reasons {
-            answer.findings.caveats.add(Caveat::Loss(reason.clone()));
-        }
-        Some(answer)
     }
 
     /// Builds an answer with the figures and findings of the rate that `focus` shows.
@@ -90,7 +58,7 @@ mod tests {
     use super::*;
     use crate::analysis::RunContext;
     use crate::analysis::fixtures::nothing_measured;
-    use crate::model::result::{RunInfo, StepReport};
+    use crate::model::result::{Outcome, RunInfo, StepReport};
     use crate::model::store::{StoreKind, StoreTraits};
     use crate::model::tests::info_of;
 
@@ -102,9 +70,10 @@ mod tests {
                 steps: steps.to_vec(),
                 context,
             };
-            let answer = Self::from_loss(&side).or_else(|| Self::from_sweep(&side));
+            let sides = [side];
+            let answer = Self::from_loss(&sides).or_else(|| Self::from_sweep(&sides[0]));
             let heading = "";
-            answer.unwrap().completed(&[side], heading)
+            answer.unwrap().completed(&sides, heading)
         }
     }
 

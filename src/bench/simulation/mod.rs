@@ -171,6 +171,28 @@ fn a_dropped_or_doubled_batch_makes_a_rate_lossy() {
     }
 }
 
+#[test]
+fn the_answer_names_duplicates_unless_another_rate_has_lost_messages() {
+    let [dropped, doubled] = [0, 2].map(|copies| {
+        let memory = Memory {
+            copies: Some(copies),
+            ..Memory::default()
+        };
+        let (steps, _) = s3mq_testkit::run(sweep("", memory, Actor::play));
+        steps
+    });
+    let headline = |steps| Answer::from_steps(steps, &RunContext::default()).headline;
+    let steps = [&doubled[0], &dropped[1]];
+    assert_eq!(
+        headline(&steps[..1]),
+        "At 1,000 messages/s, messages were duplicated."
+    );
+    assert_eq!(
+        headline(&steps),
+        "At 2,000 messages/s, messages were lost, duplicated or reordered."
+    );
+}
+
 #[s3mq_testkit::test]
 async fn a_silent_role_is_named_and_finished_rates_stay() {
     for (silent, is_ready, problem) in [
