@@ -37,6 +37,10 @@ fn consumer_losses(consumer: &ConsumerSummary) -> Vec<String> {
         counted(consumer.lost(), "committed messages were lost"),
         counted(consumer.lost_files, "data files could not be read"),
         counted(
+            consumer.removed_versions(),
+            "versions were deleted before they were read",
+        ),
+        counted(
             consumer.integrity.duplicated(),
             "messages came more than once",
         ),

@@ -78,22 +78,8 @@ fn check_integrity(summary: &ConsumerSummary) -> Result<(), Failure> {
     if summary.is_whole() {
         return Ok(());
     }
-    let removed_versions = match &summary.subscription {
-        Some(subscription) => subscription.activity.removed_versions,
-        None => 0,
-    };
-    let message = format!(
-        "committed messages did not come through whole: {} lost, {} files unreadable, {} versions \
-         deleted before they were read, {} duplicated, {} out of order, {} beyond the end of their \
-         stream, {} of s3mq's own without a readable stamp",
-        summary.lost(),
-        summary.lost_files,
-        removed_versions,
-        summary.integrity.duplicated(),
-        summary.integrity.out_of_order(),
-        summary.integrity.beyond_end(),
-        summary.unreadable
-    );
+    let faults = list_faults(summary);
+    let message = format!("committed messages did not come through whole: {faults}");
     if summary.ended != Ended::Interrupted {
         return Err(Failure {
             exit: Exit::Lossy,
@@ -103,10 +89,37 @@ fn check_integrity(summary: &ConsumerSummary) -> Result<(), Failure> {
 
     // After an interruption, a missing message may simply not have arrived yet. So warn only if
     // files or versions are known to be lost.
-    if summary.lost_files + removed_versions > 0 {
+    if summary.lost_files + summary.removed_versions() > 0 {
         eprint_warning(&message);
     }
     Ok(())
+}
+
+/// Lists the faults that were found, with their counts. Zeros are left out, because "0 lost" would
+/// be untrue beside a deleted version, whose messages can't be counted.
+fn list_faults(summary: &ConsumerSummary) -> String {
+    let counts = [
+        (summary.lost(), "lost"),
+        (summary.lost_files, "files unreadable"),
+        (
+            summary.removed_versions(),
+            "versions deleted before they were read",
+        ),
+        (summary.integrity.duplicated(), "duplicated"),
+        (summary.integrity.out_of_order(), "out of order"),
+        (
+            summary.integrity.beyond_end(),
+            "beyond the end of their stream",
+        ),
+        (summary.unreadable, "of s3mq's own without a readable stamp"),
+    ];
+    let mut faults = Vec::new();
+    for (count, fault) in counts {
+        if count > 0 {
+            faults.push(format!("{count} {fault}"));
+        }
+    }
+    faults.join(", ")
 }
 
 /// Warns of producers that never ended their streams. `silent` lists those that are known not to
