@@ -13,13 +13,15 @@ use std::io;
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::Shared;
 use s3mq_seam::{BoxFuture, Child, Process, Started};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, DuplexStream, duplex};
-use tokio::sync::{Mutex, mpsc};
+use tokio::sync::{Mutex, RwLock, mpsc};
 use tokio::task::{AbortHandle, JoinError};
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use crate::world::state;
@@ -66,11 +68,13 @@ pub fn start(arguments: &[String], environment: &[(String, String)]) -> Started 
     let (stderr, from_stderr) = pipe();
     let terminated = CancellationToken::new();
     let inside = Arc::new(Inside {
+        arguments: arguments.to_vec(),
         environment: inherited.clone(),
         stdin: BufReader::new(stdin).into(),
         stdout: stdout.downgrade(),
         stderr: stderr.downgrade(),
         terminated: terminated.clone(),
+        network: RwLock::default(),
     });
     started.borrow_mut().push(inside.clone());
 
@@ -115,6 +119,20 @@ pub(crate) fn current() -> Option<Arc<dyn Process>> {
     Some(oldest.clone())
 }
 
+/// Holds back the requests of the oldest running process that has this argument, for `time`. Does
+/// nothing if there is no such process.
+pub async fn cut_off(argument: &str, time: Duration) {
+    let started = state().processes.started.borrow().clone();
+    for process in started {
+        let has_argument = process.arguments.iter().any(|own| own == argument);
+        if has_argument && process.is_running() {
+            let _disconnected = process.network.write().await;
+            sleep(time).await;
+            return;
+        }
+    }
+}
+
 /// The way from a process to the network.
 #[derive(Debug)]
 pub(crate) struct Uplink(Arc<Inside>);
@@ -127,6 +145,7 @@ impl Uplink {
 
     /// Waits until the process may send a request. A process that has ended waits forever.
     pub(crate) async fn ready(&self) {
+        let _connected = self.0.network.read().await;
         if !self.0.is_running() {
             pending::<()>().await;
         }
@@ -149,11 +168,14 @@ fn pipe() -> (mpsc::UnboundedSender<String>, DuplexStream) {
 /// inside it.
 #[derive(Debug)]
 struct Inside {
+    arguments: Vec<String>,
     environment: BTreeMap<String, String>,
     stdin: Mutex<BufReader<DuplexStream>>,
     stdout: mpsc::WeakUnboundedSender<String>,
     stderr: mpsc::WeakUnboundedSender<String>,
     terminated: CancellationToken,
+    /// Locked for writing while the process is cut off from the network.
+    network: RwLock<()>,
 }
 
 impl Inside {

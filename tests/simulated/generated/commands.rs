@@ -4,10 +4,11 @@ use std::fs::read_to_string;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use futures::future::join;
 use s3mq_clock::wall_us;
 
-use super::evidence::{Files, Reported, Table, deliveries};
-use super::judge::{self, Cell, Grid, Run, Shown};
+use super::evidence::{Files, Reported, Table, deliveries, deliveries_by_consumer};
+use super::judge::{self, Cell, Grid, LossyRun, Run, Shown};
 use super::scenario::{BenchKind, Command, Commands, Scenario};
 use super::store::Limit;
 use super::{phrases, undisturbed};
@@ -15,6 +16,7 @@ use crate::support::common::TestStore;
 use crate::support::harness::Finished;
 
 const INTERRUPTED: i32 = 130;
+const LOSSY: i32 = 3;
 const OBJECTIVE_MISSED: i32 = 4;
 /// A limit on the cost is this share of the undisturbed bill, so a bill that is right within a
 /// tenth exceeds it.
@@ -41,17 +43,7 @@ pub(super) async fn play(scenario: &Scenario, commands: &Commands) -> Vec<String
         undisturbed_usd,
         objections: Vec::new(),
     };
-    let mut finished = Vec::new();
-    for &command in &commands.sequence {
-        match command {
-            Command::Bench {
-                kind,
-                interrupted_after,
-            } => finished.extend(player.bench(kind, interrupted_after).await),
-            Command::Report => player.read_results("report --markdown RESULTS").await,
-            Command::Compare => player.read_results("compare RESULTS RESULTS").await,
-        }
-    }
+    let (finished, ()) = join(player.play_sequence(), scenario.store.play_partition()).await;
     // Bills are judged last. They need an undisturbed run, during which the time of the store's
     // change would pass.
     for run in &finished {
@@ -74,7 +66,30 @@ struct Player<'a> {
     objections: Vec<String>,
 }
 
+/// A result file, and where it was found.
+struct StoredResult {
+    directory: PathBuf,
+    rate: f64,
+    reported: Reported,
+}
+
 impl<'a> Player<'a> {
+    /// Plays all commands. Returns the rates that were measured to their end.
+    async fn play_sequence(&mut self) -> Vec<Run<'a>> {
+        let mut finished = Vec::new();
+        for &command in &self.commands.sequence {
+            match command {
+                Command::Bench {
+                    kind,
+                    interrupted_after,
+                } => finished.extend(self.bench(kind, interrupted_after).await),
+                Command::Report => self.read_results("report --markdown RESULTS").await,
+                Command::Compare => self.read_results("compare RESULTS RESULTS").await,
+            }
+        }
+        finished
+    }
+
     /// Runs a bench and judges it. Returns the rates that it has measured to their end.
     async fn bench(&mut self, kind: BenchKind, interrupted_after: Option<f64>) -> Vec<Run<'a>> {
         self.scenario
@@ -93,6 +108,12 @@ impl<'a> Player<'a> {
                     let directory = self.last_run(interval, kind);
                     self.judge_interrupted(&finished, &directory, started_us);
                 }
+                return Vec::new();
+            }
+            Some(LOSSY) => {
+                let runs = self.lossy_runs(self.sweep_started_us);
+                let ruling = judge::lossy_bench(&self.scenario.store, &runs, &finished.stdout);
+                self.objections.extend(ruling.err());
                 return Vec::new();
             }
             Some(OBJECTIVE_MISSED) if self.commands.limits_cost => {}
@@ -270,7 +291,9 @@ impl<'a> Player<'a> {
         let Some(newest_us) = self.newest_result_us() else {
             return;
         };
-        if !finished.status.success() {
+        let is_rightly_lossy =
+            finished.status.code() == Some(LOSSY) && !self.lossy_runs(0).is_empty();
+        if !finished.status.success() && !is_rightly_lossy {
             self.object(&format!("{command} fails: {}", finished.stderr));
         }
         let is_outdated = newest_us < self.sweep_started_us;
@@ -284,19 +307,53 @@ impl<'a> Player<'a> {
 
     /// When the run of the newest result began; `None` if there are no results.
     fn newest_result_us(&self) -> Option<i64> {
-        let mut newest_us = None;
+        let results = self.stored_results();
+        results
+            .iter()
+            .map(|result| first_due_us(&result.reported))
+            .max()
+    }
+
+    /// The runs that began at `since_us` or later, and are called lossy.
+    fn lossy_runs(&self, since_us: i64) -> Vec<LossyRun> {
+        let consumers = self.scenario.workload.consumers;
+        let mut runs = Vec::new();
+        for StoredResult {
+            directory,
+            rate,
+            reported,
+        } in self.stored_results()
+        {
+            if reported.has_outcome("lossy") && first_due_us(&reported) >= since_us {
+                runs.push(LossyRun {
+                    reported,
+                    delivered: deliveries_by_consumer(&directory, rate, consumers, Files::Whole),
+                });
+            }
+        }
+        runs
+    }
+
+    /// The results of all rates, intervals and repetitions.
+    fn stored_results(&self) -> Vec<StoredResult> {
         let mut directories = Vec::new();
         for interval in self.commands.intervals(&self.scenario.workload) {
             let directory = self.directory_of(interval);
             directories.extend([directory.join("1"), directory.join("2"), directory]);
         }
+        let mut results = Vec::new();
         for directory in directories {
             for rate in self.commands.rates(&self.scenario.workload) {
-                let reported = Reported::read(&directory.join(format!("{rate}.json")));
-                newest_us = newest_us.max(reported.as_ref().map(first_due_us));
+                if let Some(reported) = Reported::read(&directory.join(format!("{rate}.json"))) {
+                    results.push(StoredResult {
+                        directory: directory.clone(),
+                        rate,
+                        reported,
+                    });
+                }
             }
         }
-        newest_us
+        results
     }
 
     async fn judge_bill(&mut self, run: &Run<'_>) {

@@ -18,6 +18,8 @@ use crate::support::common::TestStore;
 pub(super) struct Delivery {
     pub(super) due_us: i64,
     pub(super) received_us: i64,
+    /// The message's version, file and index. Only a subscription's raw output has them.
+    pub(super) position: Option<[i64; 3]>,
 }
 
 impl Delivery {
@@ -50,6 +52,7 @@ impl RawOutput {
                 output.first_deliveries.push(Delivery {
                     due_us,
                     received_us,
+                    position: row[2..].first_chunk().copied(),
                 });
             }
         }
@@ -66,6 +69,16 @@ pub(super) enum Files {
 
 /// The first deliveries to all consumers of a bench's rate.
 pub(super) fn deliveries(results: &Path, rate: f64, consumers: u32, files: Files) -> Vec<Delivery> {
+    deliveries_by_consumer(results, rate, consumers, files).concat()
+}
+
+/// The first deliveries to each consumer of a bench's rate, in the order of their numbers.
+pub(super) fn deliveries_by_consumer(
+    results: &Path,
+    rate: f64,
+    consumers: u32,
+    files: Files,
+) -> Vec<Vec<Delivery>> {
     let suffix = match files {
         Files::Whole => "",
         Files::Partial => ".partial",
@@ -77,7 +90,7 @@ pub(super) fn deliveries(results: &Path, rate: f64, consumers: u32, files: Files
         } else {
             format!("{rate}.consumer-{number}.raw.csv{suffix}")
         };
-        deliveries.extend(RawOutput::read(&results.join(name)).first_deliveries);
+        deliveries.push(RawOutput::read(&results.join(name)).first_deliveries);
     }
     deliveries
 }

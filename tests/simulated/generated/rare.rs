@@ -418,3 +418,41 @@ fn a_consumer_that_is_stopped_while_it_closes() {
     });
     assert_right_in_world(112, &scenario);
 }
+
+/// The outage covers the first check of `--duration auto`, and refused requests aren't billed.
+#[test]
+#[ignore = "slow"]
+fn a_limit_on_the_cost_keeps_a_run_going() {
+    let mut scenario = plain();
+    scenario.workload.rate = 60.0;
+    scenario.workload.interval = 1.0;
+    scenario.workload.seed = 579;
+    scenario.workload.consumers = 6;
+    scenario.workload.subscription = Some("shared");
+    scenario.store.change = Some(Change {
+        at: 8.0,
+        kind: ChangeKind::ReadOnly,
+    });
+    scenario.usage = Usage::Commands(Commands {
+        runs_until_decided: true,
+        limits_cost: true,
+        ..Commands::one_bench()
+    });
+    assert_right_in_world(288, &scenario);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_consumer_that_is_cut_off_for_longer_than_its_lease() {
+    for subscription in ["failover", "shared", "key_shared"] {
+        let mut scenario = plain();
+        scenario.workload.interval = 0.1;
+        scenario.workload.consumers = 2;
+        scenario.workload.subscription = Some(subscription);
+        scenario.store.change = Some(Change {
+            at: 8.0,
+            kind: ChangeKind::Partition,
+        });
+        assert_right(&scenario);
+    }
+}

@@ -4,7 +4,7 @@ use std::fmt;
 
 use rand::prelude::*;
 
-use super::store::{Change, Limit, Store};
+use super::store::{Change, ChangeKind, Limit, Store};
 use super::workload::Workload;
 
 #[derive(Clone, Debug)]
@@ -114,7 +114,8 @@ impl Scenario {
             Usage::Commands(Commands::draw(random, &workload, &store))
         };
         if random.random_bool(0.5) {
-            store.change = Some(Change::draw(random, usage.seconds(&workload)));
+            let seconds = usage.seconds(&workload);
+            store.change = Some(Change::draw(random, seconds, usage.change_kinds()));
         }
         Self {
             workload,
@@ -125,6 +126,16 @@ impl Scenario {
 }
 
 impl Usage {
+    /// The changes that this usage must survive. A consumer fails if a partition costs it its
+    /// lease, and only a bench then still gives its figures.
+    fn change_kinds(&self) -> &'static [ChangeKind] {
+        use ChangeKind::*;
+        match self {
+            Self::Roles(_) => &[Stall, Restart, ReadOnly, Slower, Faster],
+            Self::Commands(_) => &[Stall, Restart, ReadOnly, Partition, Slower, Faster],
+        }
+    }
+
     /// About how long the store is in use.
     fn seconds(&self, workload: &Workload) -> f64 {
         match self {

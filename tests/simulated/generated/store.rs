@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use rand::prelude::*;
 use s3mq_server::{Config, Faults, Model};
+use s3mq_testkit::process::cut_off;
 use tokio::time::sleep;
 
 use super::scenario::pick;
@@ -50,13 +51,17 @@ pub(super) enum ChangeKind {
     Stall,
     /// The store resets all connections for a while.
     Restart,
+    /// The store refuses all writes for a while, as MinIO does without a quorum of drives.
+    ReadOnly,
+    /// The first consumer can't reach the store for a while, but all other roles can.
+    Partition,
     /// Uploads take longer from then on.
     Slower,
     /// Uploads take longer until then.
     Faster,
 }
 
-/// How long a stall or a restart lasts, in seconds.
+/// How long an outage lasts, in seconds.
 pub(super) const OUTAGE_SECONDS: f64 = 5.0;
 /// How much longer an upload takes on one side of a lasting change.
 pub(super) const SLOWDOWN_MS: u32 = 800;
@@ -65,16 +70,15 @@ const USUAL_UPLOADS: f64 = 4.0;
 
 impl Change {
     /// Draws a change within the first `seconds` of the store.
-    pub(super) fn draw(random: &mut SmallRng, seconds: f64) -> Self {
-        use ChangeKind::*;
+    pub(super) fn draw(random: &mut SmallRng, seconds: f64, kinds: &[ChangeKind]) -> Self {
         Self {
             at: (seconds * random.random_range(0.1..0.95)).round(),
-            kind: pick(random, &[Stall, Restart, Slower, Faster]),
+            kind: pick(random, kinds),
         }
     }
 
     pub(super) fn is_outage(&self) -> bool {
-        matches!(self.kind, ChangeKind::Stall | ChangeKind::Restart)
+        !matches!(self.kind, ChangeKind::Slower | ChangeKind::Faster)
     }
 
     /// When the change is complete, in seconds after the start of the store.
@@ -86,17 +90,23 @@ impl Change {
         }
     }
 
-    fn rule(&self) -> String {
+    /// The fault rule that makes this change; `None` if the network makes it.
+    fn rule(&self) -> Option<String> {
         let at = self.at;
         let end = self.end();
         let slow_uploads =
             format!(r#"method="PUT", key="*.parquet", action="delay", delay_ms={SLOWDOWN_MS}"#);
-        match self.kind {
+        let rule = match self.kind {
+            ChangeKind::Partition => return None,
             ChangeKind::Stall => format!(r#"{{after={at}, until={end}, action="stall"}}"#),
             ChangeKind::Restart => format!(r#"{{after={at}, until={end}, action="reset"}}"#),
+            ChangeKind::ReadOnly => {
+                format!(r#"{{after={at}, until={end}, method="PUT", action="status", status=503}}"#)
+            }
             ChangeKind::Slower => format!("{{after={at}, {slow_uploads}}}"),
             ChangeKind::Faster => format!("{{until={at}, {slow_uploads}}}"),
-        }
+        };
+        Some(rule)
     }
 }
 
@@ -165,6 +175,18 @@ impl Store {
         format!("--work-time-us {:.0}", work_us.min(6e7))
     }
 
+    /// Whether a consumer may lose its lease. An outage of the whole store must not cost one,
+    /// since the other consumers notice it too, and wait.
+    pub(super) fn may_cost_a_lease(&self) -> bool {
+        let is_throttled = self.limit == Limit::Requests && self.load > 1.0;
+        is_throttled || self.partition().is_some()
+    }
+
+    fn partition(&self) -> Option<Change> {
+        self.change
+            .filter(|change| change.kind == ChangeKind::Partition)
+    }
+
     /// The 99th percentile of the time that a request takes.
     pub(super) fn p99_ms(&self) -> u32 {
         3 * self.latency_ms / 2
@@ -195,7 +217,7 @@ impl Store {
     pub(super) fn rules(&self, workload: &Workload) -> Vec<String> {
         let mut rules = Vec::new();
         if let Some(change) = &self.change {
-            rules.push(change.rule());
+            rules.extend(change.rule());
         }
         match self.limit {
             Limit::Uploads => rules.push(self.bandwidth_limit("PUT", workload)),
@@ -231,6 +253,14 @@ impl Store {
             && (change.at - CONNECTING_SECONDS..change.end()).contains(&now)
         {
             sleep(Duration::from_secs_f64(change.end() - now)).await;
+        }
+    }
+
+    /// Makes the partition at its time, if the store has one. It cuts off a consumer of any store.
+    pub(super) async fn play_partition(&self) {
+        if let Some(partition) = self.partition() {
+            sleep(Duration::from_secs_f64(partition.at)).await;
+            cut_off("consumer", Duration::from_secs_f64(OUTAGE_SECONDS)).await;
         }
     }
 

@@ -19,7 +19,9 @@ fn is_slow_throughout(run: &Run) -> bool {
     match change.kind {
         ChangeKind::Slower => share < 0.1,
         ChangeKind::Faster => share > 0.9,
-        ChangeKind::Stall | ChangeKind::Restart => false,
+        ChangeKind::Stall | ChangeKind::Restart | ChangeKind::ReadOnly | ChangeKind::Partition => {
+            false
+        }
     }
 }
 

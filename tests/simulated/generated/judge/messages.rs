@@ -2,6 +2,7 @@
 
 use super::super::evidence::{Reported, Table};
 use super::super::workload::Workload;
+use super::duplicates::count_duplicates;
 use super::{Ruling, Run};
 
 /// The counts of messages are those of the table and of the raw output.
@@ -24,8 +25,10 @@ pub(super) fn counts(run: &Run) -> Ruling {
     }
     require!(
         !run.reported.has_outcome("lossy"),
-        "it is called lossy, but all messages are in the table"
+        "it is called lossy, but the exit code doesn't say so"
     );
+    let duplicates = count_duplicates(&run.delivered);
+    require!(duplicates == 0, "{duplicates} duplicates go unreported");
     let has_all = delivered >= stored * run.scenario.workload.copies() as usize;
     require!(
         has_all || run.reported.has_outcome("collapsed"),

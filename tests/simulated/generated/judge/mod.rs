@@ -11,6 +11,7 @@ macro_rules! require {
 }
 
 mod bill;
+mod duplicates;
 mod latency;
 mod lists;
 mod marks;
@@ -22,6 +23,7 @@ use super::scenario::{Commands, Scenario};
 use super::store::{Change, Limit};
 
 pub(super) use bill::{bill, has_firm_bill};
+pub(super) use duplicates::{LossyRun, lossy_bench};
 pub(super) use latency::{ConsumerByHand, consumer_by_hand};
 pub(super) use lists::{Cell, Grid, lists};
 pub(super) use messages::producers_by_hand;

@@ -36,7 +36,7 @@ fn is_log_overloaded(run: &Run) -> bool {
 /// A light load is sustained, and an overload isn't.
 pub(super) fn outcome(run: &Run) -> Ruling {
     let load = run.load();
-    // An outage can cost a consumer its lease, and a paused consumer may never catch up.
+    // A run may end during an outage, and a paused consumer may never catch up.
     let is_disturbed = run.change().is_some() || run.commands.pause_seconds.is_some();
     if is_light(run) && run.is_decided() && !is_disturbed {
         require!(
