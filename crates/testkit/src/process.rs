@@ -4,7 +4,7 @@
 //! All simulated processes share the working directory and all statics. Tokio doesn't track which
 //! task spawned another. So a spawned task's output goes to the oldest running process, unless the
 //! task is wrapped in `s3mq_seam::in_this_process`. Killing a process drops only its main task. Its
-//! other tasks stop at their next request.
+//! other tasks stop at their next request, if the main task has made their HTTP client.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -120,7 +120,7 @@ pub(crate) fn current() -> Option<Arc<dyn Process>> {
 }
 
 /// Holds back the requests of the oldest running process that has this argument, for `time`. Does
-/// nothing if there is no such process.
+/// nothing if there is no such process. Notifications still reach the process.
 pub async fn cut_off(argument: &str, time: Duration) {
     let started = state().processes.started.borrow().clone();
     for process in started {
@@ -138,7 +138,7 @@ pub async fn cut_off(argument: &str, time: Duration) {
 pub(crate) struct Uplink(Arc<Inside>);
 
 impl Uplink {
-    /// The uplink of the current task's process; `None` for a task of the test itself.
+    /// The uplink of the current task's process; `None` if the task isn't tied to a process.
     pub(crate) fn current() -> Option<Self> {
         CURRENT.try_with(|process| Self(process.clone())).ok()
     }

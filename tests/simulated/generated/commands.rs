@@ -114,7 +114,6 @@ impl<'a> Player<'a> {
                 let runs = self.lossy_runs(self.sweep_started_us);
                 let ruling = judge::lossy_bench(&self.scenario.store, &runs, &finished.stdout);
                 self.objections.extend(ruling.err());
-                return Vec::new();
             }
             Some(OBJECTIVE_MISSED) if self.commands.limits_cost => {}
             Some(0) if !self.commands.limits_cost || self.may_be_slow_throughout() => {}
@@ -125,8 +124,9 @@ impl<'a> Player<'a> {
                 return Vec::new();
             }
         }
+        let is_lossy = finished.status.code() == Some(LOSSY);
         let shown = self.shown(finished).await;
-        self.judge_lists(kind, &shown);
+        self.judge_lists(kind, is_lossy, &shown);
         let directory = self.last_run(workload.interval, kind);
         self.judge_rates(&directory, &shown, started_us).await
     }
@@ -152,7 +152,7 @@ impl<'a> Player<'a> {
     }
 
     /// Judges whether a finished bench has run and shown each rate with each interval.
-    fn judge_lists(&mut self, kind: BenchKind, shown: &Shown) {
+    fn judge_lists(&mut self, kind: BenchKind, is_lossy: bool, shown: &Shown) {
         let workload = &self.scenario.workload;
         let mut cells = Vec::new();
         for rate in self.commands.rates(workload) {
@@ -170,6 +170,7 @@ impl<'a> Player<'a> {
         let grid = Grid {
             cells,
             kind,
+            is_lossy,
             sweep_started_us: self.sweep_started_us,
             shown,
         };

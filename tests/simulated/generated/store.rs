@@ -256,7 +256,8 @@ impl Store {
         }
     }
 
-    /// Makes the partition at its time, if the store has one. It cuts off a consumer of any store.
+    /// Makes the partition at its time, if the store has one. No other store may be in use until
+    /// then, since the oldest consumer of the whole simulation is cut off.
     pub(super) async fn play_partition(&self) {
         if let Some(partition) = self.partition() {
             sleep(Duration::from_secs_f64(partition.at)).await;

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use super::super::evidence::{Delivery, Reported};
 use super::super::store::Store;
-use super::Ruling;
+use super::{Ruling, Run};
 
 /// A rate that a bench calls lossy.
 pub(in super::super) struct LossyRun {
@@ -36,6 +36,16 @@ pub(in super::super) fn lossy_bench(store: &Store, runs: &[LossyRun], answer: &s
             "the answer doesn't say `{phrase}`: {answer}"
         );
     }
+    Ok(())
+}
+
+/// No consumer loses its lease without a cause, even if no message is duplicated by that.
+pub(super) fn leases(run: &Run) -> Ruling {
+    let first_lost = &run.reported.json["result"]["lost_leases"][0];
+    require!(
+        first_lost.is_null() || run.scenario.store.may_cost_a_lease(),
+        "a lease was lost: {first_lost}"
+    );
     Ok(())
 }
 

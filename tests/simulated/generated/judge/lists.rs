@@ -12,6 +12,8 @@ pub(in super::super) struct Grid<'a> {
     /// The results in ascending order of their rates, and then of their intervals.
     pub(in super::super) cells: Vec<Cell>,
     pub(in super::super) kind: BenchKind,
+    /// Whether the bench has ended with the exit code for lossy runs.
+    pub(in super::super) is_lossy: bool,
     /// When the latest bench without `--resume` began.
     pub(in super::super) sweep_started_us: i64,
     pub(in super::super) shown: &'a Shown,
@@ -70,6 +72,10 @@ fn files(grid: &Grid) -> Ruling {
         require!(
             cell.reported.number("/result/consumer/received") == cell.delivered as f64,
             "{name} has the raw output of another run"
+        );
+        require!(
+            grid.is_lossy || !cell.reported.has_outcome("lossy"),
+            "{name} is called lossy, but the exit code doesn't say so"
         );
     }
     Ok(())
@@ -130,7 +136,7 @@ fn shows_latency(text: &str, us: f64) -> bool {
 
 /// For each interval, the answer names the last rate before the first that isn't sustained.
 fn sustained_rates(grid: &Grid) -> Ruling {
-    if grid.kind == BenchKind::Repeated {
+    if grid.kind == BenchKind::Repeated || grid.is_lossy {
         return Ok(());
     }
     let words: Vec<_> = grid.shown.answer.split_whitespace().collect();

@@ -23,10 +23,10 @@ pub(super) fn counts(run: &Run) -> Ruling {
             "a due time is not in the table"
         );
     }
-    require!(
-        !run.reported.has_outcome("lossy"),
-        "it is called lossy, but the exit code doesn't say so"
-    );
+    // The module `duplicates` judges what a lossy run has delivered.
+    if run.reported.has_outcome("lossy") {
+        return Ok(());
+    }
     let duplicates = count_duplicates(&run.delivered);
     require!(duplicates == 0, "{duplicates} duplicates go unreported");
     let has_all = delivered >= stored * run.scenario.workload.copies() as usize;

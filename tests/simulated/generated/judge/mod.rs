@@ -63,6 +63,7 @@ pub(super) fn objections(run: &Run) -> Vec<String> {
     let checks = [
         messages::counts,
         messages::length,
+        duplicates::leases,
         latency::percentiles,
         latency::floor,
         latency::phase,
