@@ -83,14 +83,11 @@ impl Subscription {
         if subscription_type.has_members() || is_held {
             table = None;
         }
-        if is_held && subscription_type == SubscriptionType::Failover {
-            on_standby();
-        }
 
         let (taken, has_waited) = if subscription_type.has_members() {
             (join_as_member(lake, &name, id, &options).await?, false)
         } else {
-            take_over(lake, &name, id, &options, on_standby).await?
+            take_over(lake, &name, id, &options, is_held, on_standby).await?
         };
         let taken = taken.with_conditions().await?;
 
@@ -242,15 +239,26 @@ fn state_to_save(
 }
 
 /// Takes the lease of an `exclusive` or `failover` subscription. Also returns whether it waited for
-/// another consumer to end.
+/// another consumer to end. `was_held` says whether the lease had a holder when it was last read.
 async fn take_over(
     lake: &Lake,
     name: &SubscriptionName,
     id: Uuid,
     options: &SubscriptionOptions,
+    was_held: bool,
     on_standby: &(dyn Fn() + Sync),
 ) -> Result<(Taken<State>, bool), CoreError> {
+    // `take` reports a holder only once it knows that the holder is alive, which can take until the
+    // next renewal. A failover consumer must learn sooner that it stands by.
     let mut watch = Watch::default();
+    if options.subscription_type == SubscriptionType::Failover {
+        if was_held {
+            on_standby();
+        } else {
+            watch = Watch::from_free_lease();
+        }
+    }
+
     let mut has_waited = false;
     loop {
         let of_type = |before: Option<&_>| {
