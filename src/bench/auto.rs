@@ -1,5 +1,7 @@
 //! `--duration auto`: periodically checks whether the objective of a running rate is decided.
 
+use std::time::Duration;
+
 use crate::analysis::Assertion;
 use crate::measure::{Sections, Trend};
 use crate::model::units::Rate;
@@ -15,23 +17,30 @@ const CONFIDENCE: f64 = 0.99;
 /// A limit on the cost needs a run of this many seconds. The bill of a shorter run is often rough,
 /// and a single outage can lower all of its thirds.
 const SECONDS_FOR_A_BILL: f64 = 60.0;
+/// A limit on the cost also needs this many commit intervals, since a bill of fewer than ten data
+/// files is rough.
+const INTERVALS_FOR_A_BILL: f64 = 12.0;
 
 /// Decides when a rate has run for long enough.
 pub(super) struct StoppingRule {
     objective: Vec<Assertion>,
     next_check_seconds: f64,
+    /// How long the run must be to decide a limit on the cost.
+    bill_seconds: f64,
 }
 
 impl StoppingRule {
-    pub(super) fn new(objective: &[Assertion], rate: Rate) -> Self {
+    pub(super) fn new(objective: &[Assertion], rate: Rate, commit_interval: Duration) -> Self {
         let objective = objective
             .iter()
             .filter(|assertion| assertion.applies_to(rate))
             .cloned()
             .collect();
+        let intervals_seconds = INTERVALS_FOR_A_BILL * commit_interval.as_secs_f64();
         Self {
             objective,
             next_check_seconds: FIRST_CHECK_SECONDS,
+            bill_seconds: intervals_seconds.max(SECONDS_FOR_A_BILL),
         }
     }
 
@@ -57,7 +66,7 @@ impl StoppingRule {
 
         let margin_seconds = 0.0;
         let mut is_any_missed = false;
-        let mut is_any_undecided = self.limits_cost() && seconds < SECONDS_FOR_A_BILL;
+        let mut is_any_undecided = self.limits_cost() && seconds < self.bill_seconds;
         for limit in self.percentile_limits() {
             match limit.is_surely_met(&bounds, margin_seconds) {
                 Some(true) => {}

@@ -65,3 +65,9 @@ fn the_objective_of_a_file_counts_in_every_command() {
     }
     snapshot!(texts);
 }
+
+#[test]
+fn a_limit_on_the_cost_is_decided_with_a_long_commit_interval() {
+    let bench = s3mq("bench --rate 10 --commit-interval 15s --duration auto --slo cost<3.5").run();
+    bench.check(bench.exits(0).stdout.contains('✓'), "it isn't decided");
+}

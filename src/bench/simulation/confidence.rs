@@ -360,7 +360,8 @@ struct AutoResult {
 
 /// Runs until the stopping rule ends the run, and judges the run by `limit`.
 fn run_until_decided(mut run: Run, limit: &Assertion) -> AutoResult {
-    let mut stopping_rule = StoppingRule::new(std::slice::from_ref(limit), rate());
+    // The commit interval matters only for a limit on the cost.
+    let mut stopping_rule = StoppingRule::new(std::slice::from_ref(limit), rate(), Duration::ZERO);
     while run.step() {
         let trend = || Lateness::trend(std::slice::from_ref(&run.lateness), WARMUP_SECONDS);
         if stopping_rule.is_decided(run.second as f64, &run.sections, trend) {

@@ -263,7 +263,8 @@ impl Step<'_> {
             return None;
         }
         let objective = RunContext::new(info).objective;
-        Some(StoppingRule::new(&objective, self.rate))
+        let commit_interval = info.run.commit_interval.as_duration();
+        Some(StoppingRule::new(&objective, self.rate, commit_interval))
     }
 
     /// Handles a process's event or exit. Returns an error if the process has failed.
