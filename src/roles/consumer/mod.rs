@@ -6,6 +6,7 @@ mod batch_stages;
 mod epochs;
 mod files;
 mod lateness;
+mod opening;
 mod outcome;
 mod pause;
 mod recovery;
@@ -28,6 +29,7 @@ use crate::system::machine::paused_within;
 use crate::transport::{Delivery, Health, Received, Receiver, Seen, Topic, Until};
 
 pub(crate) use files::{Files, Sink};
+use opening::EmptyIntervals;
 pub(crate) use outcome::outcome;
 use tally::Tally;
 
@@ -40,7 +42,15 @@ pub(crate) async fn run<T: Topic>(
     mut files: Files<T::Batch>,
 ) -> Result<ConsumerSummary, Failure> {
     let started_ns = s3mq_clock::monotonic_ns();
-    let mut report = |event| files.report(event);
+    let mut empty_intervals = EmptyIntervals::begin(settings);
+    let is_in_bench = bench.is_some();
+    // A transport reports its progress every second while it opens.
+    let mut report = |event| {
+        files.report(event);
+        if is_in_bench && let Some(interval) = empty_intervals.take_ended() {
+            files.report(Event::Received(interval));
+        }
+    };
     let receiver = topic
         .receiver(&settings.receiver, &settings.anchor, stop, &mut report)
         .await?;

@@ -8,6 +8,7 @@ use super::Sink;
 use super::batch_stages::BatchStages;
 use super::epochs::Epochs;
 use super::lateness::{LatenessTracker, Sealed};
+use super::opening::current_interval;
 use super::pause::CatchUp;
 use super::recovery::Recovery;
 use crate::measure::{Follows, Ledger, Meter};
@@ -69,10 +70,7 @@ impl<'a> Tally<'a> {
             anchor: &settings.anchor,
             until_row: settings.log_frequency.max(1),
             interval_us,
-            interval_index: settings
-                .anchor
-                .since_us(settings.anchor.now_us())
-                .div_euclid(interval_us),
+            interval_index: current_interval(settings),
             interval_messages: 0,
             last_due_us: None,
             meter: Meter::new(settings.window_us()),
