@@ -23,7 +23,11 @@ pub(crate) fn outcome(
                 "{count} messages were delivered too often and went to `{topic}-dead-letter`"
             ));
         }
-        if !quiet && let Some(diagnosis) = subscription.diagnosis() {
+        // A standby that got no message has waited too briefly for a diagnosis.
+        if !quiet
+            && summary.received > 0
+            && let Some(diagnosis) = subscription.diagnosis()
+        {
             eprint_wrapped(&diagnosis);
         }
     }
