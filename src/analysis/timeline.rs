@@ -123,6 +123,8 @@ struct ConsumerProgress {
     assignment: Assignment,
     messages: u64,
     lag_us: Option<i64>,
+    /// Whether other consumers have taken over this one's messages.
+    is_replaced: bool,
 }
 
 /// A finished timeline.
@@ -159,6 +161,7 @@ impl Timeline {
                     assignment,
                     messages: 0,
                     lag_us: None,
+                    is_replaced: false,
                 })
                 .collect(),
             sections,
@@ -212,6 +215,11 @@ impl Timeline {
             messages,
             lag_us,
         });
+    }
+
+    /// Notes that a consumer has lost its lease. It has no lag after its last report.
+    pub(crate) fn replaced(&mut self, consumer: usize) {
+        self.consumers[consumer].is_replaced = true;
     }
 
     /// The last closed interval.
@@ -308,7 +316,9 @@ impl Timeline {
     fn advance_consumers(&mut self, reports: &[ConsumerReport]) {
         // A consumer's lag grows while nothing is delivered to it.
         for consumer in &mut self.consumers {
-            if let Some(lag_us) = &mut consumer.lag_us {
+            if consumer.is_replaced {
+                consumer.lag_us = None;
+            } else if let Some(lag_us) = &mut consumer.lag_us {
                 *lag_us += self.interval_us;
             }
         }

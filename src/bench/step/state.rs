@@ -133,6 +133,7 @@ impl StepState {
             Event::Consumed(report) => process.final_report = Some(FinalReport::Consumed(report)),
             Event::LostLease { loss, consumed } => {
                 process.lost_lease = Some(loss);
+                self.timeline.replaced(usize::from(process.number - 1));
                 process.final_report = Some(FinalReport::Consumed(consumed));
             }
             // A process that lost its lease doesn't abort the bench. The loss counts against the
