@@ -108,6 +108,9 @@ impl FigureLimit {
     fn failure(self, step: &StepReport) -> Option<String> {
         let figure = self.figure;
         if let Some(gap) = figure.gap(step) {
+            if step.consumer.has_only_duplicates() {
+                return Some("the figure includes duplicates".to_owned());
+            }
             return Some(format!(
                 "{gap}, so the figure covers only a part of the messages"
             ));

@@ -165,15 +165,16 @@ pub(super) fn is_lossy(step: &StepReport) -> bool {
     step.verdict.outcome == Outcome::Lossy
 }
 
-/// Fails if one of these rates is lossy. The error names the first such rate.
+/// Fails if one of these rates is lossy. The error names the worst such rate.
 pub(super) fn refuse_any_lossy<'a>(
     steps: impl IntoIterator<Item = &'a StepReport>,
 ) -> Result<(), Failure> {
-    let Some(step) = steps.into_iter().find(|step| is_lossy(step)) else {
+    let Some(step) = StepReport::worst_lossy(steps) else {
         return Ok(());
     };
+    let reason = loss_reason(&step.consumer, &step.subscriptions);
     Err(Failure {
         exit: Exit::Lossy,
-        message: format!("rate {}: {}", step.rate, loss_reason(&step.subscriptions)),
+        message: format!("rate {}: {reason}", step.rate),
     })
 }

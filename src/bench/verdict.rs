@@ -46,6 +46,7 @@ pub(super) struct Judgement {
 
 /// Decides whether a rate was sustained. If it wasn't, the verdict lists all reasons.
 pub(super) fn judge(evidence: &Evidence<'_>) -> Judgement {
+    // The answer of a lossy run expects the lost leases first.
     let mut reasons = evidence.lost_lease_reasons();
     reasons.extend(evidence.never_caught_up());
     let depends_on_trend = reasons.is_empty() && evidence.has_committed_all();
@@ -53,7 +54,7 @@ pub(super) fn judge(evidence: &Evidence<'_>) -> Judgement {
     // Messages that a slow consumer has not read yet don't count as lost.
     let is_lossy = !evidence.consumer.is_whole();
     if is_lossy {
-        reasons.push(loss_reason(evidence.subscriptions));
+        reasons.push(loss_reason(evidence.consumer, evidence.subscriptions));
     } else {
         reasons.extend(evidence.falling_behind());
     }

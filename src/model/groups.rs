@@ -48,8 +48,9 @@ pub(crate) struct SubscriptionReport {
     pub(crate) summary: ConsumerSummary,
 }
 
-/// Returns the explanation of a lossy verdict, which names the affected `subscriptions`.
-pub(crate) fn loss_reason(subscriptions: &[SubscriptionReport]) -> String {
+/// Returns the explanation of a lossy verdict, which names the affected `subscriptions`. `total`
+/// is the summary of all consumers.
+pub(crate) fn loss_reason(total: &ConsumerSummary, subscriptions: &[SubscriptionReport]) -> String {
     let names: Vec<_> = subscriptions
         .iter()
         .filter(|subscription| !subscription.summary.is_whole())
@@ -60,8 +61,10 @@ pub(crate) fn loss_reason(subscriptions: &[SubscriptionReport]) -> String {
         1 => " to the subscription ",
         _ => " to the subscriptions ",
     };
-    format!(
-        "committed messages did not come through whole{to}{}",
-        names.join(", ")
-    )
+    let fault = if total.has_only_duplicates() {
+        "came more than once"
+    } else {
+        "did not come through whole"
+    };
+    format!("committed messages {fault}{to}{}", names.join(", "))
 }

@@ -508,6 +508,21 @@ pub(crate) struct StepReport {
 }
 
 impl StepReport {
+    /// The first lossy step with a worse fault than duplicates, or else the first lossy step.
+    pub(crate) fn worst_lossy<'a>(steps: impl IntoIterator<Item = &'a Self>) -> Option<&'a Self> {
+        let mut first = None;
+        for step in steps {
+            if step.verdict.outcome != Outcome::Lossy {
+                continue;
+            }
+            if !step.consumer.has_only_duplicates() {
+                return Some(step);
+            }
+            first = first.or(Some(step));
+        }
+        first
+    }
+
     /// Whether an object store carried the messages, so that there are requests and files.
     pub(crate) fn has_store(&self) -> bool {
         self.transport == TransportKind::Delta

@@ -4,7 +4,7 @@ use super::caveat::Caveat;
 use super::explain::Focus;
 use super::{Answer, Side};
 use crate::analysis::notes::losses;
-use crate::model::result::Outcome;
+use crate::model::result::StepReport;
 
 impl Answer {
     /// Reports a rate that lost, duplicated or reordered messages. Returns `None` if no rate did.
@@ -41,21 +41,15 @@ impl Answer {
     }
 }
 
-/// The first lossy rate with a worse fault than duplicates, or else the first lossy rate.
+/// The worst lossy rate of all sides, together with its side.
 fn worst_lossy_rate<'a>(sides: &'a [Side]) -> Option<Focus<'a>> {
-    let mut lossy = Vec::new();
-    for side in sides {
-        for &step in &side.steps {
-            if step.verdict.outcome == Outcome::Lossy {
-                lossy.push(Focus {
-                    side,
-                    shown: step,
-                    failed: None,
-                });
-            }
-        }
-    }
-    lossy
-        .into_iter()
-        .min_by_key(|focus| focus.shown.consumer.has_only_duplicates())
+    let steps = sides.iter().flat_map(|side| side.steps.iter().copied());
+    let shown = StepReport::worst_lossy(steps)?;
+    let has_shown = |side: &&Side| side.steps.iter().any(|&step| std::ptr::eq(step, shown));
+    let side = sides.iter().find(has_shown)?;
+    Some(Focus {
+        side,
+        shown,
+        failed: None,
+    })
 }
