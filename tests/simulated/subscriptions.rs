@@ -3,10 +3,14 @@
 use std::fs::read_to_string;
 use std::time::Duration;
 
-use s3mq_testkit::{S3, set_round_trip};
+use futures::future::join;
+use s3mq_testkit::process::cut_off;
+use s3mq_testkit::{S3, elapsed, set_round_trip};
 use serde_json::Value;
+use tokio::time::sleep;
 
-use crate::support::harness::s3mq;
+use crate::support::common::TestStore;
+use crate::support::harness::{Finished, s3mq};
 use crate::support::snapshots::masked;
 use crate::world;
 
@@ -38,33 +42,128 @@ fn consumers_of_a_bench_share_a_subscription() {
     snapshot!(reasons);
 }
 
+const FAILOVER: &str = "--subscription a --subscription-type failover";
+
+/// A bench of 20 messages a second that has ended.
+struct Bench {
+    finished: Finished,
+    /// The field `result` of its result file.
+    result: Value,
+    /// The rows of its timeline.
+    timeline: String,
+}
+
+async fn bench(store: &TestStore, options: &str) -> Bench {
+    let directory = tempfile::tempdir().unwrap();
+    let command = format!(
+        "bench --rate 20 {options} --output-dir {}",
+        directory.path().display()
+    );
+    let finished = store.run(&command).await;
+    let read = |name| read_to_string(directory.path().join(name)).expect(&finished.stderr);
+    let mut file: Value = serde_json::from_str(&read("20.json")).unwrap();
+    Bench {
+        result: file["result"].take(),
+        timeline: read("20.intervals.csv"),
+        finished,
+    }
+}
+
 /// On a distant store, opening a subscription takes seconds. No message may wait for that.
 #[s3mq_testkit::test]
 async fn a_bench_begins_once_a_failover_subscription_is_open() {
     let store = world::start(S3::default()).await;
     set_round_trip(Duration::from_millis(400));
     let max_latency_us = async |consumers: &str| {
-        let directory = tempfile::tempdir().unwrap();
-        let bench = format!(
-            "bench --rate 20 --duration 8s --commit-interval 1s --warmup-seconds 0 \
-             --subscription a {consumers} --output-dir {}",
-            directory.path().display()
-        );
-        store.run(&bench).await.exits(0);
-        let file = read_to_string(directory.path().join("20.json")).unwrap();
-        let file: Value = serde_json::from_str(&file).unwrap();
-        file["result"]["consumer"]["latency"]["max_us"]
-            .as_f64()
-            .unwrap()
+        let options = format!("--duration 8s --commit-interval 1s --warmup-seconds 0 {consumers}");
+        let result = bench(&store, &options).await.result;
+        result["consumer"]["latency"]["max_us"].as_f64().unwrap()
     };
 
-    let exclusive = max_latency_us("").await;
+    let exclusive = max_latency_us("--subscription a").await;
     for count in [1, 3] {
-        let failover =
-            max_latency_us(&format!("--subscription-type failover --consumers {count}")).await;
+        let failover = max_latency_us(&format!("{FAILOVER} --consumers {count}")).await;
         assert!(
             failover < 1.3 * exclusive,
             "{count} consumers: {failover} µs against {exclusive}"
         );
     }
+}
+
+#[s3mq_testkit::test]
+async fn the_loser_of_the_race_for_a_lease_is_ready_before_the_first_renewal() {
+    let slow_put =
+        "method = 'PUT'\nkey = '*/cursor.json'\nnth = 1\naction = 'delay'\ndelay_ms = 500";
+    let store = world::start(S3::default().rule(slow_put)).await;
+    let consumer = format!("consumer --lake-path t {FAILOVER} --lease-seconds 45");
+    let mut consumers = [store.spawn(&consumer), store.spawn(&consumer)];
+    for consumer in &mut consumers {
+        consumer.wait_for_event("ready", |_| true).await;
+    }
+    assert!(elapsed() < Duration::from_secs(2), "{:?}", elapsed());
+}
+
+#[s3mq_testkit::test]
+async fn a_standby_does_not_keep_a_run_from_being_decided() {
+    let store = world::start(S3::default()).await;
+    let options = format!("--duration auto --slo p50<5s {FAILOVER} --consumers 2");
+    let result = bench(&store, &options).await.result;
+    let seconds = result["producer"]["sending_seconds"].as_f64().unwrap();
+    assert!(seconds < 120.0, "{seconds}");
+}
+
+#[s3mq_testkit::test]
+async fn a_standby_that_got_no_message_gives_no_advice() {
+    let store = world::start(S3::default()).await;
+    let consumer = format!("consumer --lake-path t {FAILOVER}");
+    let mut active = store.spawn(&consumer);
+    active.wait_for_event("ready", |_| true).await;
+    let standby = store.spawn(&consumer);
+    store
+        .run("producer --lake-path t --rate 20 --duration 3s")
+        .await
+        .exits(0);
+
+    for (consumer, has_advice) in [(active, true), (standby, false)] {
+        let finished = consumer.finish().await;
+        let is_advised = finished.exits(0).stderr.contains("of the waiting");
+        finished.check(is_advised == has_advice, "the advice");
+    }
+}
+
+#[s3mq_testkit::test]
+async fn a_lost_lease_is_reported_with_its_duplicates() {
+    let store = world::start(S3::default()).await;
+    let options = "--duration 20s --commit-interval 100ms --slo p50<5s --consumers 2 \
+                   --subscription a --subscription-type shared";
+    let partition = async {
+        sleep(Duration::from_millis(4_900)).await;
+        cut_off("consumer", Duration::from_secs(8)).await;
+    };
+    let (bench, ()) = join(bench(&store, options), partition).await;
+
+    // The consumer that has left doesn't count as lagging.
+    let mut rows = bench.timeline.lines();
+    let column = rows
+        .next()
+        .unwrap()
+        .split(',')
+        .position(|name| name == "lag");
+    let lag = rows
+        .nth(18)
+        .unwrap()
+        .split(',')
+        .nth(column.unwrap())
+        .unwrap();
+    assert!(lag.parse::<f64>().unwrap() < 1.0, "{}", bench.timeline);
+
+    let answer = &bench.finished.exits(3).stdout;
+    assert!(answer.contains("messages were duplicated."), "{answer}");
+    assert!(answer.contains("lost its lease"), "{answer}");
+    let errors = &bench.finished.stderr;
+    assert!(
+        errors.contains("the figure includes duplicates"),
+        "{errors}"
+    );
+    assert!(errors.contains("came more than once to"), "{errors}");
 }
