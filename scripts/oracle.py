@@ -446,7 +446,12 @@ def check_intervals(run):
         sent += int(row["sent"])
         # The slowest group of each table counts, and how long ago what came last to a consumer had been due.
         counts = [int(np.searchsorted(of_consumer, index, side="right")) for of_consumer in of_consumers]
-        lags = [end_us - int(received.due_us[count - 1]) for received, count in zip(run.consumers, counts) if count]
+        replaced = replaced_consumers(run, end_us - run.interval_us)
+        lags = [
+            end_us - int(run.consumers[member].due_us[count - 1])
+            for member, count in enumerate(counts)
+            if count and member not in replaced
+        ]
         had = sum(
             min(sum(counts[member] for member in group if run.tables[member] == table) for group in run.groups)
             for table in set(run.tables)
@@ -466,6 +471,16 @@ def check_intervals(run):
         latest = max((us(row["send_delay_max"]) or 0 for row in rows), default=0)
         check.same("largest send delay", latest, run.producer["send_delay"]["max_us"])
     return check
+
+
+def replaced_consumers(run: Run, time_us: int) -> set[int]:
+    """The consumers that had lost their leases before this time, and whose messages another consumer could take."""
+    left = {lost["consumer"] - 1 for lost in run.result.get("lost_leases", []) if lost["at_us"] < time_us}
+    replaced = set()
+    for group in run.groups:
+        served_tables = {run.tables[member] for member in group if member not in left}
+        replaced |= {member for member in group if member in left and run.tables[member] in served_tables}
+    return replaced
 
 
 def memory_growth(run, rows, role):

@@ -123,8 +123,14 @@ struct ConsumerProgress {
     assignment: Assignment,
     messages: u64,
     lag_us: Option<i64>,
-    /// Whether other consumers have taken over this one's messages.
-    is_replaced: bool,
+    /// The index of the interval in which the consumer lost its lease, if it has.
+    left_in: Option<i64>,
+}
+
+impl ConsumerProgress {
+    fn has_left_before(&self, index: i64) -> bool {
+        self.left_in.is_some_and(|left_in| left_in < index)
+    }
 }
 
 /// A finished timeline.
@@ -161,7 +167,7 @@ impl Timeline {
                     assignment,
                     messages: 0,
                     lag_us: None,
-                    is_replaced: false,
+                    left_in: None,
                 })
                 .collect(),
             sections,
@@ -217,9 +223,9 @@ impl Timeline {
         });
     }
 
-    /// Notes that a consumer has lost its lease. It has no lag after its last report.
-    pub(crate) fn replaced(&mut self, consumer: usize) {
-        self.consumers[consumer].is_replaced = true;
+    /// Notes that a consumer has lost its lease in the interval `index`.
+    pub(crate) fn lost_lease(&mut self, consumer: usize, index: i64) {
+        self.consumers[consumer].left_in = Some(index);
     }
 
     /// The last closed interval.
@@ -274,12 +280,11 @@ impl Timeline {
     /// already include that interval.
     fn next_row(&self, interval: &Interval) -> TimelineRow {
         let end_seconds = (self.rows.len() + 1) as f64 * self.interval_us as f64 / 1e6;
-        let lags_us = self.consumers.iter().filter_map(|consumer| consumer.lag_us);
         let percentiles = self.percentiles.of(&interval.latencies);
         TimelineRow {
             time_from_start_seconds: end_seconds,
             backlog: self.backlog(),
-            lag_us: lags_us.max(),
+            lag_us: self.largest_lag_us(),
             send_delay: interval.send_delays.summary(),
             latency: interval.latencies.summary(),
             percentiles_us: percentiles.iter().map(|chosen| chosen.us).collect(),
@@ -316,9 +321,7 @@ impl Timeline {
     fn advance_consumers(&mut self, reports: &[ConsumerReport]) {
         // A consumer's lag grows while nothing is delivered to it.
         for consumer in &mut self.consumers {
-            if consumer.is_replaced {
-                consumer.lag_us = None;
-            } else if let Some(lag_us) = &mut consumer.lag_us {
+            if let Some(lag_us) = &mut consumer.lag_us {
                 *lag_us += self.interval_us;
             }
         }
@@ -327,6 +330,24 @@ impl Timeline {
             consumer.messages += report.messages;
             consumer.lag_us = report.lag_us.or(consumer.lag_us);
         }
+    }
+
+    /// The largest lag in the interval that is being closed. A consumer that has lost its lease
+    /// doesn't count while another consumer is left to take its messages.
+    fn largest_lag_us(&self) -> Option<i64> {
+        let index = self.first_index? + self.rows.len() as i64;
+        let mut largest_us = None;
+        for consumer in &self.consumers {
+            let is_successor = |other: &ConsumerProgress| {
+                other.assignment == consumer.assignment && !other.has_left_before(index)
+            };
+            let is_replaced =
+                consumer.has_left_before(index) && self.consumers.iter().any(is_successor);
+            if !is_replaced {
+                largest_us = largest_us.max(consumer.lag_us);
+            }
+        }
+        largest_us
     }
 
     /// The messages handed over so far that not every group of consumers has received.

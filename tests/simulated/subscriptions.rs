@@ -76,7 +76,10 @@ async fn a_bench_begins_once_a_failover_subscription_is_open() {
     set_round_trip(Duration::from_millis(400));
     let max_latency_us = async |consumers: &str| {
         let options = format!("--duration 8s --commit-interval 1s --warmup-seconds 0 {consumers}");
-        let result = bench(&store, &options).await.result;
+        let Bench {
+            finished, result, ..
+        } = bench(&store, &options).await;
+        finished.exits(0);
         result["consumer"]["latency"]["max_us"].as_f64().unwrap()
     };
 
@@ -107,7 +110,10 @@ async fn the_loser_of_the_race_for_a_lease_is_ready_before_the_first_renewal() {
 async fn a_standby_does_not_keep_a_run_from_being_decided() {
     let store = world::start(S3::default()).await;
     let options = format!("--duration auto --slo p50<5s {FAILOVER} --consumers 2");
-    let result = bench(&store, &options).await.result;
+    let Bench {
+        finished, result, ..
+    } = bench(&store, &options).await;
+    finished.exits(0);
     let seconds = result["producer"]["sending_seconds"].as_f64().unwrap();
     assert!(seconds < 120.0, "{seconds}");
 }
@@ -142,7 +148,7 @@ async fn a_lost_lease_is_reported_with_its_duplicates() {
     };
     let (bench, ()) = join(bench(&store, options), partition).await;
 
-    // The consumer that has left doesn't count as lagging.
+    // In the 19th second, the consumer that has left doesn't count as lagging.
     let mut rows = bench.timeline.lines();
     let column = rows
         .next()

@@ -133,7 +133,10 @@ impl StepState {
             Event::Consumed(report) => process.final_report = Some(FinalReport::Consumed(report)),
             Event::LostLease { loss, consumed } => {
                 process.lost_lease = Some(loss);
-                self.timeline.replaced(usize::from(process.number - 1));
+                if let Some(last_interval) = process.interval {
+                    let consumer = usize::from(process.number - 1);
+                    self.timeline.lost_lease(consumer, last_interval);
+                }
                 process.final_report = Some(FinalReport::Consumed(consumed));
             }
             // A process that lost its lease doesn't abort the bench. The loss counts against the
