@@ -108,7 +108,9 @@ impl FigureLimit {
     fn failure(self, step: &StepReport) -> Option<String> {
         let figure = self.figure;
         if let Some(gap) = figure.gap(step) {
-            if step.consumer.has_only_duplicates() {
+            let consumer = &step.consumer;
+            let has_all = consumer.received >= step.to_receive() + consumer.integrity.duplicated();
+            if has_all && consumer.has_only_duplicates() {
                 return Some("the figure includes duplicates".to_owned());
             }
             return Some(format!(
