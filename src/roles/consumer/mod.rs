@@ -44,7 +44,7 @@ pub(crate) async fn run<T: Topic>(
     let started_ns = s3mq_clock::monotonic_ns();
     let mut empty_intervals = EmptyIntervals::begin(settings);
     let is_in_bench = bench.is_some();
-    // A transport reports its progress every second while it opens.
+    // A standby reports its progress every second while it waits.
     let mut report = |event| {
         files.report(event);
         if is_in_bench && let Some(interval) = empty_intervals.take_ended() {
