@@ -93,6 +93,8 @@ impl Trend {
 pub(crate) struct Lateness {
     interval_seconds: f64,
     has_uneven_arrivals: bool,
+    /// Whether this is the part of a series that follows a step in the lateness.
+    follows_shift: bool,
     /// When the first commit was ready.
     origin: Option<f64>,
     /// The width of a bucket. All commits that were ready within one bucket are averaged into one
@@ -108,6 +110,7 @@ impl Lateness {
         Self {
             interval_seconds,
             has_uneven_arrivals: pacing != Pacing::Even,
+            follows_shift: false,
             origin: None,
             bucket_seconds: jitter_seconds(interval_seconds),
             points: BTreeMap::new(),
@@ -179,6 +182,7 @@ impl Lateness {
             // step, which show whether the store still keeps up.
             let mut later = self.clone();
             later.points.retain(|_, point| point.ready > shift.at);
+            later.follows_shift = true;
             trend = later.fitted_trend(warmup_end, series_count);
         }
         if trend == Trend::Unknown
@@ -275,7 +279,9 @@ impl Lateness {
     }
 
     fn error_rate(&self, points: &[Commit]) -> f64 {
-        if self.is_never_idle(points) && least_lateness(points) > SLOW_SECONDS {
+        let is_slow = self.is_never_idle(points) && least_lateness(points) > SLOW_SECONDS;
+        // A step explains a high lateness, which is then no sign of an overload.
+        if is_slow && !self.follows_shift {
             ERROR_RATE_IF_SLOW
         } else {
             ERROR_RATE
