@@ -4,6 +4,8 @@
 //! commits before and after that moment has a slope, and would be mistaken for a growing backlog.
 //! So we also fit a step function with two levels, and check whether it fits better than the line.
 
+use statrs::statistics::{Data, Median};
+
 use super::commit::Commit;
 use super::fit::{LevelFit, LineFit};
 
@@ -91,8 +93,14 @@ impl Split {
     }
 }
 
-/// The mean lateness of the second half of these points minus that of the first half, in seconds.
+/// The median lateness of the second half of these points minus that of the first half, in seconds.
+/// With means, one late commit at the end would count as a rise.
 fn rise_within(points: &[Commit]) -> f64 {
     let (first_half, second_half) = points.split_at(points.len() / 2);
-    LevelFit::new(second_half).mean - LevelFit::new(first_half).mean
+    median_lateness(second_half) - median_lateness(first_half)
+}
+
+fn median_lateness(points: &[Commit]) -> f64 {
+    let seconds: Vec<f64> = points.iter().map(|point| point.lateness()).collect();
+    Data::new(seconds).median()
 }
