@@ -1,59 +1,23 @@
 //! The command line: turns flags and environment variables into the validated configuration of the
-//! layer below, and its result into lines and an exit code. The flags that several commands share
-//! are in [`crate::config`].
+//! layer below, and its result into lines and an exit code. `parsing` reads the options, `commands`
+//! has a module for each command, and `flags` has the flags that several commands share.
 
-mod bench;
 mod bench_child;
-mod capacity;
-mod check;
-mod checkpoint;
-mod clean;
-mod compare;
-mod completions;
-mod config_file;
-mod consumer;
-mod definition;
+mod commands;
 mod failure;
-mod faults;
-mod file_marks;
+mod flags;
 pub(crate) mod fuzz;
 pub mod given_file;
-mod given_options;
-mod help;
 mod interrupt;
-mod layers;
-mod maintain;
-mod merge;
-mod mistakes;
-mod options;
-mod preload;
-mod producer;
-mod profile;
-mod propose;
-mod receive;
-mod report;
-mod role;
-mod schema;
-mod secrets;
-mod send;
-mod serve;
-mod stats;
+mod parsing;
 pub mod storage;
-mod store_model;
-mod stored_payload;
-mod stored_results;
-mod subscription;
-mod transport;
-mod tune;
-mod values;
-mod worker;
 
 use std::ffi::OsString;
 use std::process::ExitCode;
 use std::sync::Once;
 
 use anstream::{AutoStream, ColorChoice};
-use clap::{ArgMatches, FromArgMatches, Parser, Subcommand};
+use clap::{ArgMatches, Parser};
 use futures::future::BoxFuture;
 
 pub use crate::exit::interrupted;
@@ -61,10 +25,11 @@ pub use crate::output::console::print_verbatim as say;
 pub use crate::system::signals;
 pub use failure::Failure;
 #[doc(hidden)]
-pub use file_marks::corrected_variables;
+pub use parsing::file_marks::corrected_variables;
 
-use self::bench::RunLength;
 use self::bench_child::BenchChild;
+use self::commands::Command;
+use self::parsing::{definition, file_marks, help, parse_command, secrets};
 use crate::exit::Exit;
 use crate::launch::local::ROLE_VARIABLE;
 use crate::output::console;
@@ -86,40 +51,6 @@ pub const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("S3MQ_BU
 pub struct Cli {
     #[command(subcommand)]
     command: Command,
-}
-
-#[derive(Debug, Subcommand)]
-enum Command {
-    Profile(profile::Args),
-    Bench(Box<bench::Args>),
-    /// Estimate what a bench would send, store and cost, without contacting a store
-    ///
-    /// It takes the options of `s3mq bench`.
-    #[command(override_usage = "s3mq plan [OPTIONS] --rate <PER_SECOND>")]
-    Plan(Box<bench::Args>),
-    Capacity(Box<capacity::Args>),
-    Tune(Box<tune::Args>),
-    Compare(compare::Args),
-    Schema(propose::Args),
-    Send(send::Args),
-    Receive(receive::Args),
-    Producer(producer::Args),
-    Consumer(consumer::Args),
-    Worker(worker::Args),
-    Serve(serve::Args),
-    Check(check::Args),
-    Preload(preload::Args),
-    Maintain(maintain::Args),
-    Subscription(subscription::Args),
-    Stats(stats::Args),
-    Clean(clean::Args),
-    // Producers start this command, people don't.
-    #[command(hide = true)]
-    Checkpoint(checkpoint::Args),
-    Layers(layers::Args),
-    Merge(merge::Args),
-    Report(report::Args),
-    Completions(completions::Args),
 }
 
 /// Runs this process, which is either a command or a role that a bench has started.
@@ -197,94 +128,6 @@ impl Job {
             })),
             None => parse_command(&file_marks::corrected_line(&arguments)),
         }
-    }
-}
-
-/// Parses a command from the words that were `typed`, the environment and the `--config` file.
-fn parse_command(typed: &[OsString]) -> Result<Job, Failure> {
-    let definition = definition::without_overridden_variables(Cli::definition(), typed);
-    let line = config_file::expanded(typed.to_vec(), &definition)?;
-    let wants_summary = line.iter().any(|word| word == "-h");
-    let parser = if wants_summary {
-        help::shortened(definition.clone())
-    } else {
-        definition.clone()
-    };
-    let matches = match parser.try_get_matches_from(line) {
-        Ok(matches) => matches,
-        Err(error) => return Ok(Job::Done(print_usage(error, typed, &definition))),
-    };
-
-    mistakes::warn_of_misreadings(typed, &definition);
-    mistakes::warn_of_odd_paths(&matches, &definition);
-    mistakes::warn_of_reversed_objectives(&matches);
-    given_options::remember(&matches, &definition);
-    transport::refuse_unused(&matches, &definition)?;
-    if let Some(file) = config_file::printed(&matches, &definition) {
-        console::print_verbatim(file.trim_end());
-        return Ok(Job::Done(Exit::Ok));
-    }
-
-    match Cli::from_arg_matches(&matches) {
-        Ok(cli) => Ok(Job::Command(Box::new(cli.command), matches)),
-        Err(error) => Ok(Job::Done(print_usage(error, typed, &definition))),
-    }
-}
-
-/// Prints the help, the version or a usage error. clap returns all three as errors.
-fn print_usage(error: clap::Error, typed: &[OsString], definition: &clap::Command) -> Exit {
-    if let Some(message) = secrets::rewritten_error(&error) {
-        console::eprint_error(&message);
-        return Exit::Usage;
-    }
-    let error = mistakes::with_suggestion(error, typed, definition);
-    console::print_clap_message(&error);
-    if error.use_stderr() {
-        Exit::Usage
-    } else {
-        Exit::Ok
-    }
-}
-
-impl Command {
-    fn run(self, matches: ArgMatches) -> Work {
-        Box::pin(async move {
-            match self {
-                Self::Profile(args) => profile::run(args).await,
-                Self::Bench(args) => bench::run(*args, &matches).await,
-                Self::Plan(args) => bench::plan(*args, &matches),
-                Self::Capacity(args) => capacity::run(*args, RunLength::chosen_in(&matches)).await,
-                Self::Tune(args) => tune::run(*args, RunLength::chosen_in(&matches)).await,
-                Self::Compare(args) => compare::run(args).await,
-                Self::Schema(args) => propose::run(&args),
-                Self::Send(args) => send::run(args).await,
-                Self::Receive(args) => receive::run(args).await,
-                Self::Producer(args) => producer::run(args).await,
-                Self::Consumer(args) => consumer::run(args).await,
-                Self::Worker(args) => worker::run(args).await,
-                Self::Serve(args) => serve::run(args).await,
-                Self::Check(args) => check::run(args).await,
-                Self::Checkpoint(args) => checkpoint::run(args).await,
-                Self::Preload(args) => preload::run(args).await,
-                Self::Maintain(args) => maintain::run(args).await,
-                Self::Subscription(args) => subscription::run(args).await,
-                Self::Stats(args) => stats::run(args).await,
-                Self::Clean(args) => clean::run(args).await,
-                Self::Layers(args) => Err(layers::run(&args)),
-                Self::Merge(args) => merge::run(args),
-                Self::Report(args) => report::run(args).await,
-                Self::Completions(args) => Ok(completions::run(&args)),
-            }
-        })
-    }
-
-    /// Whether the command passes a few large buffers from thread to thread, as the roles of a
-    /// bench do too.
-    fn passes_buffers_between_threads(&self) -> bool {
-        matches!(
-            self,
-            Self::Send(_) | Self::Receive(_) | Self::Producer(_) | Self::Consumer(_)
-        )
     }
 }
 

@@ -1,0 +1,108 @@
+//! `--slo` and `--assert`, which together are the objective of every command that runs or plans
+//! rates.
+
+use clap::Args;
+
+use crate::analysis::{Assertion, parse_objective};
+use crate::bench::duration::check;
+use crate::exit::Failure;
+use crate::model::result::RunInfo;
+use crate::model::run::RunSettings;
+use crate::model::units::Rate;
+use crate::output::console::eprint_warning;
+
+#[derive(Debug, Args)]
+pub(crate) struct ObjectiveArgs {
+    /// The objective: each rate must be sustained and stay within this limit, such as p99<1s or
+    /// cost<50
+    ///
+    /// Write a figure, one of <, <=, >, >= and =, and a limit. The figures of latency are max, mean
+    /// and percentiles such as p99. The others are achieved (messages sent a second), cost (dollars
+    /// a month), and lost, duplicated and unsent (numbers of messages). The exit code is 4 if the
+    /// objective is missed. With several commit intervals, each rate needs only one interval that
+    /// meets the objective. May be repeated
+    #[arg(
+        long,
+        value_name = "FIGURE<LIMIT",
+        value_parser = parse_objective,
+        help_heading = "Objective"
+    )]
+    slo: Vec<Assertion>,
+
+    /// Add one condition to the objective: p99<1s, sustained, or 10k:p99<250ms
+    ///
+    /// Unlike --slo, a condition can be for a single rate, such as 10k above. It also doesn't make
+    /// a bench require that the rate is sustained: add `--assert sustained` for that. With several
+    /// commit intervals, each of them must meet the condition. May be repeated
+    #[arg(
+        long = "assert",
+        value_name = "FIGURE<LIMIT|sustained",
+        help_heading = "Objective"
+    )]
+    assertions: Vec<Assertion>,
+}
+
+impl ObjectiveArgs {
+    /// The conditions of both options, each once.
+    pub(crate) fn all(&self) -> Vec<Assertion> {
+        let mut conditions = Vec::new();
+        if !self.slo.is_empty() {
+            conditions.push(Assertion::SUSTAINED);
+        }
+        for condition in self.slo.iter().chain(&self.assertions) {
+            if !conditions.contains(condition) {
+                conditions.push(condition.clone());
+            }
+        }
+        conditions
+    }
+
+    /// The conditions of `--assert` alone.
+    pub(super) fn asserted(&self) -> &[Assertion] {
+        &self.assertions
+    }
+
+    /// Keeps the conditions that apply to `rate`.
+    pub(crate) fn only_for(self, rate: Rate) -> Self {
+        self.retain(|condition| condition.applies_to(rate))
+    }
+
+    /// Keeps the conditions that name no rate.
+    pub(crate) fn only_for_all_rates(self) -> Self {
+        self.retain(Assertion::applies_to_all_rates)
+    }
+
+    /// Drops the conditions that don't apply, with a warning. Such a condition is not an error,
+    /// because a `--config` file that several commands share may have conditions for other rates.
+    fn retain(mut self, applies: impl Fn(&Assertion) -> bool) -> Self {
+        let ignored = self
+            .assertions
+            .extract_if(.., |condition| !applies(condition));
+        for condition in ignored {
+            eprint_warning(&format!(
+                "--assert '{}' is ignored: it is about one rate of a bench",
+                condition.to_text()
+            ));
+        }
+        self
+    }
+
+    /// Fails if no run of these rates could meet the objective.
+    pub(super) fn check(&self, run: &RunSettings, rates: &[Rate]) -> Result<(), Failure> {
+        check("--slo", &self.slo, rates, run)?;
+        check("--assert", &self.assertions, rates, run)
+    }
+
+    /// Notes the objective in `info` and returns it. Fails if no run of these rates could meet it.
+    pub(crate) fn record(
+        &self,
+        info: &mut RunInfo,
+        rates: &[Rate],
+    ) -> Result<Vec<Assertion>, Failure> {
+        self.check(&info.run, rates)?;
+        let all = self.all();
+        info.objective = all.iter().map(Assertion::to_text).collect();
+        info.asserted = self.assertions.iter().map(Assertion::to_text).collect();
+        Ok(all)
+    }
+}

@@ -1,0 +1,110 @@
+//! `s3mq capacity`.
+
+use clap::Args as ClapArgs;
+
+use super::bench::{EarlierResults, ObjectiveArgs, RunLength, SetupArgs};
+use crate::analysis::Found;
+use crate::bench::both;
+use crate::bench::capacity::Capacity;
+use crate::exit::{Exit, Failure};
+use crate::model::result::TransportKind;
+use crate::model::units::{Rate, Seconds};
+use crate::output::console::{print_json, print_verbatim};
+
+/// Find the highest rate that is sustained and meets an objective
+///
+/// The search starts at 1,000 messages a second, doubles the rate until a rate fails twice, and
+/// bisects to within 5 %. It then confirms the result with runs that are three times as long. It
+/// ends when the rate that it found has passed one long run, and the next higher rate has failed
+/// three.
+#[derive(Debug, ClapArgs)]
+#[command(
+    mut_arg("seconds_to_stream", duration_option),
+    mut_arg("output_dir", |arg| arg.default_value("capacity-results"))
+)]
+pub(crate) struct Args {
+    #[command(flatten)]
+    objective: ObjectiveArgs,
+
+    /// The highest rate to try [default: no limit but the embedded store's memory]
+    #[arg(long, value_name = "PER_SECOND")]
+    max_rate: Option<Rate>,
+
+    /// Time limit of the search; the best rate by then is the result
+    #[arg(long, value_name = "SECONDS", default_value = "20m")]
+    max_seconds: Seconds,
+
+    #[command(flatten)]
+    setup: SetupArgs,
+}
+
+/// Gives `--duration` the default and the help of this command.
+fn duration_option(option: clap::Arg) -> clap::Arg {
+    RunLength::option(option)
+        .default_value("20")
+        .help("How long to send at each rate")
+}
+
+pub(super) async fn run(args: Args, length: RunLength) -> Result<Exit, Failure> {
+    if length == RunLength::Auto {
+        return Err(Failure::usage(
+            "--duration auto is for bench and tune; give a time, and check the capacity with a \
+             bench afterwards",
+        ));
+    }
+
+    let mut setup = args.setup.resolve()?;
+    let capacity = Capacity::new(&setup.config.info.run, args.max_seconds, |duration| {
+        let limits = [args.max_rate, setup.args.max_rate_in_memory(duration)];
+        limits.into_iter().flatten().min()
+    })?;
+    let objective = args
+        .objective
+        .only_for_all_rates()
+        .record(&mut setup.config.info, &[capacity.first])?;
+    if setup.args.transport.has_delta() {
+        Capacity::check(&objective, &setup.config.info.run)?;
+    }
+
+    let printer = CapacityPrinter {
+        prints_json: setup.config.output.json,
+        names_transport: setup.args.transport.has_kafka(),
+    };
+    let announce = |transport, found| printer.print(transport, found);
+    let mut session = setup
+        .start(&[capacity.first], EarlierResults::Replaced)
+        .await?;
+    session.console.announce(
+        session.sides.len() as f64 * args.max_seconds.as_f64(),
+        " (--max-seconds)",
+    );
+
+    let outcome = match session.sides.len() {
+        1 => capacity.run(&mut session, &objective, announce).await,
+        _ => both::capacity(&mut session, &capacity, &objective, announce).await,
+    };
+    session.end(outcome).await?;
+    Ok(Exit::Ok)
+}
+
+/// Prints the capacity that a search has found.
+struct CapacityPrinter {
+    prints_json: bool,
+    names_transport: bool,
+}
+
+impl CapacityPrinter {
+    fn print(&self, transport: TransportKind, found: Found) {
+        if self.prints_json {
+            let mut line = serde_json::json!(found);
+            line["transport"] = serde_json::json!(transport);
+            print_json(&line);
+        }
+
+        let mut line = format!("capacity: {} messages/s", found.rate);
+        if self.names_transport {
+            line += &format!(" ({transport})");
+        }
+        print_verbatim(&line);
+    }
+}

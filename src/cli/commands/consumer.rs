@@ -1,0 +1,234 @@
+//! `s3mq consumer`.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use clap::Args as ClapArgs;
+
+use crate::cli::flags::role::{Location, RoleArgs};
+use crate::cli::flags::transport::TransportArgs;
+use crate::cli::storage::StorageArgs;
+use crate::compat::flags::{PercentileArgs, PollArgs, TimelineArgs};
+use crate::exit::{Exit, Failure};
+use crate::model::config::{CommitArgs, ConsumerFiles, FlowArgs, SubscriptionArgs};
+use crate::model::settings::{
+    ConsumerSettings, DEFAULT_WAIT_TIMEOUT, OutputSettings, Pause, ReceiverSettings,
+};
+use crate::model::units::{Seconds, count, parse_seconds_or_none};
+use crate::roles::process::Process;
+use s3mq_clock::Anchor;
+use s3mq_queue::StartAt;
+use s3mq_queue::storage::{LakePath, Needs};
+
+/// Measure the latency of a table's messages, and discard them
+///
+/// May be started before the table exists. With --subscription it acknowledges the messages that it
+/// discards; `s3mq receive` prints them. Writes one JSON event a line to standard output (ready,
+/// progress, received, subscription, consumed, failed).
+#[derive(Debug, ClapArgs)]
+pub(crate) struct Args {
+    /// The table: s3://BUCKET/PATH, or a PATH within the configured bucket
+    #[arg(long, value_name = "PATH", required_unless_present = "transport")]
+    lake_path: Option<LakePath>,
+
+    #[command(flatten)]
+    consumer: ConsumerArgs,
+
+    #[command(flatten)]
+    transport: TransportArgs,
+
+    #[command(flatten)]
+    storage: StorageArgs,
+
+    #[command(flatten)]
+    role: RoleArgs,
+}
+
+pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
+    let Args {
+        lake_path,
+        mut consumer,
+        transport,
+        storage,
+        role,
+    } = args;
+    let location = Location::new(&transport, lake_path)?;
+    consumer.check()?;
+    role.serve_metrics()?;
+    let anchor = role.anchor();
+
+    match location {
+        Location::Table(path) => {
+            let store = storage.resolve_lake(&path)?;
+            let settings = consumer.resolve(anchor)?;
+            let mut _backlog_watch = None;
+            // The table is not marked as holding test messages, because this consumer may read a
+            // real queue, whose dead letters are real messages too.
+            let connect = Box::pin(async {
+                let table = role.connect(Needs::Read, store, &path, &storage).await?;
+                if role.metrics_listen.is_some() {
+                    _backlog_watch = table.watch_backlog(&settings.receiver);
+                }
+                Ok(table)
+            });
+            let process = Process::standalone(role.process_options())?;
+            process.consume(&settings, &path.to_string(), connect).await
+        }
+        Location::Kafka { cluster, topic } => {
+            // Only Kafka's client batches the messages, so the producers have no commit interval.
+            consumer.commit = CommitArgs::AUTO;
+            let settings = consumer.resolve(anchor)?;
+            let connect = Box::pin(async { cluster.topic(&topic) });
+            let process = Process::standalone(role.process_options())?;
+            process.consume(&settings, &topic, connect).await
+        }
+    }
+}
+
+/// The options of a consumer, whatever it receives from.
+#[derive(Clone, Debug, ClapArgs)]
+struct ConsumerArgs {
+    #[command(flatten)]
+    files: ConsumerFiles,
+
+    /// End after this many messages [default: when the producers have finished]
+    #[arg(long, value_name = "COUNT", value_parser = count::<u64>(1..))]
+    expected_messages: Option<u64>,
+
+    /// End once this many producers have finished; ignored with --expected-messages
+    #[arg(long, value_name = "COUNT", default_value_t = 1, value_parser = count::<u16>(1..))]
+    producers: u16,
+
+    /// Write a row to the CSV of --output-path each time this many messages have arrived
+    #[arg(long, value_name = "COUNT", default_value_t = 1000, value_parser = count::<u64>(1..))]
+    log_frequency: u64,
+
+    #[command(flatten)]
+    commit: CommitArgs,
+
+    #[command(flatten)]
+    timeline: TimelineArgs,
+
+    #[command(flatten)]
+    reported: PercentileArgs,
+
+    /// Where to begin: `earliest`, `latest`, `snapshot` (the rows that the table has now), a
+    /// version, a time (2026-12-24T08:00:00Z, or a date in UTC) or an age (2h)
+    #[arg(long, value_name = "WHERE", default_value = "earliest")]
+    start: StartAt,
+
+    /// Don't measure the messages that were due within this time after the first message. With
+    /// --subscription, that is the first message of the run, whichever consumer gets it
+    #[arg(long, value_name = "SECONDS", default_value = "0", value_parser = parse_seconds_or_none)]
+    warmup_seconds: f64,
+
+    /// Leave messages out of the figures that were due this long after the warm-up, or later
+    #[arg(long, value_name = "SECONDS", hide = true)]
+    measured_seconds: Option<Seconds>,
+
+    /// Stop once for this long, then reopen the table as a restarted consumer would. Latency is not
+    /// measured until it has caught up
+    #[arg(
+        long,
+        value_name = "SECONDS",
+        requires = "pause_after_seconds",
+        conflicts_with = "subscription"
+    )]
+    pause_seconds: Option<Seconds>,
+
+    /// Time from the first message to the pause of --pause-seconds
+    #[arg(long, value_name = "SECONDS", requires = "pause_seconds")]
+    pause_after_seconds: Option<Seconds>,
+
+    /// Give up if the first message doesn't arrive within this time. Time in which the store
+    /// doesn't answer isn't counted
+    #[arg(long, value_name = "SECONDS", default_value_t = DEFAULT_WAIT_TIMEOUT)]
+    wait_timeout_seconds: Seconds,
+
+    /// Give up if messages have arrived, and then none arrives for this long. Time in which the
+    /// store doesn't answer isn't counted, but an outage of Kafka is. A subscription's consumer
+    /// keeps waiting while others have work
+    #[arg(long, value_name = "SECONDS", default_value = "60")]
+    drain_timeout_seconds: Seconds,
+
+    #[command(flatten)]
+    poll: PollArgs,
+
+    #[command(flatten)]
+    flow: FlowArgs,
+
+    #[command(flatten)]
+    subscription: SubscriptionArgs,
+}
+
+impl ConsumerArgs {
+    /// Refuses options that can't be combined.
+    fn check(&self) -> Result<(), Failure> {
+        self.subscription.check(1)?;
+        self.poll.resolve(self.commit.autocommit_duration_ms)?;
+        refuse_shared_files(&self.files)
+    }
+
+    /// Makes the settings from flags that were checked.
+    fn resolve(self, anchor: Anchor) -> Result<ConsumerSettings, Failure> {
+        Ok(ConsumerSettings {
+            anchor,
+            expected_messages: self.expected_messages,
+            producers: self.producers.into(),
+            log_frequency: self.log_frequency,
+            warmup: Duration::from_secs_f64(self.warmup_seconds),
+            measured: self.measured_seconds.map(Seconds::as_duration),
+            drain_timeout: self.drain_timeout_seconds.as_duration(),
+            pause: self.pause(),
+            timeline_interval: self.timeline.interval_seconds.as_duration(),
+            percentiles: self.reported.percentiles,
+            receiver: ReceiverSettings {
+                start: self.start,
+                subscription: self.subscription.settings(Default::default()),
+                wait_timeout: self.wait_timeout_seconds.as_duration(),
+                commit_interval: self.commit.interval(),
+                poll: self.poll.resolve(self.commit.autocommit_duration_ms)?,
+                uses_notifications: self.poll.uses_notifications(),
+                flow: self.flow,
+            },
+            output: OutputSettings {
+                files: self.files,
+                commit_interval: self.commit.autocommit_duration_ms,
+                poll: self.poll.policy(),
+                has_bursts: false,
+            },
+        })
+    }
+
+    fn pause(&self) -> Option<Pause> {
+        Some(Pause {
+            after: self.pause_after_seconds?.as_duration(),
+            length: self.pause_seconds?.as_duration(),
+        })
+    }
+}
+
+/// Refuses two outputs that name the same file.
+fn refuse_shared_files(args: &ConsumerFiles) -> Result<(), Failure> {
+    let files = [
+        ("--output-path", &args.output_path),
+        ("--raw-output-path", &args.raw_output_path),
+        ("--hlog-output-path", &args.hlog_output_path),
+    ];
+    let mut flags_by_file = BTreeMap::new();
+    for (flag, path) in files {
+        let Some(path) = path else {
+            continue;
+        };
+        let Ok(file) = std::path::absolute(path) else {
+            continue;
+        };
+        if let Some(other) = flags_by_file.insert(file.clone(), flag) {
+            let file = file.display();
+            return Err(Failure::usage(format!(
+                "{other} and {flag} name the same file, {file}"
+            )));
+        }
+    }
+    Ok(())
+}

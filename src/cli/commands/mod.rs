@@ -1,0 +1,106 @@
+//! The commands. Each module has the flags of one command, and the function that runs it.
+
+pub(super) mod bench;
+mod capacity;
+mod check;
+mod checkpoint;
+mod clean;
+mod compare;
+mod completions;
+mod consumer;
+mod layers;
+mod maintain;
+mod merge;
+mod preload;
+mod producer;
+mod profile;
+mod receive;
+mod report;
+mod schema;
+mod send;
+mod serve;
+mod stats;
+mod subscription;
+mod tune;
+mod worker;
+
+use clap::{ArgMatches, Subcommand};
+
+use self::bench::RunLength;
+use super::Work;
+
+#[derive(Debug, Subcommand)]
+pub(super) enum Command {
+    Profile(profile::Args),
+    Bench(Box<bench::Args>),
+    /// Estimate what a bench would send, store and cost, without contacting a store
+    ///
+    /// It takes the options of `s3mq bench`.
+    #[command(override_usage = "s3mq plan [OPTIONS] --rate <PER_SECOND>")]
+    Plan(Box<bench::Args>),
+    Capacity(Box<capacity::Args>),
+    Tune(Box<tune::Args>),
+    Compare(compare::Args),
+    Schema(schema::Args),
+    Send(send::Args),
+    Receive(receive::Args),
+    Producer(producer::Args),
+    Consumer(consumer::Args),
+    Worker(worker::Args),
+    Serve(serve::Args),
+    Check(check::Args),
+    Preload(preload::Args),
+    Maintain(maintain::Args),
+    Subscription(subscription::Args),
+    Stats(stats::Args),
+    Clean(clean::Args),
+    // Producers start this command, people don't.
+    #[command(hide = true)]
+    Checkpoint(checkpoint::Args),
+    Layers(layers::Args),
+    Merge(merge::Args),
+    Report(report::Args),
+    Completions(completions::Args),
+}
+
+impl Command {
+    pub(super) fn run(self, matches: ArgMatches) -> Work {
+        Box::pin(async move {
+            match self {
+                Self::Profile(args) => profile::run(args).await,
+                Self::Bench(args) => bench::run(*args, &matches).await,
+                Self::Plan(args) => bench::plan(*args, &matches),
+                Self::Capacity(args) => capacity::run(*args, RunLength::chosen_in(&matches)).await,
+                Self::Tune(args) => tune::run(*args, RunLength::chosen_in(&matches)).await,
+                Self::Compare(args) => compare::run(args).await,
+                Self::Schema(args) => schema::run(&args),
+                Self::Send(args) => send::run(args).await,
+                Self::Receive(args) => receive::run(args).await,
+                Self::Producer(args) => producer::run(args).await,
+                Self::Consumer(args) => consumer::run(args).await,
+                Self::Worker(args) => worker::run(args).await,
+                Self::Serve(args) => serve::run(args).await,
+                Self::Check(args) => check::run(args).await,
+                Self::Checkpoint(args) => checkpoint::run(args).await,
+                Self::Preload(args) => preload::run(args).await,
+                Self::Maintain(args) => maintain::run(args).await,
+                Self::Subscription(args) => subscription::run(args).await,
+                Self::Stats(args) => stats::run(args).await,
+                Self::Clean(args) => clean::run(args).await,
+                Self::Layers(args) => Err(layers::run(&args)),
+                Self::Merge(args) => merge::run(args),
+                Self::Report(args) => report::run(args).await,
+                Self::Completions(args) => Ok(completions::run(&args)),
+            }
+        })
+    }
+
+    /// Whether the command passes a few large buffers from thread to thread, as the roles of a
+    /// bench do too.
+    pub(super) fn passes_buffers_between_threads(&self) -> bool {
+        matches!(
+            self,
+            Self::Send(_) | Self::Receive(_) | Self::Producer(_) | Self::Consumer(_)
+        )
+    }
+}

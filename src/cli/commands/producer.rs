@@ -1,0 +1,267 @@
+//! `s3mq producer`.
+
+use std::sync::Arc;
+
+use clap::Args as ClapArgs;
+
+use crate::cli::flags::role::{Location, RoleArgs};
+use crate::cli::flags::schema::SchemaArgs;
+use crate::cli::flags::stored_payload;
+use crate::cli::flags::transport::TransportArgs;
+use crate::cli::storage::StorageArgs;
+use crate::compat::flags::{ArrivalArgs, CheckpointArgs, KeyArgs, RetentionArgs, TimelineArgs};
+use crate::exit::{Exit, Failure};
+use crate::model::config::{
+    CommitArgs, CompressibilityArgs, GroupCommitArgs, MessageArgs, PayloadFileArgs, PollPolicy,
+    WriteArgs,
+};
+use crate::model::settings::{
+    DEFAULT_GRACE, ProducerSettings, TableSettings, refuse_empty_schedule,
+};
+use crate::model::units::{Rate, Seconds, count, parse_signed};
+use crate::model::workload::{MAX_BATCH_BYTES, RowTable, Schedule, Share};
+use crate::roles::process::Process;
+use s3mq_clock::Anchor;
+use s3mq_queue::storage::{LakePath, Needs};
+
+/// Send test messages at a rate into a table
+///
+/// Writes one JSON event a line to standard output (ready, progress, sent, mark, maintained,
+/// produced, failed).
+#[derive(Debug, ClapArgs)]
+pub(crate) struct Args {
+    /// The table: s3://BUCKET/PATH, or a PATH within the configured bucket
+    #[arg(long, value_name = "PATH", required_unless_present = "transport")]
+    lake_path: Option<LakePath>,
+
+    #[command(flatten)]
+    producer: ProducerArgs,
+
+    #[command(flatten)]
+    schema: SchemaArgs,
+
+    #[command(flatten)]
+    transport: TransportArgs,
+
+    #[command(flatten)]
+    storage: StorageArgs,
+
+    #[command(flatten)]
+    role: RoleArgs,
+}
+
+pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
+    let Args {
+        lake_path,
+        mut producer,
+        schema,
+        transport,
+        storage,
+        role,
+    } = args;
+    let rows = schema.read(&producer.keying)?;
+    let _copy = stored_payload::localize(&mut producer.payload_file, rows.as_ref(), &storage)?;
+    let location = Location::new(&transport, lake_path)?;
+    producer.check()?;
+    role.serve_metrics()?;
+    let anchor = role.anchor();
+    let mut options = role.process_options();
+    options.start_on_stdin = producer.start_on_stdin;
+
+    match location {
+        Location::Table(path) => {
+            let store = storage.resolve_lake(&path)?;
+            let settings = producer.resolve(anchor, rows)?;
+            let connect = Box::pin(async {
+                let table = role.connect(Needs::Write, store, &path, &storage).await?;
+                Ok(table.for_test_messages())
+            });
+            Process::standalone(options)?
+                .produce(&settings, connect)
+                .await
+        }
+        Location::Kafka { cluster, topic } => {
+            // Only Kafka's client batches the messages, so s3mq adds no interval of its own.
+            producer.commit = CommitArgs::AUTO;
+            producer.group_commit = GroupCommitArgs::OFF;
+            // Kafka gets rows as JSON.
+            let rows = None;
+            let settings = producer.resolve(anchor, rows)?;
+            let connect = Box::pin(async { cluster.topic(&topic) });
+            Process::standalone(options)?
+                .produce(&settings, connect)
+                .await
+        }
+    }
+}
+
+/// The options of a producer, whatever it sends to.
+#[derive(Clone, Debug, ClapArgs)]
+struct ProducerArgs {
+    /// The rate, whole or fractional, or `max`: as fast as the queue accepts messages
+    #[arg(long, value_name = "PER_SECOND")]
+    rate: RateArg,
+
+    /// How long to send. The number of messages is the rate times this duration, rounded
+    #[arg(long, value_name = "SECONDS", conflicts_with = "messages")]
+    seconds_to_stream: Option<Seconds>,
+
+    /// How many messages to send, in place of --duration
+    #[arg(long, value_name = "COUNT", value_parser = count::<u64>(1..))]
+    messages: Option<u64>,
+
+    #[command(flatten)]
+    arrival: ArrivalArgs,
+
+    #[command(flatten)]
+    keying: KeyArgs,
+
+    /// Act as producer I of P, which divide the messages as --partition-by says. --rate, --messages
+    /// and --duration then describe all P producers together
+    #[arg(long, value_name = "I/P", default_value_t = Share::WHOLE)]
+    schedule_share: Share,
+
+    /// Read the start time from the first line of standard input, in Unix microseconds, instead of
+    /// starting when ready. Producers that are given the same time start together
+    #[arg(long)]
+    start_on_stdin: bool,
+
+    #[command(flatten)]
+    commit: CommitArgs,
+
+    #[command(flatten)]
+    group_commit: GroupCommitArgs,
+
+    /// How a producer with --group-commit learns of the other producers' files and commits: `auto`
+    /// uses the store's notifications if it has any (MinIO); `adaptive` and `fixed` poll
+    #[arg(long, value_enum, default_value = "auto", hide_possible_values = true)]
+    poll: PollPolicy,
+
+    #[command(flatten)]
+    checkpoint: CheckpointArgs,
+
+    #[command(flatten)]
+    expiry: RetentionArgs,
+
+    /// With --retention, keep messages that a subscription hasn't acknowledged, however old they
+    /// are
+    #[arg(long, requires = "retention")]
+    keep_unacknowledged: bool,
+
+    #[command(flatten)]
+    timeline: TimelineArgs,
+
+    /// This producer's id, which is stored in each row that it writes
+    #[arg(
+        long,
+        value_name = "ID",
+        default_value_t = 0,
+        allow_negative_numbers = true,
+        value_parser = parse_signed
+    )]
+    producer_id: i32,
+
+    /// How long a producer that fell behind keeps sending after its planned end. The remaining
+    /// messages are not sent
+    #[arg(long, value_name = "SECONDS", default_value_t = DEFAULT_GRACE)]
+    grace_seconds: Seconds,
+
+    #[command(flatten)]
+    write: WriteArgs,
+
+    #[command(flatten)]
+    message: MessageArgs,
+
+    #[command(flatten)]
+    compressibility: CompressibilityArgs,
+
+    #[command(flatten)]
+    payload_file: PayloadFileArgs,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum RateArg {
+    Paced(Rate),
+    Max,
+}
+
+impl std::str::FromStr for RateArg {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        if text.trim().eq_ignore_ascii_case("max") {
+            Ok(Self::Max)
+        } else {
+            text.parse().map(Self::Paced)
+        }
+    }
+}
+
+impl ProducerArgs {
+    /// Refuses options that can't be combined.
+    fn check(&self) -> Result<(), Failure> {
+        self.schedule()?;
+        self.message.size().map_err(Failure::usage)?;
+        self.group_commit.check(&self.commit)?;
+        Ok(())
+    }
+
+    /// Makes the settings from flags that were checked, and reads the payload file.
+    fn resolve(self, anchor: Anchor, rows: Option<RowTable>) -> Result<ProducerSettings, Failure> {
+        let records = self.payload_file.read_for(rows.as_ref())?;
+        Ok(ProducerSettings {
+            anchor,
+            producer_id: self.producer_id,
+            schedule: self.schedule()?,
+            grace: self.grace_seconds.as_duration(),
+            commit_interval: self.commit.interval(),
+            commits_together: self.group_commit.is_on(),
+            max_batch_bytes: MAX_BATCH_BYTES,
+            message: self.message,
+            compression_ratio: self.compressibility.compression_ratio,
+            records: records.map(Arc::new),
+            rows,
+            keys: self.keying.keys(self.arrival.seed),
+            timeline_interval: self.timeline.interval_seconds.as_duration(),
+            table: TableSettings {
+                append_to_existing: self.write.append_to_existing,
+                uses_notifications: self.poll == PollPolicy::Auto,
+                checkpoint_interval: self.checkpoint.checkpoint_interval,
+                retention: self.expiry.retention,
+                keep_unacknowledged: self.keep_unacknowledged,
+            },
+        })
+    }
+
+    fn schedule(&self) -> Result<Schedule, Failure> {
+        let ArrivalArgs { arrival, seed } = self.arrival;
+        let keys = self.keying.keys(seed);
+        let share = self.keying.partition_by.apply_to(self.schedule_share, keys);
+        let schedule = match (self.rate, self.messages, self.seconds_to_stream) {
+            (RateArg::Max, ..) if share != Share::WHOLE => {
+                return Err(Failure::usage(
+                    "--schedule-share goes with a rate, and --rate max has no schedule",
+                ));
+            }
+            (RateArg::Paced(rate), Some(messages), _) => Schedule::Paced {
+                rate,
+                messages,
+                arrival,
+                seed,
+                share,
+            },
+            (RateArg::Paced(rate), None, Some(seconds)) => Schedule::Paced {
+                rate,
+                messages: rate.messages_in(seconds),
+                arrival,
+                seed,
+                share,
+            },
+            (RateArg::Max, Some(messages), _) => Schedule::Flood { messages },
+            (RateArg::Max, None, Some(seconds)) => Schedule::FloodFor(seconds),
+            (_, None, None) => return Err(Failure::usage("give --duration or --messages")),
+        };
+        refuse_empty_schedule(schedule)?;
+        Ok(schedule)
+    }
+}

@@ -1,0 +1,73 @@
+//! `s3mq report`.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args as ClapArgs;
+
+use crate::analysis::ResultSet;
+use crate::cli::flags::stored_results;
+use crate::cli::storage::StorageArgs;
+use crate::compat::formats::upgrade;
+use crate::exit::{Exit, Failure};
+use crate::output::console::{eprint_warning, print_verbatim};
+use crate::output::{PartialFile, markdown, page, short_answer};
+
+/// Draw the results of a bench, or of several, as one HTML file
+///
+/// The file is self-contained. It opens with the verdict, the key figures and the chart that fits
+/// the results: a sweep, a single rate, a tuning, a capacity search, repeated runs or a comparison.
+#[derive(Debug, ClapArgs)]
+pub(crate) struct Args {
+    /// Result directories: the --output-dir of `bench`, `capacity` or `tune`, or their --run,
+    /// s3://BUCKET/PATH
+    #[arg(default_value = "benchmark-results", value_name = "DIR")]
+    directories: Vec<PathBuf>,
+
+    /// The file to write. A name that ends in .svg gets the main chart, and one that ends in .md
+    /// gets Markdown [default: report.html, or with --markdown standard output]
+    #[arg(long, short, value_name = "FILE")]
+    output: Option<PathBuf>,
+
+    /// Write Markdown that fits a comment on a pull request, whatever the file's name
+    #[arg(long)]
+    markdown: bool,
+
+    #[command(flatten)]
+    storage: StorageArgs,
+}
+
+pub(super) async fn run(mut args: Args) -> Result<Exit, Failure> {
+    let _copies =
+        stored_results::fetch(args.directories.iter_mut().collect(), &args.storage).await?;
+    let results = ResultSet::read(&args.directories, upgrade).map_err(Failure::usage_from)?;
+    for sweep in &results.sweeps {
+        for note in &sweep.notes {
+            eprint_warning(note);
+        }
+    }
+    let answer = results.answer().map_err(Failure::usage_from)?;
+
+    if args.markdown {
+        let text = markdown::render_results(&results, &answer);
+        match args.output {
+            Some(output) => write_text(&output, &text)?,
+            None => print_verbatim(text.trim_end()),
+        }
+    } else {
+        let output = args.output.unwrap_or_else(|| page::FILE.into());
+        let extension = output.extension().unwrap_or_default().to_ascii_lowercase();
+        let text = match extension.to_str() {
+            Some("md") => markdown::render_results(&results, &answer),
+            Some("svg") => page::picture(&results, &answer).map_err(Failure::usage_from)?,
+            _ => page::page(&results, &answer).map_err(Failure::usage_from)?,
+        };
+        write_text(&output, &text)?;
+        print_verbatim(&short_answer(&answer, Some(&output)));
+    }
+    Ok(Exit::Ok)
+}
+
+fn write_text(output: &Path, text: &str) -> Result<(), Failure> {
+    PartialFile::write_whole(output, text.as_bytes())
+        .map_err(|error| Failure::runtime(format!("cannot write the report: {error}")))
+}

@@ -1,0 +1,82 @@
+//! `s3mq send`.
+
+use std::path::PathBuf;
+
+use crate::cli::given_file;
+use crate::cli::interrupt::unless_interrupted;
+use crate::cli::storage::{StorageArgs, connect_for};
+use crate::exit::{Exit, Failure};
+use crate::messages::{SendOptions, send};
+use crate::model::units::grouped;
+use crate::output::console::eprint_wrapped;
+use crate::system::signals;
+use crate::transport::delta::Table;
+use s3mq_queue::Schema;
+use s3mq_queue::storage::{LakePath, Needs};
+
+/// Send your own messages from standard input to a table
+///
+/// Creates the table if it doesn't exist. Old messages stay until `s3mq maintain` deletes them. The
+/// input may be compressed with gzip. The exit code is 0 only if every message was committed, or
+/// saved by --rejected. Otherwise the error says how many messages were committed.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    /// The table: s3://BUCKET/PATH, or a PATH within the configured bucket
+    #[arg(long, value_name = "PATH")]
+    lake_path: LakePath,
+
+    /// Create a table of rows with this schema, in Delta's JSON form. Each message for such a table
+    /// is a JSON object
+    #[arg(long, value_name = "FILE", conflicts_with = "key_delimiter")]
+    schema: Option<PathBuf>,
+
+    #[command(flatten)]
+    options: SendOptions,
+
+    /// Don't print the number of messages to standard error
+    #[arg(long)]
+    quiet: bool,
+
+    #[command(flatten)]
+    storage: StorageArgs,
+}
+
+pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
+    let Args {
+        lake_path,
+        schema,
+        options,
+        quiet,
+        storage,
+    } = args;
+    options.check()?;
+    let schema = schema
+        .map(|path| given_file::read("--schema", &path, |json| Schema::from_json(json)))
+        .transpose()?;
+
+    let stop = signals::stop_token()?;
+    let config = storage.resolve_lake(&lake_path)?;
+    let connecting = connect_for(
+        Needs::Write,
+        config,
+        &lake_path.prefix,
+        storage.create_bucket,
+        |_| {},
+    );
+    let store = unless_interrupted(&stop, connecting).await?;
+    let table = Table::new(
+        &store.with_hedging(!storage.no_hedging),
+        &lake_path,
+        storage.flags(),
+    )?;
+
+    let sent = send(&table.queue, &options, schema, table.checkpoints(), &stop).await?;
+    if !quiet {
+        let skipped = match sent.blank_lines {
+            0 => String::new(),
+            lines => format!(", blank lines skipped: {}", grouped(lines)),
+        };
+        eprint_wrapped(&format!("messages committed: {}{skipped}", sent.counts()));
+    }
+    Ok(Exit::Ok)
+}

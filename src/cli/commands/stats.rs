@@ -1,0 +1,118 @@
+//! `s3mq stats`.
+
+use std::collections::btree_map::{BTreeMap, Entry};
+use std::time::Duration;
+
+use clap::Args as ClapArgs;
+
+use crate::cli::interrupt::unless_interrupted;
+use crate::cli::storage::StorageArgs;
+use crate::exit::{Exit, Failure};
+use crate::model::units::grouped;
+use crate::output::console::{print_json, print_verbatim};
+use crate::output::text_table_pointing_to;
+use crate::system::signals;
+use crate::transport::delta::connect_store;
+use s3mq_queue::storage::LakePath;
+use s3mq_queue::{Position, Queue, SubscriptionName, SubscriptionStats};
+
+/// Show the backlog and the consumers of each subscription of a table
+///
+/// The counts are exact. They are read from the store, so no consumer has to be running.
+#[derive(Debug, ClapArgs)]
+pub(crate) struct Args {
+    /// The table: s3://BUCKET/PATH, or a PATH within the configured bucket
+    #[arg(long, value_name = "PATH")]
+    lake_path: LakePath,
+
+    /// Which subscription [default: all]
+    #[arg(long, value_name = "NAME")]
+    subscription: Option<SubscriptionName>,
+
+    /// Print the figures every second, until interrupted
+    #[arg(long)]
+    watch: bool,
+
+    /// Print a line of JSON for each subscription
+    #[arg(long)]
+    json: bool,
+
+    #[command(flatten)]
+    storage: StorageArgs,
+}
+
+pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
+    let stop = signals::stop_token()?;
+    unless_interrupted(&stop, show(args)).await
+}
+
+async fn show(args: Args) -> Result<Exit, Failure> {
+    let store = connect_store(args.storage.resolve_lake(&args.lake_path)?).await?;
+    let queue = Queue::at(&store, args.lake_path.prefix.clone())?;
+    let mut monitors = BTreeMap::new();
+    loop {
+        let names = match &args.subscription {
+            Some(name) => vec![name.to_string()],
+            None => queue.subscriptions().await?,
+        };
+        let mut all_stats = Vec::new();
+        for name in names {
+            let monitor = match monitors.entry(name.clone()) {
+                Entry::Occupied(known) => known.into_mut(),
+                Entry::Vacant(new) => new.insert(queue.monitor(&name)?),
+            };
+            all_stats.push(monitor.stats().await?);
+        }
+
+        if args.json {
+            for stats in &all_stats {
+                print_json(stats);
+            }
+        } else if all_stats.is_empty() {
+            print_verbatim(&format!("{} has no subscriptions", queue.url()));
+        } else {
+            print_table(&all_stats);
+        }
+
+        if !args.watch {
+            return Ok(Exit::Ok);
+        }
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+}
+
+fn print_table(all_stats: &[SubscriptionStats]) {
+    let optional_columns = ["held by", "ack holes", "versions behind", "read until"];
+    let table = text_table_pointing_to("--json", all_stats.iter().map(row), &optional_columns);
+    print_verbatim(table.trim_end());
+}
+
+/// The cells of a subscription's row, each with the heading of its column.
+fn row(stats: &SubscriptionStats) -> Vec<(&'static str, String)> {
+    vec![
+        ("subscription", stats.name.to_string()),
+        ("type", stats.subscription_type.to_string()),
+        ("backlog", grouped(stats.backlog)),
+        ("unacknowledged", grouped(stats.unacknowledged)),
+        (
+            "acknowledged until",
+            position_text(stats.mark_delete_position),
+        ),
+        ("read until", position_text(stats.read_position)),
+        ("versions behind", grouped(stats.versions_behind)),
+        ("ack holes", grouped(stats.ack_holes as u64)),
+        ("consumers", stats.consumers.to_string()),
+        (
+            "held by",
+            stats.held_by.clone().unwrap_or_else(|| "nobody".to_owned()),
+        ),
+    ]
+}
+
+/// Formats a position in the syntax of `s3mq subscription seek --to`.
+fn position_text(position: Position) -> String {
+    format!(
+        "{}/{}/{}",
+        position.version, position.file, position.message
+    )
+}

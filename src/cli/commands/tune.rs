@@ -1,0 +1,177 @@
+//! `s3mq tune`.
+
+use clap::Args as ClapArgs;
+
+use super::bench::{EarlierResults, ObjectiveArgs, RunLength, SetupArgs, intervals};
+use crate::analysis::{Assertion, RunContext, interval_name};
+use crate::bench::{duration, tune};
+use crate::cli::parsing::given_options::{given_flags, is_typed};
+use crate::compat::flags::RunArgs;
+use crate::exit::{Exit, Failure};
+use crate::model::config::{CommitInterval, defaults};
+use crate::model::run::RunSettings;
+use crate::model::units::{Rate, Seconds};
+use crate::output::advice;
+use crate::output::console::print_verbatim;
+
+/// Find the cheapest commit interval that meets an objective at one rate
+///
+/// A shorter interval lowers the latency, but takes more requests and so costs more. This command
+/// runs each interval, both with and without group commit if several producers share a table. It
+/// then runs the cheapest promising interval until the objective is clearly met or missed. At the
+/// end it prints a bench command with the winner.
+#[derive(Debug, ClapArgs)]
+#[command(
+    mut_arg("seconds_to_stream", duration_option),
+    mut_arg("output_dir", |arg| arg.default_value("tune-results")),
+    mut_arg("autocommit_duration_ms", |arg| intervals::option(arg).hide(true))
+)]
+pub(crate) struct Args {
+    /// Messages per second
+    #[arg(long, value_name = "PER_SECOND")]
+    rate: Rate,
+
+    #[command(flatten)]
+    objective: ObjectiveArgs,
+
+    /// The commit intervals to try
+    #[arg(
+        long,
+        value_name = "MS,MS...|auto",
+        value_delimiter = ',',
+        default_value = "50,100,200,300,500,700,1000,2000"
+    )]
+    commit_intervals: Vec<CommitInterval>,
+
+    /// Time limit of each longer run that confirms an interval. That run is skipped if it couldn't
+    /// decide within the limit
+    #[arg(long, value_name = "SECONDS", default_value = "10m")]
+    max_seconds: Seconds,
+
+    #[command(flatten)]
+    setup: SetupArgs,
+}
+
+/// Gives `--duration` the default and the help of this command.
+fn duration_option(option: clap::Arg) -> clap::Arg {
+    let help = "How long each interval runs, or `auto`: until its objective is decided. The \
+                default is raised, up to --max-seconds, if the objective needs more messages";
+    RunLength::option(option).default_value("20").help(help)
+}
+
+pub(super) async fn run(mut args: Args, length: RunLength) -> Result<Exit, Failure> {
+    if is_typed(|name| name == "commit-interval") {
+        return Err(Failure::usage(
+            "tune chooses --commit-interval itself: give --commit-intervals to try",
+        ));
+    }
+    let limit = args.setup.longest_run(args.rate, args.max_seconds);
+    let objective = args.objective.only_for(args.rate);
+
+    // Only whole commit intervals are measured, so the longest interval needs the longest run.
+    let slowest = longest_interval(&args.commit_intervals);
+    let slowest_run = RunSettings {
+        commit_interval: slowest,
+        ..args.setup.run.unchecked()
+    };
+    if length == RunLength::Default
+        && let Some(needed) =
+            duration::needed_duration(&objective.all(), &[args.rate], &slowest_run)
+        && slowest_run.duration < needed
+        && needed <= limit
+    {
+        args.setup.run.seconds_to_stream = needed;
+    }
+
+    let mut setup = args.setup.resolve_for(length, limit)?;
+    // The objective is checked against the longest interval too.
+    let given_interval = std::mem::replace(&mut setup.config.info.run.commit_interval, slowest);
+    let objective = objective.record(&mut setup.config.info, &[args.rate])?;
+    setup.config.info.run.commit_interval = given_interval;
+
+    // The limit is calculated again, because a payload file may have changed the message size.
+    let limit = setup.args.longest_run(args.rate, args.max_seconds);
+    let run = setup.config.info.run.clone();
+    let mut session = setup.start(&[args.rate], EarlierResults::Replaced).await?;
+    let outcome = tune::run(
+        &mut session,
+        args.rate,
+        &args.commit_intervals,
+        limit,
+        |best: &RunContext| {
+            let command = bench_command(args.rate, best, &objective, &run);
+            print_verbatim(&format!("to confirm it in a longer run:\n    {command}"));
+        },
+    )
+    .await;
+    session.end(outcome).await?;
+    Ok(Exit::Ok)
+}
+
+fn longest_interval(intervals: &[CommitInterval]) -> CommitInterval {
+    intervals
+        .iter()
+        .copied()
+        .max_by_key(|interval| interval.as_duration())
+        .unwrap_or(CommitInterval::DEFAULT)
+}
+
+/// The `s3mq bench` command line that has the commit settings of the `best` run, and takes its
+/// other options from this `tune` command.
+fn bench_command(
+    rate: Rate,
+    best: &RunContext,
+    objective: &[Assertion],
+    run: &RunSettings,
+) -> String {
+    let mut words = vec![format!(
+        "s3mq bench --rate {rate} --commit-interval {}",
+        interval_name(best.commit_interval()).replace(' ', "")
+    )];
+    if best.has_group_commit() {
+        words.push("--group-commit".to_owned());
+    } else if run.producers > run.tables {
+        words.push("--group-commit=false".to_owned());
+    }
+    if let Some(needed) = duration::needed_duration(objective, &[rate], run)
+        && needed > defaults::<RunArgs>().seconds_to_stream
+    {
+        words.push(duration::duration_flag(needed));
+    }
+    words.extend(given_flags(is_passed_to_bench));
+    // Each bench of a fleet needs a new path. A shell joins the suffix to a quoted path too.
+    if let [used_run] = advice::given_flags("run") {
+        words.push(format!("{}-bench", used_run.trim_end_matches('/')));
+    }
+
+    words.push("--assert sustained".to_owned());
+    for condition in objective {
+        if *condition != Assertion::SUSTAINED {
+            words.push(format!("--assert '{condition}'"));
+        }
+    }
+    words.join(" ")
+}
+
+/// Whether the printed bench command repeats this option as the user gave it.
+fn is_passed_to_bench(name: &str) -> bool {
+    // A config file may have Kafka's options. Without Kafka, only the replication factor matters,
+    // for the cost estimate.
+    if name.starts_with("kafka-") {
+        return name == "kafka-replication-factor";
+    }
+    let only_for_tuning = [
+        "rate",
+        "slo",
+        "assert",
+        "commit-intervals",
+        "group-commit",
+        "duration",
+        "max-seconds",
+        "quiet",
+        "json",
+        "output-dir",
+        "run",
+    ];
+    !only_for_tuning.contains(&name)
+}

@@ -1,0 +1,100 @@
+//! `s3mq worker`: runs roles of a bench that another host leads.
+
+use clap::Args as ClapArgs;
+
+use crate::cli::VERSION;
+use crate::cli::flags::transport::names_a_cluster;
+use crate::cli::interrupt::unless_interrupted;
+use crate::cli::storage::{StorageArgs, connect};
+use crate::exit::{Exit, Failure};
+use crate::launch::fleet::{Registration, Run, work};
+use crate::launch::local::{Local, StoreFlags};
+use crate::model::fleet::{JOIN_TIMEOUT, Side};
+use crate::model::kafka::KafkaArgs;
+use crate::model::units::Seconds;
+use crate::output::console::print_verbatim;
+use crate::system::signals;
+use crate::transport::kafka::Cluster;
+use s3mq_clock::Anchor;
+use s3mq_queue::storage::LakePath;
+
+/// Run producers and consumers for a bench on another host
+///
+/// A worker waits for an `s3mq bench` with the same --run, and ends when that bench ends. The two
+/// communicate through the bucket, so no port is opened.
+#[derive(Clone, Debug, ClapArgs)]
+pub(crate) struct Args {
+    /// The path that the bench was given as its --run
+    #[arg(long, value_name = "s3://BUCKET/PATH")]
+    run: LakePath,
+
+    /// Take only this role [default: both]
+    #[arg(long, value_enum)]
+    role: Option<Side>,
+
+    /// Name of this worker in results and errors [default: HOST-PID]
+    #[arg(long, value_parser = Registration::parse_name)]
+    name: Option<String>,
+
+    /// How long to wait for the bench to start
+    #[arg(long, value_name = "SECONDS", default_value_t = JOIN_TIMEOUT)]
+    join_timeout_seconds: Seconds,
+
+    /// Print the command line of each process that is started
+    #[arg(long)]
+    verbose: bool,
+
+    #[command(flatten)]
+    kafka: KafkaArgs,
+
+    #[command(flatten)]
+    storage: StorageArgs,
+}
+
+pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
+    let config = args.storage.resolve_lake(&args.run)?;
+    let stop = signals::stop_token()?;
+
+    // The children need only the store's flags, because they inherit the environment variables that
+    // hold its access keys.
+    let flags = StorageArgs {
+        bucket: Some(config.bucket.clone()),
+        ..args.storage.clone()
+    }
+    .flags();
+    let cluster = if names_a_cluster(&args.kafka) {
+        Some(Cluster::for_worker(&args.kafka)?)
+    } else {
+        None
+    };
+    let environment = cluster
+        .iter()
+        .flat_map(Cluster::child_environment)
+        .collect();
+    let launcher = Local {
+        store: StoreFlags { flags, environment },
+        verbose: args.verbose,
+    };
+
+    let connecting = connect(config, &args.run.prefix, args.storage.create_bucket, |_| {});
+    let store = unless_interrupted(&stop, connecting).await?;
+    let run = Run::new(store, &args.run.prefix);
+    let mut registration = Registration::new(VERSION, args.name, args.role);
+    registration.has_kafka = cluster.is_some();
+    print_verbatim(&format!(
+        "s3mq {VERSION}, worker {} for {run}",
+        registration.host.name
+    ));
+
+    work(
+        &run,
+        &registration,
+        &launcher,
+        Anchor::now(),
+        args.join_timeout_seconds.as_duration(),
+        &stop,
+    )
+    .await?;
+    print_verbatim(&format!("{run} is over"));
+    Ok(Exit::Ok)
+}

@@ -1,0 +1,61 @@
+//! Downloads the results of a run that a command is given as `s3://BUCKET/PATH`.
+
+use std::path::PathBuf;
+
+use tempfile::TempDir;
+
+use crate::cli::parsing::given_options::{flag, given_flags};
+use crate::cli::storage::StorageArgs;
+use crate::exit::Failure;
+use crate::launch::fleet;
+use crate::output::advice::quoted;
+use crate::transport::delta::connect_store;
+use s3mq_queue::storage::{Config, LakePath, Prefix};
+
+/// Builds the `s3mq report` command for the results stored at `run`. The command names the store in
+/// flags, because the fleet's leader may run in a Kubernetes Pod, whose environment variables the
+/// user's shell lacks.
+pub(crate) fn report_command(store: &Config, run: &Prefix) -> String {
+    let place = format!("s3://{}/{run}", store.bucket);
+    let mut words = vec![format!("s3mq report {}", quoted(&place))];
+    if let Some(url) = &store.endpoint {
+        words.push(flag("endpoint", url.as_str().trim_end_matches('/')));
+    }
+    if store.region != "us-east-1" {
+        words.push(flag("region", &store.region));
+    }
+    words.extend(given_flags(|name| {
+        ["s3-backend", "addressing", "ca-cert", "insecure"].contains(&name)
+    }));
+    words.join(" ")
+}
+
+/// Downloads the results at each `s3://` path to a temporary directory, and replaces the path with
+/// that directory. The directories are deleted when the returned value is dropped.
+pub(crate) async fn fetch(
+    paths: Vec<&mut PathBuf>,
+    storage: &StorageArgs,
+) -> Result<Vec<TempDir>, Failure> {
+    let mut copies = Vec::new();
+    for path in paths {
+        let Some(text) = path.to_str().filter(|text| text.starts_with("s3://")) else {
+            continue;
+        };
+        let run: LakePath = text
+            .parse()
+            .map_err(|error| Failure::usage(format!("{text}: {error}")))?;
+        let store = connect_store(storage.resolve_lake(&run)?).await?;
+
+        let copy = TempDir::new().map_err(|error| {
+            Failure::runtime(format!(
+                "cannot download {run}: {error}; set TMPDIR to a writable directory"
+            ))
+        })?;
+        // The copy keeps the run's name, because a report labels each sweep with the name of its
+        // directory.
+        *path = copy.path().join(path.file_name().unwrap_or_default());
+        fleet::download(&store, &run.prefix, path).await?;
+        copies.push(copy);
+    }
+    Ok(copies)
+}

@@ -1,0 +1,231 @@
+//! Completes the definition that clap derives for the commands: it adds the environment variables,
+//! the aliases and the layout of the help.
+
+use std::ffi::OsString;
+use std::sync::LazyLock;
+
+use clap::{Arg, CommandFactory, Id};
+
+use super::options::{command_in, conflict, name_in, option_named};
+use super::{config_file, help, secrets, values};
+use crate::cli::{Cli, storage};
+use crate::compat::names::with_earlier_options;
+use crate::model::units;
+
+impl Cli {
+    /// The definition of all commands and their arguments.
+    pub(crate) fn definition() -> clap::Command {
+        static DEFINITION: LazyLock<clap::Command> = LazyLock::new(|| {
+            help::with_grouped_commands(Cli::command())
+                .mut_subcommands(with_config_file)
+                .mut_subcommands(|command| command.mut_args(with_common_settings))
+                .mut_subcommands(with_earlier_options)
+                .mut_subcommands(without_variables_of_benches)
+                .mut_subcommands(|command| command.mut_args(secrets::hidden_in_help))
+                .mut_subcommands(help::arranged)
+        });
+        DEFINITION.clone()
+    }
+}
+
+/// Adds `--config` and `--print-config` to the commands that take them.
+fn with_config_file(command: clap::Command) -> clap::Command {
+    if config_file::is_taken_by(&command) {
+        command.args(config_file::options())
+    } else {
+        command
+    }
+}
+
+/// An option that Pathway's benchmark names differently.
+pub(crate) struct RenamedOption {
+    pub(crate) usual_name: &'static str,
+    pub(crate) pathway_name: &'static str,
+}
+
+pub(crate) const RENAMED_OPTIONS: [RenamedOption; 2] = [
+    RenamedOption {
+        usual_name: "commit-interval",
+        pathway_name: "autocommit-duration-ms",
+    },
+    RenamedOption {
+        usual_name: "duration",
+        pathway_name: "seconds-to-stream",
+    },
+];
+
+/// The name that an option was first released with.
+fn released_name(option: &Arg) -> Option<&str> {
+    let aliases = option.get_visible_aliases().unwrap_or_default();
+    for renamed in RENAMED_OPTIONS {
+        if aliases.contains(&renamed.pathway_name) {
+            return Some(renamed.pathway_name);
+        }
+    }
+    option.get_long()
+}
+
+/// The environment variable for an option's name.
+pub(crate) fn variable_of(name: &str) -> String {
+    format!("S3MQ_{}", name.to_uppercase().replace('-', "_"))
+}
+
+/// Makes the usual name primary and Pathway's name an alias, and accepts underscores for hyphens.
+fn with_aliases(mut option: Arg) -> Arg {
+    for renamed in RENAMED_OPTIONS {
+        if option.get_long() == Some(renamed.pathway_name) {
+            option = option
+                .long(renamed.usual_name)
+                .visible_alias(renamed.pathway_name);
+        }
+    }
+
+    let names = option
+        .get_long_and_visible_aliases()
+        .into_iter()
+        .flatten()
+        .filter(|name| name.contains('-'));
+    let underscored: Vec<&'static str> =
+        names.map(|name| &*name.replace('-', "_").leak()).collect();
+    option.aliases(underscored)
+}
+
+/// Sets what the options of all commands have in common: the environment variable, the unit in the
+/// help, and the parsing of values.
+pub(crate) fn with_common_settings(option: Arg) -> Arg {
+    let option = with_aliases(option);
+    let option = with_variable(option);
+    let option = with_unit_in_help(option);
+    values::with_common_parser(option)
+}
+
+/// Lets an environment variable set the option. An empty variable counts as not set.
+fn with_variable(option: Arg) -> Arg {
+    let Some(name) = variable_for(&option) else {
+        return option;
+    };
+    if std::env::var_os(&name).is_some_and(|value| value.is_empty()) {
+        return option;
+    }
+    // clap would count a switch that is off as given, and refuse the options that conflict with it.
+    if values::is_switched_off(&option) {
+        return option;
+    }
+    // clap needs a `'static` name. Leaking it is fine, since a process builds the definition only
+    // once.
+    option.env(&*name.leak())
+}
+
+/// The environment variable that an option reads. A renamed option prefers the variable of its old
+/// name if that is set, so that an environment with both variables behaves as it did before the
+/// renaming.
+fn variable_for(option: &Arg) -> Option<String> {
+    let released = variable_of(released_name(option)?);
+    if storage::variable(&released).is_some() {
+        return Some(released);
+    }
+    option.get_long().map(variable_of)
+}
+
+/// Adds the unit of the option's value to its help, if the value has a unit.
+fn with_unit_in_help(option: Arg) -> Arg {
+    if let Some([value_name, ..]) = option.get_value_names()
+        && let Some(unit) = units::units_help(value_name)
+        && let Some(help) = option.get_help()
+    {
+        let help = format!("{help} [unit: {unit}]");
+        return option.help(help);
+    }
+    option
+}
+
+/// Makes `send`, `receive` and `check` ignore environment variables that users export for their
+/// benches, such as `S3MQ_GROUP_COMMIT`, `S3MQ_METRICS_LISTEN` and `S3MQ_CONFIG`.
+fn without_variables_of_benches(command: clap::Command) -> clap::Command {
+    let ignored: &[&str] = match command.get_name() {
+        "send" => &["group_commit", "metrics_listen"],
+        "receive" => &["metrics_listen"],
+        "check" => &["config", "print-config"],
+        _ => &[],
+    };
+    without_variables(command, |id| ignored.contains(&id.as_str()))
+}
+
+/// Disables the environment variable of each option whose id satisfies `is_chosen`.
+fn without_variables(command: clap::Command, is_chosen: impl Fn(&Id) -> bool) -> clap::Command {
+    command.mut_args(|option| {
+        if is_chosen(option.get_id()) {
+            option.env(None::<&str>)
+        } else {
+            option
+        }
+    })
+}
+
+/// Lets a flag override the environment variables of the options that it conflicts with. For
+/// example, `--range-start` makes the command ignore `S3MQ_RATE`.
+pub(crate) fn without_overridden_variables(
+    definition: clap::Command,
+    typed: &[OsString],
+) -> clap::Command {
+    let Some(command) = command_in(typed, &definition) else {
+        return definition;
+    };
+    let overridden = overridden_options(command, typed);
+    if overridden.is_empty() {
+        return definition;
+    }
+    let name = command.get_name().to_owned();
+    definition.mut_subcommand(name, |command| {
+        without_variables(command, |id| overridden.contains(id))
+    })
+}
+
+/// The options whose variable is set, and which conflict with a `typed` flag.
+fn overridden_options(command: &clap::Command, typed: &[OsString]) -> Vec<Id> {
+    let flags: Vec<&Arg> = typed
+        .iter()
+        .filter_map(|word| name_in(word.to_str()?))
+        .filter_map(|name| option_named(command, name))
+        .collect();
+
+    let mut overridden = Vec::new();
+    for option in command.get_arguments() {
+        let is_variable_set = option.get_env().and_then(std::env::var_os).is_some();
+        if is_variable_set && flags.iter().any(|flag| conflict(command, option, flag)) {
+            overridden.push(option.get_id().clone());
+        }
+    }
+    overridden
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_arguments_are_well_defined() {
+        Cli::definition().debug_assert();
+    }
+
+    /// The manual lists every timeout option with its actual default.
+    #[test]
+    fn every_deadline_is_in_the_table_of_its_page() {
+        let page = include_str!("../../../docs/operating.md");
+        let mut deadlines = 0;
+        for command in Cli::command().get_subcommands() {
+            for argument in command.get_arguments() {
+                let long = argument.get_long().unwrap_or_default();
+                if !long.ends_with("-timeout-seconds") && long != "grace-seconds" {
+                    continue;
+                }
+                deadlines += 1;
+                let default = argument.get_default_values()[0].to_string_lossy();
+                let row = format!("\n| `--{long}` | {default} | ");
+                let table = page.split("## Every deadline").nth(1).unwrap();
+                assert!(table.contains(&row), "{}: no row {row}", command.get_name());
+            }
+        }
+        assert!(deadlines > 10);
+    }
+}

@@ -1,0 +1,227 @@
+//! Likely mistakes in the input: mistyped names, stray characters in paths, and numbers whose unit
+//! isn't the expected one.
+
+use std::ffi::OsString;
+
+use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::{ArgMatches, Command};
+
+use super::definition::{RENAMED_OPTIONS, variable_of};
+use super::given_options::{OptionValues, is_from_file, option_values};
+use super::options::command_in;
+use super::values::is_destination;
+use crate::analysis::Assertion;
+use crate::cli::storage;
+use crate::model::units::parse_number;
+use crate::output::console::eprint_warning;
+use s3mq_queue::command::user_text::path_warning;
+
+/// Finds the name among `names` that `typed` probably misspells. clap's own suggestions are too
+/// loose: for `--commit-period`, it suggests `--checkpoint-interval`.
+pub(crate) fn intended_name<'a>(
+    typed: &str,
+    names: impl IntoIterator<Item = &'a str>,
+) -> Option<&'a str> {
+    let typed = typed.to_lowercase().replace('_', "-");
+    let max_edits = if typed.len() < 8 { 1 } else { 2 };
+    let (edits, name) = names
+        .into_iter()
+        .map(|name| (strsim::osa_distance(&typed, name), name))
+        .min()?;
+    (edits <= max_edits).then_some(name)
+}
+
+/// The names of the options that a command's help shows.
+pub(crate) fn option_names(command: &Command) -> impl Iterator<Item = &str> {
+    let shown = command
+        .get_arguments()
+        .filter(|option| !option.is_hide_set());
+    shown.flat_map(|option| option.get_long_and_visible_aliases().unwrap_or_default())
+}
+
+/// Adds a spelling suggestion to an error about an unknown command, option or value.
+pub(crate) fn with_suggestion(
+    mut error: clap::Error,
+    line: &[OsString],
+    definition: &Command,
+) -> clap::Error {
+    let command = command_in(line, definition).unwrap_or(definition);
+    if error.kind() == ErrorKind::UnknownArgument {
+        let names = option_names(command).chain(["help"]);
+        if let Some(name) = correction(error.get(ContextKind::InvalidArg), names) {
+            let flag = format!("--{name}");
+            error.insert(ContextKind::SuggestedArg, ContextValue::String(flag));
+        }
+    } else if let Some(ContextValue::Strings(values)) = error.get(ContextKind::ValidValue) {
+        let names = values.iter().map(String::as_str);
+        if let Some(name) = correction(error.get(ContextKind::InvalidValue), names) {
+            error.insert(ContextKind::SuggestedValue, ContextValue::String(name));
+        }
+    } else {
+        let names = command
+            .get_subcommands()
+            .filter(|command| !command.is_hide_set())
+            .map(Command::get_name);
+        if let Some(name) = correction(error.get(ContextKind::InvalidSubcommand), names) {
+            error.insert(ContextKind::SuggestedSubcommand, ContextValue::String(name));
+        }
+    }
+    error
+}
+
+/// The name that the user probably meant by the word that clap has `rejected`.
+fn correction<'a>(
+    rejected: Option<&ContextValue>,
+    names: impl Iterator<Item = &'a str>,
+) -> Option<String> {
+    let typed = rejected?.to_string();
+    intended_name(typed.trim_start_matches('-'), names).map(str::to_owned)
+}
+
+/// Warns about flags and variables that are accepted or ignored, but probably don't do what was
+/// meant.
+pub(crate) fn warn_of_misreadings(line: &[OsString], definition: &Command) {
+    let Some(command) = command_in(line, definition) else {
+        return;
+    };
+    // Hidden commands run as child processes, and the parent has already printed the warnings.
+    if command.is_hide_set() {
+        return;
+    }
+
+    let words: Vec<&str> = line
+        .iter()
+        .flat_map(|word| word.to_str().unwrap_or_default().splitn(2, '='))
+        .collect();
+    for pair in words.windows(2) {
+        if let [flag, value] = pair
+            && flag.starts_with("--")
+        {
+            warn_of_missing_unit(flag, value);
+        }
+    }
+
+    for (variable, _) in std::env::vars_os() {
+        if let Some(variable) = variable.to_str() {
+            warn_of_variable(variable, command, definition);
+        }
+    }
+}
+
+/// Warns of quotes and spaces around a path, before the command creates a queue or a file there.
+pub(crate) fn warn_of_odd_paths(matches: &ArgMatches, definition: &Command) {
+    let Some((name, matches)) = matches.subcommand() else {
+        return;
+    };
+    let Some(command) = definition.find_subcommand(name) else {
+        return;
+    };
+    // A producer spawns these commands repeatedly, and has already warned about the same paths.
+    if matches!(name, "checkpoint" | "maintain") && matches.get_flag("exit_on_stdin_eof") {
+        return;
+    }
+
+    for OptionValues { option, values } in option_values(matches, command) {
+        if is_destination(option)
+            && let Some(flag) = option.get_long()
+            && let Some(mut warning) = values.iter().find_map(|path| path_warning(path))
+        {
+            if is_from_file(flag) && values.concat().contains(char::is_control) {
+                warning += ". In TOML, a backslash in double quotes starts an escape, so put the \
+                            path in single quotes";
+            }
+            eprint_warning(&format!("--{flag}: {warning}"));
+        }
+    }
+}
+
+/// Warns of an `--slo` that states the failure condition, as `--fail-on` does, instead of the goal.
+pub(crate) fn warn_of_reversed_objectives(matches: &ArgMatches) {
+    let Some((_, matches)) = matches.subcommand() else {
+        return;
+    };
+    let Ok(Some(objectives)) = matches.try_get_many::<Assertion>("slo") else {
+        return;
+    };
+    for objective in objectives {
+        if objective.demands_worse() {
+            eprint_warning(&format!(
+                "--slo '{objective:#}' fails the runs that are better than this limit; turn the \
+                 sign around, or use --assert if you mean it"
+            ));
+        }
+    }
+}
+
+/// Warns if a variable seems meant for an option of `command`, but is ignored or lacks a unit.
+fn warn_of_variable(variable: &str, command: &Command, definition: &Command) {
+    let Some(typed) = variable.strip_prefix("S3MQ_") else {
+        return;
+    };
+    let Some(name) = intended_name(typed, option_names(command)) else {
+        return;
+    };
+    let Some(value) = storage::variable(variable) else {
+        return;
+    };
+
+    if is_read_by_any_command(variable, definition) {
+        warn_of_missing_unit(variable, &value);
+    } else if variable != variable_of(name) {
+        eprint_warning(&format!(
+            "the variable {variable} is ignored; did you mean {}?",
+            variable_of(name)
+        ));
+    } else if let Some(renamed) = RENAMED_OPTIONS
+        .iter()
+        .find(|renamed| renamed.usual_name == name)
+    {
+        // The variable is spelled correctly, but the option was renamed, and the variable for its
+        // old name takes precedence.
+        eprint_warning(&format!(
+            "the variable {variable} is ignored, since {} is set too",
+            variable_of(renamed.pathway_name)
+        ));
+    }
+}
+
+fn is_read_by_any_command(variable: &str, definition: &Command) -> bool {
+    definition
+        .get_subcommands()
+        .flat_map(Command::get_arguments)
+        .filter_map(|option| option.get_env())
+        .any(|name| name == variable)
+}
+
+/// Warns if the flag, variable or key `name` gives a commit interval without a unit, and the user
+/// may have meant seconds. The number is read as milliseconds, whereas every other option reads
+/// seconds unless it has `ms` in its name.
+pub(crate) fn warn_of_missing_unit(name: &str, value: &str) {
+    let normalized_name = name.to_lowercase().replace('_', "-");
+    if !normalized_name.contains("commit-interval") {
+        return;
+    }
+
+    // If the option takes one interval rather than a list, a comma is a thousands separator.
+    if value.contains(',') && !normalized_name.ends_with("intervals") {
+        return;
+    }
+
+    let first = value.split(',').next().unwrap_or_default().trim();
+    // In `50,100` the second number shows that milliseconds are meant, but in `1,5s` it doesn't.
+    let all_may_be_seconds = value
+        .split(',')
+        .all(|interval| may_be_seconds(interval.trim_end_matches('s')));
+    if may_be_seconds(first) && all_may_be_seconds {
+        eprint_warning(&format!(
+            "{name} {first} has no unit, so it means a commit every {first} ms; write {first}ms \
+             or {first}s"
+        ));
+    }
+}
+
+/// Whether `text` is a bare number that is small enough for a commit interval in seconds.
+fn may_be_seconds(text: &str) -> bool {
+    const MAX_LIKELY_SECONDS: f64 = 60.0;
+    parse_number(text).is_some_and(|number| number <= MAX_LIKELY_SECONDS)
+}

@@ -1,0 +1,62 @@
+//! Looks up commands and options in clap's definitions and matches.
+
+use std::ffi::OsString;
+
+use clap::parser::ValueSource;
+use clap::{Arg, ArgAction, ArgMatches, Command};
+
+use super::config_file::CONFIG;
+
+/// Looks up the subcommand that the first argument of a command line names.
+pub(crate) fn command_in<'a>(line: &[OsString], definition: &'a Command) -> Option<&'a Command> {
+    definition.find_subcommand(line.get(1)?)
+}
+
+/// Whether either option is declared to conflict with the other.
+pub(crate) fn conflict(command: &Command, one: &Arg, other: &Arg) -> bool {
+    command.get_arg_conflicts_with(one).contains(&other)
+        || command.get_arg_conflicts_with(other).contains(&one)
+}
+
+/// The option's name in `--NAME` or `--NAME=VALUE`.
+pub(crate) fn name_in(flag: &str) -> Option<&str> {
+    flag.split('=').next()?.strip_prefix("--")
+}
+
+/// The option that has this name or alias. `--config` itself is never found.
+pub(crate) fn option_named<'a>(command: &'a Command, name: &str) -> Option<&'a Arg> {
+    command
+        .get_arguments()
+        .find(|option| option.get_id() != CONFIG && has_name(option, name))
+}
+
+pub(crate) fn is_repeatable(option: &Arg) -> bool {
+    matches!(option.get_action(), ArgAction::Append)
+}
+
+pub(crate) fn is_switch(option: &Arg) -> bool {
+    matches!(option.get_action(), ArgAction::SetTrue)
+}
+
+/// Whether an option is given by a flag or a variable.
+pub(crate) fn is_given(matches: &ArgMatches, option: &Arg) -> bool {
+    let id = option.get_id().as_str();
+    if matches.try_contains_id(id).is_err() {
+        return false;
+    }
+    matches
+        .value_source(id)
+        .is_some_and(|source| source != ValueSource::DefaultValue)
+}
+
+/// Whether an option is given by a flag of the command line that `matches` were parsed from.
+pub(crate) fn is_on_command_line(matches: &ArgMatches, option: &Arg) -> bool {
+    matches.value_source(option.get_id().as_str()) == Some(ValueSource::CommandLine)
+}
+
+/// Whether `name` is the option's name or one of its aliases, ignoring case.
+fn has_name(option: &Arg, name: &str) -> bool {
+    let mut names = option.get_all_aliases().unwrap_or_default();
+    names.extend(option.get_long());
+    names.iter().any(|known| known.eq_ignore_ascii_case(name))
+}
