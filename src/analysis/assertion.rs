@@ -245,7 +245,7 @@ impl fmt::Display for Assertion {
         let threshold = if f.alternate() {
             unit.show_limit(limit.threshold)
         } else {
-            unit.show(limit.threshold)
+            unit.show_exactly(limit.threshold)
         };
         write!(f, "{} {} {threshold}", limit.figure, limit.relation.sign())
     }
@@ -382,7 +382,7 @@ impl Assertion {
 
     /// Describes the assertion's [failure](Self::failure) as a clause. It uses the same terms as
     /// the printed answer: "missed" or "undecided".
-    fn failure_in_words(&self, step: &StepReport) -> Option<String> {
+    pub(super) fn failure_in_words(&self, step: &StepReport) -> Option<String> {
         let failure = self.failure(step)?;
         if self.is_undecided(step) || self.lacks_messages(step) || self.is_near_rough_cost(step) {
             Some(format!("{self:#} is undecided: {failure}"))
@@ -555,7 +555,7 @@ pub(crate) fn failed_assertions(assertions: &[Assertion], steps: &[StepReport]) 
 }
 
 /// Returns a warning if a run isn't sustained, but still passes an objective that checks `achieved`
-/// (the send rate).
+/// (the send rate). The warning is worded to follow the run's name.
 pub(crate) fn misleading_pass(objective: &[Assertion], step: &StepReport) -> Option<String> {
     let limits_achieved = objective
         .iter()
@@ -569,8 +569,8 @@ pub(crate) fn misleading_pass(objective: &[Assertion], step: &StepReport) -> Opt
         return None;
     }
     Some(format!(
-        "rate {} passes although it is {}: {SENT_NOT_CARRIED}; add --assert sustained",
-        step.rate, step.verdict
+        "passes although it is {}: {SENT_NOT_CARRIED}; add --assert sustained",
+        step.verdict
     ))
 }
 

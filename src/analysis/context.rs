@@ -9,6 +9,7 @@ use crate::model::cost::PRICED_REGION;
 use crate::model::kafka::KafkaInfo;
 use crate::model::result::{PayloadFile, RunInfo, StepReport, TransportKind};
 use crate::model::store::StoreTraits;
+use crate::model::variant::{GROUP_COMMIT, Variant};
 use crate::model::workload::Arrival;
 
 /// The settings of a run that its answer depends on.
@@ -17,9 +18,10 @@ use crate::model::workload::Arrival;
 pub(crate) struct RunContext {
     /// The conditions, such as a latency limit, that a sustained rate must also meet to pass.
     pub(crate) objective: Vec<Assertion>,
-    /// The conditions of the objective that every commit interval of a bench must meet. For the
-    /// other conditions, one interval at each rate is enough.
+    /// The conditions of the objective that every variant of a bench must meet. For the other
+    /// conditions, one of several alternatives is enough.
     pub(crate) asserted: Vec<Assertion>,
+    pub(crate) variant: Variant,
     /// The user's price for a Kafka broker, in US dollars a month.
     pub(crate) broker_usd: Option<f64>,
     /// Describes the Kafka cluster and client; `None` if the run didn't use Kafka.
@@ -73,6 +75,7 @@ impl RunContext {
         Self {
             objective: parse_conditions(&info.objective),
             asserted: parse_conditions(&info.asserted),
+            variant: info.variant.clone(),
             broker_usd: info.broker_usd_per_month,
             kafka: info.kafka.clone(),
             prices: info.prices.name.clone(),
@@ -185,6 +188,16 @@ impl RunContext {
         self.deployment.has_group_commit
     }
 
+    /// Names the variant. A bench turns group commit on by itself for some variants, so the name
+    /// mentions it.
+    pub(crate) fn variant_name(&self) -> String {
+        let mut name = self.variant.to_string();
+        if self.has_group_commit() && self.variant.get(GROUP_COMMIT).is_none() {
+            name += " with group commit";
+        }
+        name
+    }
+
     /// Names the commit settings, which `tune` varies: `500 ms`, `500 ms with group commit`.
     pub(crate) fn commits_name(&self) -> String {
         let mut name = interval_name(self.commit_interval());
@@ -195,7 +208,7 @@ impl RunContext {
     }
 }
 
-fn parse_conditions(texts: &[String]) -> Vec<Assertion> {
+pub(super) fn parse_conditions(texts: &[String]) -> Vec<Assertion> {
     texts.iter().filter_map(|text| text.parse().ok()).collect()
 }
 

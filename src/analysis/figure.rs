@@ -239,11 +239,22 @@ impl Unit {
         }
     }
 
+    /// Formats a threshold so that parsing the text gives the same value.
+    pub(super) fn show_exactly(self, value: f64) -> String {
+        match self {
+            Self::DollarsPerMonth if self.parse(&self.show(value)) != Ok(value) => {
+                format!("${value} a month")
+            }
+            Self::MessagesPerSecond => format!("{value}/s"),
+            _ => self.show(value),
+        }
+    }
+
     /// Formats a threshold as people write it: `1 s`, `$400 a month`.
     pub(super) fn show_limit(self, value: f64) -> String {
         match self {
             Self::Seconds if value >= 1.0 => format!("{} s", (value * 1e6).round() / 1e6),
-            _ => self.show(value).replace(".00 ", " "),
+            _ => self.show_exactly(value).replace(".00 ", " "),
         }
     }
 

@@ -12,12 +12,11 @@ pub(crate) mod cost_calculator;
 mod doubt;
 mod estimates;
 mod example_programs;
+mod experiment;
 mod figure;
 #[cfg(test)]
 pub(crate) mod fixtures;
 mod floor;
-mod interrupted;
-mod intervals;
 mod machine;
 mod naming;
 mod notes;
@@ -30,6 +29,7 @@ mod result_set;
 mod search;
 mod settings;
 pub(crate) mod timeline;
+mod variants;
 mod welch;
 mod workload;
 
@@ -38,11 +38,12 @@ pub(crate) use assertion::{
     Assertion, failed_assertions, misleading_pass, objective_in_words, parse_objective, why_unmet,
 };
 pub(crate) use catch_up::CatchUp;
-pub(crate) use compare::{Comparison, Limit, RunCount, RunSet};
+pub(crate) use compare::{Comparison, Limit, RunCount, RunSet, fail_on_message};
 pub(crate) use context::{RunContext, interval_name};
 pub(crate) use cost_calculator::{Change, Deployment, Footprint, Saving, Stored, Traffic};
 pub(crate) use doubt::{cost_mark, interval_in_words, latency_mark, marked_latency};
 pub(crate) use example_programs::ExamplePrograms;
+pub(crate) use experiment::{Completion, Experiment, Figures, Finder, StoredSweep, Unfinished};
 pub(crate) use figure::{dollars, latency};
 pub(crate) use machine::machine_limits;
 pub(crate) use naming::MAX_NAME_CHARS;
@@ -51,6 +52,6 @@ pub(crate) use objective::{Decision, decision};
 pub(crate) use ownership::rates_in;
 pub(crate) use rate_result::{Interval, RateResult, Upgrade};
 pub(crate) use read_error::ReadError;
-pub(crate) use result_set::{Completion, Kind, ResultSet, Sweep};
+pub(crate) use result_set::{Kind, ResultSet, Sweep};
 pub(crate) use search::{Attempt, Found, Search};
 pub(crate) use settings::{MissingFields, Settings, option_of_setting};

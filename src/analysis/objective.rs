@@ -2,7 +2,7 @@
 
 use super::RunContext;
 use super::assertion::{Assertion, may_pass_with_exact_clocks, why_unmet};
-use crate::model::result::{Outcome, RunInfo, StepReport};
+use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Seconds;
 
 /// Whether a step is sustained and meets the objective. `Undecided` means that the measurement is
@@ -46,15 +46,6 @@ impl RunContext {
     /// Whether a rate is sustained and meets the objective.
     pub(crate) fn is_met(&self, step: &StepReport) -> bool {
         why_unmet(&self.objective, step).is_none()
-    }
-
-    /// Takes the objective of the running command, whose settings are `info`. The command has the
-    /// exact limits, while `info` records only rounded ones.
-    pub(crate) fn adopt_objective(&mut self, objective: &[Assertion], info: &RunInfo) {
-        self.objective = objective.to_vec();
-        self.asserted = objective.to_vec();
-        self.asserted
-            .retain(|condition| info.asserted.contains(&condition.to_text()));
     }
 
     /// The first condition of `--assert` that a rate doesn't meet.

@@ -1,16 +1,16 @@
 //! Reads the results of a sweep's rates back from their files.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::ownership::{InvocationKey, Origin, RateFile, why_no_results};
+use super::ownership::{Origin, RateFile};
 use super::settings::{differing_settings, quoted_name, refit_note};
 use super::{MissingFields, ReadError, RunContext, Settings};
 use crate::input;
+use crate::model::record::InvocationKey;
 use crate::model::result::{FormatError, RunInfo, StepReport};
 
 /// A function that converts the content of a `{rate}.json` to the current format, or fails if it
@@ -53,71 +53,28 @@ pub(crate) struct Interval {
     pub(crate) checkpoints: u64,
 }
 
-/// The results and notes loaded from one run's directory.
-pub(crate) struct DirectoryResults {
-    /// The rates of one sweep, lowest first.
-    pub(crate) rates: Vec<RateResult>,
-    /// Notes for the user, such as which results were left out.
-    pub(crate) notes: Vec<String>,
-}
-
 impl RateResult {
-    /// Returns the rates of the last sweep that wrote to a directory, lowest first, and notes about
-    /// the directory's other results.
-    ///
-    /// # Errors
-    /// If there are no results, or a file can't be read.
-    pub(crate) fn read_directory(
-        directory: &Path,
-        upgrade: Upgrade,
-    ) -> Result<DirectoryResults, ReadError> {
-        let mut notes = Vec::new();
-        let mut sweeps: BTreeMap<InvocationKey, Vec<ResultJson>> = BTreeMap::new();
-        for file in RateFile::all_in(directory) {
-            if file.is_partial {
-                notes.push(format!(
-                    "{} is of a rate that was not finished",
-                    file.path.display()
-                ));
-            }
-            if file.is_result() {
-                let json = ResultJson::read(file.path, upgrade)?;
-                sweeps.entry(json.origin.key()).or_default().push(json);
-            }
-        }
+    /// Reads a `{rate}.json`, or a `{rate}.json.partial`.
+    pub(super) fn read(file: &RateFile, upgrade: Upgrade) -> Result<Self, ReadError> {
+        let path = &file.path;
+        let bytes = input::read_result(path).map_err(|error| ReadError::unreadable(path, error))?;
+        let mut content: Value =
+            serde_json::from_slice(&bytes).map_err(|error| ReadError::unreadable(path, error))?;
+        let missing = upgrade(&mut content).map_err(|error| ReadError::unreadable(path, error))?;
+        let mut rate: Self =
+            serde_json::from_value(content).map_err(|error| ReadError::Malformed {
+                path: path.clone(),
+                error,
+            })?;
+        rate.missing = missing;
+        rate.file = path.with_file_name(format!("{}.json", file.rate));
 
-        // Only the last sweep is deserialized. A bench replaces just the files of its own rates, so
-        // the other files may even be from an earlier version of s3mq.
-        let Some((_, last_sweep)) = sweeps.pop_last() else {
-            return Err(why_no_results(directory));
-        };
-        let mut results = last_sweep
-            .into_iter()
-            .map(ResultJson::into_result)
-            .collect::<Result<Vec<_>, _>>()?;
-        results.sort_by_key(|result| result.result.rate);
-
-        if let Some(setting) = mixed_setting(&results) {
-            notes.push(format!(
-                "the rates in {} differ in {}; the lowest rate's value is shown",
-                directory.display(),
-                quoted_name(&setting)
-            ));
+        // Older results lack the estimated cost of polling, but have everything to calculate it.
+        if rate.result.polling_usd_per_month.is_none() {
+            let context = RunContext::new(&rate.run);
+            rate.result.polling_usd_per_month = context.polling_usd(&rate.result);
         }
-        if !sweeps.is_empty() {
-            let others: usize = sweeps.values().map(Vec::len).sum();
-            let directory = directory.display();
-            notes.push(match others {
-                1 => format!("1 other rate in {directory} is of an earlier bench and left out"),
-                _ => format!(
-                    "{others} other rates in {directory} are of earlier benches and left out"
-                ),
-            });
-        }
-        Ok(DirectoryResults {
-            rates: results,
-            notes,
-        })
+        Ok(rate)
     }
 
     pub(super) fn invocation_key(&self) -> InvocationKey {
@@ -182,49 +139,6 @@ impl RateResult {
     }
 }
 
-/// The content of a `{rate}.json`, upgraded to the current format but not yet deserialized.
-struct ResultJson {
-    path: PathBuf,
-    content: Value,
-    missing: MissingFields,
-    origin: Origin,
-}
-
-impl ResultJson {
-    fn read(path: PathBuf, upgrade: Upgrade) -> Result<Self, ReadError> {
-        let bytes =
-            input::read_result(&path).map_err(|error| ReadError::unreadable(&path, error))?;
-        let mut content: Value =
-            serde_json::from_slice(&bytes).map_err(|error| ReadError::unreadable(&path, error))?;
-        let missing = upgrade(&mut content).map_err(|error| ReadError::unreadable(&path, error))?;
-        let origin = Origin::deserialize(&content["run"])
-            .map_err(|error| ReadError::unreadable(&path, error))?;
-        Ok(Self {
-            path,
-            content,
-            missing,
-            origin,
-        })
-    }
-
-    fn into_result(self) -> Result<RateResult, ReadError> {
-        let path = self.path;
-        let mut rate: RateResult = match serde_json::from_value(self.content) {
-            Ok(rate) => rate,
-            Err(error) => return Err(ReadError::Malformed { path, error }),
-        };
-        rate.missing = self.missing;
-        rate.file = path;
-
-        // Older results lack the estimated cost of polling, but have everything to calculate it.
-        if rate.result.polling_usd_per_month.is_none() {
-            let context = RunContext::new(&rate.run);
-            rate.result.polling_usd_per_month = context.polling_usd(&rate.result);
-        }
-        Ok(rate)
-    }
-}
-
 /// Reads all rows of a CSV file that has a header.
 pub(super) fn read_csv<Row: DeserializeOwned>(path: &Path) -> Result<Vec<Row>, ReadError> {
     let content = input::read_result(path).map_err(|error| ReadError::unreadable(path, error))?;
@@ -236,7 +150,7 @@ pub(super) fn read_csv<Row: DeserializeOwned>(path: &Path) -> Result<Vec<Row>, R
 
 /// A setting that differs between the rates of a sweep. That happens if another version resumed the
 /// sweep, or if the files record no start time and come from several benches.
-fn mixed_setting(results: &[RateResult]) -> Option<String> {
+pub(super) fn mixed_setting(results: &[RateResult]) -> Option<String> {
     let undated: Vec<_> = results
         .iter()
         .filter(|result| result.run.begun.is_empty())

@@ -12,6 +12,8 @@ pub(crate) enum ReadError {
     NotADirectory(PathBuf),
     #[error("{0} has no results of `s3mq bench`")]
     NoResults(PathBuf),
+    #[error("{directory} has no results, since {reason}")]
+    NoFinishedRun { directory: PathBuf, reason: String },
     #[error("there are no results of `s3mq bench`")]
     NothingToAnswer,
     /// A file has the name of a result, but s3mq didn't write it.

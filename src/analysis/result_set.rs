@@ -1,22 +1,22 @@
-//! The results that one report is about. Their files show which [`Kind`] of results they are, and
-//! the kind selects the answer and the main chart.
+//! The results that one report is about. Their [`Kind`] selects the answer and the main chart. The
+//! record of a single command gives the kind. The results of several commands are related by their
+//! settings.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use super::answer::currency;
-use super::answer::{INTERVAL_HEADING, Side};
-use super::interrupted::{Preference, rates_and_notes, runs_with_interrupted};
-use super::intervals::{
-    are_intervals_of_one_bench, distinct_intervals, lack_turns, one_sweep_for_each, span_intervals,
-};
+use super::answer::{RowNames, Side, currency};
 use super::naming::name_by_settings;
-use super::rate_result::DirectoryResults;
-use super::search::{Attempt, Found, Search};
 use super::settings::{Settings, differing_settings, is_same_workload};
-use super::{Answer, Comparison, RateResult, ReadError, RunContext, RunSet, Upgrade};
+use super::variants::{group_by_variant, one_sweep_for_each, span_variants};
+use super::{
+    Answer, Comparison, Completion, Experiment, Figures, Finder, Found, RateResult, ReadError,
+    RunContext, RunSet, StoredSweep, Upgrade,
+};
+use crate::model::record::CommandKind;
 use crate::model::result::{RunInfo, StepReport};
 use crate::model::units::Rate;
+use crate::model::variant::{TRANSPORT, distinct};
 
 /// The results in one directory.
 pub(crate) struct Sweep {
@@ -31,20 +31,19 @@ pub(crate) struct Sweep {
     /// The results, lowest rate first; never empty.
     pub(crate) rates: Vec<RateResult>,
     pub(crate) context: RunContext,
+    /// What a search for the capacity has found.
+    pub(crate) capacity: Option<Found>,
+    /// Whether each rate is the worst of several repeated runs.
+    pub(crate) has_worst_runs: bool,
     /// Notes on the sweep's directory, such as on rates that were not finished.
     pub(crate) notes: Vec<String>,
 }
 
 impl Sweep {
-    fn read(
-        directory: &Path,
-        name: String,
-        set: String,
-        upgrade: Upgrade,
-        preference: Preference,
-    ) -> Result<Self, ReadError> {
-        let DirectoryResults { rates, mut notes } =
-            rates_and_notes(directory, upgrade, preference)?;
+    /// The sweep of `stored`, still without names; `None` if it has no figures.
+    fn new(experiment: &Experiment, stored: &StoredSweep) -> Option<Self> {
+        let rates = stored.shown_rates();
+        let mut notes = stored.notes.clone();
 
         // An empty profile is accepted, because the oldest results don't name their build.
         let is_optimized = rates
@@ -54,22 +53,24 @@ impl Sweep {
             notes.push(format!(
                 "{} was measured by a build that isn't fully optimized; measure again with \
                  `cargo run --release`",
-                directory.display()
+                stored.directory.display()
             ));
         }
 
-        // The context comes from the highest rate. If the sweep was resumed with another
-        // objective, that rate has the later objective.
-        let Some(highest) = rates.last() else {
-            return Err(ReadError::NoResults(directory.to_owned()));
+        // The record has the objective, since `--resume` may have changed it.
+        let context = RunContext {
+            objective: experiment.objective(),
+            asserted: experiment.asserted(),
+            ..RunContext::new(&rates.last()?.run)
         };
-        let context = RunContext::new(&highest.run);
-        Ok(Self {
-            name,
-            set,
+        Some(Self {
+            name: String::new(),
+            set: String::new(),
             colour: 0,
             rates,
             context,
+            capacity: stored.capacity,
+            has_worst_runs: false,
             notes,
         })
     }
@@ -88,43 +89,19 @@ impl Sweep {
     }
 
     /// The name that this sweep shares with its repetitions: that of its set, followed by its
-    /// commit interval if the set has several.
+    /// variant if the set has several.
     pub(crate) fn series(&self, sweeps: &[Self]) -> String {
         let own_set = sweeps.iter().filter(|sweep| sweep.set == self.set);
-        if span_intervals(own_set.map(Self::info)) {
-            format!("{}, {}", self.set, self.context.commits_name())
+        if span_variants(own_set.map(Self::info)) {
+            format!("{}, {}", self.set, self.context.variant_name())
         } else {
             self.set.clone()
         }
     }
 
-    /// Whether the sweep's bench had `--repeat`.
-    fn is_repeated(&self) -> bool {
-        let invocation = self.info().invocation.as_ref();
-        invocation.is_some_and(|invocation| invocation.repeat.is_some())
-    }
-
     /// The result of the lowest rate.
     pub(crate) fn first(&self) -> &StepReport {
         &self.rates[0].result
-    }
-
-    /// Whether these results on their own are a plain sweep, or a search for the capacity.
-    fn kind(&self) -> Result<Kind, ReadError> {
-        let attempts = match self.rates[0].file.parent() {
-            Some(directory) => Attempt::read_all(directory)?,
-            None => Vec::new(),
-        };
-        // Every result must match an attempt, because a later bench may have replaced the results
-        // of a search.
-        let is_search = self
-            .steps()
-            .all(|step| attempts.iter().any(|attempt| attempt.is_of(step)));
-        if is_search {
-            Ok(Kind::Capacity(Search::replay(&attempts)))
-        } else {
-            Ok(Kind::Sweep)
-        }
     }
 
     /// This sweep as the only side of an answer, which needs no name.
@@ -164,40 +141,51 @@ pub(crate) enum Kind {
     Comparison(Comparison),
     /// The same workload on Delta and on Kafka.
     Transports,
-    /// The commit intervals of one bench, or sweeps that differ in any other way, such as in their
-    /// store.
+    /// The variants of a bench.
+    Variants,
+    /// Sweeps that differ in any other way, such as in their store.
     SideBySide,
 }
 
 impl Kind {
-    /// Detects the kind of `sweeps`. `sets` has their directories, grouped as the user gave them.
-    fn detect(sets: &[Vec<PathBuf>], sweeps: &[Sweep]) -> Result<Self, ReadError> {
-        if let [sweep] = sweeps {
-            return sweep.kind();
+    /// The kind of the `sweeps` of one command.
+    fn of_command(command: CommandKind, sweeps: &[Sweep]) -> Self {
+        match (command, sweeps) {
+            (CommandKind::Tune, _) => Self::Tuning,
+            (CommandKind::Capacity, [only]) => Self::Capacity(only.capacity),
+            (_, [_]) => Self::Sweep,
+            _ if span_variants(sweeps.iter().map(Sweep::info)) => Self::Variants,
+            _ => Self::Runs,
         }
+    }
 
-        let has_one_objective = sweeps
-            .windows(2)
-            .all(|pair| pair[0].context.objective == pair[1].context.objective);
-        if has_one_objective {
-            if are_two_transports(sweeps) {
-                return Ok(Self::Transports);
-            }
-            if are_tuning_candidates(sweeps) {
-                return Ok(Self::Tuning);
-            }
-            if sets.len() == 1 && are_repeated_runs(sweeps) {
-                return Ok(Self::Runs);
-            }
-        }
-
-        if let [first_set, _] = sets {
-            let (before, after) = sweeps.split_at(first_set.len());
+    /// Relates the sweeps of several commands. `set_sizes` says how many sweeps each directory has
+    /// that the user gave.
+    fn of_several(sweeps: &[Sweep], set_sizes: &[usize]) -> Self {
+        if let [first_size, _] = set_sizes {
+            let (before, after) = sweeps.split_at(*first_size);
             if let Some(comparison) = compare_runs(before, after) {
-                return Ok(Self::Comparison(comparison));
+                return Self::Comparison(comparison);
             }
         }
-        Ok(Self::SideBySide)
+        if distinct(sweeps.iter().map(|sweep| &sweep.context.objective)).len() > 1 {
+            return Self::SideBySide;
+        }
+
+        let is_one_bench =
+            distinct(sweeps.iter().map(|sweep| sweep.rates[0].invocation_key())).len() == 1;
+        let is_repeated = set_sizes.len() == 1 && is_set_of_runs(sweeps);
+        if span_variants(sweeps.iter().map(Sweep::info)) && (is_one_bench || is_repeated) {
+            Self::Variants
+        } else if are_two_transports(sweeps) {
+            Self::Transports
+        } else if are_tuning_candidates(sweeps) {
+            Self::Tuning
+        } else if is_repeated {
+            Self::Runs
+        } else {
+            Self::SideBySide
+        }
     }
 }
 
@@ -225,10 +213,6 @@ fn are_tuning_candidates(sweeps: &[Sweep]) -> bool {
         && have_same_settings(sweeps, Settings::retain_untuned)
 }
 
-fn are_repeated_runs(sweeps: &[Sweep]) -> bool {
-    sweeps.len() > 1 && have_same_settings(sweeps, Settings::retain_comparable)
-}
-
 /// Whether the sweeps agree in all settings that `retain` keeps.
 fn have_same_settings(sweeps: &[Sweep], retain: fn(&mut Settings)) -> bool {
     let settings: Vec<_> = sweeps
@@ -238,14 +222,15 @@ fn have_same_settings(sweeps: &[Sweep], retain: fn(&mut Settings)) -> bool {
     differing_settings(&settings, retain).is_empty()
 }
 
-/// Whether the sweeps are repetitions of one bench, which may have several commit intervals.
+/// Whether the sweeps are repetitions of one bench, which may have several variants. They must be
+/// grouped by variant.
 fn is_set_of_runs(sweeps: &[Sweep]) -> bool {
-    let settings = sweeps.iter().map(Sweep::info);
-    if !span_intervals(settings.clone()) {
-        return are_repeated_runs(sweeps);
-    }
-    sweeps.len() > distinct_intervals(settings).len()
-        && have_same_settings(sweeps, Settings::retain_untuned)
+    let has_variants = span_variants(sweeps.iter().map(Sweep::info));
+    let groups: Vec<_> = sweeps
+        .chunk_by(|a, b| !has_variants || a.context.variant == b.context.variant)
+        .collect();
+    let are_alike = |runs: &&[Sweep]| have_same_settings(runs, Settings::retain_comparable);
+    sweeps.len() > groups.len() && groups.iter().all(are_alike)
 }
 
 /// Compares two sets of sweeps, if each consists of repeated runs and they have a rate in common.
@@ -258,29 +243,10 @@ fn compare_runs(before: &[Sweep], after: &[Sweep]) -> Option<Comparison> {
     Comparison::new(&before, &after, &[]).ok()
 }
 
-/// Whether a command has run everything that it meant to run.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Completion {
-    Finished,
-    /// The command failed or was interrupted, so its results are partial.
-    EndedEarly,
-}
-
-impl Completion {
-    /// The completion of a command whose runs had this result.
-    pub(crate) fn of<E>(result: &Result<(), E>) -> Self {
-        match result {
-            Ok(()) => Self::Finished,
-            Err(_) => Self::EndedEarly,
-        }
-    }
-}
-
 pub(crate) struct ResultSet {
     pub(crate) sweeps: Vec<Sweep>,
     pub(crate) kind: Kind,
-    /// Whether the command that made the results ended early.
-    pub(crate) is_partial: bool,
+    pub(crate) completion: Completion,
 }
 
 impl ResultSet {
@@ -289,94 +255,75 @@ impl ResultSet {
     /// # Errors
     /// If a directory has no results, or they can't be read.
     pub(crate) fn read(given: &[PathBuf], upgrade: Upgrade) -> Result<Self, ReadError> {
-        let found = given
-            .iter()
-            .map(|directory| runs_with_interrupted(directory, upgrade))
-            .collect::<Result<Vec<_>, _>>()?;
-        let sets: Vec<_> = found.iter().map(|runs| runs.directories.clone()).collect();
-
-        let mut results = Self::from_sets(given, &sets, upgrade, Preference::Finished)?;
-        for runs in found {
-            results.is_partial |= runs.unfinished > 0;
-            if let Some(first_sweep) = results.sweeps.first_mut() {
-                first_sweep.notes.extend(runs.notes);
-            }
-        }
-        Ok(results)
-    }
-
-    /// Reads the results that one command wrote to `directories`, in or below `output_dir`.
-    ///
-    /// # Errors
-    /// One line, if the results can't be read.
-    pub(crate) fn from_command(
-        output_dir: &Path,
-        directories: &[PathBuf],
-        upgrade: Upgrade,
-        completion: Completion,
-    ) -> Result<Self, ReadError> {
-        let preference = match completion {
-            Completion::Finished => Preference::Finished,
-            Completion::EndedEarly => Preference::Latest,
+        let finder = Finder {
+            figures: Figures::AlsoPartial,
+            upgrade,
         };
-        let given = [output_dir.to_owned()];
-        let sets = [directories.to_vec()];
-
-        let mut results = Self::from_sets(&given, &sets, upgrade, preference)?;
-        results.is_partial |= completion == Completion::EndedEarly;
-        Ok(results)
+        let mut sets = Vec::new();
+        for directory in given {
+            sets.push(finder.require(directory)?);
+        }
+        let sets: Vec<_> = sets.iter().map(Vec::as_slice).collect();
+        Ok(Self::new(given, &sets))
     }
 
-    /// Reads the sweeps in `sets`, which has the directories of the runs for each path in `given`.
-    fn from_sets(
-        given: &[PathBuf],
-        sets: &[Vec<PathBuf>],
-        upgrade: Upgrade,
-        preference: Preference,
-    ) -> Result<Self, ReadError> {
-        let mut sweep_names = distinct_names(&sets.concat()).into_iter();
-        let mut sweeps = Vec::new();
-        for (directories, set_name) in sets.iter().zip(distinct_names(given)) {
-            let mut set = Vec::new();
-            for (directory, name) in directories.iter().zip(&mut sweep_names) {
-                let sweep = Sweep::read(directory, name, set_name.clone(), upgrade, preference)?;
-                set.push(sweep);
-            }
-            if span_intervals(set.iter().map(Sweep::info)) {
-                set.sort_by_key(|sweep| sweep.context.commit_interval().as_duration());
-            }
-            sweeps.extend(set);
-        }
+    /// The results of one command.
+    pub(crate) fn of(experiment: &Experiment) -> Self {
+        let given = std::slice::from_ref(&experiment.directory);
+        Self::new(given, &[std::slice::from_ref(experiment)])
+    }
 
+    /// Arranges the results of `sets`, which has the experiments of each directory in `given`.
+    fn new(given: &[PathBuf], sets: &[&[Experiment]]) -> Self {
+        let experiments: Vec<_> = sets.iter().copied().flatten().collect();
+        let sets = named_sweeps(given, sets);
+        let set_sizes: Vec<_> = sets.iter().map(Vec::len).collect();
+        let mut sweeps: Vec<_> = sets.into_iter().flatten().collect();
         currency::unify(&mut sweeps);
-        let mut is_partial = sweeps
-            .iter()
-            .flat_map(Sweep::steps)
-            .any(|step| step.producer.interrupted);
+        if let Some(first) = sweeps.first_mut() {
+            let notes = experiments
+                .iter()
+                .flat_map(|experiment| experiment.all_notes());
+            first.notes.extend(distinct(notes));
+        }
 
-        // The repetitions of two intervals are compared if the user gave them as two sets.
-        let has_sets_of_runs = sets.len() > 1 && sweeps.len() > sets.len();
-        let kind = if are_intervals_of_one_bench(&sweeps) && !has_sets_of_runs {
-            is_partial |= lack_turns(&sweeps);
-            sweeps = one_sweep_for_each(sweeps);
-            Kind::SideBySide
-        } else {
-            let kind = Kind::detect(sets, &sweeps)?;
-            match kind {
-                Kind::Transports => arrange_transports(&mut sweeps),
-                Kind::SideBySide | Kind::Comparison(_) => name_by_settings(&mut sweeps),
-                Kind::Tuning if given.len() > 1 => name_by_settings(&mut sweeps),
-                Kind::Tuning | Kind::Sweep | Kind::Capacity(_) | Kind::Runs => {}
-            }
-            kind
+        let shown: Vec<_> = experiments
+            .iter()
+            .filter(|experiment| experiment.has(Figures::AlsoPartial))
+            .collect();
+        let mut kind = match shown.as_slice() {
+            [only] => Kind::of_command(only.record.command, &sweeps),
+            _ => Kind::of_several(&sweeps, &set_sizes),
         };
+        if matches!(kind, Kind::Variants) {
+            sweeps = one_sweep_for_each(sweeps);
+            if sweeps
+                .iter()
+                .all(|sweep| sweep.context.variant.has_only(TRANSPORT))
+            {
+                kind = Kind::Transports;
+            }
+        }
+        match kind {
+            Kind::Transports => arrange_transports(&mut sweeps),
+            Kind::SideBySide | Kind::Comparison(_) => name_by_settings(&mut sweeps),
+            Kind::Tuning if given.len() > 1 => name_by_settings(&mut sweeps),
+            Kind::Tuning | Kind::Sweep | Kind::Capacity(_) | Kind::Runs | Kind::Variants => {}
+        }
         assign_colours(&mut sweeps, &kind);
 
-        Ok(Self {
+        let mut completion = Completion::of(experiments);
+        if given.len() > 1 {
+            // Such a report compares its directories, so other comparisons matter only if they failed.
+            completion
+                .baselines
+                .retain(|baseline| !baseline.failures().is_empty());
+        }
+        Self {
             kind,
             sweeps,
-            is_partial,
-        })
+            completion,
+        }
     }
 
     /// Evaluates the results. If messages were lost, the answer is about that loss.
@@ -395,36 +342,27 @@ impl ResultSet {
 
         for (sweep, side) in self.sweeps.iter().zip(&sides) {
             if side.name.is_some()
-                && let Kind::Capacity(Some(found)) = sweep.kind()?
+                && let Some(found) = sweep.capacity
             {
                 answer.add_capacity(side, found);
             }
         }
 
-        let heading = match self.kind {
-            Kind::Tuning => "commit interval",
-            Kind::SideBySide if self.is_by_interval() => INTERVAL_HEADING,
-            _ => "",
+        let naming = match self.kind {
+            Kind::Tuning => RowNames::Sides("commit interval"),
+            Kind::Variants => RowNames::VariedOptions,
+            _ => RowNames::Sides(""),
         };
-        let mut answer = answer.completed(&sides, heading);
+        let mut answer = answer.completed(&sides, naming, &self.completion);
         if self.shows_worst_runs() {
             answer.mark_as_worst_runs();
-        }
-        if self.is_partial {
-            answer.mark_partial();
         }
         Ok(answer)
     }
 
-    /// Whether there is one sweep for each commit interval of a bench.
-    fn is_by_interval(&self) -> bool {
-        let intervals = distinct_intervals(self.sweeps.iter().map(Sweep::info));
-        are_intervals_of_one_bench(&self.sweeps) && intervals.len() == self.sweeps.len()
-    }
-
-    /// Whether each rate of each commit interval is the worst of several repeated runs.
+    /// Whether each rate of each variant is the worst of several repeated runs.
     pub(crate) fn shows_worst_runs(&self) -> bool {
-        self.is_by_interval() && self.sweeps.iter().any(Sweep::is_repeated)
+        self.sweeps.iter().any(|sweep| sweep.has_worst_runs)
     }
 
     /// What the answer calls a sweep. A single sweep needs no name, except in a tuning.
@@ -443,20 +381,48 @@ impl ResultSet {
             Kind::Sweep => Answer::from_sweep(sides.first()?),
             Kind::Capacity(found) => Answer::from_capacity(sides.first()?, *found),
             Kind::Tuning => Answer::from_tuning(sweeps, sides),
-            Kind::SideBySide if self.is_by_interval() => Answer::from_intervals(sides),
+            Kind::Variants => {
+                Answer::from_variants(sides).or_else(|| Answer::side_by_side(sweeps, sides))
+            }
             Kind::Runs => Answer::from_runs(sweeps),
             Kind::Comparison(comparison) => Answer::from_comparison(sweeps, comparison),
             Kind::Transports => {
-                let kafka_may_carry_more = match sweeps.last()?.kind() {
-                    Ok(Kind::Capacity(Some(found))) => found.at_least.is_some(),
-                    _ => false,
-                };
+                let kafka_capacity = sweeps.last()?.capacity;
+                let kafka_may_carry_more =
+                    kafka_capacity.is_some_and(|found| found.at_least.is_some());
                 Answer::from_transports(sides.first()?, sides.last()?, kafka_may_carry_more)
                     .or_else(|| Answer::side_by_side(sweeps, sides))
             }
             Kind::SideBySide => Answer::side_by_side(sweeps, sides),
         }
     }
+}
+
+/// The sweeps of each set that have figures, named after their directories.
+fn named_sweeps(given: &[PathBuf], sets: &[&[Experiment]]) -> Vec<Vec<Sweep>> {
+    let mut directories = Vec::new();
+    let mut named = Vec::new();
+    for (&experiments, set_name) in sets.iter().zip(distinct_names(given)) {
+        let mut set = Vec::new();
+        for experiment in experiments {
+            for stored in &experiment.sweeps {
+                if let Some(mut sweep) = Sweep::new(experiment, stored) {
+                    sweep.set.clone_from(&set_name);
+                    set.push(sweep);
+                    directories.push(stored.directory.clone());
+                }
+            }
+        }
+        named.push(set);
+    }
+
+    for (sweep, name) in named.iter_mut().flatten().zip(distinct_names(&directories)) {
+        sweep.name = name;
+    }
+    for set in &mut named {
+        group_by_variant(set);
+    }
+    named
 }
 
 /// Gives each sweep its own colour, except that repetitions and the candidates of a tuning share

@@ -50,6 +50,8 @@ impl Settings {
         let mut info = self.info.clone();
         // The invocation only identifies the command that made a result, so it isn't a setting.
         info.invocation = None;
+        // The variant only repeats some of the other settings.
+        info.variant = Default::default();
         let mut json = serde_json::to_value(info).unwrap_or_default();
 
         if let Some(rows) = &self.info.rows {

@@ -5,6 +5,7 @@ use super::interval_name;
 use crate::model::config::CommitInterval;
 use crate::model::result::RunInfo;
 use crate::model::units::grouped;
+use crate::model::variant::distinct;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Workload {
@@ -58,12 +59,7 @@ impl Workload {
 /// Joins the distinct values with "or". Returns `None` if there are none, or more than two. Longer
 /// lists appear only in the results table and the report.
 fn one_or_two(values: impl Iterator<Item = String>) -> Option<String> {
-    let mut distinct = Vec::new();
-    for value in values {
-        if !distinct.contains(&value) {
-            distinct.push(value);
-        }
-    }
+    let distinct = distinct(values);
     matches!(distinct.len(), 1 | 2).then(|| distinct.join(" or "))
 }
 

@@ -5,13 +5,12 @@ use std::path::Path;
 use tokio::time::Instant;
 
 use super::earlier::{check_sweep, refuse_foreign};
-use super::runs::{is_lossy, refuse_any_lossy};
-use super::{BenchError, PreviousResults, Session, duration};
+use super::{BenchError, Config, Session, duration};
 use crate::analysis::{
-    Assertion, Attempt, Completion, Found, RunContext, Search, objective_in_words, why_unmet,
+    Assertion, Attempt, Found, RunContext, Search, objective_in_words, why_unmet,
 };
-use crate::exit::{Exit, Failure};
-use crate::model::result::{StepReport, TransportKind};
+use crate::exit::Failure;
+use crate::model::result::TransportKind;
 use crate::model::run::{RunSettings, Timing};
 use crate::model::units::{Rate, Seconds};
 use crate::output::PartialFile;
@@ -81,66 +80,33 @@ impl Capacity {
         )))
     }
 
-    /// Runs the capacity search of a single-transport session, passes the result to `on_found`, and
-    /// prints the conclusion.
+    /// Searches the capacity of one transport after the other, and passes each to `on_found`.
     pub(crate) async fn run(
         &self,
         session: &mut Session,
         objective: &[Assertion],
         on_found: impl Fn(TransportKind, Found),
     ) -> Result<(), Failure> {
-        session.earlier = PreviousResults::all(&session.output_dir, &[])?;
-        match self.find(session, objective).await {
-            Ok(capacity) => {
-                on_found(session.config().info.transport(), capacity);
-                session.conclude_or_warn(objective, Completion::Finished);
-                Ok(())
-            }
-            Err(failure) => {
-                let completion = match failure.exit {
-                    Exit::AssertionFailed | Exit::Lossy => Completion::Finished,
-                    _ => Completion::EndedEarly,
-                };
-                session.conclude_or_warn(objective, completion);
-                Err(failure)
+        let mut sweeps = Vec::new();
+        for variant in &session.variants {
+            let mut sweep = variant.in_directory(&variant.info.variant.directory());
+            // No rate is planned, since the search chooses each from the results so far.
+            sweep.rates.clear();
+            refuse_foreign([sweep.output.output_dir.join(Attempt::FILE)])?;
+            sweeps.push(sweep);
+        }
+        session.prepare(&sweeps).await?;
+
+        for sweep in &sweeps {
+            session.console.note(&format!(
+                "looking for the highest rate that is {}",
+                objective_in_words(objective)
+            ));
+            if let Some(found) = self.search(session, sweep, objective).await? {
+                on_found(sweep.info.transport(), found);
             }
         }
-    }
-
-    /// Searches the capacity of the current transport. Fails if a rate is lossy, or if no rate
-    /// meets the objective.
-    pub(super) async fn find(
-        &self,
-        session: &mut Session,
-        objective: &[Assertion],
-    ) -> Result<Found, Failure> {
-        let output_dir = session.config().output.output_dir.clone();
-        refuse_foreign([output_dir.join(Attempt::FILE)])?;
-        session.console.note(&format!(
-            "looking for the highest rate that is {}",
-            objective_in_words(objective)
-        ));
-
-        let mut steps = Vec::new();
-        let found = self.search(session, objective, &mut steps).await?;
-        refuse_any_lossy(&steps)?;
-        if let Some(capacity) = found {
-            return Ok(capacity);
-        }
-
-        let goal = if objective.is_empty() {
-            "is sustained"
-        } else {
-            "meets the objective"
-        };
-        let message = format!(
-            "no rate that was tried {goal}; the results are in {}",
-            output_dir.display()
-        );
-        Err(Failure {
-            exit: Exit::AssertionFailed,
-            message,
-        })
+        Ok(())
     }
 
     /// Warns that the search stops because a run at `rate` would have too few messages. Suggests a
@@ -159,12 +125,13 @@ impl Capacity {
         eprint_warning(&warning);
     }
 
-    /// Runs rates until the search is over or has to stop, and adds their results to `steps`.
+    /// Runs rates until the search is over or has to stop. Returns `None` if no rate meets the
+    /// objective, or a rate is lossy.
     async fn search(
         &self,
         session: &mut Session,
+        sweep: &Config,
         objective: &[Assertion],
-        steps: &mut Vec<StepReport>,
     ) -> Result<Option<Found>, Failure> {
         let mut search = Search::new(self.first, self.max);
         let mut attempts = Vec::new();
@@ -172,7 +139,7 @@ impl Capacity {
         while let Some(probe) = search.next() {
             let rate = probe.rate;
             let length = if probe.is_long { self.long } else { self.short };
-            let run = &session.config().info.run;
+            let run = &sweep.info.run;
             if duration::check("--slo", objective, &[rate], run).is_err() {
                 self.warn_of_too_few_messages(objective, rate, run);
                 break;
@@ -184,16 +151,15 @@ impl Capacity {
                 break;
             }
 
-            let mut config = session.config_with(Timing {
+            let timing = Timing {
                 duration: length,
                 ..session.given_timing
-            })?;
+            };
+            let mut config = session.retimed(sweep, timing)?;
             config.rates = vec![rate];
             check_sweep(&config)?;
-            session.sweep(&config, steps).await?;
-            let Some(step) = steps.iter().find(|step| step.rate == rate) else {
-                break;
-            };
+            session.check_topics(&config).await?;
+            let step = &session.run(&config, rate).await?;
 
             let why_unmet = why_unmet(objective, step);
             if let Some(reason) = &why_unmet {
@@ -205,8 +171,8 @@ impl Capacity {
             write_attempts(&config.output.output_dir, &attempts).map_err(BenchError::Results)?;
 
             // A lossy rate ends the search, because a lower rate would not make up for the loss.
-            if is_lossy(step) {
-                break;
+            if step.is_lossy() {
+                return Ok(None);
             }
         }
         Ok(Search::replay(&attempts))

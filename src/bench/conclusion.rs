@@ -1,94 +1,98 @@
-//! The last stage of every command that measures rates: writes the HTML report and prints the
-//! conclusion, even if the command ended early.
+//! The last stage of every command that measures rates, even if it ended early. The answer and the
+//! exit code come from the record and the result files, as a later `s3mq report` reads them.
 
-use std::fmt::Display;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::Session;
 use super::earlier::refuse_foreign;
-use crate::analysis::{Answer, Assertion, Completion, ResultSet};
-use crate::exit::Failure;
-use crate::output::console::{eprint_warning, print_verbatim};
+use super::resume::say_how_to_resume;
+use super::{BenchError, Session};
+use crate::analysis::{Answer, Experiment, ResultSet};
+use crate::exit::{Exit, Failure};
+use crate::model::record::Ending;
+use crate::output::console::{eprint_warning, eprint_wrapped, print_verbatim};
 use crate::output::{PartialFile, page, short_answer};
 
 impl Session {
-    /// Loads the result files that the command has written; `None` if it has measured nothing.
-    pub(super) fn read_results(
-        &self,
-        objective: &[Assertion],
-        completion: Completion,
-    ) -> Result<Option<ResultSet>, Failure> {
-        if self.directories.is_empty() {
-            return Ok(None);
+    /// Records the ending, writes the report, and prints the answer. Returns the failure of the
+    /// runs, or else that of their results.
+    pub(super) fn conclude(&mut self, ran: Result<(), Failure>) -> Result<(), Failure> {
+        let recorded = self.recorder.end(ran.as_ref().err());
+        if !self.recorder.is_saved() {
+            return ran;
         }
-        let mut results = ResultSet::from_command(
-            &self.output_dir,
-            &self.directories,
-            self.upgrade,
-            completion,
-        )
-        .map_err(Failure::runtime_from)?;
+        let experiment = match self.experiment() {
+            Ok(experiment) => experiment,
+            Err(unreadable) => return ran.and(Err(unreadable)),
+        };
 
-        // Rates that `--resume` has kept may have been run with another objective.
-        for sweep in &mut results.sweeps {
-            sweep
-                .context
-                .adopt_objective(objective, &self.config().info);
+        let checks = experiment.checks();
+        for warning in &checks.warnings {
+            eprint_warning(warning);
         }
-        Ok(Some(results))
-    }
+        for failure in &checks.failures {
+            eprint_wrapped(failure);
+        }
+        say_how_to_resume(&experiment.record, self.config());
+        let has_answered = print_answer(&experiment);
 
-    /// Writes the report of the results, and prints their answer.
-    pub(super) fn conclude(&self, results: &ResultSet) -> Result<(), Failure> {
-        let answer = results.answer().map_err(Failure::runtime_from)?;
-        let report = match self.write_report(results, &answer) {
-            Ok(file) => Some(file),
-            Err(error) => {
-                // This is only a warning, because the result files are complete without the report.
-                self.warn_of_report(results.is_partial, &error);
-                None
+        if let Err(mut failure) = ran {
+            if failure.exit == Exit::Interrupted && !has_answered {
+                failure.message = match experiment.loss() {
+                    Some(loss) => format!("interrupted after a loss: {loss}"),
+                    None => {
+                        "interrupted before a measured message had arrived, so there is no report"
+                            .to_owned()
+                    }
+                };
             }
-        };
-        print_verbatim(&format!("\n{}", short_answer(&answer, report.as_deref())));
-        Ok(())
-    }
-
-    /// Calls `read_results` and `conclude`, and only warns if they fail.
-    pub(super) fn conclude_or_warn(&self, objective: &[Assertion], completion: Completion) {
-        let concluded = match self.read_results(objective, completion) {
-            Ok(Some(results)) => self.conclude(&results),
-            Ok(None) => Ok(()),
-            Err(failure) => Err(failure),
-        };
-        if let Err(failure) = concluded {
-            let is_partial = completion == Completion::EndedEarly;
-            self.warn_of_report(is_partial, &failure.message);
+            return Err(failure);
         }
+        recorded.map_err(BenchError::Results)?;
+        experiment.outcome()
     }
+}
 
-    /// Writes the HTML report and its picture, and returns the report's path.
-    fn write_report(&self, results: &ResultSet, answer: &Answer) -> io::Result<PathBuf> {
-        let (name, picture_name) = if results.is_partial && self.earlier.is_kept() {
-            (page::PARTIAL_FILE, page::PARTIAL_PICTURE_FILE)
-        } else {
-            (page::FILE, page::PICTURE_FILE)
-        };
-        let file = self.output_dir.join(name);
-        let html = page::page(results, answer).map_err(io::Error::other)?;
-        PartialFile::write_whole(&file, html.as_bytes())?;
-        if let Err(failure) = write_picture(&self.output_dir.join(picture_name), results, answer) {
-            eprint_warning(&format!("no picture: {}", failure.message));
-        }
-        Ok(file)
+/// Writes the report and prints the answer. Returns false if there are no figures to answer with.
+fn print_answer(experiment: &Experiment) -> bool {
+    let results = ResultSet::of(experiment);
+    let Ok(answer) = results.answer() else {
+        return false;
+    };
+    let report = write_report(experiment, &results, &answer);
+    let has_failed = matches!(experiment.record.ending, Some(Ending::Failed { .. }));
+    if let Err(error) = &report
+        && !has_failed
+    {
+        // This is only a warning, because the result files are complete without the report. The
+        // error of a failed command says more.
+        eprint_warning(&format!("no report: {error}"));
     }
+    print_verbatim(&format!(
+        "\n{}",
+        short_answer(&answer, report.ok().as_deref())
+    ));
+    true
+}
 
-    fn warn_of_report(&self, is_partial: bool, error: &dyn Display) {
-        // A failed command omits this warning, because its own error is more informative.
-        if !is_partial || self.stop.is_cancelled() {
-            eprint_warning(&format!("no report: {error}"));
-        }
+/// Writes the HTML report and its picture, and returns the report's path.
+fn write_report(
+    experiment: &Experiment,
+    results: &ResultSet,
+    answer: &Answer,
+) -> io::Result<PathBuf> {
+    let (name, picture_name) = if experiment.record.has_results() {
+        (page::FILE, page::PICTURE_FILE)
+    } else {
+        (page::PARTIAL_FILE, page::PARTIAL_PICTURE_FILE)
+    };
+    let file = experiment.directory.join(name);
+    let html = page::page(results, answer).map_err(io::Error::other)?;
+    PartialFile::write_whole(&file, html.as_bytes())?;
+    if let Err(failure) = write_picture(&experiment.directory.join(picture_name), results, answer) {
+        eprint_warning(&format!("no picture: {}", failure.message));
     }
+    Ok(file)
 }
 
 /// Writes the main chart, unless that would overwrite a file that s3mq didn't write. This isn't

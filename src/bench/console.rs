@@ -6,12 +6,12 @@ use std::time::Duration;
 use indicatif::HumanDuration;
 use tokio::time::Instant;
 
+use super::Config;
+use crate::analysis::marked_latency;
 use crate::analysis::plan::run_seconds;
 use crate::analysis::timeline::TimelineRow;
-use crate::analysis::{interval_name, marked_latency};
-use crate::model::config::CommitInterval;
-use crate::model::result::{FaultCount, RunInfo, StepReport, TransportKind};
-use crate::model::units::{Rate, grouped};
+use crate::model::result::{FaultCount, StepReport};
+use crate::model::units::grouped;
 use crate::output::console::{
     Progress, can_redraw_stderr, eprint_wrapped, print_faults, print_wrapped,
 };
@@ -19,10 +19,6 @@ use crate::output::console::{
 /// Shows the progress of a bench.
 pub(crate) struct Console {
     progress: Option<Progress>,
-    /// The transport of the current rate, if there are several.
-    pub(super) transport: Option<TransportKind>,
-    /// The commit interval of the current rate, if the bench has several.
-    pub(super) interval: Option<CommitInterval>,
     quiet: bool,
     /// The latest notes, which a terminal shows above the progress bar.
     notes: Vec<String>,
@@ -34,10 +30,10 @@ pub(crate) struct Console {
 struct Remaining {
     /// How many messages the current rate sends in all.
     messages: u64,
-    /// How long each rate streams, in seconds.
-    seconds_per_rate: f64,
-    /// How many rates follow the current rate.
-    rates: usize,
+    /// How long the current rate streams, in seconds.
+    current_seconds: f64,
+    /// How long each of the following runs streams, in seconds.
+    later_seconds: Vec<f64>,
     /// When the current rate began.
     began: Option<Instant>,
 }
@@ -48,13 +44,13 @@ impl Remaining {
         let elapsed_seconds = self
             .began
             .map_or(0.0, |began| began.elapsed().as_secs_f64());
-        let rate_seconds = (self.seconds_per_rate - elapsed_seconds).max(0.0);
+        let rate_seconds = (self.current_seconds - elapsed_seconds).max(0.0);
         let for_rate = human_duration(rate_seconds);
-        if self.rates == 0 {
+        if self.later_seconds.is_empty() {
             return format!("{for_rate} left");
         }
 
-        let for_sweep = human_duration(rate_seconds + self.rates as f64 * self.seconds_per_rate);
+        let for_sweep = human_duration(rate_seconds + self.later_seconds.iter().sum::<f64>());
         format!("{for_rate} left, {for_sweep} for all rates")
     }
 }
@@ -69,8 +65,6 @@ impl Console {
     pub(crate) fn new(quiet: bool) -> Self {
         Self {
             progress: None,
-            transport: None,
-            interval: None,
             quiet,
             notes: Vec::new(),
             remaining: Remaining::default(),
@@ -88,36 +82,39 @@ impl Console {
         }
     }
 
-    /// Prints how long it takes to make this many `runs`, each of one rate.
-    pub(super) fn announce_runs(&self, runs: usize, info: &RunInfo) {
-        if runs == 0 || self.quiet {
+    /// Prints how long the runs of `sweeps` take, and keeps that for estimating the remaining time.
+    pub(super) fn announce_runs(&mut self, sweeps: &[Config]) {
+        let mut durations = Vec::new();
+        for sweep in sweeps {
+            durations.extend(sweep.rates.iter().map(|_| sweep.info.run.duration));
+        }
+        self.remaining.later_seconds = durations.iter().map(|duration| duration.as_f64()).collect();
+        let Some(longest) = durations
+            .iter()
+            .max_by_key(|duration| duration.as_duration())
+        else {
+            return;
+        };
+        if self.quiet {
             return;
         }
-        let each = info.run.duration;
-        let total = HumanDuration(Duration::from_secs_f64(runs as f64 * run_seconds(each)));
+
+        let seconds = durations.iter().copied().map(run_seconds).sum();
+        let total = HumanDuration(Duration::from_secs_f64(seconds));
+        let runs = durations.len();
         let plural = if runs == 1 { "" } else { "s" };
-        let line = if info.until_decided {
-            format!("{runs} run{plural} of up to {each} s will take up to about {total}")
+        let may_be_shorter = sweeps
+            .iter()
+            .any(|sweep| sweep.info.until_decided || sweep.info.run.duration < *longest);
+        let line = if may_be_shorter {
+            format!("{runs} run{plural} of up to {longest} s will take up to about {total}")
         } else {
             format!(
-                "{runs} run{plural} of {each} s will take about {total}, or longer if a rate \
+                "{runs} run{plural} of {longest} s will take about {total}, or longer if a rate \
                  isn't sustained"
             )
         };
         eprint_wrapped(&line);
-    }
-
-    /// Sets how many rates are still to run in all sweeps, for estimating the remaining time.
-    pub(super) fn expect_rates(&mut self, rates: usize) {
-        self.remaining.rates = rates;
-    }
-
-    /// Names a rate, with its commit interval if the bench has several.
-    fn name_of(&self, rate: Rate) -> String {
-        match self.interval {
-            Some(interval) => format!("rate {rate} ({})", interval_name(interval)),
-            None => format!("rate {rate}"),
-        }
     }
 
     /// Shows a line about the progress. A terminal shows it only temporarily, above the progress
@@ -133,13 +130,13 @@ impl Console {
         }
     }
 
-    /// A sweep of `rates` rates begins, each of which streams for `seconds_per_rate`.
-    pub(super) fn sweep_started(&mut self, rates: usize, seconds_per_rate: f64) {
-        self.remaining = Remaining {
-            rates: rates.max(self.remaining.rates),
-            seconds_per_rate,
-            ..Remaining::default()
-        };
+    /// A run begins, which streams for `seconds`.
+    pub(super) fn run_started(&mut self, seconds: f64) {
+        let later = &mut self.remaining.later_seconds;
+        if let Some(index) = later.iter().position(|&other| other == seconds) {
+            later.swap_remove(index);
+        }
+        self.remaining.current_seconds = seconds;
     }
 
     /// Shows a new progress bar, which counts up to `planned` messages or versions (`unit`).
@@ -154,11 +151,10 @@ impl Console {
     }
 
     /// The roles of a rate are started. They will send `messages` messages.
-    pub(super) fn step_started(&mut self, rate: Rate, messages: u64) {
-        self.remaining.rates = self.remaining.rates.saturating_sub(1);
+    pub(super) fn step_started(&mut self, name: &str, messages: u64) {
         self.remaining.messages = messages;
         self.remaining.began = Some(Instant::now());
-        self.start_progress(&self.name_of(rate), messages, "messages");
+        self.start_progress(name, messages, "messages");
     }
 
     pub(super) fn preload_progress(&mut self, versions: u64) {
@@ -201,14 +197,10 @@ impl Console {
     }
 
     /// Notes the result of a finished rate, with a sparkline of its `timeline`.
-    pub(super) fn step_ended(&mut self, step: &StepReport, timeline: &[TimelineRow]) {
+    pub(super) fn step_ended(&mut self, name: &str, step: &StepReport, timeline: &[TimelineRow]) {
         self.progress = None;
 
-        let name = self.name_of(step.rate);
-        let mut line = match self.transport {
-            Some(transport) => format!("{name} on {transport}: {}", step.verdict),
-            None => format!("{name}: {}", step.verdict),
-        };
+        let mut line = format!("{name}: {}", step.verdict);
         if let Some(latency) = &step.consumer.latency {
             let p50 = marked_latency(step, 50.0, latency.p50_us as f64 / 1e6);
             let p99 = marked_latency(step, 99.0, latency.p99_us as f64 / 1e6);
@@ -218,9 +210,9 @@ impl Console {
         print_faults(&format!("{name}: "), &step.faults);
     }
 
-    pub(super) fn step_failed(&mut self, rate: Rate, faults: &[FaultCount]) {
+    pub(super) fn step_failed(&mut self, name: &str, faults: &[FaultCount]) {
         self.progress = None;
-        print_faults(&format!("{}: ", self.name_of(rate)), faults);
+        print_faults(&format!("{name}: "), faults);
     }
 }
 

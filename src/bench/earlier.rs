@@ -1,122 +1,110 @@
-//! What earlier benches left in the output directory. Those files stay until this bench has
-//! finished a rate. If this bench ends sooner, the user still has the earlier answer.
+//! What earlier commands left in the output directory. A command replaces only the files whose
+//! names it needs, and only once it has finished a run. It says so at its start.
 //!
-//! A bench deletes files only here. [`crate::analysis::ownership`] says which files are s3mq's.
+//! Results are deleted only here. [`crate::analysis::ownership`] says which files are s3mq's.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::{BenchError, Config, SUMMARY};
-use crate::analysis::Attempt;
-use crate::analysis::ownership::{
-    RateFile, RunDirectories, UNFINISHED, UNFINISHED_TEXT, is_ours, is_outdated, made_beside,
-};
-use crate::exit::{Exit, Failure};
+use super::Config;
+use crate::analysis::ownership::{RateFile, SUMMARY, is_ours};
+use crate::analysis::{Attempt, rates_in};
+use crate::exit::Failure;
+use crate::model::record::{CommandKind, Record, RunState};
 use crate::model::units::Rate;
-use crate::output::{self, PartialFile, page};
+use crate::output::console::{eprint_warning, print_wrapped};
+use crate::output::{self, page};
 
 const REPORTS: [&str; 2] = [page::FILE, page::PARTIAL_FILE];
 const PICTURES: [&str; 2] = [page::PICTURE_FILE, page::PARTIAL_PICTURE_FILE];
+/// The announcement names at most this many files, and counts the others.
+const MAX_ANNOUNCED: usize = 8;
 
-/// The files of earlier benches that this bench replaces once it has finished a rate.
-#[derive(Default)]
-pub(crate) struct PreviousResults {
-    /// The directories whose reports are replaced.
-    reports: Vec<PathBuf>,
-    /// The directories whose results are replaced, whatever their rates.
-    results: Vec<PathBuf>,
+/// Fails if one of the `sweeps` would write through a link, or over a file of the user.
+pub(super) fn check(output_dir: &Path, sweeps: &[Config]) -> Result<(), Failure> {
+    refuse_foreign(REPORTS.map(|name| output_dir.join(name)))?;
+    for sweep in sweeps {
+        refuse_links(output_dir, &sweep.output.output_dir)?;
+        check_sweep(sweep)?;
+    }
+    Ok(())
 }
 
-impl PreviousResults {
-    /// Selects only the earlier reports for replacement. Fails if one of the `sweeps` would write
-    /// through a link, or over a file of the user.
-    pub(super) fn reports(output_dir: &Path, sweeps: &[Config]) -> Result<Self, Failure> {
-        refuse_foreign(REPORTS.map(|name| output_dir.join(name)))?;
-        let mut reports = vec![output_dir.to_owned()];
-        for sweep in sweeps {
-            let directory = &sweep.output.output_dir;
-            if directory != output_dir {
-                refuse_links(output_dir, directory)?;
-                reports.push(directory.clone());
+/// Says which results of earlier commands the planned runs of `record` will replace.
+pub(super) fn announce(output_dir: &Path, record: &Record) {
+    // A script may keep a summary of its own above the variants, so that is no error.
+    let summary = output_dir.join(SUMMARY);
+    if record.has_variants() && is_foreign(&summary) {
+        eprint_warning(&format!(
+            "{} wasn't written by s3mq, so there will be no summary of all variants",
+            summary.display()
+        ));
+    }
+
+    let mut names: Vec<_> = replaced_files(output_dir, record)
+        .iter()
+        .map(|name| name.display().to_string())
+        .collect();
+    if names.is_empty() {
+        return;
+    }
+    if names.len() > MAX_ANNOUNCED {
+        let others = names.split_off(MAX_ANNOUNCED - 1);
+        names.push(format!("and {} more", others.len()));
+    }
+    let verb = if record.command == CommandKind::Capacity {
+        "may"
+    } else {
+        "will"
+    };
+    print_wrapped(&format!(
+        "this command {verb} replace earlier results in {}: {}",
+        output_dir.display(),
+        names.join(", ")
+    ));
+}
+
+/// The earlier files whose names `record` needs, relative to `output_dir`. A pattern such as
+/// `500.*` stands for all files of a rate.
+fn replaced_files(output_dir: &Path, record: &Record) -> Vec<PathBuf> {
+    // A search may try any rate.
+    let is_search = record.command == CommandKind::Capacity;
+    let mut files = Vec::new();
+    let mut summaries = Vec::new();
+    for sweep in &record.sweeps {
+        let directory = Path::new(&sweep.directory);
+        for rate in rates_in(&output_dir.join(directory)) {
+            if is_search || sweep.has_run(rate, RunState::Planned) {
+                files.push(directory.join(format!("{rate}.*")));
             }
-            check_sweep(sweep)?;
         }
-        Ok(Self {
-            reports,
-            results: Vec::new(),
-        })
+        summaries.push(directory.join(SUMMARY));
     }
+    if record.has_variants() {
+        summaries.push(SUMMARY.into());
+    }
+    summaries.push(page::FILE.into());
 
-    /// Also selects the results in `output_dir`, in the directories of `sweeps`, and in further
-    /// subdirectories that the same kind of command made.
-    pub(super) fn all(output_dir: &Path, sweeps: &[Config]) -> Result<Self, Failure> {
-        let mut directories = Self::reports(output_dir, sweeps)?.reports;
-        if let [_output_dir, first_sweep, ..] = directories.as_slice()
-            && let Some(subdirectory) = path_up_to(output_dir, first_sweep).pop()
-        {
-            let siblings = made_beside(subdirectory);
-            directories.extend(siblings);
-        }
-        Ok(Self {
-            results: directories.clone(),
-            reports: directories,
-        })
+    // A resumed bench already has results, so the summaries and the report are its own.
+    if !record.has_results() {
+        summaries.retain(|name| is_ours(&output_dir.join(name)));
+        files.extend(summaries);
     }
-
-    /// Whether the earlier results have not been replaced yet.
-    pub(super) fn is_kept(&self) -> bool {
-        !self.reports.is_empty()
-    }
-
-    /// Deletes the earlier files. Further calls do nothing.
-    pub(super) fn discard(&mut self) -> io::Result<()> {
-        let Self { reports, results } = std::mem::take(self);
-        for directory in &reports {
-            remove_ours(REPORTS.map(|name| directory.join(name)))?;
-            remove_ours(PICTURES.map(|name| directory.join(name)))?;
-            remove_ours([directory.join(UNFINISHED)])?;
-        }
-        for directory in results {
-            let rates = rates_with_our_json(&directory, FileState::Finished);
-            discard_finished(&directory, &rates)?;
-            remove_ours([SUMMARY, Attempt::FILE].map(|name| directory.join(name)))?;
-            // This fails if the directory has other files, which then stay.
-            let _ = std::fs::remove_dir(&directory);
-        }
-        Ok(())
-    }
+    files
 }
 
-/// A marker file, which shows that a directory's results are older than the latest command run
-/// there. The marker is removed when that command finishes its first rate.
-#[derive(Default)]
-pub(crate) struct OutdatedMark {
-    /// The mark's file, if this command has written it.
-    written: Option<PathBuf>,
-}
-
-impl OutdatedMark {
-    /// Marks the results in `output_dir`, if it has any.
-    pub(crate) fn set(output_dir: &Path) -> Result<Self, Failure> {
-        if RunDirectories::find(output_dir).is_err() || is_outdated(output_dir) {
-            return Ok(Self::default());
-        }
-        let file = output_dir.join(UNFINISHED);
-        refuse_foreign([file.clone()])?;
-        PartialFile::write_whole(&file, UNFINISHED_TEXT.as_bytes()).map_err(BenchError::Results)?;
-        Ok(Self {
-            written: Some(file),
-        })
-    }
-
-    /// Removes the mark if the command was refused. The user knows that such a command has
-    /// measured nothing.
-    pub(crate) fn take_back_if_refused(&mut self, failure: &Failure) {
-        if failure.exit == Exit::Usage {
-            // If this fails, the results only stay marked.
-            let _ = remove_ours(self.written.take());
+/// Deletes the files that describe an earlier command as a whole, wherever `record` has sweeps.
+pub(super) fn discard_reports(output_dir: &Path, record: &Record) -> io::Result<()> {
+    let names = [REPORTS, PICTURES].concat();
+    remove_ours(names.iter().map(|name| output_dir.join(name)))?;
+    for sweep in &record.sweeps {
+        let directory = output_dir.join(&sweep.directory);
+        remove_ours(names.iter().map(|name| directory.join(name)))?;
+        if record.command == CommandKind::Capacity {
+            remove_ours([directory.join(Attempt::FILE)])?;
         }
     }
+    Ok(())
 }
 
 /// `directory`, and then the directories above it that are below `output_dir`.
@@ -146,12 +134,16 @@ pub(super) fn check_sweep(sweep: &Config) -> Result<(), Failure> {
 /// Fails if one of these files has content that s3mq didn't write.
 pub(super) fn refuse_foreign(files: impl IntoIterator<Item = PathBuf>) -> Result<(), Failure> {
     for file in files {
-        if has_content(&file) && !is_ours(&file) {
+        if is_foreign(&file) {
             let problem = "is damaged or wasn't written by s3mq, and results would replace it";
             return Err(in_the_way(&file, problem));
         }
     }
     Ok(())
+}
+
+pub(super) fn is_foreign(file: &Path) -> bool {
+    has_content(file) && !is_ours(file)
 }
 
 /// Whether `path` is a file that isn't empty.
@@ -182,12 +174,6 @@ pub(super) fn discard_partial(directory: &Path, rates: &[Rate]) -> io::Result<()
     Ok(())
 }
 
-/// Removes the figures of the rates that an interruption cut short.
-pub(super) fn discard_interrupted(directory: &Path) -> io::Result<()> {
-    let rates = rates_with_our_json(directory, FileState::Partial);
-    discard_partial(directory, &rates)
-}
-
 /// Whether a rate's file has its final name yet.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum FileState {
@@ -203,15 +189,6 @@ impl FileState {
             Self::Finished
         }
     }
-}
-
-/// The rates whose JSON file is in this `state`, and was written by s3mq.
-fn rates_with_our_json(directory: &Path, state: FileState) -> Vec<Rate> {
-    RateFile::all_in(directory)
-        .iter()
-        .filter(|file| file.is_json && FileState::of(file) == state && is_removable(&file.path))
-        .map(|file| file.rate)
-        .collect()
 }
 
 /// The files of these `rates` that are in this `state`, whoever wrote them.

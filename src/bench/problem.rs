@@ -25,6 +25,9 @@ pub(crate) enum Problem {
     Silent(Duration),
     #[error("failed: {0}")]
     Failed(String),
+    /// The process failed because committed messages are gone.
+    #[error("failed: {0}")]
+    Loss(String),
     #[error("ended early ({0})")]
     EndedEarly(ExitStatus),
     #[error("ended without a result")]
@@ -38,6 +41,8 @@ impl Problem {
     pub(super) fn from_failure(error: String, exit_code: u8) -> Self {
         if exit_code == Exit::Interrupted.code() {
             Self::Interrupted
+        } else if exit_code == Exit::Lossy.code() {
+            Self::Loss(error)
         } else {
             Self::Failed(error)
         }

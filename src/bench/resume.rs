@@ -1,104 +1,210 @@
-//! `--resume`: keeps the rates that the latest sweep has finished, so that only the rest is run.
+//! `--resume`: keeps the runs that the latest bench has finished, so that only the rest is run. A
+//! run that ended with a loss is kept too, because running it again would erase that finding.
 
-use std::path::Path;
-
-use super::earlier::discard_interrupted;
-use super::{BenchError, Config, Session};
-use crate::analysis::ownership::RunDirectories;
-use crate::analysis::{RateResult, interval_name, rates_in};
+use super::earlier::discard_partial;
+use super::{BenchError, Config, Recorder, Session};
+use crate::analysis::{Experiment, Figures, Finder, RateResult, StoredSweep};
 use crate::exit::Failure;
-use crate::model::config::CommitInterval;
-use crate::model::result::StepReport;
+use crate::model::record::{CommandKind, InvocationKey, Record, RunState};
+use crate::model::variant::{COMMIT_INTERVAL, TRANSPORT, distinct, varied_names};
 use crate::output::console::{eprint_warning, print_wrapped};
 
-/// Refuses to resume if the latest bench or this bench has several commit intervals, and their
-/// lists differ. [`resume`] can't see that, because it looks into the directory of one interval.
-pub(crate) fn refuse_other_intervals(
-    output_dir: &Path,
-    intervals: &[CommitInterval],
-) -> Result<(), Failure> {
-    let Ok(latest) = RunDirectories::find(output_dir) else {
+/// Continues the latest bench, and removes the kept rates from `sweeps`. All results of that bench
+/// are kept, even of rates that aren't asked for now.
+pub(super) fn resume(session: &mut Session, sweeps: &mut [Config]) -> Result<(), Failure> {
+    session.recorder.plan(sweeps);
+    let Some(earlier) = latest_bench(session, sweeps)? else {
         return Ok(());
     };
-    let earlier = if latest.directories == [output_dir] && intervals.len() > 1 {
-        "one --commit-interval".to_owned()
-    } else if !latest.commit_intervals.is_empty() && latest.commit_intervals != intervals {
-        let listed = latest.commit_intervals.into_iter();
-        let listed: Vec<_> = listed.map(CommitInterval::with_unit).collect();
-        format!("--commit-interval {}", listed.join(","))
-    } else {
-        return Ok(());
-    };
-    Err(Failure::usage(format!(
-        "--resume: {} was made with {earlier}; give the same options, or another --output-dir",
-        output_dir.display()
-    )))
-}
-
-/// Continues the latest sweep, and removes its finished rates from the configuration. Returns all
-/// results of that sweep, even of rates that aren't asked for now, since the report shows them all.
-pub(super) fn resume(config: &mut Config, session: &Session) -> Result<Vec<StepReport>, Failure> {
-    let directory = &config.output.output_dir;
-    if rates_in(directory).is_empty() {
-        return Ok(Vec::new());
-    }
-    let latest = RunDirectories::find(&session.output_dir).map_err(Failure::usage_from)?;
-    if !latest.directories.contains(directory) {
-        return Ok(Vec::new());
-    }
-
-    let finished = read_resumable(config, session)?;
-    if let Some(first) = finished.first() {
-        config.info.begun.clone_from(&first.run.begun);
-        config.info.invocation.clone_from(&first.run.invocation);
-    }
-    // The figures of an interrupted rate are removed, because they would be mistaken for a result
-    // of this bench.
-    discard_interrupted(directory).map_err(BenchError::Results)?;
-    warn_of_other_version(&finished, config);
-
-    let mut kept = Vec::new();
-    for rate in finished {
-        let must_run_again =
-            is_asked_for(&rate, config) && !rate.has_its_files(config.output.raw_output);
-        if !must_run_again {
-            kept.push(rate.result);
+    for config in sweeps.iter() {
+        if let Some(stored) = sweep_of(&earlier, config)
+            && !is_resumable(&stored.finished, config)?
+        {
+            return Ok(());
         }
     }
-    config
-        .rates
-        .retain(|&rate| kept.iter().all(|step| step.rate != rate));
 
-    let mut progress = format!(
-        "rates finished: {}, left: {}",
-        kept.len(),
-        config.rates.len()
-    );
-    if config.info.has_listed_interval() {
-        progress += &format!(" ({})", interval_name(config.info.run.commit_interval));
+    let invocation = &earlier.record.invocation;
+    let results: Vec<_> = earlier
+        .sweeps
+        .iter()
+        .flat_map(|sweep| &sweep.finished)
+        .collect();
+    warn_of_other_version(&results, session.config());
+    session.recorder.continue_invocation(invocation.clone());
+
+    let mut kept = 0;
+    for config in sweeps.iter_mut() {
+        join_invocation(config, invocation, results.first().copied());
+        if let Some(stored) = sweep_of(&earlier, config) {
+            kept += keep_results(&mut session.recorder, stored, config);
+            keep_losses(&mut session.recorder, stored, config)?;
+        }
     }
-    print_wrapped(&progress);
-    Ok(kept)
+    let left: usize = sweeps.iter().map(|config| config.rates.len()).sum();
+    print_wrapped(&format!("rates finished: {kept}, left: {left}"));
+    Ok(())
 }
 
-/// Reads the finished rates. Rates that were measured with other settings can't be resumed: that
-/// is an error if one of them is asked for, and otherwise a new sweep begins without them.
-fn read_resumable(config: &Config, session: &Session) -> Result<Vec<RateResult>, Failure> {
-    let directory = &config.output.output_dir;
-    let finished = RateResult::read_directory(directory, session.upgrade)
-        .map_err(Failure::usage_from)?
-        .rates;
-    let Some(Obstacle { problem, remedy }) = find_obstacle(&finished, config) else {
-        return Ok(finished);
+/// The latest bench in the output directory, if it has runs to keep in the directories of `sweeps`.
+fn latest_bench(session: &Session, sweeps: &[Config]) -> Result<Option<Experiment>, Failure> {
+    let output_dir = session.recorder.output_dir();
+    let finder = Finder {
+        figures: Figures::OnlyFinished,
+        upgrade: session.upgrade,
     };
+    let mut found = finder
+        .find(output_dir)
+        .map_err(Failure::usage_from)?
+        .into_iter();
+    let Some(mut latest) = found.next() else {
+        return Ok(None);
+    };
+    // The oldest results name no command, so each of their transports is found separately.
+    for other in found {
+        if other.record.invocation == latest.record.invocation {
+            latest.sweeps.extend(other.sweeps);
+        }
+    }
+    for damage in &latest.damage {
+        eprint_warning(damage);
+    }
 
+    if !latest.has(Figures::OnlyFinished) && latest.loss().is_none() {
+        print_wrapped("the latest bench here finished no rate, so --resume measures all rates");
+        return Ok(None);
+    }
+    if latest.record.command != CommandKind::Bench {
+        print_wrapped("the latest command here was a search, so --resume measures all rates");
+        return Ok(None);
+    }
+    if latest.directory == output_dir
+        && let Some(options) = other_plan(&latest.record, session.recorder.record())
+    {
+        return Err(Failure::usage(format!(
+            "--resume: {} was made with {options}; give the same options, or another --output-dir",
+            output_dir.display()
+        )));
+    }
+    if sweeps
+        .iter()
+        .all(|config| sweep_of(&latest, config).is_none())
+    {
+        return Ok(None);
+    }
+    Ok(Some(latest))
+}
+
+fn sweep_of<'a>(earlier: &'a Experiment, config: &Config) -> Option<&'a StoredSweep> {
+    let directory = &config.output.output_dir;
+    earlier
+        .sweeps
+        .iter()
+        .find(|sweep| sweep.directory == *directory)
+}
+
+/// The options that gave the `earlier` bench other sweeps than the `planned` one; `None` if the
+/// bench may go on.
+fn other_plan(earlier: &Record, planned: &Record) -> Option<String> {
+    let variants = earlier.variants();
+    let mut names = varied_names(variants.iter().copied());
+    // A plain sweep begins anew beside earlier repetitions or transports, and replaces none of them.
+    if planned.sweeps.len() == 1 && matches!(names[..], [] | [TRANSPORT]) {
+        return None;
+    }
+    if earlier.repeat() != planned.repeat() {
+        return Some(format!("--repeat {}", earlier.repeat()));
+    }
+    // Further values may be added, like further rates.
+    let planned_variants = planned.variants();
+    if variants
+        .iter()
+        .all(|variant| planned_variants.contains(variant))
+    {
+        return None;
+    }
+
+    if names.is_empty() {
+        names = varied_names(planned_variants);
+        return Some(format!("one --{}", names.join(" and one --")));
+    }
+    let mut flags = Vec::new();
+    for name in names {
+        let options = variants.iter().filter_map(|variant| variant.get(name));
+        let values = distinct(options.map(|option| option.value.as_str())).join(",");
+        flags.push(match name {
+            COMMIT_INTERVAL | TRANSPORT => format!("--{name} {values}"),
+            _ => format!("--vary {name}={values}"),
+        });
+    }
+    Some(flags.join(" "))
+}
+
+/// Makes the results of `config` part of the resumed bench, which has the result `example`.
+fn join_invocation(config: &mut Config, key: &InvocationKey, example: Option<&RateResult>) {
+    if let Some(example) = example {
+        config.info.begun.clone_from(&example.run.begun);
+        if example.run.invocation.is_none() {
+            config.info.invocation = None;
+        }
+    }
+    if let Some(invocation) = &mut config.info.invocation {
+        invocation.id.clone_from(&key.id);
+        invocation.order = key.order;
+    }
+}
+
+/// Keeps the finished runs of a sweep, and returns their number. A rate that lacks some of its files
+/// is run again, unless it was lossy.
+fn keep_results(recorder: &mut Recorder, stored: &StoredSweep, config: &mut Config) -> usize {
+    let mut kept = 0;
+    for finished in &stored.finished {
+        let lacks_files =
+            is_asked_for(finished, config) && !finished.has_its_files(config.output.raw_output);
+        if !lacks_files || finished.result.is_lossy() {
+            config.info.begun.clone_from(&finished.run.begun);
+            config.rates.retain(|&rate| rate != finished.result.rate);
+            recorder.add_result(config, &finished.result);
+            kept += 1;
+        }
+    }
+    kept
+}
+
+/// Keeps the runs that ended with a loss. The figures of interrupted runs are removed, because they
+/// would be mistaken for figures of this bench.
+fn keep_losses(
+    recorder: &mut Recorder,
+    stored: &StoredSweep,
+    config: &mut Config,
+) -> Result<(), BenchError> {
+    for run in &stored.record.runs {
+        discard_partial(&stored.directory, &[run.rate])?;
+        if run.state == RunState::Lost {
+            print_wrapped(&format!(
+                "{} lost messages and is not run again; leave --resume out to measure all rates again",
+                stored.record.name_of(run.rate)
+            ));
+            config.rates.retain(|&rate| rate != run.rate);
+            recorder.set_run(config, run.clone());
+        }
+    }
+    Ok(())
+}
+
+/// Rates that were measured with other settings can't be resumed. That is an error if one of them
+/// is asked for, and otherwise a new bench begins without them.
+fn is_resumable(finished: &[RateResult], config: &Config) -> Result<bool, Failure> {
+    let Some(Obstacle { problem, remedy }) = find_obstacle(finished, config) else {
+        return Ok(true);
+    };
     if finished.iter().any(|rate| is_asked_for(rate, config)) {
         return Err(Failure::usage(format!("--resume: {problem}; {remedy}")));
     }
     eprint_warning(&format!(
         "--resume: {problem}, so this is a new sweep without those rates"
     ));
-    Ok(Vec::new())
+    Ok(false)
 }
 
 fn is_asked_for(finished: &RateResult, config: &Config) -> bool {
@@ -128,7 +234,7 @@ fn find_obstacle(finished: &[RateResult], config: &Config) -> Option<Obstacle> {
 }
 
 /// Warns if another version of s3mq measured one of the finished rates.
-fn warn_of_other_version(finished: &[RateResult], config: &Config) {
+fn warn_of_other_version(finished: &[&RateResult], config: &Config) {
     let mut versions = finished.iter().map(|rate| &rate.run.version);
     if let Some(version) = versions.find(|version| **version != config.info.version) {
         eprint_warning(&format!(
@@ -138,8 +244,13 @@ fn warn_of_other_version(finished: &[RateResult], config: &Config) {
     }
 }
 
-/// Tells the user how to continue a sweep that ended early.
-pub(super) fn say_how_to_resume(config: &Config) {
+/// Tells the user how to continue a bench that ended early, if it has both results and runs left.
+pub(super) fn say_how_to_resume(record: &Record, config: &Config) {
+    let mut runs = record.sweeps.iter().flat_map(|sweep| &sweep.runs);
+    let has_runs_left = runs.any(|run| !matches!(run.state, RunState::Finished | RunState::Lost));
+    if record.command != CommandKind::Bench || !record.has_results() || !has_runs_left {
+        return;
+    }
     let fleet_advice = if config.info.workers.is_some() {
         "; give it and its workers a new --run"
     } else {

@@ -1,19 +1,22 @@
-//! Everything that rates run on, from its setup to its release: one transport or two, and a
-//! launcher.
+//! Everything that a command's runs need, from its setup to its release: the transports, a launcher
+//! and the record.
 
 use std::fs::File;
-use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use chrono::{DateTime, SecondsFormat};
 use tokio_util::sync::CancellationToken;
 
-use super::{Config, Console, OutdatedMark, PreviousResults};
-use crate::analysis::Upgrade;
+use super::run::Run;
+use super::{BenchError, Config, Console, Recorder, earlier, unless_stopped};
+use crate::analysis::{Experiment, Upgrade};
 use crate::exit::{Failure, interrupted};
 use crate::input::Rereadable;
 use crate::launch::Launcher;
+use crate::model::result::StepReport;
 use crate::model::run::Timing;
+use crate::model::units::Rate;
 use crate::transport::Transport;
 
 /// How long an interrupted bench goes on storing its results.
@@ -21,75 +24,100 @@ const PUBLISH_GRACE: Duration = Duration::from_secs(5);
 
 /// The resources of one command, which all of its sweeps share.
 pub(crate) struct Session {
-    /// The transports. The first in the list is the transport that is currently measured.
-    pub(crate) sides: Vec<Side>,
+    /// The configuration of each variant, still without a subdirectory. There is at least one.
+    pub(crate) variants: Vec<Config>,
+    pub(crate) transports: Vec<Box<dyn Transport>>,
     pub(crate) launcher: Box<dyn Launcher>,
-    /// The timing as the user gave it, without the defaults that depend on other settings.
+    pub(crate) recorder: Recorder,
+    /// The timing as the user gave it, without the defaults that depend on other settings. The
+    /// searches change it from run to run.
     pub(crate) given_timing: Timing,
     /// The value of `--poll-interval-ms`. Its default depends on the commit interval.
     pub(crate) given_poll_interval_ms: Option<u64>,
-    /// The directory that all results are in or below.
-    pub(crate) output_dir: PathBuf,
     /// Converts a result file to the current format when the file is read.
     pub(crate) upgrade: Upgrade,
-    /// Whether a rate was finished or resumed.
-    pub(crate) has_results: bool,
-    /// The directories in which the command has figures, even if only of an interrupted rate.
-    pub(crate) directories: Vec<PathBuf>,
-    pub(crate) earlier: PreviousResults,
-    pub(crate) outdated: OutdatedMark,
     pub(crate) stop: CancellationToken,
     pub(crate) console: Console,
     /// Keeps other benches out of the output directory.
     pub(crate) _output_lock: File,
-    /// The temporary copy of a payload that came through a pipe. Dropping it deletes the copy.
-    pub(crate) _payload: Option<Rereadable>,
-}
-
-/// A transport that is ready.
-pub(crate) struct Side {
-    /// The transport's configuration, without rates.
-    pub(crate) config: Config,
-    pub(crate) transport: Box<dyn Transport>,
+    /// The temporary copies of payloads that came through a pipe. Dropping them deletes the copies.
+    pub(crate) _payloads: Vec<Arc<Rereadable>>,
 }
 
 impl Session {
-    /// The configuration that the user gave, without rates.
-    pub(crate) fn config(&self) -> &Config {
-        &self.sides[0].config
+    /// The configuration of the first variant.
+    pub(super) fn config(&self) -> &Config {
+        &self.variants[0]
     }
 
-    /// The user's configuration, with another timing.
-    pub(super) fn config_with(&self, timing: Timing) -> Result<Config, Failure> {
-        let mut config = self.config().clone();
+    /// A copy of `config` with another timing.
+    pub(super) fn retimed(&self, config: &Config, timing: Timing) -> Result<Config, Failure> {
+        let mut config = config.clone();
         config.info = config
             .info
             .with_timing(timing, self.given_poll_interval_ms)?;
         Ok(config)
     }
 
-    /// Gives the next transport its turn.
-    pub(super) fn next_transport(&mut self) {
-        self.sides.rotate_left(1);
-    }
-
-    pub(super) fn add_result_directory(&mut self, directory: &Path) {
-        if self.directories.iter().all(|known| known != directory) {
-            self.directories.push(directory.to_owned());
-        }
-    }
-
-    /// Stores the results and releases everything, even if the command has failed. Returns the
-    /// command's `outcome`, or the error of storing if only the storing has failed.
-    pub(crate) async fn end<T>(mut self, outcome: Result<T, Failure>) -> Result<T, Failure> {
-        if let Err(failure) = &outcome {
-            self.outdated.take_back_if_refused(failure);
+    /// Checks and records the planned `sweeps`. All variants are checked now, so that none fails
+    /// after the others have run for a long time.
+    pub(super) async fn prepare(&mut self, sweeps: &[Config]) -> Result<(), Failure> {
+        earlier::check(self.recorder.output_dir(), sweeps)?;
+        for config in &self.variants {
+            self.check_topics(config).await?;
+            // A fleet gets no rehearsal here, because its workers have credentials of their own.
+            if self.variants.len() > 1 && config.info.workers.is_none() {
+                let transport = &self.transports[config.transport_index];
+                let rehearsal = transport.rehearse(&config.info, config.output.cleanup());
+                unless_stopped(&self.stop, rehearsal).await?;
+            }
         }
 
+        self.recorder.plan(sweeps);
+        earlier::announce(self.recorder.output_dir(), self.recorder.record());
+        self.recorder.save().map_err(BenchError::Results)?;
+        Ok(())
+    }
+
+    /// Fails if the rates of `config` would harm anyone else's data.
+    pub(super) async fn check_topics(&self, config: &Config) -> Result<(), BenchError> {
+        let transport = &self.transports[config.transport_index];
+        unless_stopped(&self.stop, transport.check(&config.info.run, &config.rates)).await
+    }
+
+    /// Measures one rate.
+    pub(super) async fn run(
+        &mut self,
+        config: &Config,
+        rate: Rate,
+    ) -> Result<StepReport, BenchError> {
+        let run = Run {
+            config,
+            rate,
+            transport: &*self.transports[config.transport_index],
+            launcher: &*self.launcher,
+            stop: &self.stop,
+            console: &mut self.console,
+            recorder: &mut self.recorder,
+        };
+        Box::pin(run.execute()).await
+    }
+
+    /// The command's record so far, with the results that it has on the disk.
+    pub(crate) fn experiment(&self) -> Result<Experiment, Failure> {
+        let record = self.recorder.record().clone();
+        Experiment::load(self.recorder.output_dir(), record, self.upgrade)
+            .map_err(Failure::runtime_from)
+    }
+
+    /// Ends the command, whose runs had the result `ran`. Prints the answer, stores the results and
+    /// releases everything, even after a failure. Returns how the command exits.
+    pub(crate) async fn end(mut self, ran: Result<(), Failure>) -> Result<(), Failure> {
+        let outcome = self.conclude(ran);
         let published = self.publish().await;
         self.launcher.end().await;
-        for side in self.sides {
-            side.transport.release().await;
+        for transport in self.transports {
+            transport.release().await;
         }
 
         if outcome.is_err()
@@ -97,31 +125,26 @@ impl Session {
         {
             tracing::warn!(
                 "the results are only in {}: {}",
-                self.output_dir.display(),
+                self.recorder.output_dir().display(),
                 failure.message
             );
         }
-        let value = outcome?;
-        published?;
-        Ok(value)
+        outcome.and(published)
     }
 
-    /// Has the launcher store the output directory. Gives up soon after an interruption.
+    /// Has the launcher store the results, if there are any. Gives up soon after an interruption.
     async fn publish(&self) -> Result<(), Failure> {
-        // A command without results stores nothing, because the directory may have the results of
-        // an earlier bench.
-        if !self.has_results {
+        let record = self.recorder.record();
+        if !self.recorder.is_saved() || !record.has_results() {
             return Ok(());
         }
-        self.launcher.include_results(&self.directories).await;
-
         let grace_is_over = async {
             self.stop.cancelled().await;
             tokio::time::sleep(PUBLISH_GRACE).await;
         };
         tokio::select! {
             biased;
-            published = self.launcher.publish(&self.output_dir) => published,
+            published = self.launcher.publish(self.recorder.output_dir(), record) => published,
             () = grace_is_over => Err(interrupted()),
         }
     }

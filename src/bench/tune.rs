@@ -3,15 +3,13 @@
 
 use std::cmp::Ordering;
 
-use super::runs::{is_lossy, refuse_any_lossy};
-use super::{Config, PreviousResults, Session};
+use super::{Config, Session};
 use crate::analysis::{
-    Assertion, Completion, Decision, Deployment, Kind, RunContext, cheapest, decision, expense,
-    interval_name,
+    Decision, Deployment, ResultSet, RunContext, cheapest, decision, expense, interval_name,
 };
-use crate::exit::{Exit, Failure};
+use crate::exit::Failure;
 use crate::model::config::CommitInterval;
-use crate::model::result::{RunInfo, StepReport};
+use crate::model::result::StepReport;
 use crate::model::run::Timing;
 use crate::model::units::{Rate, Seconds};
 
@@ -27,74 +25,23 @@ pub(crate) async fn run(
 ) -> Result<(), Failure> {
     // An interval that the other options rule out is refused before anything is run.
     let configs = distinct_configs(session, rate, intervals)?;
-    session.earlier = PreviousResults::all(&session.output_dir, &configs)?;
+    session.prepare(&configs).await?;
     announce(session, &configs, max_duration);
 
-    let mut candidates: Vec<_> = configs.into_iter().map(Candidate::new).collect();
-    let ran = run_candidates(session, &mut candidates, max_duration).await;
-    let steps: Vec<_> = candidates
-        .into_iter()
-        .filter_map(|candidate| candidate.step)
-        .collect();
-
-    let objective = RunContext::new(&session.config().info).objective;
-    let concluded = conclude(session, &objective, Completion::of(&ran), &steps, on_found);
-    ran?;
-    let has_chosen = concluded?;
-    refuse_any_lossy(&steps)?;
-    if has_chosen {
-        return Ok(());
+    let mut candidates = Vec::new();
+    for config in configs {
+        candidates.push(Candidate::run(session, config, rate).await?);
     }
+    confirm(session, &mut candidates, max_duration).await?;
 
-    let goal = if objective.is_empty() {
-        "sustains the rate"
-    } else {
-        "meets the objective"
-    };
-    Err(Failure {
-        exit: Exit::AssertionFailed,
-        message: format!("no commit interval {goal}; try other --commit-intervals"),
-    })
-}
-
-/// Gives each candidate a trial, and then confirms the cheapest.
-async fn run_candidates(
-    session: &mut Session,
-    candidates: &mut [Candidate],
-    max_duration: Seconds,
-) -> Result<(), Failure> {
-    for candidate in &mut *candidates {
-        candidate.run(session).await?;
-    }
-    confirm(session, candidates, max_duration).await
-}
-
-/// Chooses the cheapest candidate that passed, hands it to `on_found`, and prints the conclusion.
-/// Returns whether a candidate was chosen, which is never the case if tuning ended early or a run
-/// lost messages.
-fn conclude(
-    session: &Session,
-    objective: &[Assertion],
-    completion: Completion,
-    steps: &[StepReport],
-    on_found: impl FnOnce(&RunContext),
-) -> Result<bool, Failure> {
-    let Some(mut results) = session.read_results(objective, completion)? else {
-        return Ok(false);
-    };
-    results.kind = Kind::Tuning;
-
-    let may_choose = completion == Completion::Finished && !steps.iter().any(is_lossy);
-    let chosen = if may_choose {
-        cheapest(&results.sweeps)
-    } else {
-        None
-    };
-    if let Some(chosen) = chosen {
+    let experiment = session.experiment()?;
+    let results = ResultSet::of(&experiment);
+    if experiment.loss().is_none()
+        && let Some(chosen) = cheapest(&results.sweeps)
+    {
         on_found(&chosen.context);
     }
-    session.conclude(&results)?;
-    Ok(chosen.is_some())
+    Ok(())
 }
 
 /// Prints the worst-case duration of tuning, in which every commit interval needs a longer run
@@ -153,7 +100,7 @@ fn configs_for_interval(
     let name = interval_name(interval).replace(' ', "");
     let mut timing = session.given_timing;
     timing.commit_interval = interval;
-    let as_given = trial_config(session, rate, timing)?;
+    let as_given = session.retimed(session.config(), timing)?;
     let mut configs = vec![as_given.in_directory(&name)];
     if timing.group_commit.is_some() {
         return Ok(configs);
@@ -163,37 +110,25 @@ fn configs_for_interval(
     timing.group_commit = Some(!run.has_group_commit);
     if run.has_group_commit {
         if run.producers > run.tables {
-            let ungrouped = trial_config(session, rate, timing)?;
+            let ungrouped = session.retimed(session.config(), timing)?;
             configs.push(ungrouped.in_directory(&format!("{name}-no-group")));
         }
     } else if Deployment::new(&as_given.info).suits_group_commit(rate) {
-        let grouped = trial_config(session, rate, timing)?;
+        let grouped = session.retimed(session.config(), timing)?;
         configs.push(grouped.in_directory(&format!("{name}-group")));
     }
     Ok(configs)
 }
 
-/// The user's configuration, with one rate and this timing.
-fn trial_config(session: &Session, rate: Rate, timing: Timing) -> Result<Config, Failure> {
-    let mut config = session.config_with(timing)?;
-    config.rates = vec![rate];
-    Ok(config)
-}
-
 /// A commit interval, and the result of its last run.
 struct Candidate {
     config: Config,
-    step: Option<StepReport>,
+    step: StepReport,
 }
 
 impl Candidate {
-    fn new(config: Config) -> Self {
-        Self { config, step: None }
-    }
-
-    /// Runs the candidate. If the run gives no result, the previous result stays.
-    async fn run(&mut self, session: &mut Session) -> Result<(), Failure> {
-        let info = &self.config.info;
+    async fn run(session: &mut Session, config: Config, rate: Rate) -> Result<Self, Failure> {
+        let info = &config.info;
         let length = if info.until_decided {
             ", until it is decided (--max-seconds limits that)"
         } else {
@@ -204,18 +139,14 @@ impl Candidate {
             .console
             .note(&format!("commit interval {commits}{length}"));
 
-        let mut finished = Vec::new();
-        let ran = session.sweep(&self.config, &mut finished).await;
-        if let Some(step) = finished.pop() {
-            self.step = Some(step);
-        }
-        ran
+        let step = session.run(&config, rate).await?;
+        Ok(Self { config, step })
     }
 
     /// Orders candidates from the cheapest to the most expensive.
     fn compare_expense(&self, other: &Self) -> Ordering {
-        let own_expense = self.step.as_ref().map(expense);
-        let other_expense = other.step.as_ref().map(expense);
+        let own_expense = expense(&self.step);
+        let other_expense = expense(&other.step);
         own_expense
             .partial_cmp(&other_expense)
             .unwrap_or(Ordering::Equal)
@@ -223,9 +154,7 @@ impl Candidate {
 
     /// Whether the trial left the objective undecided, and a longer run can decide it.
     fn needs_longer_run(&self, context: &RunContext, max_duration: Seconds) -> bool {
-        let Some(step) = &self.step else {
-            return false;
-        };
+        let step = &self.step;
         decision(&context.objective, step) == Decision::Undecided
             && context.can_be_decided(step, max_duration)
             && !self.config.info.until_decided
@@ -244,14 +173,10 @@ impl Candidate {
             ..session.given_timing
         };
         timing.limit_duration(max_duration);
-        let longer = session.config_with(timing)?;
-        let invocation = self.config.info.invocation.take();
-        self.config.info = RunInfo {
-            until_decided: true,
-            invocation,
-            ..longer.info
-        };
-        self.run(session).await
+        let mut longer = session.retimed(&self.config, timing)?;
+        longer.info.until_decided = true;
+        *self = Self::run(session, longer, self.step.rate).await?;
+        Ok(())
     }
 }
 
@@ -268,22 +193,18 @@ async fn confirm(
     {
         return Ok(());
     }
+
+    candidates.sort_by(Candidate::compare_expense);
     // If any run lost messages, no candidate is rerun. The loss matters more than the choice of an
     // interval, and a rerun could overwrite the evidence.
-    let mut steps = candidates.iter().flat_map(|candidate| &candidate.step);
-    if steps.any(is_lossy) {
+    if candidates.iter().any(|candidate| candidate.step.is_lossy()) {
         return Ok(());
     }
-
-    let mut cheapest_first: Vec<_> = candidates.iter_mut().collect();
-    cheapest_first.sort_by(|a, b| a.compare_expense(b));
-    for candidate in cheapest_first {
+    for candidate in candidates {
         if candidate.needs_longer_run(&context, max_duration) {
             candidate.run_until_decided(session, max_duration).await?;
         }
-        if let Some(step) = &candidate.step
-            && context.is_met(step)
-        {
+        if context.is_met(&candidate.step) {
             break;
         }
     }

@@ -14,8 +14,9 @@ impl From<ServerError> for Failure {
 impl From<BenchError> for Failure {
     fn from(error: BenchError) -> Self {
         let exit = match error {
-            BenchError::Interrupted | BenchError::CutShort => Exit::Interrupted,
             BenchError::Failed(failure) => return failure,
+            _ if error.is_interruption() => Exit::Interrupted,
+            _ if error.loss().is_some() => Exit::Lossy,
             _ => Exit::Failed,
         };
         Self {

@@ -1,7 +1,8 @@
 //! Files that the user names in a flag.
 
+use std::collections::BTreeMap;
 use std::fmt::Display;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::failure::Failure;
 use crate::input;
@@ -27,8 +28,30 @@ pub fn read<T, E: Display>(
     path: &Path,
     read: impl FnOnce(&str) -> Result<T, E>,
 ) -> Result<T, Failure> {
-    let text = input::read_text(path).map_err(|error| cannot_use(flag, path, &error))?;
-    read(&text).map_err(|error| cannot_use(flag, path, &error))
+    TextFiles::default().read(flag, path, read)
+}
+
+/// Keeps the text of the files that were read. Several variants of a bench may need the same file,
+/// and a pipe can't be read again.
+#[derive(Default)]
+pub(crate) struct TextFiles {
+    texts: BTreeMap<PathBuf, String>,
+}
+
+impl TextFiles {
+    /// Like [`read`], but reads each file only once.
+    pub(crate) fn read<T, E: Display>(
+        &mut self,
+        flag: &str,
+        path: &Path,
+        parse: impl FnOnce(&str) -> Result<T, E>,
+    ) -> Result<T, Failure> {
+        if !self.texts.contains_key(path) {
+            let text = input::read_text(path).map_err(|error| cannot_use(flag, path, &error))?;
+            self.texts.insert(path.to_owned(), text);
+        }
+        parse(&self.texts[path]).map_err(|error| cannot_use(flag, path, &error))
+    }
 }
 
 /// The failure for a file that `flag` names and that can't be used.

@@ -17,18 +17,21 @@ use std::process::ExitCode;
 use std::sync::Once;
 
 use anstream::{AutoStream, ColorChoice};
-use clap::{ArgMatches, Parser};
+use clap::Parser;
 use futures::future::BoxFuture;
 
 pub use crate::exit::interrupted;
 pub use crate::output::console::print_verbatim as say;
 pub use crate::system::signals;
+#[cfg(test)]
+pub(crate) use commands::bench::RunFlags;
 pub use failure::Failure;
 #[doc(hidden)]
 pub use parsing::file_marks::corrected_variables;
 
 use self::bench_child::BenchChild;
 use self::commands::Command;
+use self::parsing::given_options::GivenOptions;
 use self::parsing::{definition, file_marks, help, parse_command, secrets};
 use crate::exit::Exit;
 use crate::launch::local::ROLE_VARIABLE;
@@ -70,11 +73,11 @@ pub fn main() -> ExitCode {
             prepare_for_heavy_topics();
             run_to_end(child.run())
         }
-        Ok(Job::Command(command, matches)) => {
+        Ok(Job::Command(command, given)) => {
             if command.passes_buffers_between_threads() {
                 prepare_for_heavy_topics();
             }
-            run_to_end(command.run(matches))
+            run_to_end(command.run(*given))
         }
         Ok(Job::Done(exit)) => exit_code(Ok(exit)),
         Err(failure) => exit_code(Err(failure)),
@@ -99,7 +102,7 @@ pub fn simulated_main(arguments: Vec<String>) -> BoxFuture<'static, u8> {
     Box::pin(async {
         let outcome = match Job::of_this_process(line) {
             Ok(Job::BenchRole(child)) => child.run().await,
-            Ok(Job::Command(command, matches)) => command.run(matches).await,
+            Ok(Job::Command(command, given)) => command.run(*given).await,
             Ok(Job::Done(exit)) => Ok(exit),
             Err(failure) => Err(failure),
         };
@@ -113,8 +116,8 @@ type Work = BoxFuture<'static, Result<Exit, Failure>>;
 enum Job {
     /// A producer, a consumer or a preload that a bench has started.
     BenchRole(BenchChild),
-    /// A command, and the matches that it was parsed from.
-    Command(Box<Command>, ArgMatches),
+    /// A command, and the options that it was parsed from.
+    Command(Box<Command>, Box<GivenOptions>),
     /// Nothing is left to run. The help, the configuration or a usage error has been printed.
     Done(Exit),
 }

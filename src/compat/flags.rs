@@ -1,5 +1,6 @@
-//! Groups of flags that are part of the public API, and that `cli` resolves into settings. Adding
-//! or renaming a field would break that API, so the layers below `cli` don't use these types.
+//! Groups of flags that are part of the public API. Adding or renaming a field would break that
+//! API, so the layers below `cli` don't use these types. A bench has a private group in place of
+//! [`RunArgs`].
 
 use clap::Args;
 use schemars::JsonSchema;
@@ -10,8 +11,6 @@ use crate::model::config::{
     CommitArgs, CommitInterval, FlagConflict, GroupCommitArgs, MAX_PRELOADED_VERSIONS, PollPolicy,
     SubscriptionArgs, parse_retention, repeatable_subscription,
 };
-use crate::model::result::TransportKind;
-use crate::model::run::{RunSettings, Timing};
 use crate::model::units::{Seconds, count, parse_ms, parse_seconds_or_none};
 use crate::model::workload::{Arrival, KeyDistribution, Keys, PartitionBy};
 use s3mq_queue::command::ProducerSettings;
@@ -100,61 +99,6 @@ pub struct RunArgs {
     /// interval.
     #[arg(skip)]
     pub measured_seconds: f64,
-}
-
-impl RunArgs {
-    /// The settings of a run on `transport`.
-    pub(crate) fn resolve(&self, transport: TransportKind) -> Result<RunSettings, FlagConflict> {
-        self.unchecked().resolve(self.timing(), transport)
-    }
-
-    /// Converts the flags to settings without validating them. Group commit and the warm-up are off
-    /// unless the user has asked for them, and the measured time isn't computed yet.
-    pub(crate) fn unchecked(&self) -> RunSettings {
-        RunSettings {
-            duration: self.seconds_to_stream,
-            producers: self.processes.producers,
-            consumers: self.processes.consumers,
-            tables: self.processes.tables,
-            arrival: self.arrival.arrival,
-            seed: self.arrival.seed,
-            key_count: self.keys.count(),
-            key_distribution: self.keys.key_distribution,
-            partition_by: self.keys.partition_by,
-            commit_interval: self.commit.autocommit_duration_ms,
-            has_group_commit: self.group_commit.is_on(),
-            checkpoint_interval: self.checkpoint.checkpoint_interval,
-            retention: self.retention(),
-            preload_versions: self.preload_versions,
-            consumer_pause: self.consumer_pause,
-            subscription: self.subscription.clone(),
-            timeline_interval: self.timeline.interval_seconds,
-            percentiles: self.percentiles.percentiles.clone(),
-            warmup_seconds: self.warmup_seconds.unwrap_or(0.0),
-            measured_seconds: 0.0,
-        }
-    }
-
-    pub(crate) fn timing(&self) -> Timing {
-        Timing {
-            duration: self.seconds_to_stream,
-            warmup_seconds: self.warmup_seconds,
-            commit_interval: self.commit.autocommit_duration_ms,
-            group_commit: self.group_commit.given(),
-        }
-    }
-
-    pub(crate) fn retention(&self) -> Option<Seconds> {
-        self.retention.retention
-    }
-
-    /// Applies [`Timing::limit_duration`] to these flags.
-    pub(crate) fn limit_duration(&mut self, max: Seconds) {
-        let mut timing = self.timing();
-        timing.limit_duration(max);
-        self.seconds_to_stream = timing.duration;
-        self.warmup_seconds = timing.warmup_seconds;
-    }
 }
 
 /// How many producers, consumers and tables each rate has.

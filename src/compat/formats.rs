@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use crate::analysis::MissingFields;
 use crate::model::result::{FORMAT_FIELD, FormatError, readable_format};
 use crate::model::store::{BucketType, StoreKind, StoreTraits};
+use crate::model::variant::VariedOption;
 
 /// Upgrades the content of a `{rate}.json` to the format that this build writes. JSON that isn't a
 /// result causes no error here, because deserialization rejects it later.
@@ -34,6 +35,9 @@ pub(crate) fn upgrade(file: &mut Value) -> Result<MissingFields, FormatError> {
     add_missing(run, json!({ "tags": {}, "subscription": null }));
     let facts = store_facts(run, header.as_deref());
     add_missing(run, facts);
+    if let Some(option) = varied_option(run) {
+        add_missing(run, json!({ "variant": [option] }));
+    }
 
     let mut settings = fill_unrecorded(run);
     // The store of such a run counts as unknown: format 1 identifies the embedded store only by its
@@ -46,6 +50,18 @@ pub(crate) fn upgrade(file: &mut Value) -> Result<MissingFields, FormatError> {
         throttled: is_format_1,
         rounded_warmup: is_format_1,
     })
+}
+
+/// Infers what a bench has varied. Results up to commit 32eef515 have no `variant`. Their bench
+/// could vary either the commit interval or the transport.
+fn varied_option(run: &Value) -> Option<VariedOption> {
+    let invocation = &run["invocation"];
+    if invocation["commit_intervals"].is_array() {
+        let interval = serde_json::from_value(run["autocommit_duration_ms"].clone()).ok()?;
+        return Some(VariedOption::interval(interval));
+    }
+    let transport = serde_json::from_value(invocation["subdirectory"].clone()).ok()?;
+    Some(VariedOption::transport(transport))
 }
 
 /// Adds placeholders for the settings that not every release records, and returns the names of

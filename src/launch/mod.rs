@@ -8,7 +8,7 @@ pub(crate) mod fleet;
 pub(crate) mod local;
 
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::ExitStatus;
 use std::time::Duration;
 
@@ -17,6 +17,7 @@ use async_trait::async_trait;
 use crate::exit::Failure;
 use crate::model::events::Event;
 use crate::model::fleet::FleetReport;
+use crate::model::record::Record;
 use crate::model::role::{Instruction, Role};
 use crate::system::machine::LoadMeter;
 use s3mq_clock::Anchor;
@@ -51,12 +52,8 @@ pub(crate) trait Launcher: Send + Sync {
         Ok(None)
     }
 
-    /// Makes [`publish`](Self::publish) copy the results in these directories even if no role has
-    /// written there, as when `--resume` has kept all of their rates.
-    async fn include_results(&self, _directories: &[PathBuf]) {}
-
-    /// Copies the results in `output_dir` to storage that outlives this host.
-    async fn publish(&self, _output_dir: &Path) -> Result<(), Failure> {
+    /// Copies `record` and its results from `output_dir` to storage that outlives this host.
+    async fn publish(&self, _output_dir: &Path, _record: &Record) -> Result<(), Failure> {
         Ok(())
     }
 

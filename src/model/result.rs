@@ -27,6 +27,7 @@ use crate::model::lease::LostLease;
 use crate::model::run::{RunSettings, Timing};
 use crate::model::store::{StoreKind, StoreTraits};
 use crate::model::units::{Rate, Seconds};
+use crate::model::variant::Variant;
 use crate::model::workload::{MAX_BATCH_BYTES, PayloadFormat, RowsInfo};
 use crate::system::machine::{Machine, MachineLoad};
 use s3mq_queue::Poll;
@@ -151,6 +152,9 @@ pub(crate) struct RunInfo {
     /// The command that made the result; older results lack it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) invocation: Option<Invocation>,
+    /// The options that the bench has varied, with their values in this sweep.
+    #[serde(default, skip_serializing_if = "Variant::is_empty")]
+    pub(crate) variant: Variant,
     /// The tags that the user gave.
     pub(crate) tags: BTreeMap<String, String>,
     /// The store in words, without secrets.
@@ -231,7 +235,7 @@ pub(crate) struct RunInfo {
     pub(crate) kafka_prices: KafkaPrices,
     /// The conditions that rates should meet, as `--assert` and `--slo` take them.
     pub(crate) objective: Vec<String>,
-    /// The conditions of `objective` that `--assert` gave. Every commit interval must meet them.
+    /// The conditions of `objective` that `--assert` gave. Every variant must meet them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) asserted: Vec<String>,
     /// The price of a broker to compare with, in US dollars a month; `None` if not given.
@@ -313,13 +317,6 @@ impl RunInfo {
             .polling(info.run.commit_interval, given_poll_interval_ms);
         info.poll_interval_ms = poll.interval().as_secs_f64() * 1e3;
         Ok(info)
-    }
-
-    /// Whether the commit interval is one of several that a bench was given.
-    pub(crate) fn has_listed_interval(&self) -> bool {
-        self.invocation
-            .as_ref()
-            .is_some_and(|invocation| !invocation.commit_intervals.is_empty())
     }
 
     pub(crate) fn transport(&self) -> TransportKind {
@@ -521,6 +518,11 @@ impl StepReport {
             first = first.or(Some(step));
         }
         first
+    }
+
+    /// Whether committed messages were lost, unreadable, duplicated or reordered.
+    pub(crate) fn is_lossy(&self) -> bool {
+        self.verdict.outcome == Outcome::Lossy
     }
 
     /// Whether an object store carried the messages, so that there are requests and files.

@@ -5,10 +5,12 @@ use clap::Parser;
 
 use super::config::{CompressibilityArgs, MessageArgs, defaults};
 use super::cost::Prices;
+use super::record::Record;
 use super::result::{Deadlines, ResultFile, RunInfo};
 use super::run::RunSettings;
 use super::units::Seconds;
 use super::workload::{KeyColumn, RowTable, RowsInfo};
+use crate::cli::RunFlags;
 use crate::compat::flags::{PollArgs, RunArgs};
 use crate::system::machine::Machine;
 
@@ -17,7 +19,7 @@ pub(crate) fn info_of(flags: &str) -> RunInfo {
     #[derive(Parser)]
     struct Flags {
         #[command(flatten)]
-        run: RunArgs,
+        run: RunFlags,
         #[command(flatten)]
         message: MessageArgs,
         #[command(flatten)]
@@ -43,6 +45,7 @@ pub(crate) fn info_of(flags: &str) -> RunInfo {
         build_profile: String::new(),
         begun: String::new(),
         invocation: None,
+        variant: Default::default(),
         tags: Default::default(),
         store: String::new(),
         store_traits: Default::default(),
@@ -139,14 +142,17 @@ fn settings_are_stored_under_the_names_of_the_released_flags() {
 }
 
 #[test]
-fn the_published_schema_is_that_of_the_types() {
+fn the_published_schemas_are_those_of_the_types() {
+    assert_published::<ResultFile>("schemas/result.schema.json");
+    assert_published::<Record>("schemas/record.schema.json");
+}
+
+fn assert_published<T: schemars::JsonSchema>(file: &str) {
     let generator = schemars::generate::SchemaSettings::draft2020_12()
         .for_serialize()
         .into_generator();
-    let schema = serde_json::to_string_pretty(&generator.into_root_schema_for::<ResultFile>())
-        .unwrap()
-        + "\n";
-    let file = "schemas/result.schema.json";
+    let schema =
+        serde_json::to_string_pretty(&generator.into_root_schema_for::<T>()).unwrap() + "\n";
     if std::env::var_os("UPDATE_SCHEMA").is_some() {
         std::fs::write(file, &schema).unwrap();
     }

@@ -12,7 +12,9 @@ use crate::analysis::{
     CatchUp, Comparison, Kind, ResultSet, RunContext, Sweep, Traffic, cost_mark, failed_assertions,
     interval_name,
 };
+use crate::model::record::ComparedFigure;
 use crate::model::result::{RunInfo, StepReport};
+use crate::model::variant::{COMMIT_INTERVAL, varied_names};
 
 /// All tables and notes of each sweep.
 pub(crate) fn details(results: &ResultSet) -> String {
@@ -78,25 +80,61 @@ fn simulation_notes(info: &RunInfo, steps: &[StepReport]) -> Vec<String> {
     notes
 }
 
-pub(super) fn comparison_rows(comparison: &Comparison) -> Vec<Row> {
+pub(super) fn comparison_rows(figures: &[ComparedFigure]) -> Vec<Row> {
+    let heading = match varied_names(figures.iter().map(|row| &row.variant))[..] {
+        [] => None,
+        [COMMIT_INTERVAL] => Some("commit interval"),
+        _ => Some("variant"),
+    };
     let mut rows = Vec::new();
-    for row in &comparison.rows {
+    for row in figures.iter().cloned() {
         let mut cells = Row::new();
-        if let Some(interval) = row.point.interval {
-            cells.push(("commit interval", interval_name(interval)));
+        if let Some(heading) = heading {
+            cells.push((heading, row.variant.to_string()));
         }
         cells.extend([
-            ("rate/s", row.point.rate.to_string()),
-            ("figure", row.name()),
-            ("before", row.before.clone()),
-            ("after", row.after.clone()),
-            ("change", row.change().unwrap_or_default()),
-            ("95 % interval", row.interval().unwrap_or_default()),
-            ("finding", row.finding.to_string()),
+            ("rate/s", row.rate.to_string()),
+            ("figure", row.figure),
+            ("before", row.before),
+            ("after", row.after),
+            ("change", row.change.unwrap_or_default()),
+            ("95 % interval", row.interval.unwrap_or_default()),
+            ("finding", row.finding),
         ]);
         rows.push(cells);
     }
     rows
+}
+
+/// The section of a report on the comparison with a baseline.
+pub(super) struct BaselineSection {
+    pub(super) title: String,
+    pub(super) rows: Vec<Row>,
+    /// The limits of `--fail-on`, their failures, and the comparison's notes.
+    pub(super) notes: Vec<String>,
+}
+
+pub(super) fn baseline_sections(results: &ResultSet) -> Vec<BaselineSection> {
+    let mut sections = Vec::new();
+    for baseline in &results.completion.baselines {
+        let Some(comparison) = &baseline.comparison else {
+            continue;
+        };
+        let mut notes = Vec::new();
+        for limit in &baseline.fail_on {
+            notes.push(format!("limit: --fail-on '{limit}'"));
+        }
+        for failure in &comparison.failures {
+            notes.push(format!("failed: {failure}"));
+        }
+        notes.extend_from_slice(&comparison.notes);
+        sections.push(BaselineSection {
+            title: format!("Comparison with the baseline “{}”", baseline.name),
+            rows: comparison_rows(&comparison.figures),
+            notes,
+        });
+    }
+    sections
 }
 
 /// The table of a comparison, its notes and its verdict.
@@ -105,7 +143,10 @@ pub(crate) fn render_comparison(comparison: &Comparison) -> String {
     for loss in &comparison.losses {
         text.push_str(&format!("{loss}\n"));
     }
-    text.push_str(&text_table(comparison_rows(comparison), &["95 % interval"]));
+    text.push_str(&text_table(
+        comparison_rows(&comparison.figures()),
+        &["95 % interval"],
+    ));
 
     let mut sentences = comparison.notes.clone();
     sentences.push(comparison.verdict("the first set", "the second"));
@@ -216,7 +257,10 @@ fn objective_cell(context: &RunContext, step: &StepReport) -> String {
 /// that are alike.
 pub(super) fn settings_lines(results: &ResultSet) -> Vec<String> {
     let mut lines = Vec::new();
-    if matches!(results.kind, Kind::SideBySide | Kind::Transports) {
+    if matches!(
+        results.kind,
+        Kind::SideBySide | Kind::Transports | Kind::Variants
+    ) {
         for sweep in &results.sweeps {
             lines.push(settings_line(&sweep.name, sweep, &results.kind));
         }

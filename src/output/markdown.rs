@@ -1,6 +1,6 @@
 //! Answers and their tables as Markdown, for a pull request.
 
-use super::findings::{comparison_rows, details, rate_rows, settings_lines};
+use super::findings::{baseline_sections, comparison_rows, details, rate_rows, settings_lines};
 use super::table::{Row, column_names, values};
 use crate::analysis::{Answer, Comparison, ExamplePrograms, Kind, ResultSet};
 
@@ -13,7 +13,7 @@ const CUT_SHORT: &str = "The HTML report has further details, which don't fit in
 /// GitHub comment.
 pub(crate) fn render_results(results: &ResultSet, answer: &Answer) -> String {
     let rows = match &results.kind {
-        Kind::Comparison(comparison) => comparison_rows(comparison),
+        Kind::Comparison(comparison) => comparison_rows(&comparison.figures()),
         _ => rate_rows(&results.sweeps),
     };
     let sentences = answer.sentences();
@@ -29,11 +29,18 @@ pub(crate) fn render_results(results: &ResultSet, answer: &Answer) -> String {
     let answer_table = table(&answer.table.head, &answer.table.rows);
     let text = document(&headline, &[answer_table, list(&main_points)]);
 
-    let mut blocks = vec![
+    let mut blocks = Vec::new();
+    for section in baseline_sections(results) {
+        blocks.push(document(
+            &section.title,
+            &[table_of_rows(&section.rows), list(&section.notes)],
+        ));
+    }
+    blocks.extend([
         list(&further_points),
         table_of_rows(&rows),
         code_block(&details(results)),
-    ];
+    ]);
     if let Some(examples) = &answer.example_programs {
         blocks.push(production_section(examples));
     }
@@ -85,7 +92,7 @@ pub(crate) fn render_comparison(comparison: &Comparison) -> String {
     notes.extend_from_slice(&comparison.notes);
 
     let verdict = comparison.verdict("the first set", "the second");
-    let table = table_of_rows(&comparison_rows(comparison));
+    let table = table_of_rows(&comparison_rows(&comparison.figures()));
     document(&verdict, &[table, list(&notes)])
 }
 

@@ -37,5 +37,5 @@ pub(crate) use partial::{
 pub(crate) use plan::PlanDetails;
 pub(crate) use rate_csv::RateCsv;
 pub(crate) use rate_json::{rate_json, rate_json_of};
-pub(crate) use summary_csv::{summary_csv, summary_json};
+pub(crate) use summary_csv::{SummedSweep, summary_csv, summary_json, summary_of_variants};
 pub(crate) use table::{text_table, text_table_pointing_to};

@@ -10,9 +10,10 @@ use super::answer::text_width;
 use super::cost_table::{NO_NAT, billed_at};
 use super::table::{Row, text_table};
 use super::wrap::wrapped;
+use crate::analysis::Stored;
 use crate::analysis::plan::{Plan, RatePlan, Replay};
-use crate::analysis::{Stored, interval_name};
 use crate::model::units::grouped;
+use crate::model::variant::{COMMIT_INTERVAL, distinct};
 
 const MINIMUM_COST: &str =
     "The minimum cost is what the data files and one commit per interval would cost alone.";
@@ -20,12 +21,12 @@ const EXTRA_DAY: &str = "Data files are stored a day longer than the retention, 
                          readers of older versions can finish.";
 const NEEDS_WORKERS: &str = "The bench has too many processes for one host, so it needs --workers.";
 
-/// The plans of a bench, one for each commit interval, shortest interval first.
+/// The plans of a bench, one for each variant.
 pub(crate) struct PlanDetails<'a>(pub(crate) &'a [Plan]);
 
 impl fmt::Display for PlanDetails<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // The assumptions are the same in all plans.
+        // The prices and the place can't be varied, so any plan has them.
         let Some(plan) = self.0.first() else {
             return Ok(());
         };
@@ -39,7 +40,7 @@ impl fmt::Display for PlanDetails<'_> {
             write_wrapped(f, &sentence)?;
         }
         write_wrapped(f, &self.bench_sentence(plan))?;
-        if plan.lacks_workers {
+        if self.0.iter().any(|plan| plan.lacks_workers) {
             write_wrapped(f, NEEDS_WORKERS)?;
         }
         Ok(())
@@ -50,48 +51,45 @@ impl PlanDetails<'_> {
     /// Writes the bills, the assumptions of `plan`, and the cost of a replay.
     fn write_costs(&self, f: &mut fmt::Formatter<'_>, plan: &Plan) -> fmt::Result {
         for plan in self.0 {
-            plan.write_bills(f, &self.interval_note(plan))?;
+            plan.write_bills(f, &self.variant_note(plan))?;
         }
         write_wrapped(f, &billed_at(plan.average_rate))?;
         writeln!(f)?;
 
         write_wrapped(f, MINIMUM_COST)?;
-        if plan.retention_seconds.is_some() {
+        if self.0.iter().any(|plan| plan.retention_seconds.is_some()) {
             write_wrapped(f, EXTRA_DAY)?;
         }
         write_wrapped(f, NO_NAT)?;
         if plan.broker_usd.is_none() {
-            write_wrapped(f, &format!("{}.", plan.kafka.assumptions()))?;
+            for assumptions in distinct(self.0.iter().map(|plan| plan.kafka.assumptions())) {
+                write_wrapped(f, &format!("{assumptions}."))?;
+            }
         }
         for plan in self.0 {
             if let Some(highest_rate) = plan.rates.last() {
-                let sentence = plan.replay_sentence(highest_rate, &self.interval_note(plan));
+                let sentence = plan.replay_sentence(highest_rate, &self.variant_note(plan));
                 write_wrapped(f, &sentence)?;
             }
         }
         Ok(())
     }
 
-    /// Names the commit interval of a plan in brackets; empty if there is only one plan.
-    fn interval_note(&self, plan: &Plan) -> String {
-        if self.0.len() == 1 {
-            return String::new();
+    /// Names the variant of a plan in brackets; empty if there is only one plan.
+    fn variant_note(&self, plan: &Plan) -> String {
+        if plan.variant.has_only(COMMIT_INTERVAL) {
+            return format!(" (commit interval {})", plan.variant);
         }
-        format!(" (commit interval {})", interval_name(plan.commit_interval))
+        plan.variant.qualify("")
     }
 
-    /// Says how much time, money and storage the bench itself needs. The intervals replace each
-    /// other's tables, so the storage is that of `plan`, whose short interval makes the most files.
+    /// Says how much time, money and storage the bench itself needs. The variants replace each
+    /// other's tables, so the largest decides the storage.
     fn bench_sentence(&self, plan: &Plan) -> String {
-        let seconds = self.sum_over_runs(|rate| rate.seconds);
-        let min_usd = self.sum_over_runs(|rate| rate.usd[0] + plan.preload_usd);
-        let max_usd = self.sum_over_runs(|rate| rate.usd[1] + plan.preload_usd);
-        let bytes = plan.rates.iter().map(|rate| rate.file_bytes);
-        let peak_bytes = if plan.keeps_data {
-            bytes.sum()
-        } else {
-            bytes.max().unwrap_or(0)
-        };
+        let seconds = self.sum_over_runs(|_, rate| rate.seconds);
+        let min_usd = self.sum_over_runs(|plan, rate| rate.usd[0] + plan.preload_usd);
+        let max_usd = self.sum_over_runs(|plan, rate| rate.usd[1] + plan.preload_usd);
+        let peak_bytes = self.0.iter().map(Plan::peak_bytes).max().unwrap_or(0);
         let cost = if plan.shows_dollars {
             let usd = range(format!("${min_usd:.2}"), " to ", format!("${max_usd:.2}"));
             format!(", {usd} for requests,")
@@ -106,11 +104,11 @@ impl PlanDetails<'_> {
         )
     }
 
-    /// Adds up a figure over all intervals, rates and repeats.
-    fn sum_over_runs(&self, figure: impl Fn(&RatePlan) -> f64) -> f64 {
+    /// Adds up a figure over all variants, rates and repeats.
+    fn sum_over_runs(&self, figure: impl Fn(&Plan, &RatePlan) -> f64) -> f64 {
         let mut sum = 0.0;
         for plan in self.0 {
-            let one_sweep: f64 = plan.rates.iter().map(&figure).sum();
+            let one_sweep: f64 = plan.rates.iter().map(|rate| figure(plan, rate)).sum();
             sum += one_sweep * f64::from(plan.repeat);
         }
         sum
@@ -118,15 +116,25 @@ impl PlanDetails<'_> {
 }
 
 impl Plan {
+    /// The most bytes that the store holds at one time during the bench.
+    fn peak_bytes(&self) -> u64 {
+        let bytes = self.rates.iter().map(|rate| rate.file_bytes);
+        if self.keeps_data {
+            bytes.sum()
+        } else {
+            bytes.max().unwrap_or(0)
+        }
+    }
+
     /// Writes the table with the bill of each rate, and its title.
-    fn write_bills(&self, f: &mut fmt::Formatter<'_>, interval_note: &str) -> fmt::Result {
+    fn write_bills(&self, f: &mut fmt::Formatter<'_>, variant_note: &str) -> fmt::Result {
         let kms = if self.has_kms {
             ", with a call to KMS for each object"
         } else {
             ""
         };
         let title = format!(
-            "$/month {}{kms}{interval_note}:",
+            "$/month {}{kms}{variant_note}:",
             Stored::retention_phrase(self.retention_seconds)
         );
         let charges = self.charges();
@@ -150,7 +158,7 @@ impl Plan {
     }
 
     /// Says what it takes to read all stored messages again.
-    fn replay_sentence(&self, rate: &RatePlan, interval_note: &str) -> String {
+    fn replay_sentence(&self, rate: &RatePlan, variant_note: &str) -> String {
         let seconds = rate.replay.seconds;
         let time = match seconds {
             ..100.0 => format!("{seconds:.1} s"),
@@ -163,7 +171,7 @@ impl Plan {
             "a month"
         };
         format!(
-            "At {}/s{interval_note}, replaying {period} takes {time}, {} GETs and ${:.2} \
+            "At {}/s{variant_note}, replaying {period} takes {time}, {} GETs and ${:.2} \
              (assumed: {} GETs and {} MB a second for each table).",
             rate.rate.grouped(),
             grouped(rate.replay.gets),

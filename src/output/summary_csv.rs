@@ -9,12 +9,49 @@ use crate::measure::Stage;
 use crate::model::config::{CommitInterval, value_name};
 use crate::model::events::Purpose;
 use crate::model::result::{RunInfo, StepReport};
+use crate::model::variant::varied_names;
 
 /// The bytes of the file; empty if there are no steps.
 pub(crate) fn summary_csv(info: &RunInfo, steps: &[StepReport]) -> Vec<u8> {
+    csv_of(
+        steps
+            .iter()
+            .map(|step| SummaryRow::new(info, step))
+            .collect(),
+    )
+}
+
+/// The finished runs of one sweep.
+pub(crate) struct SummedSweep {
+    pub(crate) info: RunInfo,
+    pub(crate) repetition: u16,
+    /// The results, lowest rate first.
+    pub(crate) steps: Vec<StepReport>,
+}
+
+/// The bytes of the file that covers all variants. It has further columns for the repetition, and
+/// for each varied option.
+pub(crate) fn summary_of_variants(sweeps: &[&SummedSweep]) -> Vec<u8> {
+    let names = varied_names(sweeps.iter().map(|sweep| &sweep.info.variant));
+    let mut rows = Vec::new();
+    for sweep in sweeps {
+        for step in &sweep.steps {
+            let mut row = SummaryRow::new(&sweep.info, step);
+            row.count("repetition", sweep.repetition.into());
+            for name in &names {
+                let column = format!("vary_{}", name.replace('-', "_"));
+                let option = sweep.info.variant.get(name);
+                row.text(&column, option.map_or("", |option| &option.value));
+            }
+            rows.push(row);
+        }
+    }
+    csv_of(rows)
+}
+
+fn csv_of(rows: Vec<SummaryRow>) -> Vec<u8> {
     let mut writer = csv::Writer::from_writer(Vec::new());
-    for (index, step) in steps.iter().enumerate() {
-        let row = SummaryRow::new(info, step);
+    for (index, row) in rows.into_iter().enumerate() {
         // Writing to memory can't fail.
         if index == 0 {
             let _ = writer.write_record(row.cells.iter().map(|(name, _)| name));
@@ -85,6 +122,7 @@ impl SummaryRow {
         add_catch_up(&mut row, step);
         add_confidence(&mut row, step);
         add_bill_and_objective(&mut row, info, step);
+        row.text("variant", &info.variant.to_text());
         row
     }
 

@@ -91,6 +91,7 @@ fn what_was_not_measured_is_empty_null_or_a_dash() {
             "kafka_estimate_usd_per_month",
             "bill_usd_per_month",
             "bill_floor_usd_per_month",
+            "variant",
         ]
         .contains(&name);
         assert_eq!(field.is_empty(), unmeasured, "{name}: {field}");

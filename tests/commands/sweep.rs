@@ -37,7 +37,7 @@ fn a_sweep_writes_its_results_and_every_message_is_in_them() {
     finished.exits(0);
 
     let mut expected = Vec::from(
-        ["summary.csv", "report.html", "latency.svg"]
+        ["summary.csv", "report.html", "latency.svg", "bench.record"]
             .map(|name| format!("benchmark-results/{name}")),
     );
     for rate in RATES {

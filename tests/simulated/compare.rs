@@ -174,8 +174,8 @@ fn a_repeated_bench_is_a_set_and_can_be_held_against_another() {
         "$1 [FIGURES] ",
     ));
     second.check(
-        !second.files().contains(&"new/3000.json".to_owned()),
-        "an older result is still there",
+        second.files().contains(&"new/3000.json".to_owned()),
+        "an older result is gone",
     );
     texts.push(
         s3mq(BENCH)

@@ -162,8 +162,7 @@ fn an_interruption_gives_the_figures_so_far_and_leaves_the_earlier_answer() {
         let third =
             s3mq("tune --rate 500 --duration 1 --commit-intervals 100 --quiet --output-dir out");
         let third = third.in_directory_of(&first).run();
-        let is_earlier =
-            |name: &String| name.ends_with("/1000.json") || name.ends_with("partial.html");
+        let is_earlier = |name: &String| name.ends_with("partial.html");
         third.exits(0).check(
             !third.files().iter().any(is_earlier),
             "the earlier answer is still there",

@@ -164,7 +164,6 @@ fn wrong_lists_are_refused_before_anything_starts() {
         "--rate 5 --commit-interval 100,1s",
         "--rate 5 --commit-interval 1s,0ms",
         "--rate 5 --commit-interval 1s,auto --producers 2",
-        "--rate 5 --commit-interval 100ms,1s --transport delta,kafka",
         "--rate 100 --commit-interval 100ms,5s --duration 14s --slo p99<9s",
     ];
     snapshot!(cases.map(|options| s3mq(&format!("bench {options}")).run().refusal()));
@@ -199,7 +198,11 @@ fn results_with_other_intervals_are_replaced_or_left_out() {
             report.check(is_named == options.contains(&format!("{ms}ms")), ms);
         }
     }
-    assert!(!first.path("benchmark-results/interval-400ms").exists());
+    assert!(
+        first
+            .path("benchmark-results/interval-400ms/40.json")
+            .exists()
+    );
     assert!(
         first
             .path("benchmark-results/interval-mine/2/40.json")

@@ -31,6 +31,7 @@ mod oracle;
 mod outdated;
 mod pause;
 mod prefix;
+mod record;
 mod released;
 mod report;
 mod roles;
@@ -42,6 +43,7 @@ mod stores;
 mod subscriptions;
 mod sweep;
 mod tables;
+mod vary;
 mod verdicts;
 mod world;
 

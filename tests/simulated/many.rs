@@ -67,6 +67,7 @@ fn three_producers_share_a_rate_and_two_consumers_each_receive_all_of_it() {
         "600.hlog",
         "600.intervals.csv",
         "600.json",
+        "bench.record",
         "latency.svg",
         "report.html",
         "summary.csv",

@@ -61,9 +61,10 @@ fn a_refused_bench_takes_back_only_its_own_mark() {
     interrupt_after(&first, &format!("{bench} 100"));
     run_after(&first, &format!("{bench} 200")).exits(2);
     let report = run_after(&first, "report new");
-    report
-        .exits(0)
-        .check(prints(&report, WARNING), "the earlier mark is gone");
+    report.exits(0).check(
+        prints(&report, "delete new/bench.partial"),
+        "the earlier mark is gone",
+    );
 }
 
 #[test]

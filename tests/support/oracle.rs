@@ -150,7 +150,7 @@ impl Results {
         println!("{stdout}");
     }
 
-    /// Checks all JSON files against the published schema of results.
+    /// Checks all JSON files and the record against their published schemas.
     pub(crate) fn are_of_the_schema(&self) {
         let files = fs::read_dir(self.directory.path())
             .unwrap()
@@ -161,6 +161,8 @@ impl Results {
             .collect();
         assert!(!files.is_empty());
         assert_of_schema("result.schema.json", &files);
+        let record = self.directory.path().join("bench.record");
+        assert_of_schema("record.schema.json", &[record]);
     }
 }
 

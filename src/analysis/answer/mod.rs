@@ -2,19 +2,19 @@
 //! terminal, Markdown and HTML all show the same answer.
 //!
 //! Each kind of result has a module that builds its answer: `sweep`, `capacity`, `tune`,
-//! `intervals`, `transports`, `several`, `loss` and `plan`. All but `plan` start from a [`Side`],
+//! `variants`, `transports`, `several`, `loss` and `plan`. All but `plan` start from a [`Side`],
 //! which holds the rates of one store or cluster. `verdict` puts a side's outcome into words,
 //! `explain` collects the findings about it, and `findings` chooses those that the short answer
 //! shows.
 
 mod capacity;
 mod caveat;
+mod completion;
 pub(super) mod currency;
 mod explain;
 mod figures;
 mod finding_list;
 mod findings;
-mod intervals;
 mod loss;
 mod money;
 mod plan;
@@ -25,20 +25,22 @@ mod sweep;
 mod table;
 mod transports;
 mod tune;
+mod variants;
 mod verdict;
 mod wording;
 
 use super::workload::Workload;
-use super::{Decision, ExamplePrograms};
+use super::{Completion, Decision, ExamplePrograms};
 use crate::model::units::Rate;
+use crate::model::variant::distinct;
 use findings::Findings;
 use money::CostComparison;
 use wording::headline;
 
 pub(crate) use figures::{CostBars, KeyFigure};
 pub(crate) use findings::Sentences;
-pub(super) use intervals::INTERVAL_HEADING;
 pub(crate) use side::Side;
+pub(super) use table::RowNames;
 pub(crate) use table::Table;
 pub(crate) use tune::{cheapest, expense};
 
@@ -116,14 +118,27 @@ impl Answer {
     }
 
     /// Adds the parts that cover all `sides`: the workload, the table, and whether all messages
-    /// arrived. `heading` is the title of the column with the sides' names.
-    pub(super) fn completed(mut self, sides: &[Side], heading: &str) -> Self {
+    /// arrived. The `completion` of the commands may overrule the verdict.
+    pub(super) fn completed(
+        mut self,
+        sides: &[Side],
+        naming: RowNames,
+        completion: &Completion,
+    ) -> Self {
         let workloads: Vec<_> = sides.iter().map(|side| &side.context.workload).collect();
         let workload = Workload::in_words(&workloads);
         self.findings.conditions.add_first(workload);
+        let variants = distinct(sides.iter().map(|side| &side.context.variant));
+        if let [only] = variants.as_slice()
+            && !only.workload().is_empty()
+        {
+            self.findings
+                .conditions
+                .add(format!("these are the figures of {only}"));
+        }
 
         if self.table.rows.is_empty() {
-            self.table = Table::from_sides(heading, sides);
+            self.table = Table::from_sides(naming, sides);
         }
 
         if !sides.iter().any(|side| side.context.shows_dollars()) {
@@ -137,20 +152,11 @@ impl Answer {
             }
         }
 
-        if sides.iter().all(Side::has_delivered_everything) {
+        if completion.covers_all_runs() && sides.iter().all(Side::has_delivered_everything) {
             self.headline += " Nothing was lost.";
         }
+        self.add_completion(completion);
         self
-    }
-
-    /// Notes in the headline that the run ended early. Such a run cannot show that the objective is
-    /// met, so `Met` becomes `Undecided`.
-    pub(super) fn mark_partial(&mut self) {
-        self.headline
-            .insert_str(0, "Partial, since the run ended early. ");
-        if self.decision == Some(Decision::Met) {
-            self.decision = Some(Decision::Undecided);
-        }
     }
 }
 

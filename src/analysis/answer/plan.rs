@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use super::findings::Findings;
 use super::table::{Row, estimate_cell};
-use super::{Answer, INTERVAL_HEADING, Table};
+use super::{Answer, Table};
 use crate::analysis::figure::{dollars, dollars_between, latency};
 use crate::analysis::plan::{Plan, RatePlan};
 use crate::analysis::workload::Workload;
-use crate::analysis::{Assertion, Decision, Stored, interval_name};
+use crate::analysis::{Assertion, Decision, Stored};
 use crate::model::units::Rate;
+use crate::model::variant::{COMMIT_INTERVAL, varied_names};
 
 const ONLY_CALCULATED: &str = "this is a calculation; `s3mq bench` measures it";
 
@@ -52,62 +53,72 @@ struct Forecast<'a> {
 }
 
 impl Answer {
-    /// The answer for the plans of a bench's commit intervals, shortest interval first.
+    /// The answer for the plans of a bench's variants. It names the most expensive variant and the
+    /// cheapest.
     pub(crate) fn from_plans(plans: &[Plan], objective: &[Assertion]) -> Option<Self> {
-        let [shortest, .., longest] = plans else {
+        let mut by_expense: Vec<_> = plans.iter().collect();
+        by_expense.sort_by(|a, b| b.expense().total_cmp(&a.expense()));
+        let [most, .., least] = by_expense[..] else {
             return plans.first()?.answer(objective);
         };
-        let highest = longest.rates.last()?;
+        let highest = least.rates.last()?;
         let rate = highest.rate.grouped();
-        let short = interval_name(shortest.commit_interval);
-        let long = interval_name(longest.commit_interval);
-        let verdict = if longest.shows_dollars {
+        let mut most_name = most.variant.to_string();
+        if most.variant.has_only(COMMIT_INTERVAL) {
+            most_name.insert_str(0, "a commit interval of ");
+        }
+        let verdict = if least.shows_dollars {
             format!(
-                "on {}, {rate} messages/s would cost {} a month with a commit interval of \
-                 {short}, and {} with {long}",
-                longest.prices,
-                monthly_cost(shortest.rates.last()?),
-                monthly_cost(highest)
+                "on {}, {rate} messages/s would cost {} a month with {most_name}, and {} with {}",
+                least.prices,
+                monthly_cost(most.rates.last()?),
+                monthly_cost(highest),
+                least.variant
             )
         } else {
             format!(
-                "{rate} messages/s would take {} requests a second with a commit interval of \
-                 {short}, and {} with {long}",
-                requests_per_second(shortest.rates.last()?),
-                requests_per_second(highest)
+                "{rate} messages/s would take {} requests a second with {most_name}, and {} with {}",
+                requests_per_second(most.rates.last()?),
+                requests_per_second(highest),
+                least.variant
             )
         };
 
-        // The answer gives figures without judging them, because each interval has its own
-        // forecast.
+        // The answer gives figures without judging them, because each variant has its own forecast.
         let decision = None;
         Some(Self {
-            table: table_of_intervals(plans),
-            findings: findings_of_intervals(plans, objective)?,
+            table: table_of(plans),
+            findings: findings_of_variants(plans, objective)?,
             ..Self::new(decision, &verdict, highest.rate)
         })
     }
 }
 
-/// A row for each rate and each interval, lowest rate first.
-fn table_of_intervals(plans: &[Plan]) -> Table {
+/// A row for each rate and each variant, lowest rate first.
+fn table_of(plans: &[Plan]) -> Table {
+    let names = varied_names(plans.iter().map(|plan| &plan.variant));
     let mut rows = Vec::new();
     for plan in plans {
         for rate in &plan.rates {
-            let mut row = plan.answer_row(rate);
-            row.push_first(INTERVAL_HEADING, interval_name(plan.commit_interval));
-            rows.push((rate.rate, row));
+            rows.push((rate.rate, plan.answer_row(&names, rate)));
         }
     }
     rows.sort_by_key(|(rate, _)| *rate);
     Table::new(rows.into_iter().map(|(_, row)| row).collect())
 }
 
-/// The assumptions of the plans, and what each interval means for the objective, worst news first.
-fn findings_of_intervals(plans: &[Plan], objective: &[Assertion]) -> Option<Findings> {
-    let longest = plans.last()?;
+/// The assumptions of the plans, and what each variant means for the objective, worst news first.
+fn findings_of_variants(plans: &[Plan], objective: &[Assertion]) -> Option<Findings> {
+    let mut all_assumptions = Vec::new();
+    for plan in plans {
+        all_assumptions.push(plan.cost_assumptions(plan.rates.last()?));
+    }
+    let mut assumptions = all_assumptions.pop()?;
+    if all_assumptions.iter().any(|other| *other != assumptions) {
+        assumptions = format!("with {}, {assumptions}", plans.last()?.variant);
+    }
     let mut findings = Findings {
-        assumptions: Some(longest.cost_assumptions(longest.rates.last()?)),
+        assumptions: Some(assumptions),
         ..Findings::default()
     };
     let workloads: Vec<_> = plans.iter().map(|plan| &plan.workload).collect();
@@ -122,7 +133,7 @@ fn findings_of_intervals(plans: &[Plan], objective: &[Assertion]) -> Option<Find
     }
     forecasts.sort_by_key(|(_, forecast)| forecast.reach);
     for (plan, Forecast { limit, reach, rate }) in forecasts {
-        let mut subject = interval_name(plan.commit_interval);
+        let mut subject = plan.variant.to_string();
         if reach.depends_on_rate() && plan.rates.len() > 1 {
             subject += &format!(" from {}/s on", rate.grouped());
         }
@@ -144,12 +155,7 @@ impl Plan {
         let decision = worst.map(|forecast| forecast.reach.decision());
         let verdict = self.verdict(highest, worst);
         Some(Answer {
-            table: Table::new(
-                self.rates
-                    .iter()
-                    .map(|plan| self.answer_row(plan))
-                    .collect(),
-            ),
+            table: table_of(std::slice::from_ref(self)),
             findings: self.findings(highest, &forecasts),
             ..Answer::new(decision, &verdict, highest.rate)
         })
@@ -219,7 +225,21 @@ impl Plan {
         }
     }
 
-    fn answer_row(&self, plan: &RatePlan) -> Row {
+    /// The most that the highest rate needs, in the terms of the answer: dollars or requests.
+    fn expense(&self) -> f64 {
+        let Some(highest) = self.rates.last() else {
+            return 0.0;
+        };
+        let [_, bill] = highest.bill;
+        let [_, load] = highest.per_second;
+        if self.shows_dollars {
+            bill.usd_per_month
+        } else {
+            load.requests()
+        }
+    }
+
+    fn answer_row(&self, varied_names: &[&str], plan: &RatePlan) -> Row {
         let stored = plan.stored + plan.checkpoints;
         let kafka_cost = match self.broker_usd {
             Some(usd) => dollars(usd),
@@ -227,6 +247,7 @@ impl Plan {
         };
 
         let mut row = Row::default();
+        row.push_variant(varied_names, &self.variant);
         row.push("rate/s", plan.rate.grouped());
         row.push("requests/s", requests_per_second(plan));
         row.push("objects", stored.count());

@@ -1,5 +1,6 @@
 //! Says how all runs of a result set were made, for the caption of a chart.
 
+use super::completion::caption_clauses;
 use super::explain::{SHORTER_THAN_INTERVAL, ended_within_first_interval, store_conditions};
 use super::finding_list::FindingList;
 use super::wording::{place_and_duration, sentence};
@@ -36,8 +37,8 @@ impl ResultSet {
 fn conditions(results: &ResultSet) -> Vec<String> {
     let sweeps = &results.sweeps;
     let mut list = FindingList::<String>::default();
-    if results.is_partial {
-        list.add("partial, since the run ended early");
+    for clause in caption_clauses(&results.completion) {
+        list.add(clause);
     }
     if results.shows_worst_runs() {
         list.add("each point is the worst of its repeated runs");

@@ -154,7 +154,7 @@ fn comparison_table(comparison: &Comparison, rate: Rate) -> Table {
         let mut row = Row::default();
         row.push(
             &format!("at {}/s", rate.grouped()),
-            compared.name_with_interval(),
+            compared.name_with_variant(),
         );
         row.push("before", compared.before.clone());
         row.push("after", compared.after.clone());
@@ -168,7 +168,7 @@ fn comparison_table(comparison: &Comparison, rate: Rate) -> Table {
 fn comparison_figures(comparison: &Comparison, rate: Rate) -> Vec<KeyFigure> {
     let mut figures = Vec::new();
     for row in comparison.rows.iter().filter(|row| row.point.rate == rate) {
-        let name = format!("{} at {}/s", row.name_with_interval(), rate.grouped());
+        let name = format!("{} at {}/s", row.name_with_variant(), rate.grouped());
         let value = row.change().unwrap_or_else(|| row.after.clone());
         let note = format!("{} to {}: {}", row.before, row.after, row.finding);
         figures.push(KeyFigure::new(name, value, note));

@@ -57,6 +57,7 @@ impl Answer {
 mod tests {
     use super::*;
     use crate::analysis::RunContext;
+    use crate::analysis::answer::RowNames;
     use crate::analysis::fixtures::nothing_measured;
     use crate::model::result::{Outcome, RunInfo, StepReport};
     use crate::model::store::{StoreKind, StoreTraits};
@@ -72,8 +73,9 @@ mod tests {
             };
             let sides = [side];
             let answer = Self::from_loss(&sides).or_else(|| Self::from_sweep(&sides[0]));
-            let heading = "";
-            answer.unwrap().completed(&sides, heading)
+            answer
+                .unwrap()
+                .completed(&sides, RowNames::Sides(""), &Default::default())
         }
     }
 

@@ -5,6 +5,9 @@ use crate::analysis::doubt::{marked_cost, marked_latency, marked_requests, range
 use crate::analysis::figure::{Figure, dollars, latency};
 use crate::analysis::{CatchUp, RunContext, Stored};
 use crate::model::result::{Outcome, StepReport};
+use crate::model::variant::{
+    COMMIT_INTERVAL, GROUP_COMMIT, Variant, VariedOption, distinct, varied_names,
+};
 
 /// What follows the dollars in a cell with Kafka's estimate.
 const ESTIMATE_SUFFIX: &str = "+ machines (estimate)";
@@ -14,6 +17,15 @@ const ESTIMATE_SUFFIX: &str = "+ machines (estimate)";
 pub(crate) struct Table {
     pub(crate) head: Vec<String>,
     pub(crate) rows: Vec<Vec<String>>,
+}
+
+/// How the first columns of a table tell the sides apart.
+#[derive(Clone, Copy)]
+pub(crate) enum RowNames {
+    /// One column with this heading has the names of the sides.
+    Sides(&'static str),
+    /// Each varied option has a column.
+    VariedOptions,
 }
 
 /// A row in which each cell carries the heading of its column.
@@ -35,10 +47,16 @@ impl Row {
         });
     }
 
-    /// Adds a cell before all other cells.
-    pub(super) fn push_first(&mut self, heading: &str, text: String) {
-        self.push(heading, text);
-        self.cells.rotate_right(1);
+    /// Adds a cell for each of the varied options called `names`.
+    pub(super) fn push_variant(&mut self, names: &[&str], variant: &Variant) {
+        for &name in names {
+            let heading = if name == COMMIT_INTERVAL {
+                "interval"
+            } else {
+                name
+            };
+            self.push_optional(heading, variant.get(name).map(VariedOption::shown_value));
+        }
     }
 
     /// Adds a cell that stays empty if there is no text.
@@ -79,14 +97,14 @@ impl Table {
         }
     }
 
-    /// Builds a row for each rate of each side. `heading` heads the column with the sides' names.
-    pub(super) fn from_sides(heading: &str, sides: &[Side]) -> Self {
-        Self::with_cheapest(heading, sides, |_, _| false)
+    /// Builds a row for each rate of each side.
+    pub(super) fn from_sides(naming: RowNames, sides: &[Side]) -> Self {
+        Self::with_cheapest(naming, sides, |_, _| false)
     }
 
     /// Like [`Self::from_sides`], with a last column that marks the cheapest choices.
     pub(super) fn with_cheapest(
-        heading: &str,
+        naming: RowNames,
         sides: &[Side],
         is_cheapest: impl Fn(&Side, &StepReport) -> bool,
     ) -> Self {
@@ -98,7 +116,7 @@ impl Table {
         }
         steps.sort_by_key(|(_, step)| step.rate);
 
-        let columns = Columns::new(heading, &steps);
+        let columns = Columns::new(naming, &steps);
         let mut rows = Vec::new();
         for (side, step) in steps {
             let choice = if is_cheapest(side, step) {
@@ -116,7 +134,10 @@ impl Table {
 
 /// The choice of columns for a table of results.
 struct Columns<'a> {
-    side_heading: &'a str,
+    naming: RowNames,
+    varied_names: Vec<&'a str>,
+    /// Whether the bench has turned group commit on for some variants, without varying it.
+    shows_group_commit: bool,
     has_several_rates: bool,
     shows_dollars: bool,
     percentiles: Vec<f64>,
@@ -126,7 +147,7 @@ struct Columns<'a> {
 }
 
 impl<'a> Columns<'a> {
-    fn new(side_heading: &'a str, steps: &[(&Side, &StepReport)]) -> Self {
+    fn new(naming: RowNames, steps: &[(&'a Side, &StepReport)]) -> Self {
         let mut rates: Vec<_> = steps.iter().map(|(_, step)| step.rate).collect();
         rates.dedup();
 
@@ -139,8 +160,16 @@ impl<'a> Columns<'a> {
         percentiles.sort_by(f64::total_cmp);
         percentiles.dedup();
 
+        let varied_names = varied_names(steps.iter().map(|(side, _)| &side.context.variant));
+        let group_commits = distinct(
+            steps
+                .iter()
+                .map(|(side, _)| side.context.has_group_commit()),
+        );
         Self {
-            side_heading,
+            naming,
+            shows_group_commit: group_commits.len() > 1 && !varied_names.contains(&GROUP_COMMIT),
+            varied_names,
             has_several_rates: rates.len() > 1,
             shows_dollars: steps.iter().any(|(side, _)| side.context.shows_dollars()),
             percentiles,
@@ -150,7 +179,16 @@ impl<'a> Columns<'a> {
 
     fn row(&self, side: &Side, step: &StepReport) -> Row {
         let mut row = Row::default();
-        row.push_optional(self.side_heading, side.name.clone());
+        match self.naming {
+            RowNames::Sides(heading) => row.push_optional(heading, side.name.clone()),
+            RowNames::VariedOptions => {
+                row.push_variant(&self.varied_names, &side.context.variant);
+                if self.shows_group_commit {
+                    let is_on = side.context.has_group_commit();
+                    row.push_optional(GROUP_COMMIT, step.has_store().then(|| is_on.to_string()));
+                }
+            }
+        }
         if self.has_several_rates {
             row.push("rate/s", step.rate.grouped());
         }

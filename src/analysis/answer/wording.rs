@@ -46,7 +46,7 @@ fn starts_with_name(clause: &str) -> bool {
     let mut words = clause.split(' ');
     let first = words.next().unwrap_or_default();
     let second = words.next().unwrap_or_default();
-    first.contains(|c: char| c.is_ascii_digit()) || second.starts_with(['<', '>', '='])
+    first.contains(|c: char| c.is_ascii_digit() || c == '=') || second.starts_with(['<', '>', '='])
 }
 
 /// Says where these rates ran, and for how long: `Measured on MinIO, in a run of 30 s.`

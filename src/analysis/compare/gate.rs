@@ -28,7 +28,7 @@ impl Comparison {
         ))
     }
 
-    /// Checks each limit at each rate and commit interval of `before`. A limit that can't be
+    /// Checks each limit at each rate and variant of `before`. A limit that can't be
     /// checked fails.
     pub(super) fn check(&mut self, before: &RunSet, after: &RunSet, limits: &[Limit]) {
         if limits.is_empty() {
@@ -38,10 +38,14 @@ impl Comparison {
         self.failures.clone_from(&self.losses);
         self.check_all_runs_finished(after);
 
+        let has_store = before.steps().any(|step| step.has_store());
         let mut tests = Vec::new();
         for point in before.points_beside(after) {
-            let runs = RateRuns::new(point, before, after);
-            let expected = after.runs_with(point.interval).count().max(after.len());
+            if has_store && !point.variant.is_gated() {
+                continue;
+            }
+            let runs = RateRuns::new(&point, before, after);
+            let expected = after.runs_of(&point.variant).count().max(after.len());
             let missing = expected - runs.after.len();
             if missing > 0 {
                 self.failures.push(format!(
@@ -72,11 +76,10 @@ impl Comparison {
 
     /// Fails the comparison if new runs are outdated or have no results.
     fn check_all_runs_finished(&mut self, after: &RunSet) {
-        if after.is_outdated {
+        if after.completion.is_outdated {
             let failure = "the latest bench of the new runs finished no rate; run it again";
             self.failures.push(failure.to_owned());
-        }
-        if after.unfinished > 0 {
+        } else if after.unfinished > 0 {
             let all = after.runs.len() + after.unfinished;
             self.failures.push(format!(
                 "only {} of {all} new runs have results",
@@ -88,7 +91,7 @@ impl Comparison {
     /// Fails the comparison if over three quarters of the old runs sustained a rate, but no new run
     /// does. Also adds a note if a limit on `achieved` may be misleading at this rate.
     fn check_still_sustained(&mut self, runs: &RateRuns) {
-        let point = runs.point;
+        let point = &runs.point;
         // This check isn't adjusted for the number of rates, because only a rate at the store's
         // limit can fail it by chance.
         let was_mostly_sustained = 4 * count_sustained(&runs.before) > 3 * runs.before.len();
@@ -130,6 +133,17 @@ impl Comparison {
         self.failures
             .push(format!("{point}: '{limit}' fails: {reason}"));
     }
+}
+
+/// The error for the `failures` of `--fail-on`; `None` if there are none. It names the first
+/// failure, and the others are printed below the comparison.
+pub(crate) fn fail_on_message(failures: &[String]) -> Option<String> {
+    let (first, others) = failures.split_first()?;
+    let mut message = format!("--fail-on: {first}");
+    if !others.is_empty() {
+        message += &format!(" (and {} more above)", others.len());
+    }
+    Some(message)
 }
 
 /// The result of testing one limit at one rate.
@@ -258,7 +272,7 @@ impl Limit {
         }
 
         Ok(LimitTest {
-            point: runs.point,
+            point: runs.point.clone(),
             limit: self,
             p_value: ranks::p_value(&before, &after),
             excess,

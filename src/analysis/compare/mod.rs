@@ -1,5 +1,5 @@
-//! Compares two sets of runs, rate by rate and figure by figure. If a bench ran several commit
-//! intervals, each interval is compared with the same interval of the other set.
+//! Compares two sets of runs, rate by rate and figure by figure. If a bench ran several variants,
+//! each is compared with the same variant of the other set.
 
 mod gate;
 mod notes;
@@ -15,14 +15,14 @@ use std::collections::BTreeSet;
 use strum::Display;
 
 use super::figure::Figure;
-use super::interval_name;
 use super::welch::{LEVEL, LogRatio, MIN_RUNS, holm};
+use crate::model::record::{ComparedFigure, ComparisonRecord};
 use crate::model::result::StepReport;
 use crate::model::units::Rate;
 use point::Point;
 use samples::{NotComparable, RateRuns, all_sustained, count_sustained, geometric_mean};
 
-pub(crate) use gate::{Limit, RunCount};
+pub(crate) use gate::{Limit, RunCount, fail_on_message};
 pub(crate) use run_set::RunSet;
 
 /// The figures that are compared for each rate.
@@ -40,10 +40,8 @@ const MIN_DIFFERENCE: f64 = 0.01;
 pub(crate) enum CompareError {
     #[error("the two sets have no rate in common")]
     NoCommonRate,
-    #[error(
-        "the two sets have no commit interval in common; give the directory of one interval of each"
-    )]
-    NoCommonInterval,
+    #[error("the two sets have no variant in common; give the directory of one variant of each")]
+    NoCommonVariant,
     #[error(
         "--fail-on needs at least {MIN_RUNS} runs a side, but {}; use --repeat {MIN_RUNS}",
         .shortfalls.join(" and ")
@@ -99,7 +97,7 @@ impl Row {
     fn of_figure(figure: Figure, runs: &RateRuns) -> Result<Self, NotComparable> {
         let samples = runs.samples(figure)?;
         Ok(Self {
-            point: runs.point,
+            point: runs.point.clone(),
             figure: Some(figure),
             before: shown_mean(figure, &runs.before, &samples.before),
             after: shown_mean(figure, &runs.after, &samples.after),
@@ -127,7 +125,7 @@ impl Row {
         };
 
         Self {
-            point: runs.point,
+            point: runs.point.clone(),
             figure: None,
             before: format!("{sustained_before} of {}", runs.before.len()),
             after: format!("{sustained_after} of {}", runs.after.len()),
@@ -145,12 +143,9 @@ impl Row {
         }
     }
 
-    /// The name, followed by the commit interval if the comparison has several.
-    pub(crate) fn name_with_interval(&self) -> String {
-        match self.point.interval {
-            Some(interval) => format!("{} ({})", self.name(), interval_name(interval)),
-            None => self.name(),
-        }
+    /// The name, followed by the variant if the comparison has several.
+    pub(crate) fn name_with_variant(&self) -> String {
+        self.point.variant.qualify(&self.name())
     }
 
     /// The change from the first set to the second, in percent.
@@ -181,14 +176,14 @@ impl Comparison {
     /// Compares the rates that both sets have. `limits` come from `--fail-on`.
     ///
     /// # Errors
-    /// If the sets have no rate or no commit interval in common.
+    /// If the sets have no rate or no variant in common.
     pub(crate) fn new(
         before: &RunSet,
         after: &RunSet,
         limits: &[Limit],
     ) -> Result<Self, CompareError> {
-        if !before.shares_interval_with(after) {
-            return Err(CompareError::NoCommonInterval);
+        if !before.has_variant_of(after) || !after.has_variant_of(before) {
+            return Err(CompareError::NoCommonVariant);
         }
         let mut comparison = Self {
             losses: after.losses(),
@@ -196,7 +191,7 @@ impl Comparison {
             ..Self::default()
         };
         for point in before.points_beside(after) {
-            comparison.add_rate(&RateRuns::new(point, before, after));
+            comparison.add_rate(&RateRuns::new(&point, before, after));
         }
         if comparison.rows.is_empty() {
             return Err(CompareError::NoCommonRate);
@@ -207,9 +202,34 @@ impl Comparison {
         Ok(comparison)
     }
 
+    /// The rows as every output shows them.
+    pub(crate) fn figures(&self) -> Vec<ComparedFigure> {
+        let figures = self.rows.iter().map(|row| ComparedFigure {
+            variant: row.point.variant.clone(),
+            rate: row.point.rate,
+            figure: row.name(),
+            before: row.before.clone(),
+            after: row.after.clone(),
+            change: row.change(),
+            interval: row.interval(),
+            finding: row.finding.to_string(),
+        });
+        figures.collect()
+    }
+
+    /// What a bench records of the comparison with its baseline.
+    pub(crate) fn to_record(&self) -> ComparisonRecord {
+        ComparisonRecord {
+            verdict: self.verdict("the baseline", "this bench"),
+            failures: self.failures.clone(),
+            notes: self.notes.clone(),
+            figures: self.figures(),
+        }
+    }
+
     /// Adds the rows and the notes of one rate.
     fn add_rate(&mut self, runs: &RateRuns) {
-        let point = runs.point;
+        let point = &runs.point;
         if runs.after.is_empty() {
             self.notes
                 .push(format!("{point} is in the first set alone"));

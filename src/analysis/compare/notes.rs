@@ -3,7 +3,6 @@
 use super::samples::RateRuns;
 use super::{RunSet, is_mixed};
 use crate::analysis::answer::currency::Currency;
-use crate::analysis::interval_name;
 use crate::analysis::settings::later_kafka_defaults;
 use crate::analysis::welch::MIN_RUNS;
 use crate::model::result::StepReport;
@@ -16,8 +15,12 @@ pub(super) fn on_sets(before: &RunSet, after: &RunSet) -> Vec<String> {
     if !differences.is_empty() {
         notes.push(format!("made differently: {}", differences.join("; ")));
     }
-    notes.extend_from_slice(&before.notes);
-    notes.extend_from_slice(&after.notes);
+    for (name, set) in [("first", before), ("second", after)] {
+        if let Some(reason) = set.completion.explanation() {
+            notes.push(format!("the {name} set is partial, since {reason}"));
+        }
+        notes.extend_from_slice(&set.notes);
+    }
     notes.extend(on_kafka_defaults(before, after));
     notes.extend(on_costs(before, after).into_iter().map(str::to_owned));
 
@@ -45,13 +48,9 @@ pub(super) fn on_sets(before: &RunSet, after: &RunSet) -> Vec<String> {
         ));
     }
 
-    let old_intervals = before.intervals_beside(after);
-    for interval in after.intervals_beside(before).into_iter().flatten() {
-        if !old_intervals.contains(&Some(interval)) {
-            let name = interval_name(interval);
-            notes.push(format!(
-                "only the second set has the commit interval {name}"
-            ));
+    for variant in after.variants_beside(before) {
+        if !before.has_variant(&variant) {
+            notes.push(format!("only the second set has the variant {variant}"));
         }
     }
     notes
@@ -103,7 +102,7 @@ fn on_costs(before: &RunSet, after: &RunSet) -> Vec<&'static str> {
 
 /// The notes on ways in which the runs of one rate were measured differently.
 pub(super) fn on_rate(runs: &RateRuns) -> Vec<String> {
-    let point = runs.point;
+    let point = &runs.point;
     let mostly_notified = runs
         .iter()
         .filter_map(|run| run.consumer.discovery.as_ref())

@@ -3,24 +3,24 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use super::point::{is_run_of, variants_beside};
 use super::{Point, is_mixed};
-use crate::analysis::intervals::{distinct_intervals, span_intervals};
-use crate::analysis::ownership::RunDirectories;
 use crate::analysis::settings::{differing_settings, display_name, refit_note};
-use crate::analysis::{RateResult, ReadError, Settings, Sweep, Upgrade};
-use crate::model::config::CommitInterval;
+use crate::analysis::{
+    Completion, Experiment, Figures, Finder, RateResult, ReadError, Settings, Sweep, Upgrade,
+};
 use crate::model::result::{Outcome, RunInfo, StepReport};
 use crate::model::units::Rate;
+use crate::model::variant::{Variant, distinct};
 
-/// Runs of the same sweep, or of the sweeps of a bench with several commit intervals.
+/// Runs of the same sweep, or of the sweeps of a bench with several variants.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RunSet {
     /// The rates of each run.
     pub(super) runs: Vec<Vec<RateResult>>,
     /// The number of further runs that have no results.
     pub(super) unfinished: usize,
-    /// Whether some run is outdated: a later bench began in its directory, but finished no rate.
-    pub(super) is_outdated: bool,
+    pub(super) completion: Completion,
     /// Notes on the results that were left out of the set.
     pub(super) notes: Vec<String>,
 }
@@ -46,36 +46,34 @@ impl RunSet {
 
     /// Reads the runs in these directories, or in their subdirectories.
     pub(crate) fn below(given: &[PathBuf], upgrade: Upgrade) -> Result<Self, ReadError> {
-        let found = given
-            .iter()
-            .map(|directory| RunDirectories::find(directory))
-            .collect::<Result<Vec<_>, _>>()?;
-        let directories: Vec<_> = found
-            .iter()
-            .flat_map(|runs| runs.directories.clone())
-            .collect();
-
-        let mut set = Self::read(&directories, upgrade)?;
-        for runs in found {
-            set.unfinished += runs.unfinished;
-            set.is_outdated |= runs.is_outdated;
-            set.notes.extend(runs.notes);
+        let finder = Finder {
+            figures: Figures::OnlyFinished,
+            upgrade,
+        };
+        let mut experiments = Vec::new();
+        for directory in given {
+            experiments.extend(finder.require(directory)?);
         }
-
-        if is_mixed(set.steps().map(StepReport::has_store)) {
-            return Err(ReadError::MixedTransports);
-        }
-        Ok(set)
+        Self::of(&experiments)
     }
 
-    /// Reads the run in each of these directories.
+    /// The finished runs of these experiments.
     ///
     /// # Errors
-    /// If a directory is given twice, has no results, or can't be read.
-    pub(crate) fn read(directories: &[PathBuf], upgrade: Upgrade) -> Result<Self, ReadError> {
+    /// If a run occurs twice, or runs on Delta and on Kafka would count as repetitions.
+    pub(crate) fn of(experiments: &[Experiment]) -> Result<Self, ReadError> {
+        let mut set = Self {
+            completion: Completion::of(experiments),
+            notes: distinct(experiments.iter().flat_map(Experiment::all_notes)),
+            ..Self::default()
+        };
         let mut seen = BTreeSet::new();
-        let mut runs = Vec::new();
-        for directory in directories {
+        for sweep in experiments.iter().flat_map(|experiment| &experiment.sweeps) {
+            if sweep.finished.is_empty() {
+                set.unfinished += 1;
+                continue;
+            }
+            let directory = &sweep.directory;
             let canonical = directory
                 .canonicalize()
                 .unwrap_or_else(|_| directory.clone());
@@ -83,13 +81,16 @@ impl RunSet {
             if !is_new {
                 return Err(ReadError::GivenTwice(directory.clone()));
             }
-            let rates = RateResult::read_directory(directory, upgrade)?.rates;
-            runs.push(rates);
+            set.runs.push(sweep.finished.clone());
         }
-        Ok(Self {
-            runs,
-            ..Self::default()
-        })
+
+        for variant in set.variants_beside(&set) {
+            let rates = set.runs_of(&variant).flatten();
+            if is_mixed(rates.map(|rate| rate.result.has_store())) {
+                return Err(ReadError::MixedTransports);
+            }
+        }
+        Ok(set)
     }
 
     pub(crate) fn from_sweeps(sweeps: &[Sweep]) -> Self {
@@ -99,57 +100,54 @@ impl RunSet {
         }
     }
 
-    /// The number of runs. With several commit intervals, the interval with the fewest counts.
+    /// The number of runs. With several variants, the variant with the fewest counts.
     pub(crate) fn len(&self) -> usize {
-        let intervals = self.intervals_beside(self).into_iter();
-        let counts = intervals.map(|interval| self.runs_with(interval).count());
+        let variants = self.variants_beside(self);
+        let counts = variants.iter().map(|variant| self.runs_of(variant).count());
         counts.min().unwrap_or(0)
     }
 
     /// What each run was made with.
-    fn infos(&self) -> impl Iterator<Item = &RunInfo> {
+    fn infos(&self) -> Vec<&RunInfo> {
         let first_rates = self.runs.iter().filter_map(|run| run.first());
-        first_rates.map(|rate| &rate.run)
+        first_rates.map(|rate| &rate.run).collect()
     }
 
-    /// The commit intervals by which this set is divided when it is compared with `other`. If
-    /// neither set has several intervals, the only item is `None`, which stands for all runs.
-    pub(super) fn intervals_beside(&self, other: &Self) -> Vec<Option<CommitInterval>> {
-        if !span_intervals(self.infos()) && !span_intervals(other.infos()) {
-            return vec![None];
-        }
-        distinct_intervals(self.infos())
-            .into_iter()
-            .map(Some)
-            .collect()
+    /// The variants into which this set is divided when it is compared with `other`.
+    pub(super) fn variants_beside(&self, other: &Self) -> Vec<Variant> {
+        variants_beside(&self.infos(), &other.infos())
     }
 
-    pub(super) fn shares_interval_with(&self, other: &Self) -> bool {
-        let others = other.intervals_beside(self);
-        let own = self.intervals_beside(other);
-        own.iter().any(|interval| others.contains(interval))
+    pub(super) fn has_variant(&self, variant: &Variant) -> bool {
+        self.runs_of(variant).next().is_some()
+    }
+
+    /// Whether this set has one of the variants of `other`.
+    pub(super) fn has_variant_of(&self, other: &Self) -> bool {
+        let variants = other.variants_beside(self);
+        variants.iter().any(|variant| self.has_variant(variant))
     }
 
     /// The points of this set when it is compared with `other`, lowest rate first.
     pub(super) fn points_beside(&self, other: &Self) -> Vec<Point> {
-        let intervals = self.intervals_beside(other);
+        let variants = self.variants_beside(other);
         let mut points = Vec::new();
         for rate in self.rates() {
-            points.extend(intervals.iter().map(|&interval| Point { rate, interval }));
+            points.extend(
+                variants
+                    .iter()
+                    .cloned()
+                    .map(|variant| Point { rate, variant }),
+            );
         }
-        points.retain(|&point| !self.at(point).is_empty());
+        points.retain(|point| !self.at(point).is_empty());
         points
     }
 
-    /// The runs with this commit interval, or all runs for `None`.
-    pub(super) fn runs_with(
-        &self,
-        interval: Option<CommitInterval>,
-    ) -> impl Iterator<Item = &Vec<RateResult>> {
-        self.runs.iter().filter(move |run| {
-            let own = run.first().map(|rate| rate.run.run.commit_interval);
-            interval.is_none() || own == interval
-        })
+    pub(super) fn runs_of(&self, variant: &Variant) -> impl Iterator<Item = &Vec<RateResult>> {
+        self.runs
+            .iter()
+            .filter(|run| run.iter().all(|rate| is_run_of(variant, &rate.run)))
     }
 
     /// The results of all rates in all runs.
@@ -158,8 +156,8 @@ impl RunSet {
     }
 
     /// The result at `point` of each run that has this point.
-    pub(super) fn at(&self, point: Point) -> Vec<&StepReport> {
-        self.runs_with(point.interval)
+    pub(super) fn at(&self, point: &Point) -> Vec<&StepReport> {
+        self.runs_of(&point.variant)
             .filter_map(|run| run.iter().find(|stored| stored.result.rate == point.rate))
             .map(|stored| &stored.result)
             .collect()
@@ -171,9 +169,10 @@ impl RunSet {
 
     /// A line for each rate at which runs were lossy.
     pub(super) fn losses(&self) -> Vec<String> {
-        let mut lines = Vec::new();
+        let lost_runs = self.completion.lost_runs.iter();
+        let mut lines: Vec<_> = lost_runs.map(|run| run.error.clone()).collect();
         for point in self.points_beside(self) {
-            let runs = self.at(point);
+            let runs = self.at(&point);
             let lossy = runs
                 .iter()
                 .filter(|run| run.verdict.outcome == Outcome::Lossy)
@@ -222,7 +221,7 @@ impl RunSet {
     }
 
     /// Why this set can't be compared with planned runs of these settings and rates, as far as that
-    /// is known before they are made. `infos` has the settings for each commit interval.
+    /// is known before they are made. `infos` has the settings for each variant.
     pub(crate) fn differences_from_planned(
         &self,
         infos: &[&RunInfo],
@@ -245,33 +244,26 @@ impl RunSet {
 
 /// The settings that differ between runs that would be compared, with their values.
 fn differences(before: &[Settings], after: &[Settings]) -> Vec<String> {
-    let has_several = |set: &[Settings]| span_intervals(set.iter().map(|run| &run.info));
-    if !has_several(before) && !has_several(after) {
-        return differences_of_all(before, after);
-    }
-
-    let mut common = distinct_intervals(before.iter().map(|run| &run.info));
-    common.retain(|&interval| !with_interval(after, interval).is_empty());
+    let infos_before: Vec<_> = before.iter().map(|run| &run.info).collect();
+    let infos_after: Vec<_> = after.iter().map(|run| &run.info).collect();
+    let mut common = variants_beside(&infos_before, &infos_after);
+    common.retain(|variant| !settings_of(variant, after).is_empty());
     if common.is_empty() {
-        return vec!["they have no commit interval in common".to_owned()];
+        return vec!["they have no variant in common".to_owned()];
     }
 
     let mut lines = Vec::new();
-    for interval in common {
-        let before = with_interval(before, interval);
-        let after = with_interval(after, interval);
-        for line in differences_of_all(&before, &after) {
-            if !lines.contains(&line) {
-                lines.push(line);
-            }
-        }
+    for variant in &common {
+        let before = settings_of(variant, before);
+        let after = settings_of(variant, after);
+        lines.extend(differences_of_all(&before, &after));
     }
-    lines
+    distinct(lines)
 }
 
-fn with_interval(runs: &[Settings], interval: CommitInterval) -> Vec<Settings> {
-    let has_it = |run: &&Settings| run.info.run.commit_interval == interval;
-    runs.iter().filter(has_it).cloned().collect()
+fn settings_of(variant: &Variant, runs: &[Settings]) -> Vec<Settings> {
+    let own = runs.iter().filter(|run| is_run_of(variant, &run.info));
+    own.cloned().collect()
 }
 
 /// The settings that aren't the same in all runs of both sets, with their values.

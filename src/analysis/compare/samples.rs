@@ -19,7 +19,7 @@ pub(super) enum NotComparable {
     TooFewRuns,
 }
 
-/// The runs of one rate and commit interval in both sets.
+/// The runs of one rate and variant in both sets.
 pub(super) struct RateRuns<'a> {
     pub(super) point: Point,
     pub(super) before: Vec<&'a StepReport>,
@@ -27,9 +27,9 @@ pub(super) struct RateRuns<'a> {
 }
 
 impl<'a> RateRuns<'a> {
-    pub(super) fn new(point: Point, before: &'a RunSet, after: &'a RunSet) -> Self {
+    pub(super) fn new(point: &Point, before: &'a RunSet, after: &'a RunSet) -> Self {
         Self {
-            point,
+            point: point.clone(),
             before: before.at(point),
             after: after.at(point),
         }

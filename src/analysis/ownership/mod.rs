@@ -1,17 +1,11 @@
-//! Decides which files are s3mq's, and which of them belong together. The code that reads results
-//! and the code that deletes them both rely on this module.
+//! Decides which files are s3mq's. The code that reads results and the code that deletes them both
+//! rely on this module.
 //!
 //! A file is s3mq's if it has both the name and the content of a result file. Each `{rate}.json`
-//! records the invocation of s3mq that made it, and a directory stands for the results of the
-//! latest invocation that wrote to it. Older results record no invocation, so they are ordered by
-//! the time at which they began.
-//!
-//! A command that ends before it has finished a rate leaves no result. It leaves the file
-//! [`UNFINISHED`] instead, so that earlier results aren't mistaken for those of that command.
+//! records the invocation of s3mq that made it. Older results record no invocation, so they are
+//! ordered by the time at which they began.
 
-mod layout;
 mod origin;
-mod runs;
 
 use std::fs::{self, File};
 use std::io::Read;
@@ -19,14 +13,14 @@ use std::path::{Path, PathBuf};
 
 use super::ReadError;
 use crate::input::{self, PayloadFormat};
+use crate::model::record::Record;
 use crate::model::result::FORMAT_FIELD;
 use crate::model::units::Rate;
 
-pub(crate) use layout::interval_directory;
-pub(super) use layout::places_of_sweeps;
-pub(crate) use origin::next_invocation;
-pub(super) use origin::{InvocationKey, Origin};
-pub(crate) use runs::{RunDirectories, made_beside};
+pub(crate) use origin::{Origin, next_invocation};
+
+/// The file that has a row for each finished run.
+pub(crate) const SUMMARY: &str = "summary.csv";
 
 /// The endings of a rate's files, each with its signature: a text that every release has written
 /// near the file's start.
@@ -39,8 +33,8 @@ const RATE_FILES: [(&str, &str); 5] = [
 ];
 /// The names of the files that cover several rates, each with its signature.
 const OTHER_FILES: [(&str, &str); 7] = [
-    (UNFINISHED, UNFINISHED_TEXT),
-    ("summary.csv", "rate,verdict,harness_bound,"),
+    (Record::FILE, "\"record_version\""),
+    (SUMMARY, "rate,verdict,harness_bound,"),
     ("search.csv", "rate,seconds,verdict,"),
     ("report.html", "<title>s3mq: "),
     ("report.partial.html", "<title>s3mq: "),
@@ -49,17 +43,6 @@ const OTHER_FILES: [(&str, &str); 7] = [
 ];
 /// How much of a file's start is searched for its signature.
 const HEAD_BYTES: u64 = 1_024;
-
-/// The name of a marker file. It shows that the results in its directory are older than the latest
-/// command that ran there.
-pub(crate) const UNFINISHED: &str = "bench.partial";
-pub(crate) const UNFINISHED_TEXT: &str =
-    "The latest bench of s3mq in this directory has finished no rate. The results are older.\n";
-
-/// Whether the results here are from an earlier bench, because the latest one has finished no rate.
-pub(crate) fn is_outdated(directory: &Path) -> bool {
-    is_ours(&directory.join(UNFINISHED))
-}
 
 /// A file that is named like a result file of a rate. It may not have been written by s3mq.
 pub(crate) struct RateFile {
@@ -157,16 +140,34 @@ fn file_contains(path: &Path, text: &str, within_bytes: u64) -> bool {
 }
 
 /// The paths in a directory. Whatever can't be listed is skipped.
-fn entries(directory: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+pub(super) fn entries(directory: &Path) -> impl Iterator<Item = PathBuf> + use<> {
     let listing = fs::read_dir(directory).into_iter().flatten();
     listing.filter_map(Result::ok).map(|entry| entry.path())
 }
 
 /// The last component of a path; empty if there is none, or if it isn't UTF-8.
-fn name_of(path: &Path) -> &str {
+pub(super) fn name_of(path: &Path) -> &str {
     path.file_name()
         .and_then(|name| name.to_str())
         .unwrap_or_default()
+}
+
+/// The directories in which a command with this `output_dir` may have written a sweep, relative to
+/// it: the directory itself, its subdirectories, and the numbered directories within those.
+pub(super) fn places_of_sweeps(output_dir: &Path) -> Vec<String> {
+    let mut places = vec![String::new()];
+    for subdirectory in entries(output_dir).filter(|path| path.is_dir()) {
+        let name = name_of(&subdirectory);
+        places.push(name.to_owned());
+        for entry in entries(&subdirectory) {
+            if let Ok(number) = name_of(&entry).parse::<u16>() {
+                places.push(format!("{name}/{number}"));
+            }
+        }
+    }
+    places.sort();
+    places.dedup();
+    places
 }
 
 /// The rates that a directory has results of.

@@ -6,14 +6,8 @@ use serde::Deserialize;
 
 use super::{RateFile, places_of_sweeps};
 use crate::input;
+use crate::model::record::InvocationKey;
 use crate::model::result::{Invocation, RunInfo};
-
-/// A key that is equal for the results of one invocation, and higher for a later invocation.
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct InvocationKey {
-    pub(super) order: u64,
-    id: String,
-}
 
 /// What a result says about the command that made it.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -31,7 +25,7 @@ impl Origin {
         }
     }
 
-    fn read(file: &RateFile) -> Option<Self> {
+    pub(crate) fn read(file: &RateFile) -> Option<Self> {
         #[derive(Deserialize)]
         struct Stored {
             run: Origin,
@@ -46,7 +40,7 @@ impl Origin {
     }
 
     /// The origin of a directory's latest results; `None` if it has none that can be read.
-    pub(super) fn latest_in(directory: &Path) -> Option<Self> {
+    pub(crate) fn latest_in(directory: &Path) -> Option<Self> {
         RateFile::all_in(directory)
             .iter()
             .filter(|file| file.is_result())
@@ -67,14 +61,21 @@ impl Origin {
         }
     }
 
-    /// The result's invocation, if that invocation created `subdirectory`. Returns `None` for
-    /// directories that belong to the user: a copy under another name, or a directory that was
-    /// itself a bench's `--output-dir`.
-    pub(super) fn creator_of(&self, subdirectory: &Path) -> Option<&Invocation> {
+    /// Whether the result is of another invocation that began no earlier than `other`.
+    pub(crate) fn is_later_than(&self, other: &InvocationKey) -> bool {
+        let key = self.key();
+        key != *other && key.order >= other.order
+    }
+
+    /// The result's invocation, if that invocation created `place` below `directory`. Returns
+    /// `None` for places that belong to the user: a copy under another name, or a directory that is
+    /// or lies in another `--output-dir`.
+    pub(crate) fn creator_of(&self, directory: &Path, place: &str) -> Option<&Invocation> {
         let invocation = self.invocation.as_ref()?;
-        let created = invocation.subdirectory.as_deref()?;
-        let path = std::path::absolute(subdirectory).ok()?;
-        path.ends_with(created).then_some(invocation)
+        let created = Path::new(invocation.subdirectory.as_deref()?);
+        let path = std::path::absolute(directory.join(place)).ok()?;
+        let is_creator = path.ends_with(created) && created.ends_with(place);
+        is_creator.then_some(invocation)
     }
 }
 
@@ -88,8 +89,8 @@ fn time_as_number(time: &str) -> u64 {
 /// even if the clock was set back.
 pub(crate) fn next_invocation(output_dir: &Path, begun: &str) -> Invocation {
     let mut order = time_as_number(begun);
-    for directory in places_of_sweeps(output_dir) {
-        for file in RateFile::all_in(&directory) {
+    for place in places_of_sweeps(output_dir) {
+        for file in RateFile::all_in(&output_dir.join(place)) {
             if let Some(earlier) = Origin::read(&file) {
                 order = order.max(earlier.key().order.saturating_add(1));
             }

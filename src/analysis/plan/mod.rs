@@ -19,6 +19,7 @@ use crate::model::cost::bill::Bill;
 use crate::model::cost::{Load, Prices};
 use crate::model::result::RunInfo;
 use crate::model::units::{Rate, Seconds};
+use crate::model::variant::{TRANSPORT, Variant};
 use crate::model::workload::Records;
 use s3mq_queue::DataCompression;
 
@@ -40,7 +41,7 @@ pub(crate) struct Plan {
     /// The cost of the PUTs that preload the tables of one rate with versions.
     pub(crate) preload_usd: f64,
     pub(crate) broker_usd: Option<f64>,
-    pub(crate) commit_interval: CommitInterval,
+    pub(crate) variant: Variant,
     pub(crate) commit_seconds: f64,
     pub(crate) retention_seconds: Option<f64>,
     pub(crate) average_rate: Option<Rate>,
@@ -85,6 +86,8 @@ pub(crate) struct RatePlan {
     pub(crate) kafka: KafkaCost,
     /// The commit interval, under the name that it has in `summary.csv`.
     autocommit_duration_ms: CommitInterval,
+    /// The varied options, as in `summary.csv`.
+    variant: String,
 }
 
 /// The effort of reading all stored messages again, with one consumer on each table. Without a
@@ -209,7 +212,7 @@ impl Plan {
             lacks_workers: !fits_one_host && info.workers.is_none(),
             keeps_data: output.keep_data,
             broker_usd: info.broker_usd_per_month,
-            commit_interval: info.run.commit_interval,
+            variant: info.variant.without(TRANSPORT),
             commit_seconds,
             average_rate: info.average_rate,
             has_kms: info.kms_per_million.is_some(),
@@ -284,6 +287,7 @@ impl Planner<'_> {
             ),
             kafka: self.kafka_cost(billed_rate, files),
             autocommit_duration_ms: info.run.commit_interval,
+            variant: info.variant.to_text(),
         })
     }
 

@@ -5,38 +5,41 @@ use std::fs;
 use std::os::unix::fs::symlink;
 
 use super::*;
-use crate::analysis::ownership::{RunDirectories, is_ours, next_invocation};
-use crate::analysis::{ResultSet, rates_in};
-use crate::bench::runs::Runs;
+use crate::analysis::ownership::{SUMMARY, is_ours, next_invocation};
+use crate::analysis::{Experiment, Figures, Finder, ReadError, ResultSet, rates_in};
+use crate::bench::sweep::SweepOptions;
 use crate::compat::formats::upgrade;
 use crate::exit::Exit;
 use crate::model::config::CommitInterval;
 use crate::model::run::Timing;
 use crate::model::units::Seconds;
+use crate::model::variant::{TRANSPORT, VariedOption};
 
-fn runs(rates: &str, repeat: u16) -> Runs {
-    let rates = rates.split(' ').map(|rate| rate.parse().unwrap()).collect();
-    Runs {
-        rates,
-        objective: Vec::new(),
+fn runs(repeat: u16) -> SweepOptions {
+    SweepOptions {
         repeat,
         resumes: false,
     }
 }
 
-/// Runs a command while the clock shows this `year`.
-fn command_in(
-    year: u32,
-    directory: &Path,
-    command: impl AsyncFnOnce(&mut Session, &Memory) -> Result<(), Failure>,
-) -> Result<(), Failure> {
+/// The configuration of a command that begins while the clock shows this `year`.
+fn config_in(year: u32, directory: &Path, rates: &str) -> Config {
     fs::create_dir_all(directory).unwrap();
-    let memory = Memory::default();
     let mut config = config_of("", directory);
+    config.rates = rates.split(' ').map(|rate| rate.parse().unwrap()).collect();
     config.info.begun = format!("{year}-01-01T00:00:00Z");
     config.info.invocation = Some(next_invocation(directory, &config.info.begun));
+    config
+}
+
+fn run_command(
+    kind: CommandKind,
+    variants: Vec<Config>,
+    command: impl AsyncFnOnce(&mut Session) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let memory = Memory::default();
+    let config = variants[0].clone();
     s3mq_testkit::run(async {
-        let memory_of_roles = memory.clone();
         let mut session = Session {
             given_timing: Timing {
                 duration: config.info.run.duration,
@@ -45,45 +48,56 @@ fn command_in(
                 group_commit: Some(config.info.run.has_group_commit),
             },
             given_poll_interval_ms: None,
-            sides: vec![Side {
-                config,
-                transport: Box::new(memory.clone()),
-            }],
-            launcher: Box::new(Fake(move |actor: Actor| {
-                actor.play(memory_of_roles.clone())
-            })),
-            output_dir: directory.to_owned(),
+
+            variants,
+            transports: vec![Box::new(memory.clone())],
+            launcher: Box::new(Fake(move |actor: Actor| actor.play(memory.clone()))),
+            recorder: Recorder::new(kind, &config, None, str::to_owned),
             upgrade,
-            has_results: false,
-            directories: Vec::new(),
-            earlier: PreviousResults::default(),
-            outdated: Default::default(),
             stop: CancellationToken::new(),
             console: Console::new(true),
             _output_lock: tempfile::tempfile().unwrap(),
-            _payload: None,
+            _payloads: Vec::new(),
         };
-        command(&mut session, &memory).await
+        let ran = command(&mut session).await;
+        session.end(ran).await
     })
 }
 
-fn bench_in(year: u32, directory: &Path, runs: Runs) -> Result<(), Failure> {
-    command_in(year, directory, async |session, _| {
-        runs.run(session, |_| Ok(())).await
+fn bench_of(variants: Vec<Config>, options: SweepOptions) -> Result<(), Failure> {
+    run_command(CommandKind::Bench, variants, async |session| {
+        sweep::run(session, options).await
     })
+}
+
+fn bench_in(year: u32, directory: &Path, rates: &str, repeat: u16) -> Result<(), Failure> {
+    bench_of(vec![config_in(year, directory, rates)], runs(repeat))
+}
+
+fn find(directory: &Path) -> Result<Vec<Experiment>, ReadError> {
+    let figures = Figures::OnlyFinished;
+    Finder { figures, upgrade }.require(directory)
 }
 
 #[track_caller]
 fn bench(directory: &Path, rates: &str, repeat: u16) {
-    bench_in(2030, directory, runs(rates, repeat)).unwrap();
+    bench_in(2030, directory, rates, repeat).unwrap();
 }
 
 /// The subdirectories whose runs count; an empty name is the directory itself.
 fn counted(directory: &Path) -> Vec<String> {
-    let found = RunDirectories::find(directory).unwrap().directories;
+    let found = find(directory).unwrap();
     found
         .iter()
-        .map(|path| path.strip_prefix(directory).unwrap().display().to_string())
+        .flat_map(|experiment| &experiment.sweeps)
+        .map(|sweep| {
+            sweep
+                .directory
+                .strip_prefix(directory)
+                .unwrap()
+                .display()
+                .to_string()
+        })
         .collect()
 }
 
@@ -128,7 +142,7 @@ fn saved_results_stay_and_are_not_counted() {
     }
     assert_eq!(counted(out), ["1", "2"]);
     assert!(
-        bench_in(2030, out, runs("70", 3))
+        bench_in(2030, out, "70", 3)
             .unwrap_err()
             .message
             .contains("3 is a link")
@@ -150,7 +164,7 @@ fn files_of_the_user_are_neither_deleted_nor_read_nor_replaced() {
     assert_eq!(counted(out), ["1", "2"]);
     assert_eq!(reported(&out.join("1")), ["100"]);
     for (repeat, file) in [(1, "summary.csv"), (7, "7/100.json")] {
-        let refused = bench_in(2030, out, runs("100", repeat)).unwrap_err();
+        let refused = bench_in(2030, out, "100", repeat).unwrap_err();
         assert!(
             refused.exit == Exit::Usage && refused.message.contains(file),
             "{refused:?}"
@@ -168,15 +182,19 @@ fn only_the_runs_of_the_latest_bench_count() {
     assert_eq!(counted(out), [""]);
     bench(out, "100", 2);
     assert_eq!(counted(out), ["1", "2"]);
-    assert!(!out.join("3").exists() && rates_in(out).is_empty());
+    assert!(out.join("3/100.json").exists() && rates_in(out).len() == 1);
     bench(&out.join("1"), "100", 1);
     assert!(
-        RunDirectories::find(out)
-            .unwrap_err()
+        find(out)
+            .err()
+            .unwrap()
             .to_string()
             .contains("1 is of another bench")
     );
     bench(&out.join("2"), "100", 1);
+    // Without the results of earlier commands, the directory is a group of two benches.
+    fs::remove_dir_all(out.join("3")).unwrap();
+    fs::remove_file(out.join("100.json")).unwrap();
     assert_eq!(counted(out), ["1", "2"]);
 }
 
@@ -188,7 +206,7 @@ fn the_latest_bench_counts_whatever_the_clock_did() {
         directory.path(),
     );
     for (year, rate) in [(2001, "10"), (2040, "20"), (2040, "30"), (2030, "40")] {
-        bench_in(year, directory.path(), runs(rate, 1)).unwrap();
+        bench_in(year, directory.path(), rate, 1).unwrap();
         assert_eq!(reported(directory.path()), [rate]);
     }
 }
@@ -197,32 +215,35 @@ fn the_latest_bench_counts_whatever_the_clock_did() {
 fn a_resumed_sweep_is_reported_and_judged_with_all_of_its_rates() {
     let directory = tempfile::tempdir().unwrap();
     bench(directory.path(), "100 200", 1);
-    let resumed = Runs {
+    let mut config = config_in(2020, directory.path(), "200 300");
+    config.info.objective = vec!["achieved>150".to_owned()];
+    let resumed = SweepOptions {
         resumes: true,
-        objective: vec!["achieved>150".parse().unwrap()],
-        ..runs("200 300", 1)
+        repeat: 1,
     };
     assert_eq!(
-        bench_in(2020, directory.path(), resumed).unwrap_err().exit,
+        bench_of(vec![config], resumed).unwrap_err().exit,
         Exit::AssertionFailed
     );
     assert_eq!(reported(directory.path()), ["100", "200", "300"]);
 }
 
 #[test]
-fn a_tuning_replaces_an_earlier_one_and_leaves_repeated_runs() {
+fn a_tuning_counts_only_its_own_candidates_and_leaves_all_other_results() {
     let directory = tempfile::tempdir().unwrap();
     let out = directory.path();
     bench(out, "100", 2);
     for intervals in [[10, 20], [20, 50]].map(|ms| ms.map(CommitInterval::Ms)) {
         let (rate, max) = ("100".parse().unwrap(), Seconds::whole(1));
-        command_in(2030, out, async |session, _| {
-            tune::run(session, rate, &intervals, max, |_| ()).await
-        })
+        run_command(
+            CommandKind::Tune,
+            vec![config_in(2030, out, "100")],
+            async |session| tune::run(session, rate, &intervals, max, |_| ()).await,
+        )
         .unwrap();
     }
     assert_eq!(counted(out), ["20ms", "50ms"]);
-    assert!(!out.join("10ms").exists() && out.join("2/100.json").exists());
+    assert!(out.join("10ms/100.json").exists() && out.join("2/100.json").exists());
 }
 
 #[test]
@@ -230,24 +251,14 @@ fn a_transport_that_had_finished_no_rate_joins_the_resumed_bench() {
     let directory = tempfile::tempdir().unwrap();
     let out = directory.path();
     for resumes in [false, true] {
-        let ran = command_in(2030, out, async |session, memory| {
-            let mut config = session.config().clone();
-            let kafka = serde_json::json!({ "librdkafka_version": "", "brokers": 1, "partitions": 1,
-                "replication_factor": 1, "settings": {}, "durability": "", "is_durable": false });
-            config.info.kafka = serde_json::from_value(kafka).unwrap();
-            session.sides.push(Side {
-                config,
-                transport: Box::new(memory.clone()),
-            });
-            both::sweep(
-                session,
-                &Runs {
-                    resumes,
-                    ..runs("100", 1)
-                },
-            )
-            .await
-        });
+        let mut delta = config_in(2030, out, "100");
+        let mut kafka = delta.clone();
+        delta.info.variant.options = vec![VariedOption::new(TRANSPORT, "delta")];
+        kafka.info.variant.options = vec![VariedOption::new(TRANSPORT, "kafka")];
+        let cluster = serde_json::json!({ "librdkafka_version": "", "brokers": 1, "partitions": 1,
+            "replication_factor": 1, "settings": {}, "durability": "", "is_durable": false });
+        kafka.info.kafka = serde_json::from_value(cluster).unwrap();
+        let ran = bench_of(vec![delta, kafka], SweepOptions { resumes, repeat: 1 });
         assert_eq!(ran, Ok(()));
         assert_eq!(counted(out), ["delta", "kafka"]);
         fs::remove_dir_all(out.join("kafka")).unwrap();
@@ -263,7 +274,7 @@ fn the_histogram_log_of_another_tool_is_not_replaced() {
     )
     .unwrap();
     assert!(
-        bench_in(2030, directory.path(), runs("100", 1))
+        bench_in(2030, directory.path(), "100", 1)
             .unwrap_err()
             .message
             .contains("100.hlog")
@@ -274,9 +285,9 @@ fn the_histogram_log_of_another_tool_is_not_replaced() {
 fn a_run_that_is_added_to_a_repeat_is_not_dropped() {
     let directory = tempfile::tempdir().unwrap();
     bench(directory.path(), "100", 2);
-    bench_in(2031, &directory.path().join("3"), runs("100", 1)).unwrap();
+    bench_in(2031, &directory.path().join("3"), "100", 1).unwrap();
     assert!(
-        RunDirectories::find(directory.path())
+        find(directory.path())
             .is_err_and(|error| error.to_string().contains("3 is of another bench"))
     );
 }

@@ -5,11 +5,10 @@ use serde_json::json;
 use super::tables::Bench;
 use super::*;
 use crate::analysis::Interval;
-use crate::bench::runs::refuse_any_lossy;
-use crate::exit::Exit;
 use crate::model::events::Consumed;
 use crate::model::events::ConsumerSummary;
 use crate::model::lease::{LeaseLoss, LeaseLossCause};
+use crate::output::PartialFile;
 
 const TWO: &str = "--subscription billing --subscription search";
 
@@ -61,14 +60,11 @@ fn a_loss_in_one_subscription_is_not_masked_by_another() {
         (lost, lost, 0)
     );
 
-    let failure = refuse_any_lossy([step]).unwrap_err();
-    assert_eq!(failure.exit, Exit::Lossy);
-    for said in [&failure.message, &step.verdict.reasons[0]] {
-        assert!(
-            said.ends_with("whole to the subscription `search`"),
-            "{said}"
-        );
-    }
+    let said = &step.verdict.reasons[0];
+    assert!(
+        said.ends_with("whole to the subscription `search`"),
+        "{said}"
+    );
     let text = findings_text(&info_of(TWO), &steps);
     assert!(
         text.contains(&format!(

@@ -3,7 +3,7 @@
 use std::fs;
 
 use super::*;
-use crate::analysis::{Completion, RateResult, ResultSet, rates_in};
+use crate::analysis::{ResultSet, RunSet, rates_in};
 use crate::compat::formats::upgrade;
 
 /// Runs 1,000 messages a second for a minute, of which 6 s are the warm-up, and interrupts the run
@@ -52,7 +52,7 @@ fn the_figures_so_far_are_those_of_a_shorter_rate_and_stay_partial() {
         let study = ResultSet::read(&[directory.path().to_owned()], upgrade).unwrap();
         let step = study.sweeps[0].first();
         assert!(
-            study.is_partial && step.verdict.outcome == Outcome::Sustained,
+            study.completion.is_partial() && step.verdict.outcome == Outcome::Sustained,
             "{:?}",
             step.verdict
         );
@@ -75,7 +75,7 @@ fn the_figures_so_far_are_those_of_a_shorter_rate_and_stay_partial() {
         crate::output::page::page(&study, &study.answer().unwrap()).unwrap();
         assert!(
             rates_in(directory.path()).is_empty()
-                && RateResult::read_directory(directory.path(), upgrade).is_err()
+                && RunSet::below(&[directory.path().to_owned()], upgrade).is_err()
         );
     }
 }
@@ -110,18 +110,9 @@ fn the_results_of_an_earlier_bench_stay_and_are_not_mixed_with_the_partial_ones(
         let before = read();
         interrupt(&path, "", seconds, Actor::play);
         assert!(read() == before);
-        let paths = [path.clone()];
-        let (stored, own) = (
-            ResultSet::read(&paths, upgrade).unwrap(),
-            ResultSet::from_command(&path, &paths, upgrade, Completion::EndedEarly).unwrap(),
-        );
-        assert_eq!(
-            (stored.is_partial, stored.sweeps[0].rates.len()),
-            (false, 2)
-        );
-        assert_eq!(
-            own.is_partial && own.sweeps[0].rates.len() == 1,
-            has_figures
-        );
+        let shown = ResultSet::read(&[path], upgrade).unwrap();
+        assert!(shown.completion.is_partial());
+        assert_eq!(shown.completion.is_outdated, !has_figures);
+        assert_eq!(shown.sweeps[0].rates.len(), if has_figures { 1 } else { 2 });
     }
 }

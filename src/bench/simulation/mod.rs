@@ -19,6 +19,7 @@ mod sure;
 mod tables;
 mod verdicts;
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,12 +27,16 @@ use tokio::time::{Instant, sleep};
 
 use super::*;
 use crate::analysis::{Answer, RunContext};
+use crate::launch::Launcher;
 use crate::launch::fake::{Actor, Fake};
 use crate::model::config::defaults;
 use crate::model::events::Event;
-use crate::model::result::Outcome;
+use crate::model::record::CommandKind;
+use crate::model::result::{Outcome, StepReport};
 use crate::model::role::Kind;
 use crate::model::tests::info_of;
+use crate::output;
+use crate::transport::Transport;
 use crate::transport::memory::Memory;
 
 /// A sweep of the rates 1,000 and 2,000.
@@ -42,6 +47,8 @@ pub(crate) fn config_of(flags: &str, directory: &Path) -> Config {
             output_dir: directory.to_owned(),
             ..defaults()
         },
+        transport_index: 0,
+        repetition: None,
         round_trips_us: None,
         payload_path: None,
         info: info_of(&format!(
@@ -73,22 +80,30 @@ pub(crate) async fn run_sweep(
     stop: &CancellationToken,
 ) -> SweepOutcome {
     let quiet = true;
-    let mut steps = Vec::new();
-    let mut sweep = Sweep {
-        config,
-        transport,
-        launcher,
-        output_dir: &config.output.output_dir,
-        stop,
-        console: &mut Console::new(quiet),
-        steps: &mut steps,
-        earlier: &mut PreviousResults::default(),
+    let mut console = Console::new(quiet);
+    let mut recorder = Recorder::new(CommandKind::Bench, config, None, str::to_owned);
+    let running = async {
+        unless_stopped(stop, transport.check(&config.info.run, &config.rates)).await?;
+        for &rate in &config.rates {
+            let run = run::Run {
+                config,
+                rate,
+                transport,
+                launcher,
+                stop,
+                console: &mut console,
+                recorder: &mut recorder,
+            };
+            run.execute().await?;
+        }
+        Ok(())
     };
-    let error = match sweep.run().await {
-        Ok(()) => String::new(),
-        Err(error) => error.to_string(),
-    };
-    SweepOutcome { steps, error }
+    let failure: Option<Failure> = running.await.err();
+    recorder.end(failure.as_ref()).unwrap();
+    SweepOutcome {
+        steps: recorder.into_steps(),
+        error: failure.map(|failure| failure.message).unwrap_or_default(),
+    }
 }
 
 /// Runs a sweep whose roles follow `script`, and checks that no topic and no role is left behind.

@@ -8,6 +8,7 @@ use tokio::time::timeout;
 use super::Step;
 use super::state::StepState;
 use crate::bench::BenchError;
+use crate::bench::problem::Problem;
 use crate::bench::roles::Roles;
 use crate::model::fleet::FleetReport;
 use crate::model::role::Kind;
@@ -49,13 +50,16 @@ impl Step<'_> {
         let end = ((seconds + lead.as_secs_f64()) / interval).ceil() * interval;
         self.end_schedule(&mut state.roles, end).await;
         let until_end = Duration::try_from_secs_f64(end - seconds).unwrap_or_default();
-        listen_until(state, Roles::have_sent, until_end + COMMIT_GRACE + lead).await?;
+        self.listen_until(state, Roles::have_sent, until_end + COMMIT_GRACE + lead)
+            .await?;
 
         state.roles.ask_to_end(Kind::Producer);
-        listen_until(state, Roles::have_ended, RECEIVE_GRACE + lead).await?;
+        self.listen_until(state, Roles::have_ended, RECEIVE_GRACE + lead)
+            .await?;
 
         state.roles.ask_to_end(Kind::Consumer);
-        listen_until(state, Roles::have_ended, END_GRACE + lead).await?;
+        self.listen_until(state, Roles::have_ended, END_GRACE + lead)
+            .await?;
         if !state.roles.have_ended() {
             return Err(BenchError::Interrupted);
         }
@@ -69,21 +73,30 @@ impl Step<'_> {
             _ => Err(BenchError::Interrupted),
         }
     }
-}
 
-/// Records events until `is_done` holds or the timeout `limit` expires. A timeout is not an error,
-/// but a failed process is.
-async fn listen_until(
-    state: &mut StepState,
-    is_done: fn(&Roles) -> bool,
-    limit: Duration,
-) -> Result<(), BenchError> {
-    let listening = async {
-        while !is_done(&state.roles) {
-            let event = state.roles.next().await;
-            state.record(event).map_err(|_| BenchError::Interrupted)?;
-        }
-        Ok(())
-    };
-    timeout(limit, listening).await.unwrap_or(Ok(()))
+    /// Records events until `is_done` holds or the timeout `limit` expires. A timeout is not an
+    /// error, but a failed process is.
+    async fn listen_until(
+        &self,
+        state: &mut StepState,
+        is_done: fn(&Roles) -> bool,
+        limit: Duration,
+    ) -> Result<(), BenchError> {
+        let listening = async {
+            while !is_done(&state.roles) {
+                let event = state.roles.next().await;
+                let index = event.index;
+                match state.record(event) {
+                    Ok(()) => {}
+                    Err(problem @ Problem::Loss(_)) => {
+                        let error = self.failed(&state.roles.processes[index].name, problem);
+                        return Err(BenchError::CutShort { loss: error.loss() });
+                    }
+                    Err(_) => return Err(BenchError::Interrupted),
+                }
+            }
+            Ok(())
+        };
+        timeout(limit, listening).await.unwrap_or(Ok(()))
+    }
 }

@@ -143,8 +143,10 @@ impl Step<'_> {
         let consumers: Vec<_> = (1..=run.all_consumers())
             .map(|number| self.role(Kind::Consumer, number, anchor, first_versions))
             .collect();
-        self.console
-            .step_started(self.rate, self.rate.messages_in(run.duration));
+        self.console.step_started(
+            &self.config.name_of(self.rate),
+            self.rate.messages_in(run.duration),
+        );
 
         let mut state = StepState::new(run, self.rate);
         let watched = match self.start_all(&consumers, &mut state.roles) {
@@ -208,7 +210,7 @@ impl Step<'_> {
     /// The error for a `problem` of the process called `name`.
     fn failed(&self, name: &str, problem: Problem) -> BenchError {
         BenchError::Role {
-            rate: self.rate,
+            run: self.config.name_of(self.rate),
             role: name.to_owned(),
             problem,
         }

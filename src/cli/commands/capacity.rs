@@ -2,13 +2,15 @@
 
 use clap::Args as ClapArgs;
 
-use super::bench::{EarlierResults, ObjectiveArgs, RunLength, SetupArgs};
+use super::bench::{CommitIntervals, ObjectiveArgs, Purpose, Setup, SetupArgs};
 use crate::analysis::Found;
-use crate::bench::both;
 use crate::bench::capacity::Capacity;
+use crate::cli::parsing::given_options::GivenOptions;
 use crate::exit::{Exit, Failure};
+use crate::model::record::CommandKind;
 use crate::model::result::TransportKind;
 use crate::model::units::{Rate, Seconds};
+use crate::model::variant::Variant;
 use crate::output::console::{print_json, print_verbatim};
 
 /// Find the highest rate that is sustained and meets an objective
@@ -20,6 +22,7 @@ use crate::output::console::{print_json, print_verbatim};
 #[derive(Debug, ClapArgs)]
 #[command(
     mut_arg("seconds_to_stream", duration_option),
+    mut_arg("autocommit_duration_ms", CommitIntervals::without_lists),
     mut_arg("output_dir", |arg| arg.default_value("capacity-results"))
 )]
 pub(crate) struct Args {
@@ -40,50 +43,46 @@ pub(crate) struct Args {
 
 /// Gives `--duration` the default and the help of this command.
 fn duration_option(option: clap::Arg) -> clap::Arg {
-    RunLength::option(option)
+    option
         .default_value("20")
         .help("How long to send at each rate")
 }
 
-pub(super) async fn run(args: Args, length: RunLength) -> Result<Exit, Failure> {
-    if length == RunLength::Auto {
+pub(super) async fn run(args: Args, given: &GivenOptions) -> Result<Exit, Failure> {
+    if args.setup.run.length.is_auto() {
         return Err(Failure::usage(
             "--duration auto is for bench and tune; give a time, and check the capacity with a \
              bench afterwards",
         ));
     }
 
-    let mut setup = args.setup.resolve()?;
-    let capacity = Capacity::new(&setup.config.info.run, args.max_seconds, |duration| {
-        let limits = [args.max_rate, setup.args.max_rate_in_memory(duration)];
+    let mut setup = Setup::new(args.setup.into_variants(&Variant::default()), given)?;
+    let capacity = Capacity::new(&setup.config().info.run, args.max_seconds, |duration| {
+        let limits = [args.max_rate, setup.args().max_rate_in_memory(duration)];
         limits.into_iter().flatten().min()
     })?;
-    let objective = args
-        .objective
-        .only_for_all_rates()
-        .record(&mut setup.config.info, &[capacity.first])?;
-    if setup.args.transport.has_delta() {
-        Capacity::check(&objective, &setup.config.info.run)?;
+    let conditions = args.objective.only_for_all_rates();
+    conditions.check(&setup.config().info.run, &[capacity.first])?;
+    setup.set_goals(&[capacity.first], &conditions);
+    let objective = conditions.all();
+    if setup.args().transport.has_delta() {
+        Capacity::check(&objective, &setup.config().info.run)?;
     }
 
     let printer = CapacityPrinter {
-        prints_json: setup.config.output.json,
-        names_transport: setup.args.transport.has_kafka(),
+        prints_json: setup.config().output.json,
+        names_transport: setup.args().transport.has_kafka(),
     };
     let announce = |transport, found| printer.print(transport, found);
     let mut session = setup
-        .start(&[capacity.first], EarlierResults::Replaced)
+        .start(Purpose::Search(CommandKind::Capacity), given)
         .await?;
     session.console.announce(
-        session.sides.len() as f64 * args.max_seconds.as_f64(),
+        session.variants.len() as f64 * args.max_seconds.as_f64(),
         " (--max-seconds)",
     );
-
-    let outcome = match session.sides.len() {
-        1 => capacity.run(&mut session, &objective, announce).await,
-        _ => both::capacity(&mut session, &capacity, &objective, announce).await,
-    };
-    session.end(outcome).await?;
+    let ran = capacity.run(&mut session, &objective, announce).await;
+    session.end(ran).await?;
     Ok(Exit::Ok)
 }
 

@@ -6,7 +6,7 @@ use s3mq_queue::Remedy;
 
 use crate::cli::flags::transport::TransportArgs;
 use crate::cli::interrupt::unless_interrupted;
-use crate::cli::parsing::given_options::{is_from_file, is_typed};
+use crate::cli::parsing::given_options::GivenOptions;
 use crate::cli::storage::{BackendArg, StorageArgs, connect};
 use crate::exit::Failure;
 use crate::exit::{Exit, interrupted};
@@ -49,15 +49,15 @@ const TRIPS: [Trip; 7] = [
     Trip::Notification,
 ];
 
-pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
-    let transport = args.transport.clone().with_implied_kafka();
+pub(super) async fn run(args: Args, given: &GivenOptions) -> Result<Exit, Failure> {
+    let transport = args.transport.clone().with_implied_kafka(given);
     if let Some(cluster) = transport.cluster()? {
         cluster.check().await?;
     }
 
     // The store is skipped only for Kafka flags on the command line. If the cluster is named in an
     // environment variable or a `--config` file, the store is still checked.
-    let is_only_for_kafka = is_typed(|flag| flag.starts_with("kafka-") && !is_from_file(flag))
+    let is_only_for_kafka = given.has_flag(|flag| flag.starts_with("kafka-"))
         && args.storage.bucket.is_none()
         && args.storage.endpoint.is_none();
     let has_store = args.transport.has_delta()

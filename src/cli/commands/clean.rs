@@ -9,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::cli::flags::transport::TransportArgs;
 use crate::cli::interrupt::unless_interrupted;
-use crate::cli::parsing::given_options::is_typed;
+use crate::cli::parsing::given_options::GivenOptions;
 use crate::cli::storage::StorageArgs;
 use crate::exit::{Exit, Failure};
 use crate::launch::fleet;
@@ -55,20 +55,24 @@ pub(crate) struct Args {
     storage: StorageArgs,
 }
 
-pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
+pub(super) async fn run(args: Args, given: &GivenOptions) -> Result<Exit, Failure> {
     let stop = signals::stop_token()?;
-    unless_interrupted(&stop, clean(args, &stop)).await
+    unless_interrupted(&stop, clean(args, given, &stop)).await
 }
 
-async fn clean(args: Args, stop: &CancellationToken) -> Result<Exit, Failure> {
+async fn clean(
+    args: Args,
+    given: &GivenOptions,
+    stop: &CancellationToken,
+) -> Result<Exit, Failure> {
     let has_tables = args.lake_path.is_some() || args.prefix.is_some();
     let has_place = has_tables || args.run.is_some();
     // If the user names a table or a run, cleaning Kafka as well requires an explicit flag. An
     // environment variable must not widen the deletion.
     let may_clean_kafka =
-        !has_place || is_typed(|flag| flag == "transport" || flag.starts_with("kafka-"));
+        !has_place || given.has_flag(|flag| flag == "transport" || flag.starts_with("kafka-"));
     let cluster = if may_clean_kafka {
-        args.transport.clone().with_implied_kafka().cluster()?
+        args.transport.clone().with_implied_kafka(given).cluster()?
     } else {
         None
     };

@@ -24,10 +24,10 @@ mod subscription;
 mod tune;
 mod worker;
 
-use clap::{ArgMatches, Subcommand};
+use clap::Subcommand;
 
-use self::bench::RunLength;
 use super::Work;
+use super::parsing::given_options::GivenOptions;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Command {
@@ -64,29 +64,29 @@ pub(super) enum Command {
 }
 
 impl Command {
-    pub(super) fn run(self, matches: ArgMatches) -> Work {
+    pub(super) fn run(self, given: GivenOptions) -> Work {
         Box::pin(async move {
             match self {
                 Self::Profile(args) => profile::run(args).await,
-                Self::Bench(args) => bench::run(*args, &matches).await,
-                Self::Plan(args) => bench::plan(*args, &matches),
-                Self::Capacity(args) => capacity::run(*args, RunLength::chosen_in(&matches)).await,
-                Self::Tune(args) => tune::run(*args, RunLength::chosen_in(&matches)).await,
+                Self::Bench(args) => bench::run(*args, &given).await,
+                Self::Plan(args) => bench::plan(*args, &given),
+                Self::Capacity(args) => capacity::run(*args, &given).await,
+                Self::Tune(args) => tune::run(*args, &given).await,
                 Self::Compare(args) => compare::run(args).await,
                 Self::Schema(args) => schema::run(&args),
                 Self::Send(args) => send::run(args).await,
                 Self::Receive(args) => receive::run(args).await,
                 Self::Producer(args) => producer::run(args).await,
                 Self::Consumer(args) => consumer::run(args).await,
-                Self::Worker(args) => worker::run(args).await,
+                Self::Worker(args) => worker::run(args, &given).await,
                 Self::Serve(args) => serve::run(args).await,
-                Self::Check(args) => check::run(args).await,
+                Self::Check(args) => check::run(args, &given).await,
                 Self::Checkpoint(args) => checkpoint::run(args).await,
                 Self::Preload(args) => preload::run(args).await,
                 Self::Maintain(args) => maintain::run(args).await,
                 Self::Subscription(args) => subscription::run(args).await,
                 Self::Stats(args) => stats::run(args).await,
-                Self::Clean(args) => clean::run(args).await,
+                Self::Clean(args) => clean::run(args, &given).await,
                 Self::Layers(args) => Err(layers::run(&args)),
                 Self::Merge(args) => merge::run(args),
                 Self::Report(args) => report::run(args).await,

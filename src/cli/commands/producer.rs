@@ -8,6 +8,7 @@ use crate::cli::flags::role::{Location, RoleArgs};
 use crate::cli::flags::schema::SchemaArgs;
 use crate::cli::flags::stored_payload;
 use crate::cli::flags::transport::TransportArgs;
+use crate::cli::given_file::TextFiles;
 use crate::cli::storage::StorageArgs;
 use crate::compat::flags::{ArrivalArgs, CheckpointArgs, KeyArgs, RetentionArgs, TimelineArgs};
 use crate::exit::{Exit, Failure};
@@ -59,7 +60,7 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
         storage,
         role,
     } = args;
-    let rows = schema.read(&producer.keying)?;
+    let rows = schema.read(&producer.keying, &mut TextFiles::default())?;
     let _copy = stored_payload::localize(&mut producer.payload_file, rows.as_ref(), &storage)?;
     let location = Location::new(&transport, lake_path)?;
     producer.check()?;

@@ -2,15 +2,16 @@
 
 use clap::Args as ClapArgs;
 
-use super::bench::{EarlierResults, ObjectiveArgs, RunLength, SetupArgs, intervals};
+use super::bench::{ObjectiveArgs, Purpose, RunFlags, RunLength, Setup, SetupArgs};
 use crate::analysis::{Assertion, RunContext, interval_name};
 use crate::bench::{duration, tune};
-use crate::cli::parsing::given_options::{given_flags, is_typed};
-use crate::compat::flags::RunArgs;
+use crate::cli::parsing::given_options::{GivenOptions, OptionOrigin};
 use crate::exit::{Exit, Failure};
 use crate::model::config::{CommitInterval, defaults};
+use crate::model::record::CommandKind;
 use crate::model::run::RunSettings;
 use crate::model::units::{Rate, Seconds};
+use crate::model::variant::Variant;
 use crate::output::advice;
 use crate::output::console::print_verbatim;
 
@@ -24,7 +25,7 @@ use crate::output::console::print_verbatim;
 #[command(
     mut_arg("seconds_to_stream", duration_option),
     mut_arg("output_dir", |arg| arg.default_value("tune-results")),
-    mut_arg("autocommit_duration_ms", |arg| intervals::option(arg).hide(true))
+    mut_arg("autocommit_duration_ms", |arg| arg.hide(true))
 )]
 pub(crate) struct Args {
     /// Messages per second
@@ -56,11 +57,11 @@ pub(crate) struct Args {
 fn duration_option(option: clap::Arg) -> clap::Arg {
     let help = "How long each interval runs, or `auto`: until its objective is decided. The \
                 default is raised, up to --max-seconds, if the objective needs more messages";
-    RunLength::option(option).default_value("20").help(help)
+    option.default_value("20").help(help)
 }
 
-pub(super) async fn run(mut args: Args, length: RunLength) -> Result<Exit, Failure> {
-    if is_typed(|name| name == "commit-interval") {
+pub(super) async fn run(mut args: Args, given: &GivenOptions) -> Result<Exit, Failure> {
+    if given.origin("commit-interval") == OptionOrigin::Flag {
         return Err(Failure::usage(
             "tune chooses --commit-interval itself: give --commit-intervals to try",
         ));
@@ -74,37 +75,48 @@ pub(super) async fn run(mut args: Args, length: RunLength) -> Result<Exit, Failu
         commit_interval: slowest,
         ..args.setup.run.unchecked()
     };
-    if length == RunLength::Default
+    if given.origin("duration") == OptionOrigin::Default
         && let Some(needed) =
             duration::needed_duration(&objective.all(), &[args.rate], &slowest_run)
         && slowest_run.duration < needed
         && needed <= limit
     {
-        args.setup.run.seconds_to_stream = needed;
+        args.setup.run.length = RunLength::Fixed(needed);
     }
 
-    let mut setup = args.setup.resolve_for(length, limit)?;
-    // The objective is checked against the longest interval too.
-    let given_interval = std::mem::replace(&mut setup.config.info.run.commit_interval, slowest);
-    let objective = objective.record(&mut setup.config.info, &[args.rate])?;
-    setup.config.info.run.commit_interval = given_interval;
+    args.setup.run.length.limit_auto(limit);
+    // A variable may have the list of a bench, which would make variants.
+    args.setup.run.commit_intervals = args.setup.run.commit_intervals.longest().into();
+    let mut setup = Setup::new(args.setup.into_variants(&Variant::default()), given)?;
+    let run = setup.config().info.run.clone();
+    // The objective is checked against the longest interval.
+    objective.check(
+        &RunSettings {
+            commit_interval: slowest,
+            ..run.clone()
+        },
+        &[args.rate],
+    )?;
+    setup.set_goals(&[args.rate], &objective);
+    let objective = objective.all();
 
     // The limit is calculated again, because a payload file may have changed the message size.
-    let limit = setup.args.longest_run(args.rate, args.max_seconds);
-    let run = setup.config.info.run.clone();
-    let mut session = setup.start(&[args.rate], EarlierResults::Replaced).await?;
-    let outcome = tune::run(
+    let limit = setup.args().longest_run(args.rate, args.max_seconds);
+    let mut session = setup
+        .start(Purpose::Search(CommandKind::Tune), given)
+        .await?;
+    let ran = tune::run(
         &mut session,
         args.rate,
         &args.commit_intervals,
         limit,
         |best: &RunContext| {
-            let command = bench_command(args.rate, best, &objective, &run);
+            let command = bench_command(args.rate, best, &objective, &run, given);
             print_verbatim(&format!("to confirm it in a longer run:\n    {command}"));
         },
     )
     .await;
-    session.end(outcome).await?;
+    session.end(ran).await?;
     Ok(Exit::Ok)
 }
 
@@ -123,6 +135,7 @@ fn bench_command(
     best: &RunContext,
     objective: &[Assertion],
     run: &RunSettings,
+    given: &GivenOptions,
 ) -> String {
     let mut words = vec![format!(
         "s3mq bench --rate {rate} --commit-interval {}",
@@ -134,11 +147,11 @@ fn bench_command(
         words.push("--group-commit=false".to_owned());
     }
     if let Some(needed) = duration::needed_duration(objective, &[rate], run)
-        && needed > defaults::<RunArgs>().seconds_to_stream
+        && needed > defaults::<RunFlags>().length.seconds()
     {
         words.push(duration::duration_flag(needed));
     }
-    words.extend(given_flags(is_passed_to_bench));
+    words.extend(given.typed_flags(is_passed_to_bench));
     // Each bench of a fleet needs a new path. A shell joins the suffix to a quoted path too.
     if let [used_run] = advice::given_flags("run") {
         words.push(format!("{}-bench", used_run.trim_end_matches('/')));

@@ -5,6 +5,7 @@ use clap::Args as ClapArgs;
 use crate::cli::VERSION;
 use crate::cli::flags::transport::names_a_cluster;
 use crate::cli::interrupt::unless_interrupted;
+use crate::cli::parsing::given_options::GivenOptions;
 use crate::cli::storage::{StorageArgs, connect};
 use crate::exit::{Exit, Failure};
 use crate::launch::fleet::{Registration, Run, work};
@@ -51,7 +52,7 @@ pub(crate) struct Args {
     storage: StorageArgs,
 }
 
-pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
+pub(super) async fn run(args: Args, given: &GivenOptions) -> Result<Exit, Failure> {
     let config = args.storage.resolve_lake(&args.run)?;
     let stop = signals::stop_token()?;
 
@@ -62,7 +63,7 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
         ..args.storage.clone()
     }
     .flags();
-    let cluster = if names_a_cluster(&args.kafka) {
+    let cluster = if names_a_cluster(&args.kafka, given) {
         Some(Cluster::for_worker(&args.kafka)?)
     } else {
         None

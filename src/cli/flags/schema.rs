@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::cli::given_file;
+use crate::cli::given_file::{self, TextFiles};
 use crate::compat::flags::KeyArgs;
 use crate::exit::Failure;
 use crate::model::workload::{KeyColumn, RowTable};
@@ -23,7 +23,11 @@ pub(crate) struct SchemaArgs {
 
 impl SchemaArgs {
     /// Reads the file, if one was given.
-    pub(crate) fn read(&self, keys: &KeyArgs) -> Result<Option<RowTable>, Failure> {
+    pub(crate) fn read(
+        &self,
+        keys: &KeyArgs,
+        files: &mut TextFiles,
+    ) -> Result<Option<RowTable>, Failure> {
         let Some(path) = &self.schema else {
             return Ok(None);
         };
@@ -31,7 +35,7 @@ impl SchemaArgs {
             Some(_) => KeyColumn::Added,
             None => KeyColumn::Omitted,
         };
-        let table = given_file::read("--schema", path, |json| RowTable::new(json, key_column))?;
+        let table = files.read("--schema", path, |json| RowTable::new(json, key_column))?;
         Ok(Some(table))
     }
 

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use tempfile::TempDir;
 
-use crate::cli::parsing::given_options::{flag, given_flags};
+use crate::cli::parsing::given_options::{GivenOptions, flag};
 use crate::cli::storage::StorageArgs;
 use crate::exit::Failure;
 use crate::launch::fleet;
@@ -15,7 +15,7 @@ use s3mq_queue::storage::{Config, LakePath, Prefix};
 /// Builds the `s3mq report` command for the results stored at `run`. The command names the store in
 /// flags, because the fleet's leader may run in a Kubernetes Pod, whose environment variables the
 /// user's shell lacks.
-pub(crate) fn report_command(store: &Config, run: &Prefix) -> String {
+pub(crate) fn report_command(store: &Config, run: &Prefix, given: &GivenOptions) -> String {
     let place = format!("s3://{}/{run}", store.bucket);
     let mut words = vec![format!("s3mq report {}", quoted(&place))];
     if let Some(url) = &store.endpoint {
@@ -24,9 +24,11 @@ pub(crate) fn report_command(store: &Config, run: &Prefix) -> String {
     if store.region != "us-east-1" {
         words.push(flag("region", &store.region));
     }
-    words.extend(given_flags(|name| {
-        ["s3-backend", "addressing", "ca-cert", "insecure"].contains(&name)
-    }));
+    words.extend(
+        given.typed_flags(|name| {
+            ["s3-backend", "addressing", "ca-cert", "insecure"].contains(&name)
+        }),
+    );
     words.join(" ")
 }
 

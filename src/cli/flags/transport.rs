@@ -1,8 +1,8 @@
 //! `--transport`, and the options that only one transport has.
 
-use clap::{ArgMatches, Args, Command};
+use clap::{ArgMatches, Args};
 
-use crate::cli::parsing::given_options::is_from_file;
+use crate::cli::parsing::given_options::{GivenOptions, OptionOrigin};
 use crate::cli::parsing::options::is_on_command_line;
 use crate::exit::Failure;
 use crate::model::kafka::{KafkaArgs, Property};
@@ -46,8 +46,8 @@ impl TransportArgs {
 
     /// Chooses Kafka if a cluster is named and `--transport` is not given. This is for commands
     /// that measure nothing.
-    pub(crate) fn with_implied_kafka(mut self) -> Self {
-        if self.transport.is_empty() && names_a_cluster(&self.kafka) {
+    pub(crate) fn with_implied_kafka(mut self, given: &GivenOptions) -> Self {
+        if self.transport.is_empty() && names_a_cluster(&self.kafka, given) {
             self.transport.push(Kafka);
         }
         self
@@ -55,13 +55,13 @@ impl TransportArgs {
 }
 
 /// Whether the options show that the user wants to reach a Kafka cluster.
-pub(crate) fn names_a_cluster(kafka: &KafkaArgs) -> bool {
+pub(crate) fn names_a_cluster(kafka: &KafkaArgs, given: &GivenOptions) -> bool {
     if kafka.kafka_bootstrap.is_some() || kafka.kafka_properties.is_some() {
         return true;
     }
     // Properties from a `--config` file count only if they include a broker's address, because the
     // file may merely describe a topic, for example its compression.
-    if is_from_file("kafka-config") {
+    if given.origin("kafka-config") == OptionOrigin::File {
         return kafka.kafka_config.iter().any(is_broker_address);
     }
     !kafka.kafka_config.is_empty()
@@ -136,19 +136,23 @@ const HANDLER_OPTIONS: &[&str] = &[
     "max-redeliveries",
 ];
 
-/// Options that a bench can't use while it compares both transports.
-const SINGLE_TRANSPORT_OPTIONS: &[&str] = &["repeat", "baseline", "fail-on"];
+/// Whether the option called `name` has an effect on runs with `transport`, or on their cost.
+pub(crate) fn applies_to(transport: TransportKind, name: &str) -> bool {
+    match transport {
+        Delta => !name.starts_with("kafka-"),
+        Kafka => {
+            name == "retention" || !(TABLE_OPTIONS.contains(&name) || STORE_OPTIONS.contains(&name))
+        }
+    }
+}
 
 /// Refuses the first given option that the chosen transports don't use. Environment variables and
 /// most options of a `--config` file are accepted anyway, because they are set for many commands at
 /// once.
-pub(crate) fn refuse_unused(matches: &ArgMatches, definition: &Command) -> Result<(), Failure> {
-    let Some((name, matches)) = matches.subcommand() else {
-        return Ok(());
-    };
-    let Some(command) = definition.find_subcommand(name) else {
-        return Ok(());
-    };
+pub(crate) fn refuse_unused(given: &GivenOptions) -> Result<(), Failure> {
+    let GivenOptions {
+        command, matches, ..
+    } = given;
     if command
         .get_arguments()
         .all(|option| option.get_id() != "transport")
@@ -156,12 +160,12 @@ pub(crate) fn refuse_unused(matches: &ArgMatches, definition: &Command) -> Resul
         return Ok(());
     }
 
-    let choice = TransportChoice::new(name, matches);
+    let choice = TransportChoice::new(command.get_name(), matches);
     choice.check_command()?;
     for option in command.get_arguments() {
         if is_on_command_line(matches, option)
             && let Some(flag) = option.get_long()
-            && let Some(problem) = choice.problem_with(flag)
+            && let Some(problem) = choice.problem_with(flag, given.origin(flag))
         {
             return Err(Failure::usage(format!("--{flag} {problem}")));
         }
@@ -215,11 +219,11 @@ impl<'a> TransportChoice<'a> {
     }
 
     /// Why the option is refused; `None` if it is accepted.
-    fn problem_with(&self, flag: &str) -> Option<&'static str> {
+    fn problem_with(&self, flag: &str, origin: OptionOrigin) -> Option<&'static str> {
         if self.is_used_to_price_kafka(flag) {
             return None;
         }
-        if is_from_file(flag) && !self.misleads_if_ignored(flag) {
+        if origin == OptionOrigin::File && !self.misleads_if_ignored(flag) {
             return None;
         }
 
@@ -233,8 +237,6 @@ impl<'a> TransportChoice<'a> {
             || (needs_delta && !self.has_delta)
         {
             Some("has no meaning on Kafka; leave it out")
-        } else if self.has_both() && SINGLE_TRANSPORT_OPTIONS.contains(&flag) {
-            Some("is for one --transport at a time")
         } else {
             None
         }
@@ -251,12 +253,13 @@ impl<'a> TransportChoice<'a> {
     fn misleads_if_ignored(&self, flag: &str) -> bool {
         (!self.has_delta && matches!(flag, "faults" | "delay" | "store-model" | "dry-run"))
             || (self.has_kafka && HANDLER_OPTIONS.contains(&flag))
-            || (self.has_both() && SINGLE_TRANSPORT_OPTIONS.contains(&flag))
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use clap::Command;
+
     use super::*;
     use crate::cli::Cli;
 
@@ -282,7 +285,7 @@ mod tests {
                 "bench --transport delta,kafka --subscription s --nack-rate 0.1",
                 "--nack-rate",
             ),
-            ("bench --transport delta,kafka --repeat 2", "--repeat"),
+            ("bench --transport delta,kafka --repeat 2", ""),
             ("bench --kafka-bootstrap k", "--kafka-bootstrap"),
             ("consumer --transport kafka --lake-path t", "--lake-path"),
             ("check --kafka-bootstrap k", ""),
@@ -290,9 +293,8 @@ mod tests {
             let matches = Cli::definition()
                 .try_get_matches_from(format!("s3mq {line}").split(' '))
                 .unwrap();
-            let said = refuse_unused(&matches, &Cli::definition())
-                .err()
-                .map(|failure| failure.message);
+            let given = GivenOptions::new(&Cli::definition(), &matches, &[]).unwrap();
+            let said = refuse_unused(&given).err().map(|failure| failure.message);
             assert_eq!(
                 said.unwrap_or_default().split(' ').next(),
                 Some(refused),
@@ -309,14 +311,7 @@ mod tests {
             .flat_map(Command::get_arguments)
             .map(|option| option.get_long())
             .collect();
-        for name in [
-            TABLE_OPTIONS,
-            STORE_OPTIONS,
-            HANDLER_OPTIONS,
-            SINGLE_TRANSPORT_OPTIONS,
-        ]
-        .concat()
-        {
+        for name in [TABLE_OPTIONS, STORE_OPTIONS, HANDLER_OPTIONS].concat() {
             assert!(all.contains(&Some(name)), "{name}");
         }
     }

@@ -9,13 +9,13 @@ use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 use toml::{Spanned, Value};
 
-use super::given_options::{OptionValues, option_values, remember_file_flags};
+use super::given_options::{GivenOptions, OptionValues, option_values};
 use super::options::{
     conflict, is_given, is_on_command_line, is_repeatable, is_switch, name_in, option_named,
 };
 use super::values::{is_boolean, is_switched_off, parse_switch, trim_choice};
 use super::{mistakes, secrets};
-use crate::cli::commands::bench::intervals;
+use crate::cli::commands::bench::CommitIntervals;
 use crate::cli::given_file;
 use crate::exit::Failure;
 use crate::input;
@@ -52,27 +52,33 @@ pub(crate) fn options() -> [Arg; 2] {
     [config, print].map(|option| option.help_heading(HEADING))
 }
 
-/// The command line with the options of its `--config` file, if it names one.
-pub(crate) fn expanded(
-    mut line: Vec<OsString>,
-    definition: &Command,
-) -> Result<Vec<OsString>, Failure> {
+/// The options of a `--config` file.
+#[derive(Default)]
+pub(super) struct FileOptions {
+    /// The options that nothing overrides, as flags.
+    pub(super) flags: Vec<String>,
+    /// The names of the options that only the file gives.
+    pub(super) names: Vec<String>,
+}
+
+/// Reads the `--config` file of a command line, if it names one.
+pub(super) fn read(line: &[OsString], definition: &Command) -> Result<FileOptions, Failure> {
     // Errors in the command line are reported when it is parsed again.
     let Ok(matches) = definition
         .clone()
         .ignore_errors(true)
-        .try_get_matches_from(&line)
+        .try_get_matches_from(line)
     else {
-        return Ok(line);
+        return Ok(FileOptions::default());
     };
     let Some((name, matches)) = matches.subcommand() else {
-        return Ok(line);
+        return Ok(FileOptions::default());
     };
     let Ok(Some(path)) = matches.try_get_one::<String>(CONFIG) else {
-        return Ok(line);
+        return Ok(FileOptions::default());
     };
     let Some(command) = definition.find_subcommand(name) else {
-        return Ok(line);
+        return Ok(FileOptions::default());
     };
 
     let file = ConfigFile {
@@ -86,11 +92,11 @@ pub(crate) fn expanded(
     // `--kafka-config` may be both in the file and on the command line. In that case it is not
     // recorded as coming from the file.
     let only_in_file = flags.iter().filter(|flag| !file.is_also_typed(flag));
-    remember_file_flags(only_in_file.cloned().collect());
-
-    // The file's flags go after the names of the program and the command.
-    line.splice(2..2, flags.into_iter().map(OsString::from));
-    Ok(line)
+    let names = only_in_file
+        .filter_map(|flag| name_in(flag))
+        .map(str::to_owned)
+        .collect();
+    Ok(FileOptions { flags, names })
 }
 
 /// A `--config` file, and the command line that it adds options to.
@@ -117,7 +123,7 @@ impl<'a> ConfigFile<'a> {
         let mut entries: Vec<_> = table.iter().collect();
         entries.sort_by_key(|(key, _)| key.span().start);
 
-        // In the directory of a bench, `tune` would replace that bench's results.
+        // In the directory of a bench, `tune` would replace that bench's report.
         if table
             .iter()
             .any(|(key, value)| self.is_only_for_benches(key.get_ref(), value))
@@ -298,7 +304,7 @@ fn property_key(text: &str) -> Option<String> {
 
 /// Resolves a file name in `value` relative to the directory of the `config` file. Returns `None`
 /// unless the named file exists there and does not exist in the working directory.
-fn resolve_beside_config(config: &Path, option: &Arg, value: &Value) -> Option<Value> {
+pub(super) fn resolve_beside_config(config: &Path, option: &Arg, value: &Value) -> Option<Value> {
     let kind = option.get_value_names()?.first()?;
     let text = value.as_str()?;
     // Some options take either a built-in name, such as `r2`, or a file. A value without `.` or `/`
@@ -313,7 +319,7 @@ fn resolve_beside_config(config: &Path, option: &Arg, value: &Value) -> Option<V
 }
 
 /// The flags that give `option` this value, or each value of a list.
-fn flags_of_value(option: &Arg, value: &Value) -> Result<Vec<String>, String> {
+pub(super) fn flags_of_value(option: &Arg, value: &Value) -> Result<Vec<String>, String> {
     let name = option.get_long().unwrap_or_default();
     if is_switch(option) {
         let is_on = parse_switch(&text_of(value).unwrap_or_default())?;
@@ -348,7 +354,7 @@ fn list_separator(option: &Arg) -> Option<&'static str> {
     match option.get_value_names()?.first()?.as_str() {
         "LIST" => Some(","),
         // Without the space, `[1, 500]` would become the single interval `1,500`.
-        intervals::VALUE_NAME => Some(", "),
+        CommitIntervals::VALUE_NAME => Some(", "),
         _ => None,
     }
 }
@@ -380,15 +386,20 @@ fn check_value(option: &Arg, text: &str) -> Result<(), String> {
 }
 
 /// The options in force as a TOML file, if `--print-config` asks for it.
-pub(crate) fn printed(matches: &ArgMatches, definition: &Command) -> Option<String> {
-    let (name, matches) = matches.subcommand()?;
+pub(super) fn printed(given: &GivenOptions) -> Option<String> {
+    let GivenOptions {
+        command, matches, ..
+    } = given;
     let Ok(Some(true)) = matches.try_get_one::<bool>(PRINT_CONFIG) else {
         return None;
     };
-    let command = definition.find_subcommand(name)?;
 
     let mut text = String::new();
     for OptionValues { option, values } in option_values(matches, command) {
+        let key = option.get_long().unwrap_or_default();
+        if key != KAFKA_CONFIG && given.varied.iter().any(|name| name == key) {
+            continue;
+        }
         let values: Vec<_> = values
             .iter()
             .map(|value| toml_value(option, value))
@@ -400,7 +411,6 @@ pub(crate) fn printed(matches: &ArgMatches, definition: &Command) -> Option<Stri
             several => Value::Array(several.to_vec()).to_string(),
         };
         let comment = if is_given(matches, option) { "" } else { "# " };
-        let key = option.get_long().unwrap_or_default();
         text += &format!("{comment}{key} = {value}\n");
     }
     Some(text)

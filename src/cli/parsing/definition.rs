@@ -152,7 +152,10 @@ fn without_variables_of_benches(command: clap::Command) -> clap::Command {
 }
 
 /// Disables the environment variable of each option whose id satisfies `is_chosen`.
-fn without_variables(command: clap::Command, is_chosen: impl Fn(&Id) -> bool) -> clap::Command {
+pub(super) fn without_variables(
+    command: clap::Command,
+    is_chosen: impl Fn(&Id) -> bool,
+) -> clap::Command {
     command.mut_args(|option| {
         if is_chosen(option.get_id()) {
             option.env(None::<&str>)

@@ -1,58 +1,104 @@
 //! The options that the running command was given: where each came from, and how to type it again.
 
 use std::collections::BTreeMap;
-use std::sync::OnceLock;
 
+use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Command};
 
 use super::config_file::{CONFIG, KAFKA_CONFIG, PRINT_CONFIG};
-use super::options::{is_given, is_on_command_line, is_switch, name_in};
+use super::options::{is_given, is_on_command_line, is_switch, option_named};
 use super::secrets::redact_value;
-use crate::cli::Cli;
+use super::vary::Combination;
 use crate::model::kafka::Property;
-use crate::output::advice::{self, quoted};
+use crate::output::advice::quoted;
 
-/// The options of the running command. They are kept because `--config` may be a pipe, which can't
-/// be read again.
-static RUNNING: OnceLock<ArgMatches> = OnceLock::new();
-
-/// The flags that came from the `--config` file.
-static FLAGS_OF_FILE: OnceLock<Vec<String>> = OnceLock::new();
-
-/// Whether the option of this name has its value from the `--config` file.
-pub(crate) fn is_from_file(name: &str) -> bool {
-    let mut flags = FLAGS_OF_FILE.get().into_iter().flatten();
-    flags.any(|flag| name_in(flag) == Some(name))
+/// Where an option has its value from. A later origin overrides an earlier one.
+#[derive(Clone, Copy, Debug, PartialEq, PartialOrd)]
+pub(crate) enum OptionOrigin {
+    Default,
+    File,
+    Variable,
+    Flag,
 }
 
-/// Keeps the options of the running command for [`typed_options`] and for [`advice`].
-pub(crate) fn remember(matches: &ArgMatches, definition: &Command) {
-    RUNNING.get_or_init(|| matches.clone());
-    if let Some((name, matches)) = matches.subcommand()
-        && let Some(command) = definition.find_subcommand(name)
-    {
-        advice::remember_options(flags_by_option(matches, command));
-    }
+/// The options of one command.
+pub(crate) struct GivenOptions {
+    pub(crate) command: Command,
+    /// The values of the options. A varied option has its first value.
+    pub(crate) matches: ArgMatches,
+    /// The names of the options that only the `--config` file gives.
+    pub(super) from_file: Vec<String>,
+    /// The names of the options in `--vary`, in the order in which they were given.
+    pub(crate) varied: Vec<String>,
+    /// The options for each combination of the varied values. Without `--vary`, there is one.
+    pub(crate) combinations: Vec<Combination>,
 }
 
-/// Maps the name of each option to the flags that would reproduce the user's values. The list is
-/// empty for an option that wasn't given.
-fn flags_by_option(matches: &ArgMatches, command: &Command) -> BTreeMap<String, Vec<String>> {
-    let mut flags = BTreeMap::new();
-    for name in command.get_arguments().filter_map(Arg::get_long) {
-        flags.insert(name.to_owned(), Vec::new());
+impl GivenOptions {
+    /// Takes the command's options from the `matches` of a whole command line; `None` if that line
+    /// names no command.
+    pub(crate) fn new(
+        definition: &Command,
+        matches: &ArgMatches,
+        from_file: &[String],
+    ) -> Option<Self> {
+        let (name, matches) = matches.subcommand()?;
+        Some(Self {
+            command: definition.find_subcommand(name)?.clone(),
+            matches: matches.clone(),
+            from_file: from_file.to_vec(),
+            varied: Vec::new(),
+            combinations: Vec::new(),
+        })
     }
-    for given in option_values(matches, command) {
-        if is_given(matches, given.option) {
-            flags.insert(given.name().to_owned(), given.flags());
+
+    pub(crate) fn origin(&self, name: &str) -> OptionOrigin {
+        let Some(option) = option_named(&self.command, name) else {
+            return OptionOrigin::Default;
+        };
+        match self.matches.value_source(option.get_id().as_str()) {
+            // The file's options reach clap as flags.
+            Some(ValueSource::CommandLine) if self.from_file.iter().any(|other| other == name) => {
+                OptionOrigin::File
+            }
+            Some(ValueSource::CommandLine) => OptionOrigin::Flag,
+            Some(ValueSource::EnvVariable) => OptionOrigin::Variable,
+            _ => OptionOrigin::Default,
         }
     }
-    flags
-}
 
-/// Keeps the flags that came from the `--config` file for [`is_from_file`].
-pub(crate) fn remember_file_flags(flags: Vec<String>) {
-    FLAGS_OF_FILE.get_or_init(|| flags);
+    /// Whether the command line itself has an option whose name `is_wanted` accepts.
+    pub(crate) fn has_flag(&self, is_wanted: impl Fn(&str) -> bool) -> bool {
+        let mut names = self.command.get_arguments().filter_map(Arg::get_long);
+        names.any(|name| is_wanted(name) && self.origin(name) == OptionOrigin::Flag)
+    }
+
+    /// Formats the options from the command line and the `--config` file as shell-quoted flags. Only
+    /// options whose name satisfies `is_wanted` are included.
+    pub(crate) fn typed_flags(&self, is_wanted: impl Fn(&str) -> bool) -> Vec<String> {
+        let mut flags = Vec::new();
+        for given in option_values(&self.matches, &self.command) {
+            if is_on_command_line(&self.matches, given.option) && is_wanted(given.name()) {
+                flags.extend(given.flags());
+            }
+        }
+        flags
+    }
+
+    /// Maps the name of each option to the flags that would reproduce the user's values. The list
+    /// is empty for an option that wasn't given.
+    pub(super) fn flags_by_option(&self) -> BTreeMap<String, Vec<String>> {
+        let mut flags = BTreeMap::new();
+        for name in self.command.get_arguments().filter_map(Arg::get_long) {
+            flags.insert(name.to_owned(), Vec::new());
+        }
+        for given in option_values(&self.matches, &self.command) {
+            if is_given(&self.matches, given.option) {
+                flags.insert(given.name().to_owned(), given.flags());
+            }
+        }
+        flags
+    }
 }
 
 /// An option, and its values as text.
@@ -113,40 +159,6 @@ pub(crate) fn option_values<'a>(
     options
 }
 
-/// The options on the command line of the running command and in its `--config` file.
-fn typed_options(definition: &Command) -> Vec<OptionValues<'_>> {
-    let Some((name, matches)) = RUNNING.get().and_then(ArgMatches::subcommand) else {
-        return Vec::new();
-    };
-    let Some(command) = definition.find_subcommand(name) else {
-        return Vec::new();
-    };
-    let mut options = option_values(matches, command);
-    options.retain(|given| is_on_command_line(matches, given.option));
-    options
-}
-
-/// Whether the command line or the `--config` file has an option whose name `is_wanted` accepts.
-/// Environment variables don't count.
-pub(crate) fn is_typed(is_wanted: impl Fn(&str) -> bool) -> bool {
-    typed_options(&Cli::definition())
-        .iter()
-        .filter_map(|typed| typed.option.get_long())
-        .any(is_wanted)
-}
-
-/// Formats the options from the command line and the `--config` file as shell-quoted flags. Only
-/// options whose name satisfies `is_wanted` are included.
-pub(crate) fn given_flags(is_wanted: impl Fn(&str) -> bool) -> Vec<String> {
-    let mut flags = Vec::new();
-    for typed in typed_options(&Cli::definition()) {
-        if is_wanted(typed.name()) {
-            flags.extend(typed.flags());
-        }
-    }
-    flags
-}
-
 /// An option with its value, as it is typed in a shell.
 pub(crate) fn flag(name: &str, value: &str) -> String {
     let separator = if value.starts_with('-') { '=' } else { ' ' };
@@ -156,7 +168,7 @@ pub(crate) fn flag(name: &str, value: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::parsing::options::option_named;
+    use crate::cli::Cli;
 
     #[test]
     fn a_printed_flag_parses_to_its_value() {

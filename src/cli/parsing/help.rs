@@ -32,6 +32,7 @@ const RANGE: &[Summary] = &[
     ("range-start", "First rate of a sweep"),
     ("range-end", "Last rate of a sweep"),
     ("range-step", "Step between rates"),
+    ("vary", "Try several values: producers=1,4,16"),
 ];
 const MESSAGES: &[Summary] = &[
     ("message-size", "Size of a message: 300B, 1KiB"),
@@ -309,7 +310,7 @@ const GROUPS: [OptionGroup; 9] = [
     },
     OptionGroup {
         heading: "Embedded store",
-        options: &["data-dir", "store-model", "faults"],
+        options: &["data-dir", "store-model", "faults", "delay"],
     },
 ];
 

@@ -7,7 +7,7 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{ArgMatches, Command};
 
 use super::definition::{RENAMED_OPTIONS, variable_of};
-use super::given_options::{OptionValues, is_from_file, option_values};
+use super::given_options::{GivenOptions, OptionOrigin, OptionValues, option_values};
 use super::options::command_in;
 use super::values::is_destination;
 use crate::analysis::Assertion;
@@ -109,13 +109,11 @@ pub(crate) fn warn_of_misreadings(line: &[OsString], definition: &Command) {
 }
 
 /// Warns of quotes and spaces around a path, before the command creates a queue or a file there.
-pub(crate) fn warn_of_odd_paths(matches: &ArgMatches, definition: &Command) {
-    let Some((name, matches)) = matches.subcommand() else {
-        return;
-    };
-    let Some(command) = definition.find_subcommand(name) else {
-        return;
-    };
+pub(crate) fn warn_of_odd_paths(given: &GivenOptions) {
+    let GivenOptions {
+        command, matches, ..
+    } = given;
+    let name = command.get_name();
     // A producer spawns these commands repeatedly, and has already warned about the same paths.
     if matches!(name, "checkpoint" | "maintain") && matches.get_flag("exit_on_stdin_eof") {
         return;
@@ -126,7 +124,9 @@ pub(crate) fn warn_of_odd_paths(matches: &ArgMatches, definition: &Command) {
             && let Some(flag) = option.get_long()
             && let Some(mut warning) = values.iter().find_map(|path| path_warning(path))
         {
-            if is_from_file(flag) && values.concat().contains(char::is_control) {
+            if given.origin(flag) == OptionOrigin::File
+                && values.concat().contains(char::is_control)
+            {
                 warning += ". In TOML, a backslash in double quotes starts an escape, so put the \
                             path in single quotes";
             }
@@ -137,9 +137,6 @@ pub(crate) fn warn_of_odd_paths(matches: &ArgMatches, definition: &Command) {
 
 /// Warns of an `--slo` that states the failure condition, as `--fail-on` does, instead of the goal.
 pub(crate) fn warn_of_reversed_objectives(matches: &ArgMatches) {
-    let Some((_, matches)) = matches.subcommand() else {
-        return;
-    };
     let Ok(Some(objectives)) = matches.try_get_many::<Assertion>("slo") else {
         return;
     };

@@ -9,45 +9,72 @@ pub(super) mod mistakes;
 pub(super) mod options;
 pub(super) mod secrets;
 pub(super) mod values;
+pub(super) mod vary;
 
 use std::ffi::OsString;
 
 use clap::FromArgMatches;
 
+use self::given_options::GivenOptions;
+use self::vary::{Combination, Variation};
 use super::flags::transport;
 use super::{Cli, Job};
 use crate::exit::{Exit, Failure};
-use crate::output::console;
+use crate::output::{advice, console};
 
 /// Parses a command from the words that were `typed`, the environment and the `--config` file.
 pub(super) fn parse_command(typed: &[OsString]) -> Result<Job, Failure> {
     let definition = definition::without_overridden_variables(Cli::definition(), typed);
-    let line = config_file::expanded(typed.to_vec(), &definition)?;
-    let wants_summary = line.iter().any(|word| word == "-h");
-    let parser = if wants_summary {
-        help::shortened(definition.clone())
-    } else {
-        definition.clone()
+    let mut file = config_file::read(typed, &definition)?;
+    let variation = Variation::read(typed, &file, &definition)?;
+    variation.override_file(&mut file);
+    let mut parser = variation.override_variables(definition.clone());
+    if typed.iter().any(|word| word == "-h") {
+        parser = help::shortened(parser);
+    }
+
+    let mut combinations = Vec::new();
+    for choice in variation.choices() {
+        let mut line = with_flags(typed, &file.flags);
+        line.extend(choice.flags.iter().map(OsString::from));
+        match parser.clone().try_get_matches_from(line) {
+            Ok(matches) => combinations.push(Combination {
+                variant: choice.variant,
+                matches,
+            }),
+            Err(error) => return Ok(Job::Done(print_usage(error, typed, &definition))),
+        }
+    }
+    let matches = combinations[0].matches.clone();
+    let Some(mut given) = GivenOptions::new(&definition, &matches, &file.names) else {
+        return Err(Failure::usage("give a command; `s3mq --help` lists them"));
     };
-    let matches = match parser.try_get_matches_from(line) {
-        Ok(matches) => matches,
-        Err(error) => return Ok(Job::Done(print_usage(error, typed, &definition))),
-    };
+    given.varied = variation.names();
+    given.combinations = combinations;
 
     mistakes::warn_of_misreadings(typed, &definition);
-    mistakes::warn_of_odd_paths(&matches, &definition);
-    mistakes::warn_of_reversed_objectives(&matches);
-    given_options::remember(&matches, &definition);
-    transport::refuse_unused(&matches, &definition)?;
-    if let Some(file) = config_file::printed(&matches, &definition) {
+    mistakes::warn_of_odd_paths(&given);
+    mistakes::warn_of_reversed_objectives(&given.matches);
+    advice::remember_options(given.flags_by_option());
+    transport::refuse_unused(&given)?;
+    if let Some(file) = config_file::printed(&given) {
         console::print_verbatim(file.trim_end());
         return Ok(Job::Done(Exit::Ok));
     }
 
     match Cli::from_arg_matches(&matches) {
-        Ok(cli) => Ok(Job::Command(Box::new(cli.command), matches)),
+        Ok(cli) => Ok(Job::Command(Box::new(cli.command), Box::new(given))),
         Err(error) => Ok(Job::Done(print_usage(error, typed, &definition))),
     }
+}
+
+/// The `typed` words, with `flags` after the names of the program and the command.
+fn with_flags(typed: &[OsString], flags: &[String]) -> Vec<OsString> {
+    let (names, options) = typed.split_at(typed.len().min(2));
+    let mut line = names.to_vec();
+    line.extend(flags.iter().map(OsString::from));
+    line.extend_from_slice(options);
+    line
 }
 
 /// Prints the help, the version or a usage error. clap returns all three as errors.

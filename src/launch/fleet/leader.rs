@@ -1,7 +1,7 @@
 //! The launcher that spreads the roles of each rate over the workers of a run.
 
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -20,6 +20,7 @@ use super::{POLL, Run, locked};
 use crate::exit::{Failure, interrupted};
 use crate::launch::{Launcher, Worker};
 use crate::model::fleet::{FleetArgs, FleetReport, HostReport, Side};
+use crate::model::record::Record;
 use crate::model::result::RunInfo;
 use crate::model::role::{Kind, Role};
 use crate::output::advice::{on_same_store, quoted};
@@ -278,10 +279,6 @@ impl Leader {
             .flat_map(|share| &share.roles)
             .flat_map(files_of)
             .collect();
-        if let Some(directory) = files.first().and_then(|file| file.path.parent()) {
-            let mut published = self.published.lock().await;
-            published.directories.insert(directory.to_owned());
-        }
 
         let downloads = stream::iter(files).map(|RoleFile { name, path }| async move {
             self.run.download(&name, &partial_name(&path)).await
@@ -406,15 +403,10 @@ impl Launcher for Leader {
         }))
     }
 
-    async fn include_results(&self, directories: &[PathBuf]) {
-        let mut published = self.published.lock().await;
-        published.directories.extend(directories.iter().cloned());
-    }
-
-    async fn publish(&self, output_dir: &Path) -> Result<(), Failure> {
+    async fn publish(&self, output_dir: &Path, record: &Record) -> Result<(), Failure> {
         self.claim.check().await?;
         let mut published = self.published.lock().await;
-        published.update(&self.run, output_dir).await
+        published.update(&self.run, output_dir, record).await
     }
 
     async fn end(self: Box<Self>) {

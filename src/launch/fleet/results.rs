@@ -1,25 +1,24 @@
 //! Uploads a fleet's result files to the bucket, and downloads them again for a report.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
-use std::{fs, io};
 
 use futures::{StreamExt, TryStreamExt, stream};
 use object_store::path::Path as Key;
 
 use super::run::{RESULTS, Run, part_name, unwritable};
-use crate::analysis::ownership::is_ours;
+use crate::analysis::Attempt;
+use crate::analysis::ownership::{RateFile, SUMMARY, is_ours};
 use crate::exit::Failure;
-use crate::model::units::Rate;
+use crate::model::record::{CommandKind, Record, RunState};
 use crate::output::{page, prepare_file};
 use s3mq_queue::storage::{Prefix, Store};
 
 /// How many files are transferred at once. Each transfer holds one part of its file in memory.
 pub(super) const TRANSFERS: usize = 8;
-
-const SUMMARY: &str = "summary.csv";
 
 /// The metadata that is compared to detect that a file has changed.
 #[derive(PartialEq)]
@@ -40,8 +39,6 @@ struct StoredFile {
 /// The results that the leader has stored so far.
 #[derive(Default)]
 pub(super) struct Published {
-    /// The local directories into which this run has written the results of rates.
-    pub(super) directories: BTreeSet<PathBuf>,
     files: BTreeMap<String, StoredFile>,
 }
 
@@ -52,8 +49,13 @@ impl Published {
 
     /// Synchronizes the bucket with the results below `directory`: uploads new and changed files,
     /// and deletes those that no longer exist locally.
-    pub(super) async fn update(&mut self, run: &Run, directory: &Path) -> Result<(), Failure> {
-        let mut files = results_in(directory, &self.directories).map_err(|error| {
+    pub(super) async fn update(
+        &mut self,
+        run: &Run,
+        directory: &Path,
+        record: &Record,
+    ) -> Result<(), Failure> {
+        let mut files = results_in(directory, record).map_err(|error| {
             Failure::runtime(format!("cannot read {}: {error}", directory.display()))
         })?;
 
@@ -114,28 +116,11 @@ fn object_name(name: &str) -> String {
     format!("{RESULTS}/{name}")
 }
 
-/// Parses the rate from the name of a result file, such as `1000.raw.csv`.
-fn rate_of(name: &str) -> Option<Rate> {
-    let endings = [".intervals.csv", ".raw.csv", ".csv", ".hlog", ".json"];
-    let stem = endings
-        .iter()
-        .find_map(|ending| name.strip_suffix(ending))?;
-    let rate = stem.split(".consumer-").next()?;
-    rate.parse().ok()
-}
-
-/// Finds the result files of the rates that each directory's summary lists. Names are relative to
-/// `root`. Files of the user and of earlier benches are left out, so that they aren't uploaded.
-fn results_in(root: &Path, directories: &BTreeSet<PathBuf>) -> io::Result<LocalFiles> {
-    let mut paths = Vec::new();
-    for directory in directories {
-        if directory.join(SUMMARY).exists() {
-            paths.extend(result_paths(directory)?);
-        }
-    }
-
+/// Finds the files of `record`, by their names relative to `root`. Files of the user and of earlier
+/// commands are left out, so that they aren't uploaded.
+fn results_in(root: &Path, record: &Record) -> io::Result<LocalFiles> {
     let mut files = BTreeMap::new();
-    for path in paths {
+    for path in result_paths(root, record) {
         if let Ok(name) = path.strip_prefix(root)
             && let Ok(metadata) = path.metadata()
         {
@@ -149,33 +134,28 @@ fn results_in(root: &Path, directories: &BTreeSet<PathBuf>) -> io::Result<LocalF
     Ok(files)
 }
 
-/// The paths at which the sweep in `directory` may have results. Not all of them exist.
-fn result_paths(directory: &Path) -> io::Result<Vec<PathBuf>> {
-    let summary = fs::read_to_string(directory.join(SUMMARY))?;
-    let rates: Vec<Rate> = summary
-        .lines()
-        .filter_map(|row| row.split(',').next()?.parse().ok())
-        .collect();
+/// The paths at which `record` may have files. Not all of them exist.
+fn result_paths(root: &Path, record: &Record) -> Vec<PathBuf> {
+    let mut paths =
+        Vec::from([Record::FILE, page::FILE, page::PICTURE_FILE].map(|name| root.join(name)));
+    if record.has_variants() {
+        paths.push(root.join(SUMMARY));
+    }
+    paths.retain(|path| is_ours(path));
 
-    let mut paths = Vec::new();
-    for entry in fs::read_dir(directory)? {
-        let name = entry?.file_name();
-        if let Some(rate) = name.to_str().and_then(rate_of)
-            && rates.contains(&rate)
-        {
-            paths.push(directory.join(name));
+    for sweep in record.sweeps.iter().filter(|sweep| sweep.has_results()) {
+        let directory = root.join(&sweep.directory);
+        for file in RateFile::all_in(&directory) {
+            if !file.is_partial && sweep.has_run(file.rate, RunState::Finished) {
+                paths.push(file.path);
+            }
+        }
+        paths.push(directory.join(SUMMARY));
+        if record.command == CommandKind::Capacity {
+            paths.push(directory.join(Attempt::FILE));
         }
     }
-    paths.push(directory.join(SUMMARY));
-    paths.push(directory.join("search.csv"));
-    for above in directory.ancestors() {
-        paths.push(above.join(page::FILE));
-        let picture = above.join(page::PICTURE_FILE);
-        if is_ours(&picture) {
-            paths.push(picture);
-        }
-    }
-    Ok(paths)
+    paths
 }
 
 /// Copies the results of a run into a directory, without the raw latencies, which no report needs.

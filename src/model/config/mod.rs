@@ -45,8 +45,8 @@ pub(crate) const MAX_LOCAL_PROCESSES: u32 = 64;
 /// Where a bench writes.
 #[derive(Clone, Debug, Args)]
 pub struct OutputArgs {
-    /// Directory for the results. Earlier results in it are replaced, but not before this bench has
-    /// finished a run
+    /// Directory for the results. Earlier results in it stay, until a finished run needs the names
+    /// of their files
     #[arg(long, value_name = "DIR", default_value = "benchmark-results")]
     pub output_dir: PathBuf,
 

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use super::*;
 use crate::analysis::plan::{Place, Plan};
 use crate::analysis::{
-    Comparison, Deployment, Found, Kind, RateResult, ResultSet, RunContext, RunSet, Sentences,
-    Stored, Sweep,
+    Comparison, Completion, Deployment, Found, Kind, RateResult, ResultSet, RunContext, RunSet,
+    Sentences, Stored, Sweep, Unfinished,
 };
 use crate::compat::formats::upgrade;
 use crate::measure::Stage;
@@ -14,9 +14,10 @@ use crate::model::config::{CommitInterval, defaults};
 use crate::model::cost::GIGABYTE;
 use crate::model::events::{Purpose, SubscriptionSummary};
 use crate::model::kafka::KafkaLimits;
-use crate::model::result::{Invocation, Outcome};
+use crate::model::result::Outcome;
 use crate::model::store::StoreKind;
 use crate::model::tests::info_of;
+use crate::model::variant::VariedOption;
 use crate::output::markdown;
 use crate::system::machine::MachineLoad;
 use s3mq_queue::WaitReason;
@@ -49,22 +50,17 @@ fn changed(sweep: &Sweep, name: &str, change: impl Fn(&mut RateResult)) -> Sweep
         colour: 0,
         rates,
         context,
+        capacity: None,
+        has_worst_runs: false,
         notes: Vec::new(),
     }
 }
 
 /// Makes `sweeps` the commit intervals of one bench.
 fn as_intervals(mut sweeps: Vec<Sweep>) -> Vec<Sweep> {
-    let intervals = sweeps.iter().map(|sweep| sweep.context.commit_interval());
-    let invocation = Invocation {
-        id: "bench".to_owned(),
-        order: 1,
-        subdirectory: None,
-        repeat: None,
-        commit_intervals: intervals.collect(),
-    };
-    for rate in sweeps.iter_mut().flat_map(|sweep| &mut sweep.rates) {
-        rate.run.invocation = Some(invocation.clone());
+    for sweep in &mut sweeps {
+        let interval = VariedOption::interval(sweep.context.commit_interval());
+        sweep.context.variant.options = vec![interval];
     }
     sweeps
 }
@@ -119,7 +115,7 @@ fn first_rate(sweep: usize, change: impl Fn(&mut RateResult)) -> Answer {
     ResultSet {
         kind: Kind::Sweep,
         sweeps: vec![sweep],
-        is_partial: false,
+        completion: Completion::default(),
     }
     .answer()
     .unwrap()
@@ -278,7 +274,7 @@ fn every_kind_of_answer_is_short_whatever_went_wrong() {
                     paths.map(|name| sweep(store, name, 100)).into(),
                 ),
                 (
-                    Kind::SideBySide,
+                    Kind::Variants,
                     as_intervals(vec![
                         sweep(store, "100 ms", 100),
                         sweep(store, "1000 ms", 1_000),
@@ -289,10 +285,17 @@ fn every_kind_of_answer_is_short_whatever_went_wrong() {
                 let study = ResultSet {
                     kind,
                     sweeps,
-                    is_partial: troubles.len() > 2,
+                    completion: Completion {
+                        unfinished: (troubles.len() > 2).then_some(Unfinished::Interrupted),
+                        ..Completion::default()
+                    },
                 };
                 let text = within_limits(&study.answer().unwrap()).to_lowercase();
-                assert_eq!(text.contains("partial"), study.is_partial, "{text}");
+                assert_eq!(
+                    text.contains("partial"),
+                    study.completion.is_partial(),
+                    "{text}"
+                );
                 // A lossy rate is no longer degrading.
                 let is_lossy = study.sweeps[0].first().verdict.outcome == Outcome::Lossy;
                 assert_eq!(
@@ -334,7 +337,7 @@ fn a_comparison_and_a_plan_have_a_short_answer() {
         &ResultSet {
             kind,
             sweeps,
-            is_partial: false,
+            completion: Completion::default(),
         }
         .answer()
         .unwrap(),
@@ -384,7 +387,7 @@ fn a_run_on_an_overloaded_machine_says_so() {
         let study = ResultSet {
             kind: Kind::Sweep,
             sweeps: vec![sweep],
-            is_partial: false,
+            completion: Completion::default(),
         };
         let text = within_limits(&study.answer().unwrap());
         assert_eq!(
@@ -420,7 +423,7 @@ fn an_overloaded_machine_leaves_the_blame_of_a_stage_to_the_report() {
         let answer = ResultSet {
             kind: Kind::Sweep,
             sweeps: vec![sweep],
-            is_partial: false,
+            completion: Completion::default(),
         }
         .answer()
         .unwrap();
@@ -446,7 +449,7 @@ fn the_bill_of_a_short_run_is_marked_even_if_it_misses_the_objective() {
         let study = ResultSet {
             kind: Kind::Sweep,
             sweeps: vec![sweep],
-            is_partial: false,
+            completion: Completion::default(),
         };
         let text = within_limits(&study.answer().unwrap());
         assert_eq!(
@@ -472,7 +475,7 @@ fn a_shorter_interval_is_not_advised_where_a_longer_one_can_be() {
         let answer = ResultSet {
             kind: Kind::Sweep,
             sweeps: vec![sweep],
-            is_partial: false,
+            completion: Completion::default(),
         }
         .answer()
         .unwrap();
@@ -564,7 +567,7 @@ fn waiting_for_messages_is_no_remark() {
         let study = ResultSet {
             kind: Kind::Sweep,
             sweeps: vec![sweep],
-            is_partial: false,
+            completion: Completion::default(),
         };
         let answer = study.answer().unwrap();
         assert_eq!(
@@ -693,7 +696,7 @@ fn two_names_are_quoted_if_one_is_a_list() {
     let results = ResultSet {
         kind: Kind::SideBySide,
         sweeps: names.map(|name| changed(store, name, shorten_run)).into(),
-        is_partial: false,
+        completion: Completion::default(),
     };
     let text = results.answer().unwrap().to_string();
     assert!(

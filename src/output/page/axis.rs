@@ -20,6 +20,8 @@ pub(super) enum Scale {
     Log,
     /// Linear, with ticks at whole numbers from 1 on.
     Count,
+    /// Like `Count`, but a tick is labelled with the name of its place.
+    Named,
     /// Logarithmic in 100 / (100 - percentile): it is as far from 90 % to 99 % as from 99 % to
     /// 99.9 %.
     Percentile,
@@ -40,7 +42,7 @@ impl Axis {
         let spread = max / min;
         let axis = match scale {
             Scale::Percentile => Self::log([1.0, max.max(100.0) * 1.1].into_iter()),
-            Scale::Count => Self {
+            Scale::Count | Scale::Named => Self {
                 min: 0.5,
                 ..Self::linear(once(max + 0.5))
             },
@@ -139,7 +141,7 @@ impl Axis {
             .next()
             .unwrap_or(exact_step);
         let mut first_multiple = 0;
-        if self.scale == Scale::Count {
+        if matches!(self.scale, Scale::Count | Scale::Named) {
             step = step.max(1.0);
             first_multiple = 1;
         }

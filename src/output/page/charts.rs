@@ -57,9 +57,7 @@ pub(super) fn labelled_latency_over_rates(curves: &Curves) -> Chart {
 fn percentiles_over_rates(curves: &Curves) -> Chart {
     let sweeps = curves.sweeps;
     let rates = all_rates(sweeps);
-    let mut percentiles = vec![50.0, 99.0, curves.main_percentile];
-    percentiles.sort_by(f64::total_cmp);
-    percentiles.dedup();
+    let percentiles = curves.key_percentiles();
 
     let mut chart = empty_chart_over_rates("Latency against rate, ms", &rates, SOURCE);
     chart.limits = latency_limits(sweeps, ShownRates::All);
@@ -74,11 +72,7 @@ fn percentiles_over_rates(curves: &Curves) -> Chart {
             for (quality, &rate) in line.qualities.iter_mut().zip(&rates) {
                 *quality = curves.quality(sweep_index, rate, percentile);
             }
-            line.dash = match percentile {
-                50.0 => Dash::Dashed,
-                99.0 => Dash::Solid,
-                _ => Dash::LongAndShort,
-            };
+            line.dash = Dash::of_percentile(percentile);
             let runs = sweeps
                 .iter()
                 .filter(|run| run.colour == sweep.colour)
@@ -176,7 +170,7 @@ pub(super) fn latency_by_percentile(curves: &Curves, rate: Rate) -> Chart {
 
     let mut chart = Chart {
         title: "Latency by percentile, ms".to_owned(),
-        x_name: "percentile",
+        x_name: "percentile".to_owned(),
         x_scale: Scale::Percentile,
         places: percentiles.iter().copied().map(percentile_place).collect(),
         joins_gaps: true,
@@ -281,7 +275,7 @@ fn empty_chart_over_rates(title: &str, rates: &[Rate], source: &str) -> Chart {
         .all(|three| (three[0].at + three[2].at - 2.0 * three[1].at).abs() < 1e-6);
     Chart {
         title: title.to_owned(),
-        x_name: "messages/s",
+        x_name: "messages/s".to_owned(),
         x_scale: if is_evenly_spaced {
             Scale::Linear
         } else {

@@ -127,6 +127,14 @@ impl<'a> Curves<'a> {
         }
     }
 
+    /// The p50, the p99 and the main percentile, each once and in ascending order.
+    pub(super) fn key_percentiles(&self) -> Vec<f64> {
+        let mut percentiles = vec![50.0, 99.0, self.main_percentile];
+        percentiles.sort_by(f64::total_cmp);
+        percentiles.dedup();
+        percentiles
+    }
+
     /// The reading of the main percentile.
     pub(super) fn main_reading(&self, sweep_index: usize, rate: Rate) -> Reading {
         self.reading(sweep_index, rate, self.main_percentile)

@@ -7,6 +7,7 @@ use super::charts::{all_rates, latency_by_percentile, latency_over_rates};
 use super::curves::{Curves, SOURCE, Series};
 use super::limits::{ShownRates, cost_limits, latency_limits};
 use super::timelines::{MAX_PLACES, RateTimelines};
+use super::variants::latency_over_option;
 use crate::analysis::{
     Answer, Decision, Kind, ResultSet, Sweep, Traffic, cheapest, decision, interval_name,
 };
@@ -23,6 +24,7 @@ pub(super) fn chart(
         Kind::Tuning => Ok(trade_off(curves, rate)),
         Kind::Runs | Kind::Comparison(_) => Ok(by_run(curves, rate)),
         _ if all_rates(curves.sweeps).len() > 1 => Ok(over_rates(curves, answer)),
+        Kind::Variants => Ok(latency_over_option(curves, rate)),
         _ if is_single_unsteady_run(curves, rate) => over_time(curves.sweeps, rate),
         _ => Ok(by_percentile(curves, rate)),
     }
@@ -152,11 +154,12 @@ fn trade_off(curves: &Curves, rate: Rate) -> Chart {
     let sweeps = curves.sweeps;
     let percentile = curves.main_percentile;
     let is_priced = has_priced_requests(sweeps);
+    let unit = if is_priced { "$ a month" } else { "requests/s" };
     let trials = trials_by_cost(sweeps);
 
     let mut chart = Chart {
         title: format!("p{percentile} of each commit interval against its cost, ms"),
-        x_name: if is_priced { "$ a month" } else { "requests/s" },
+        x_name: unit.to_owned(),
         x_scale: Scale::Log,
         y_scale: Scale::Log,
         is_falling: true,
@@ -278,7 +281,7 @@ fn by_run(curves: &Curves, rate: Rate) -> Chart {
             curves.main_percentile,
             rate.grouped()
         ),
-        x_name: "run",
+        x_name: "run".to_owned(),
         x_scale: Scale::Count,
         places: (1..=runs).map(|run| Place::new(run as f64, &run)).collect(),
         joins_gaps: true,

@@ -18,6 +18,7 @@ mod tables;
 #[cfg(test)]
 mod tests;
 mod timelines;
+mod variants;
 
 use std::io;
 use std::path::PathBuf;
@@ -25,7 +26,7 @@ use std::path::PathBuf;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use super::cost_table::NO_NAT;
-use super::findings::{comparison_rows, details, settings_lines};
+use super::findings::{baseline_sections, comparison_rows, details, settings_lines};
 use super::hlog::SumError;
 use crate::analysis::{Answer, ExamplePrograms, Kind, ReadError, ResultSet};
 use caption::Caption;
@@ -77,6 +78,7 @@ pub(crate) fn page(results: &ResultSet, answer: &Answer) -> Result<String, PageE
             body {
                 header { (opening::opening(results, answer, &sentences, &lead_figure)) }
                 main {
+                    (baselines(results))
                     (opening::key_figures(answer))
                     (further_findings(&sentences.report_only))
                     (stages::stages(sweeps))
@@ -127,6 +129,19 @@ fn head(headline: &str) -> Markup {
     }
 }
 
+fn baselines(results: &ResultSet) -> Markup {
+    html! {
+        @for section in baseline_sections(results) {
+            (tables::titled(&section.title, &section.rows))
+            ul {
+                @for note in &section.notes {
+                    li { (note) }
+                }
+            }
+        }
+    }
+}
+
 fn further_findings(sentences: &[String]) -> Markup {
     html! {
         @if !sentences.is_empty() {
@@ -171,7 +186,7 @@ fn result_tables(results: &ResultSet) -> Markup {
     let sweeps = &results.sweeps;
     html! {
         @if let Kind::Comparison(comparison) = &results.kind {
-            (tables::titled("Comparison", &comparison_rows(comparison)))
+            (tables::titled("Comparison", &comparison_rows(&comparison.figures())))
         }
         (tables::rates(sweeps))
         (tables::integrity(sweeps))

@@ -46,7 +46,7 @@ pub(super) fn opening(
 /// The headline, below a line that says what was measured.
 fn verdict(results: &ResultSet, answer: &Answer) -> Markup {
     let kind = match results.kind {
-        Kind::Sweep => "bench",
+        Kind::Sweep | Kind::Variants => "bench",
         Kind::Capacity(_) => "capacity",
         Kind::Tuning => "tuning",
         Kind::Runs => "repeated runs",

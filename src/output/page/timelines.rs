@@ -140,7 +140,7 @@ impl<'a> RateTimelines<'a> {
         };
         Chart {
             title,
-            x_name: "seconds",
+            x_name: "seconds".to_owned(),
             x_scale: Scale::Linear,
             y_scale,
             places: self.buckets.places(),

@@ -101,6 +101,7 @@ impl<'a> Player<'a> {
             self.sweep_started_us = started_us;
         }
         let finished = self.run_bench(kind, interrupted_after).await;
+        self.judge_report(&finished).await;
         let workload = &self.scenario.workload;
         match finished.status.code() {
             Some(INTERRUPTED) if interrupted_after.is_some() => {
@@ -129,6 +130,20 @@ impl<'a> Player<'a> {
         self.judge_lists(kind, is_lossy, &shown);
         let directory = self.last_run(workload.interval, kind);
         self.judge_rates(&directory, &shown, started_us).await
+    }
+
+    /// A later report has the mark and the headline that the bench has printed.
+    async fn judge_report(&mut self, bench: &Finished) {
+        let Some(headline) = bench.marked_headline() else {
+            return;
+        };
+        let command = format!("report {0} -o {0}.md", self.results.display());
+        let reported = self.store.run(&command).await.marked_headline();
+        if reported.as_ref() != Some(&headline) {
+            self.object(&format!(
+                "the bench says {headline:?}, but its report {reported:?}"
+            ));
+        }
     }
 
     /// The directory for the results of a commit interval.
@@ -297,7 +312,9 @@ impl<'a> Player<'a> {
         if !finished.status.success() && !is_rightly_lossy {
             self.object(&format!("{command} fails: {}", finished.stderr));
         }
-        let is_outdated = newest_us < self.sweep_started_us;
+        // A report prefers the figures so far of an interrupted bench to earlier results.
+        let shows_partial_figures = finished.stdout.contains("(partial, ");
+        let is_outdated = newest_us < self.sweep_started_us && !shows_partial_figures;
         let says_so = (finished.stdout + &finished.stderr).contains("a later bench");
         if is_outdated != says_so {
             self.object(&format!(

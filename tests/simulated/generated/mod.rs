@@ -2,9 +2,11 @@
 //! that change meanwhile.
 //!
 //! A [`Scenario`] says what is done. `commands` and `roles` play it, `evidence` reads what really
-//! happened, and `judge` holds s3mq's results against that.
+//! happened, and `judge` holds s3mq's results against that. `endings` draws the ways in which
+//! a command can end instead.
 
 mod commands;
+pub(crate) mod endings;
 mod evidence;
 mod judge;
 mod phrases;

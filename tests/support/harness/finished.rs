@@ -62,6 +62,18 @@ impl Finished {
         words.join(" ").to_lowercase()
     }
 
+    /// The answer's mark and headline, on one line; `None` if the command printed no answer.
+    pub(crate) fn marked_headline(&self) -> Option<String> {
+        let mut paragraphs = self.stdout.split("\n\n");
+        let headline = paragraphs.find(|part| part.starts_with(['✓', '✗', '?', '•']))?;
+        Some(headline.split_whitespace().collect::<Vec<_>>().join(" "))
+    }
+
+    /// Runs another command in this command's working directory.
+    pub(crate) fn then(&self, arguments: &str) -> Finished {
+        s3mq(arguments).in_directory_of(self).run()
+    }
+
     /// The command's standard output, and all that `report --markdown` says of its results, without
     /// Markdown's escapes and indentation.
     #[track_caller]

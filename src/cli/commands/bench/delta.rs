@@ -2,15 +2,15 @@
 
 use tokio_util::sync::CancellationToken;
 
+use super::SetupArgs;
 use super::embedded::InjectedBehavior;
-use super::setup::{KnownStore, SetupArgs, record_prices, traits_of};
-use crate::bench::{Config, Side};
+use super::prices::{KnownStore, record_prices, traits_of};
+use super::setup::VariantSetup;
 use crate::cli::VERSION;
 use crate::cli::storage::{BackendArg, StorageArgs, connect};
 use crate::exit::{Failure, interrupted};
 use crate::launch::local::StoreFlags;
 use crate::model::config::value_name;
-use crate::model::cost::PriceFile;
 use crate::model::result::RunInfo;
 use crate::model::store::{StoreKind, StoreTraits};
 use crate::output::console::{print_faults, print_wrapped};
@@ -19,15 +19,15 @@ use s3mq_queue::storage::{self, Backend, Credentials, UploadSettings};
 use s3mq_server::Server;
 
 impl SetupArgs {
-    /// Starts the embedded store, or connects to the `remote` one.
+    /// Starts the embedded store, or connects to the `remote` one. Describes the store in the
+    /// settings of the `variants`, of which there must be at least one.
     pub(super) async fn connect_delta(
         &self,
         remote: Option<storage::Config>,
         injected: InjectedBehavior,
-        prices: &PriceFile,
-        mut config: Config,
+        variants: Vec<&mut VariantSetup>,
         stop: &CancellationToken,
-    ) -> Result<(Side, StoreFlags), Failure> {
+    ) -> Result<(Tables, StoreFlags), Failure> {
         let uploads = UploadSettings::from_env().map_err(Failure::usage)?;
         let (store_config, server) = match remote {
             Some(store_config) => (store_config, None),
@@ -37,9 +37,8 @@ impl SetupArgs {
             }
         };
 
-        let info = &mut config.info;
-        self.announce_store(info, &store_config, server.as_ref(), &uploads);
-        info.unsigned_payload = store_config.unsigned_payload();
+        let info = &variants[0].config.info;
+        let description = self.announce_store(info, &store_config, server.as_ref(), &uploads);
         let traits = configured_traits(info, &store_config, server.as_ref());
         let flags = self.store_flags(&store_config);
 
@@ -65,33 +64,37 @@ impl SetupArgs {
 
         // Round trips are not measured if faults are injected, because the probe requests would use
         // up faults that are meant for the run.
+        let mut round_trips_us = None;
         if !traits.with_header(store.server().as_deref()).has_faults {
-            config.round_trips_us = floor::measure(&store, prefix, stop).await;
+            round_trips_us = floor::measure(&store, prefix, stop).await;
         }
 
         // The `Server` header is read again, because the round trips may have brought this
         // connection's first response.
         let server_header = store.server();
-        info.store_traits = traits.with_header(server_header.as_deref());
         let known = KnownStore {
             config: Some(&store_config),
             server_header: server_header.as_deref(),
             calls_kms: store.calls_kms(),
         };
-        record_prices(info, prices, &known)?;
-
-        let transport = Box::new(Tables::new(store, prefix.clone(), server));
-        Ok((Side { config, transport }, flags))
+        for VariantSetup { config, prices, .. } in variants {
+            config.round_trips_us = round_trips_us;
+            config.info.store.clone_from(&description);
+            config.info.unsigned_payload = store_config.unsigned_payload();
+            config.info.store_traits = traits.with_header(server_header.as_deref());
+            record_prices(&mut config.info, prices, &known)?;
+        }
+        Ok((Tables::new(store, prefix.clone(), server), flags))
     }
 
-    /// Prints which store the bench uses, and records that in `info`.
+    /// Prints which store the bench uses, and returns its description for the results.
     fn announce_store(
         &self,
-        info: &mut RunInfo,
+        info: &RunInfo,
         store: &storage::Config,
         embedded: Option<&Server>,
         uploads: &UploadSettings,
-    ) {
+    ) -> String {
         let backend = value_name(&self.storage.backend());
         let address = store.describe();
         let mut notes = String::new();
@@ -109,7 +112,7 @@ impl SetupArgs {
             (Some(_), None) => "in memory",
             (Some(_), Some(_)) => "in files",
         };
-        info.store = format!("{backend}, {place}{notes}");
+        format!("{backend}, {place}{notes}")
     }
 
     /// The flags and secrets that make the children use this store.

@@ -1,7 +1,7 @@
 //! The embedded store of a bench: its server, and the options that only go with it.
 
-use super::setup::SetupArgs;
-use crate::cli::parsing::given_options::{is_from_file, is_typed};
+use super::SetupArgs;
+use crate::cli::parsing::given_options::{GivenOptions, OptionOrigin};
 use crate::cli::storage::BackendArg;
 use crate::exit::Failure;
 use crate::model::units::{Rate, Seconds, grouped};
@@ -18,6 +18,7 @@ const OVERHEAD_BYTES: u64 = 5;
 const VERSION_BYTES: u64 = 4096;
 
 /// The latency model and the faults of the embedded store.
+#[derive(Default)]
 pub(super) struct InjectedBehavior {
     pub(super) model: Option<Model>,
     pub(super) faults: Option<Faults>,
@@ -27,8 +28,7 @@ impl SetupArgs {
     /// Chooses the embedded store if `--store-model` is a flag and no option names another store.
     /// Like any flag, it then overrides variables such as `MINIO_S3_ENDPOINT`. The figures can't be
     /// taken for those of that store, because every answer calls them a simulation.
-    pub(super) fn prefer_model_to_store_variables(&mut self) {
-        const MODEL: &str = "store-model";
+    pub(super) fn prefer_model_to_store_variables(&mut self, given: &GivenOptions) {
         let storage = &mut self.storage;
         let names_store = storage.s3_backend.is_some()
             || storage.endpoint.is_some()
@@ -37,7 +37,7 @@ impl SetupArgs {
         if names_store || !self.model.is_given() {
             return;
         }
-        if is_typed(|name| name == MODEL) && !is_from_file(MODEL) {
+        if given.origin("store-model") == OptionOrigin::Flag {
             storage.s3_backend = Some(BackendArg::Embedded);
         }
     }
@@ -139,7 +139,7 @@ impl SetupArgs {
     fn peak_stored_bytes(&self, rates: &[Rate]) -> u64 {
         let messages_by_rate = rates
             .iter()
-            .map(|rate| rate.messages_in(self.run.seconds_to_stream));
+            .map(|rate| rate.messages_in(self.run.length.seconds()));
         let messages = if self.output.keep_data {
             messages_by_rate.fold(0, u64::saturating_add)
         } else {

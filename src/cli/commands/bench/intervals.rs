@@ -1,35 +1,51 @@
-//! A list in `--commit-interval`. The option's type is already part of a release and can only hold
-//! one interval, so the list is read separately.
+//! The value of a bench's `--commit-interval`, which may be a list.
 
-use clap::{Arg, ArgMatches};
+use std::str::FromStr;
+
+use clap::Arg;
 
 use crate::model::config::CommitInterval;
 use crate::model::units::parse_number;
 
-/// clap's id of `--commit-interval`.
-const COMMIT_INTERVAL: &str = "autocommit_duration_ms";
+/// At least one commit interval, each once, shortest first.
+#[derive(Clone, Debug)]
+pub(crate) struct CommitIntervals(Vec<CommitInterval>);
 
-/// The placeholder of an option that takes one interval or a list.
-pub(crate) const VALUE_NAME: &str = "MS|auto|LIST";
+impl CommitIntervals {
+    pub(crate) const VALUE_NAME: &str = "MS|auto|LIST";
 
-/// Makes `--commit-interval` accept a list. The option's own value is the longest interval, whose
-/// data files need the most different rows.
-pub(crate) fn option(option: Arg) -> Arg {
-    let help = "How often each producer commits. With `auto`, a batch is committed as soon as the \
-                previous one is, at most once a millisecond. A full data file (8 MiB) is committed \
-                sooner. With a list such as 100ms,1s, each rate is run with each interval, and the \
-                results are in OUTPUT_DIR/interval-100ms and so on";
-    option
-        .value_parser(|text: &str| parse(text).map(|intervals| intervals[intervals.len() - 1]))
-        .value_name(VALUE_NAME)
-        .help(help)
+    pub(super) fn all(&self) -> &[CommitInterval] {
+        &self.0
+    }
+
+    pub(crate) fn longest(&self) -> CommitInterval {
+        self.0[self.0.len() - 1]
+    }
+
+    /// Makes the option take a single interval.
+    pub(crate) fn without_lists(option: Arg) -> Arg {
+        let help = "How often each producer commits. With `auto`, a batch is committed as soon as \
+                    the previous one is, at most once a millisecond. A full data file (8 MiB) is \
+                    committed sooner";
+        option
+            .value_parser(|text: &str| text.parse::<CommitInterval>().map(Self::from))
+            .value_name("MS|auto")
+            .help(help)
+    }
 }
 
-/// Reads the intervals from the matches of a whole command line, whose command has [`option`].
-pub(super) fn chosen_in(matches: &ArgMatches) -> Option<Vec<CommitInterval>> {
-    let (_, options) = matches.subcommand()?;
-    let text = options.get_raw(COMMIT_INTERVAL)?.next_back()?;
-    parse(text.to_str()?).ok()
+impl From<CommitInterval> for CommitIntervals {
+    fn from(interval: CommitInterval) -> Self {
+        Self(vec![interval])
+    }
+}
+
+impl FromStr for CommitIntervals {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        parse(text).map(Self)
+    }
 }
 
 /// Parses one interval or several. Returns at least one interval, each once, shortest first.

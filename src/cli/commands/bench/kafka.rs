@@ -1,26 +1,26 @@
 //! The Kafka side of a bench: its settings, and the connection to its cluster.
 
-use super::setup::SetupArgs;
+use super::setup::VariantSetup;
 use crate::analysis::Assertion;
-use crate::bench::{Config, Side};
-use crate::cli::VERSION;
 use crate::exit::Failure;
 use crate::model::result::{RunInfo, TransportKind};
-use crate::output::console::print_wrapped;
+use crate::transport::Transport;
 use crate::transport::kafka::Cluster;
 
-impl SetupArgs {
-    /// Adapts the bench's `config` to Kafka, and connects to the cluster.
+impl VariantSetup {
+    /// Adapts the variant's settings to Kafka, and connects to the cluster. `shared` has the options
+    /// of the first variant.
     pub(super) async fn connect_kafka(
-        &self,
-        cluster: &Cluster,
-        mut config: Config,
-    ) -> Result<Side, Failure> {
+        &mut self,
+        shared: &Cluster,
+    ) -> Result<Box<dyn Transport>, Failure> {
+        let own = self.own_cluster(shared)?;
+        let cluster = own.as_ref().unwrap_or(shared);
+        let config = &mut self.config;
         let info = &mut config.info;
         refuse_unsupported(info)?;
-        print_wrapped(&format!("s3mq {VERSION}, {}", cluster.describe()));
 
-        let mut run = self.run.resolve(TransportKind::Kafka)?;
+        let mut run = self.args.run.resolve(TransportKind::Kafka)?;
         // If the bench also runs Delta, Kafka uses Delta's warm-up and measured time, so that both
         // transports measure the same messages.
         run.warmup_seconds = info.run.warmup_seconds;
@@ -36,7 +36,25 @@ impl SetupArgs {
 
         let (kafka, transport) = cluster.open(info, config.output.cleanup()).await?;
         info.kafka = Some(kafka);
-        Ok(Side { config, transport })
+        Ok(transport)
+    }
+
+    /// The cluster with this variant's options; `None` if no option of Kafka is varied.
+    fn own_cluster(&self, shared: &Cluster) -> Result<Option<Cluster>, Failure> {
+        let options = &self.config.info.variant.options;
+        if !options
+            .iter()
+            .any(|option| option.name.starts_with("kafka-"))
+        {
+            return Ok(None);
+        }
+        let own = Cluster::new(&self.args.transport.kafka)?;
+        if own.child_environment() != shared.child_environment() {
+            return Err(Failure::usage(
+                "--vary: all variants share their connection to Kafka; run a bench for each cluster or login",
+            ));
+        }
+        Ok(Some(own))
     }
 }
 

@@ -1,39 +1,42 @@
 //! `s3mq bench`, and `s3mq plan`, which takes the same options.
 
+mod baseline;
 mod delta;
 mod embedded;
-pub(crate) mod intervals;
+mod intervals;
 mod kafka;
-mod length;
 mod objective;
 mod plan;
 mod prices;
 mod rates;
+mod run_flags;
 mod setup;
+mod setup_args;
 mod start;
+mod variants;
 
-use std::path::PathBuf;
+use clap::Args as ClapArgs;
 
-use clap::{ArgMatches, Args as ClapArgs};
-
-use super::compare::{Baseline, BaselineArgs};
-use crate::analysis::Assertion;
-use crate::analysis::ownership::is_outdated;
+use crate::bench::Session;
 use crate::bench::capacity::Capacity;
-use crate::bench::runs::Runs;
-use crate::bench::{self, Session, both, refuse_other_intervals};
+use crate::bench::sweep::{self, SweepOptions};
+use crate::cli::parsing::given_options::GivenOptions;
+use crate::cli::parsing::vary;
 use crate::exit::{Exit, Failure};
-use crate::model::config::{CommitInterval, MAX_UNTIL_DECIDED};
-use crate::model::run::RunSettings;
-use crate::model::units::{Rate, Seconds, count};
-use crate::output::console::{eprint_warning, print_wrapped};
+use crate::model::config::MAX_UNTIL_DECIDED;
+use crate::model::units::count;
+use crate::model::variant::distinct;
+use crate::output::console::eprint_warning;
+use baseline::{Baseline, BaselineArgs};
 use rates::RateArgs;
 
-pub(super) use length::RunLength;
+pub(crate) use intervals::CommitIntervals;
 pub(super) use objective::ObjectiveArgs;
 pub(super) use plan::plan;
-pub(super) use setup::SetupArgs;
-pub(super) use start::EarlierResults;
+pub(crate) use run_flags::{RunFlags, RunLength};
+pub(super) use setup::Setup;
+pub(super) use setup_args::SetupArgs;
+pub(super) use start::Purpose;
 
 /// Measure latency, cost and losses at one message rate or several
 ///
@@ -46,8 +49,7 @@ pub(super) use start::EarlierResults;
        s3mq bench [OPTIONS] --rates <LIST>
        s3mq bench [OPTIONS] --range-start <PER_SECOND> --range-end <PER_SECOND> \
        --range-step <PER_SECOND>")]
-#[command(mut_arg("seconds_to_stream", RunLength::option))]
-#[command(mut_arg("autocommit_duration_ms", intervals::option))]
+#[command(arg = vary::option())]
 pub(crate) struct Args {
     #[command(flatten)]
     rates: RateArgs,
@@ -63,8 +65,8 @@ pub(crate) struct Args {
     repeat: u16,
 
     /// Continue an interrupted bench that had the same options: skip the rates that already have
-    /// results in --output-dir. A bench with --repeat can't be resumed
-    #[arg(long, conflicts_with = "repeat")]
+    /// results in --output-dir
+    #[arg(long)]
     resume: bool,
 
     /// Only estimate the time, requests and storage, and the cost if the bench would show it
@@ -77,131 +79,95 @@ pub(crate) struct Args {
     #[command(flatten)]
     baseline: BaselineArgs,
 
+    // These flags are read once for each variant, by `variants::expand`.
     #[command(flatten)]
-    setup: SetupArgs,
+    _setup: SetupArgs,
 }
 
 /// Runs `s3mq bench`: resolves the flags, connects to the store, and runs the rates.
-pub(super) async fn run(args: Args, matches: &ArgMatches) -> Result<Exit, Failure> {
+pub(super) async fn run(args: Args, given: &GivenOptions) -> Result<Exit, Failure> {
     if args.dry_run {
-        return plan(args, matches);
+        return plan(args, given);
     }
+    let setup = args.resolve(given)?;
+    args.check_objective(&setup)?;
+    let config = setup.config();
+    let baseline = args
+        .baseline
+        .read(&config.info, args.repeat, &config.output.output_dir)?;
+    args.warn_of_unreachable_objective(&setup);
 
-    let rates = args.rates.resolve()?;
-    let intervals = args.intervals(matches)?;
-    let limit = args.max_auto_duration(&rates);
-    let mut setup = args
-        .setup
-        .resolve_for(RunLength::chosen_in(matches), limit)?;
-    let objective = args.objective.record(&mut setup.config.info, &rates)?;
-    let baseline = args.baseline.read(
-        &setup.config.info,
-        args.repeat,
-        &setup.config.output.output_dir,
-    )?;
-    if setup.args.transport.has_delta() {
-        // An interval that the other options rule out is refused before anything is run.
-        for &interval in &intervals {
-            let run = setup.info_with(interval)?.run;
-            args.objective.check(&run, &rates)?;
-            // One interval is enough for `--slo`, and the shortest has the best chance.
-            if interval == intervals[0] {
-                warn_of_unreachable_objective(&objective, &run);
-            } else {
-                warn_of_unreachable_objective(args.objective.asserted(), &run);
-            }
-        }
-    }
-
-    let earlier = if args.resume {
-        EarlierResults::Resumed
-    } else {
-        EarlierResults::Replaced
-    };
-    let mut session = setup.start(&rates, earlier).await?;
-    let resumes = args.resume && !is_outdated(&session.output_dir);
-    if args.resume && !resumes {
-        print_wrapped("the latest bench here finished no rate, so --resume measures all rates");
-    }
-
-    let runs = Runs {
-        rates,
-        objective,
+    let options = SweepOptions {
         repeat: args.repeat,
-        resumes,
+        resumes: args.resume,
     };
-    let outcome = run_sweeps(runs, &intervals, &mut session, baseline).await;
-    session.end(outcome).await?;
+    let purpose = Purpose::Bench {
+        options,
+        baseline: baseline.as_ref().map(Baseline::to_record),
+    };
+    let mut session = setup.start(purpose, given).await?;
+    let ran = measure(&mut session, options, baseline).await;
+    session.end(ran).await?;
     Ok(Exit::Ok)
 }
 
-/// Warns if messages wait longer for their commit than the objective allows. That is not an error,
-/// because a bench that misses its objective must still write results and exit with 4.
-fn warn_of_unreachable_objective(objective: &[Assertion], run: &RunSettings) {
-    if let Err(obstacle) = Capacity::check(objective, run) {
-        eprint_warning(&format!(
-            "this bench will probably miss {}",
-            obstacle.message
-        ));
-    }
-}
-
-/// Runs the rates on each transport of the session or with each of the `intervals`, and compares
-/// the results with the `baseline`.
-async fn run_sweeps(
-    runs: Runs,
-    intervals: &[CommitInterval],
+/// Makes all runs, and compares them with the `baseline`.
+async fn measure(
     session: &mut Session,
+    options: SweepOptions,
     baseline: Option<Baseline>,
 ) -> Result<(), Failure> {
-    if runs.resumes {
-        refuse_other_intervals(&session.output_dir, intervals)?;
-    }
-    if session.sides.len() > 1 {
-        return both::sweep(session, &runs).await;
-    }
-
-    let configs = match intervals {
-        [_] => vec![session.config().clone()],
-        several => bench::intervals::configs(session, several)?,
-    };
     if let Some(baseline) = &baseline {
-        let infos: Vec<_> = configs.iter().map(|config| &config.info).collect();
-        baseline.check(&infos, &runs.rates)?;
+        baseline.check(&session.variants)?;
     }
-    let compare = |directories: &[PathBuf]| match baseline {
-        Some(baseline) => baseline.compare(directories),
-        None => Ok(()),
-    };
-    if configs.len() > 1 {
-        return bench::intervals::sweep(session, &runs, &configs, compare).await;
+    sweep::run(session, options).await?;
+    if let Some(baseline) = &baseline {
+        baseline.compare(session)?;
     }
-    runs.run(session, compare).await
+    Ok(())
 }
 
 impl Args {
-    /// The longest that each of `rates` may last with `--duration auto`.
-    fn max_auto_duration(&self, rates: &[Rate]) -> Seconds {
-        match rates.last() {
-            Some(&highest) => self.setup.longest_run(highest, MAX_UNTIL_DECIDED),
-            None => MAX_UNTIL_DECIDED,
+    /// Makes the settings of all variants.
+    fn resolve(&self, given: &GivenOptions) -> Result<Setup, Failure> {
+        let rates = self.rates.resolve()?;
+        let mut variants = variants::expand(given)?;
+        if let Some(&highest) = rates.last() {
+            for variant in &mut variants {
+                let limit = variant.args.longest_run(highest, MAX_UNTIL_DECIDED);
+                variant.args.run.length.limit_auto(limit);
+            }
         }
+        let mut setup = Setup::new(variants, given)?;
+        setup.set_goals(&rates, &self.objective);
+        Ok(setup)
     }
 
-    /// The commit intervals to run, shortest first. There is at least one.
-    fn intervals(&self, matches: &ArgMatches) -> Result<Vec<CommitInterval>, Failure> {
-        let transport = &self.setup.transport;
-        // A bench on Kafka alone ignores the intervals of a variable or a `--config` file.
-        let intervals = match intervals::chosen_in(matches) {
-            Some(intervals) if transport.has_delta() => intervals,
-            _ => vec![self.setup.run.timing().commit_interval],
-        };
-        if intervals.len() > 1 && transport.has_kafka() {
-            return Err(Failure::usage(
-                "Kafka is compared with one --commit-interval at a time; run the list with \
-                 --transport delta, and then the best interval beside Kafka",
+    /// Fails if the runs of some variant could not meet the objective.
+    fn check_objective(&self, setup: &Setup) -> Result<(), Failure> {
+        let rates = &setup.config().rates;
+        setup.check_each(|variant| self.objective.check(&variant.config.info.run, rates))
+    }
+
+    /// Warns if messages wait longer for their commit than the objective allows. That is not an
+    /// error, because a bench that misses its objective must still write results and exit with 4.
+    fn warn_of_unreachable_objective(&self, setup: &Setup) {
+        let objective = self.objective.all();
+        let mut obstacles = Vec::new();
+        for (index, variant) in setup.on_delta().enumerate() {
+            // One interval is enough for `--slo`, and the first variant has the shortest.
+            let required = if index == 0 {
+                &objective
+            } else {
+                self.objective.asserted()
+            };
+            obstacles.extend(Capacity::check(required, &variant.config.info.run).err());
+        }
+        for obstacle in distinct(obstacles) {
+            eprint_warning(&format!(
+                "this bench will probably miss {}",
+                obstacle.message
             ));
         }
-        Ok(intervals)
     }
 }

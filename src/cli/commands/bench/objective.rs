@@ -6,7 +6,6 @@ use clap::Args;
 use crate::analysis::{Assertion, parse_objective};
 use crate::bench::duration::check;
 use crate::exit::Failure;
-use crate::model::result::RunInfo;
 use crate::model::run::RunSettings;
 use crate::model::units::Rate;
 use crate::output::console::eprint_warning;
@@ -19,8 +18,8 @@ pub(crate) struct ObjectiveArgs {
     /// Write a figure, one of <, <=, >, >= and =, and a limit. The figures of latency are max, mean
     /// and percentiles such as p99. The others are achieved (messages sent a second), cost (dollars
     /// a month), and lost, duplicated and unsent (numbers of messages). The exit code is 4 if the
-    /// objective is missed. With several commit intervals, each rate needs only one interval that
-    /// meets the objective. May be repeated
+    /// objective is missed. If variants differ only in commit interval or group commit, each rate
+    /// needs only one of them that meets the objective. May be repeated
     #[arg(
         long,
         value_name = "FIGURE<LIMIT",
@@ -33,7 +32,7 @@ pub(crate) struct ObjectiveArgs {
     ///
     /// Unlike --slo, a condition can be for a single rate, such as 10k above. It also doesn't make
     /// a bench require that the rate is sustained: add `--assert sustained` for that. With several
-    /// commit intervals, each of them must meet the condition. May be repeated
+    /// variants, each of them must meet the condition. May be repeated
     #[arg(
         long = "assert",
         value_name = "FIGURE<LIMIT|sustained",
@@ -88,21 +87,8 @@ impl ObjectiveArgs {
     }
 
     /// Fails if no run of these rates could meet the objective.
-    pub(super) fn check(&self, run: &RunSettings, rates: &[Rate]) -> Result<(), Failure> {
+    pub(crate) fn check(&self, run: &RunSettings, rates: &[Rate]) -> Result<(), Failure> {
         check("--slo", &self.slo, rates, run)?;
         check("--assert", &self.assertions, rates, run)
-    }
-
-    /// Notes the objective in `info` and returns it. Fails if no run of these rates could meet it.
-    pub(crate) fn record(
-        &self,
-        info: &mut RunInfo,
-        rates: &[Rate],
-    ) -> Result<Vec<Assertion>, Failure> {
-        self.check(&info.run, rates)?;
-        let all = self.all();
-        info.objective = all.iter().map(Assertion::to_text).collect();
-        info.asserted = self.assertions.iter().map(Assertion::to_text).collect();
-        Ok(all)
     }
 }

@@ -1,16 +1,19 @@
-//! The options that determine the cost.
+//! The options that determine the cost, and the prices that follow from them for a store.
 
 use std::num::NonZeroU16;
 use std::path::Path;
 
 use clap::Args;
 
-use crate::cli::given_file;
+use crate::cli::given_file::TextFiles;
 use crate::cli::parsing::values::built_in_name;
 use crate::exit::Failure;
-use crate::model::cost::{KafkaPrices, PriceFile, Prices};
+use crate::model::cost::{KafkaPrices, PriceFile, Prices, StorePrices};
 use crate::model::kafka::KafkaArgs;
+use crate::model::result::RunInfo;
+use crate::model::store::{BucketType, StoreKind, StoreTraits, model_in_header};
 use crate::model::units::{Rate, Seconds, parse_number};
+use s3mq_queue::storage;
 
 #[derive(Clone, Debug, Args)]
 pub(super) struct PriceArgs {
@@ -48,9 +51,10 @@ impl PriceArgs {
         &self,
         kafka: &KafkaArgs,
         retention: Option<Seconds>,
+        files: &mut TextFiles,
     ) -> Result<PriceFile, Failure> {
         let mut file = match &self.prices {
-            Some(name) => read_prices(name)?,
+            Some(name) => read_prices(name, files)?,
             None => PriceFile::default(),
         };
 
@@ -70,7 +74,7 @@ impl PriceArgs {
 }
 
 /// The built-in prices of this name, or else the prices in the file of this name.
-fn read_prices(name: &str) -> Result<PriceFile, Failure> {
+fn read_prices(name: &str, files: &mut TextFiles) -> Result<PriceFile, Failure> {
     let invalid = |error: String| Failure::usage(format!("--prices {name}: {error}"));
     let built_in = built_in_name(name);
     match Prices::named(&built_in).map_err(invalid)? {
@@ -79,6 +83,84 @@ fn read_prices(name: &str) -> Result<PriceFile, Failure> {
             "there is no such file, and the names are {}",
             Prices::NAMES.join(", ")
         ))),
-        None => given_file::read("--prices", Path::new(name), PriceFile::parse),
+        None => files.read("--prices", Path::new(name), PriceFile::parse),
+    }
+}
+
+/// The facts about a store that decide its prices.
+pub(super) struct KnownStore<'a> {
+    /// The store's configuration; `None` if a plan names no store.
+    pub(super) config: Option<&'a storage::Config>,
+    /// The store's `Server` header, if it has answered.
+    pub(super) server_header: Option<&'a str>,
+    pub(super) calls_kms: bool,
+}
+
+/// Records the prices and the region of the store in `info`, which must have the store's traits.
+pub(super) fn record_prices(
+    info: &mut RunInfo,
+    price_file: &PriceFile,
+    store: &KnownStore<'_>,
+) -> Result<(), Failure> {
+    let kind = info.store_traits.kind;
+    info.region = match store.config {
+        Some(config) if kind.is_aws() => Some(config.region.clone()),
+        _ => None,
+    };
+
+    let model_name = match &info.store_model {
+        Some(model) => Some(model.name.as_str()),
+        None => store.server_header.and_then(model_in_header),
+    };
+    let billed_as = if model_name == Some("s3-express") {
+        StoreKind::Express
+    } else if let Some(config) = store.config {
+        traits_of(config).kind
+    } else {
+        kind
+    };
+
+    let StorePrices {
+        prices,
+        priced_store,
+    } = price_file
+        .for_store(billed_as)
+        .map_err(Failure::runtime_from)?;
+    info.prices = prices;
+    info.priced_store = priced_store;
+    info.kms_per_million = if store.calls_kms {
+        price_file.kms_per_million(priced_store.unwrap_or(kind))
+    } else {
+        None
+    };
+    Ok(())
+}
+
+/// The traits of a store that follow from its address.
+pub(super) fn traits_of(store: &storage::Config) -> StoreTraits {
+    let host_outside_aws = match &store.endpoint {
+        Some(url) if !store.is_aws() => Some(url.host_str().unwrap_or_default()),
+        _ => None,
+    };
+    let bucket_type = if store.is_directory_bucket() {
+        BucketType::Directory
+    } else {
+        BucketType::GeneralPurpose
+    };
+    StoreTraits::at(host_outside_aws, bucket_type)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_load_balancer_of_aws_is_not_s3() {
+        let kind = |endpoint| {
+            traits_of(&storage::Config::of_server(endpoint, "bucket", "key", "secret").unwrap())
+                .kind
+        };
+        assert_eq!(kind("https://s3.eu-west-1.amazonaws.com"), StoreKind::Aws);
+        assert_eq!(kind("https://own.elb.amazonaws.com"), StoreKind::Other);
     }
 }

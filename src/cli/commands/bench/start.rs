@@ -6,108 +6,215 @@ use std::path::Path;
 use rustix::process::{Resource, getrlimit};
 use tokio_util::sync::CancellationToken;
 
-use super::embedded::InjectedBehavior;
-use super::setup::{Setup, SetupArgs};
+use super::SetupArgs;
+use super::setup::{Setup, VariantSetup};
 use crate::analysis::ownership::next_invocation;
-use crate::bench::{Config, Console, OutdatedMark, PreviousResults, Session, Side};
+use crate::bench::sweep::SweepOptions;
+use crate::bench::{BenchError, Config, Console, Recorder, Session};
+use crate::cli::VERSION;
 use crate::cli::flags::stored_results::report_command;
 use crate::cli::interrupt::unless_interrupted;
+use crate::cli::parsing::given_options::GivenOptions;
+use crate::cli::parsing::secrets::redact_message;
 use crate::cli::storage::connect;
 use crate::compat::formats::upgrade;
 use crate::exit::Failure;
 use crate::launch::Launcher;
 use crate::launch::fleet::Leader;
 use crate::launch::local::{Local, StoreFlags};
-use crate::model::config::MAX_LOCAL_PROCESSES;
-use crate::model::cost::PriceFile;
+use crate::model::config::{CommitInterval, MAX_LOCAL_PROCESSES};
+use crate::model::record::{BaselineRecord, CommandKind};
+use crate::model::result::TransportKind;
 use crate::model::run::RunSettings;
-use crate::model::units::Rate;
-use crate::output::console::reserve_stdout_for_json;
+use crate::output::console::{print_wrapped, reserve_stdout_for_json};
 use crate::output::{lock_directory, prepare_directory};
 use crate::system::signals;
+use crate::transport::Transport;
 use crate::transport::kafka::Cluster;
 use s3mq_queue::storage::{self, LakePath};
 
-/// How to treat existing results in the output directory.
-#[derive(Clone, Copy)]
-pub(crate) enum EarlierResults {
-    Replaced,
-    Resumed,
+/// What a session is started for.
+pub(crate) enum Purpose {
+    Bench {
+        options: SweepOptions,
+        baseline: Option<BaselineRecord>,
+    },
+    /// `capacity` or `tune`, which plan their runs once they are connected.
+    Search(CommandKind),
 }
 
 impl Setup {
-    /// Connects the transports and the launcher. Fails if the embedded store would not have enough
-    /// memory for `rates`.
+    /// Begins the command's record, and connects the transports and the launcher.
     pub(crate) async fn start(
-        self,
-        rates: &[Rate],
-        earlier: EarlierResults,
+        mut self,
+        purpose: Purpose,
+        given: &GivenOptions,
     ) -> Result<Session, Failure> {
-        self.check_process_limits()?;
-        self.warn_of_repeated_rows(rates);
-        let Self {
-            mut config,
-            args,
-            injected,
-            prices,
-            payload_source,
-        } = self;
+        let args = self.args().clone();
         let cluster = args.transport.cluster()?;
-        let remote = args.remote_store(rates)?;
+        self.check_each(VariantSetup::check_limits)?;
+        self.warn_of_repeated_rows();
+        let remote = args.remote_store()?;
 
-        let output_dir = config.output.output_dir.clone();
-        let output_lock = claim_output_dir(&output_dir)?;
-        config.info.invocation = Some(next_invocation(&output_dir, &config.info.begun));
-        if args.fleet.run.is_none() {
-            check_open_file_limit(&config.info.run)?;
-        }
-        let mut outdated = match earlier {
-            EarlierResults::Replaced => OutdatedMark::set(&output_dir)?,
-            EarlierResults::Resumed => OutdatedMark::default(),
-        };
-        if config.output.json {
+        let output_lock = claim_output_dir(&args.output.output_dir)?;
+        if args.output.json {
             reserve_stdout_for_json();
         }
         let stop = signals::stop_token()?;
+        self.assign_invocation();
+        let mut recorder = self.begin_record(purpose).map_err(BenchError::Results)?;
 
-        let connecting = args.connect_all(remote, cluster, injected, &prices, &config, &stop);
+        let connecting = self.connect_all(remote, cluster, given, &stop);
         let connections = match Box::pin(connecting).await {
             Ok(connections) => connections,
             Err(failure) => {
-                outdated.take_back_if_refused(&failure);
+                // If this fails too, the record only lacks its ending.
+                let _ = recorder.end(Some(&failure));
                 return Err(failure);
             }
         };
 
         Ok(Session {
-            sides: connections.sides,
+            variants: self.configs(),
+            transports: connections.transports,
             launcher: connections.launcher,
+            recorder,
             upgrade,
-            has_results: false,
-            directories: Vec::new(),
-            earlier: PreviousResults::default(),
-            outdated,
             given_timing: args.run.timing(),
             given_poll_interval_ms: args.poll.poll_interval_ms,
-            output_dir,
             stop,
             console: Console::new(args.quiet),
             _output_lock: output_lock,
-            _payload: payload_source,
+            _payloads: self
+                .variants
+                .into_iter()
+                .filter_map(|variant| variant.payload_source)
+                .collect(),
         })
     }
 
-    /// Checks the limits on the number of child processes and on the size of the schema passed to
-    /// them. A plan starts no processes, so it skips this check.
-    fn check_process_limits(&self) -> Result<(), Failure> {
-        let info = &self.config.info;
-        if self.args.fleet.run.is_none() {
-            info.run.check_processes(MAX_LOCAL_PROCESSES)?;
+    fn configs(&self) -> Vec<Config> {
+        self.variants
+            .iter()
+            .map(|variant| variant.config.clone())
+            .collect()
+    }
+
+    /// Marks all variants as parts of one new invocation.
+    fn assign_invocation(&mut self) {
+        let begun = self.config().info.begun.clone();
+        let mut invocation = next_invocation(&self.config().output.output_dir, &begun);
+        let intervals = CommitInterval::sorted(
+            self.on_delta()
+                .map(|variant| variant.config.info.run.commit_interval),
+        );
+        if intervals.len() > 1 {
+            invocation.commit_intervals = intervals;
         }
+        for VariantSetup { config, .. } in &mut self.variants {
+            config.info.begun.clone_from(&begun);
+            config.info.invocation = Some(invocation.clone());
+        }
+    }
+
+    /// Writes the record before anything can fail, so that earlier results aren't mistaken for
+    /// those of this command. A resumed bench has to read the earlier record first.
+    fn begin_record(&self, purpose: Purpose) -> std::io::Result<Recorder> {
+        let mut recorder;
+        match purpose {
+            Purpose::Search(command) => {
+                recorder = Recorder::new(command, self.config(), None, redact_message);
+                recorder.save()?;
+            }
+            Purpose::Bench { options, baseline } => {
+                recorder =
+                    Recorder::new(CommandKind::Bench, self.config(), baseline, redact_message);
+                if !options.resumes {
+                    recorder.plan(&options.sweeps_of(&self.configs()));
+                    recorder.save()?;
+                }
+            }
+        }
+        Ok(recorder)
+    }
+
+    /// Connects to the store, the Kafka cluster and the fleet, as far as the command uses them. The
+    /// variants on Delta share the first transport, while each variant on Kafka has its own.
+    async fn connect_all(
+        &mut self,
+        remote: Option<storage::Config>,
+        cluster: Option<Cluster>,
+        given: &GivenOptions,
+        stop: &CancellationToken,
+    ) -> Result<Connections, Failure> {
+        let args = self.args().clone();
+        let (on_delta, on_kafka): (Vec<_>, Vec<_>) = self
+            .variants
+            .iter_mut()
+            .partition(|variant| variant.transport == TransportKind::Delta);
+
+        let mut transports: Vec<Box<dyn Transport>> = Vec::new();
+        let mut store_flags = StoreFlags::default();
+        if !on_delta.is_empty() {
+            let injected = std::mem::take(&mut self.injected);
+            let connecting = args.connect_delta(remote.clone(), injected, on_delta, stop);
+            let (tables, flags) = Box::pin(connecting).await?;
+            transports.push(Box::new(tables));
+            store_flags = flags;
+        }
+        if let Some(cluster) = &cluster {
+            print_wrapped(&format!("s3mq {VERSION}, {}", cluster.describe()));
+            for variant in on_kafka {
+                variant.config.transport_index = transports.len();
+                transports.push(unless_interrupted(stop, variant.connect_kafka(cluster)).await?);
+            }
+            store_flags.environment.extend(cluster.child_environment());
+        }
+
+        let launcher: Box<dyn Launcher> = match (&args.fleet.run, remote) {
+            (Some(run), Some(remote)) => Box::new(
+                args.assemble_fleet(run, remote, self.config(), given, stop)
+                    .await?,
+            ),
+            _ => Box::new(Local {
+                store: store_flags,
+                verbose: args.verbose,
+            }),
+        };
+        Ok(Connections {
+            transports,
+            launcher,
+        })
+    }
+}
+
+impl VariantSetup {
+    /// Checks that this host or the fleet can run the variant. A plan starts no processes, so it
+    /// skips this check.
+    fn check_limits(&self) -> Result<(), Failure> {
+        let info = &self.config.info;
         if let Some(rows) = &info.rows {
             self.args.schema.check_size_for_child(&rows.table)?;
         }
-        Ok(())
+        if self.args.output.keep_data && info.variant.get("tables").is_some() {
+            return Err(Failure::usage(
+                "the tables of one variant would be in the way of the next; leave --keep-data out",
+            ));
+        }
+        if self.args.fleet.run.is_some() {
+            if info.variant.get("payload-file").is_some() {
+                return Err(Failure::usage(
+                    "workers get only one --payload-file; run a bench for each file",
+                ));
+            }
+            return Ok(());
+        }
+        info.run.check_processes(MAX_LOCAL_PROCESSES)?;
+        if self.args.is_embedded() {
+            self.args.storage.refuse_other_store()?;
+            self.args.refuse_too_much_memory(&self.config.rates)?;
+        }
+        check_open_file_limit(&info.run)
     }
 }
 
@@ -123,55 +230,18 @@ fn claim_output_dir(directory: &Path) -> Result<File, Failure> {
 
 /// The transports and the launcher of a bench, ready for its first rate.
 struct Connections {
-    sides: Vec<Side>,
+    transports: Vec<Box<dyn Transport>>,
     launcher: Box<dyn Launcher>,
 }
 
 impl SetupArgs {
-    /// Connects to the store, the Kafka cluster and the fleet, as far as the bench uses them.
-    async fn connect_all(
-        &self,
-        remote: Option<storage::Config>,
-        cluster: Option<Cluster>,
-        injected: InjectedBehavior,
-        prices: &PriceFile,
-        config: &Config,
-        stop: &CancellationToken,
-    ) -> Result<Connections, Failure> {
-        let mut sides = Vec::new();
-        let mut store_flags = StoreFlags::default();
-        if self.transport.has_delta() {
-            let connecting =
-                self.connect_delta(remote.clone(), injected, prices, config.clone(), stop);
-            let (side, flags) = Box::pin(connecting).await?;
-            sides.push(side);
-            store_flags = flags;
-        }
-        if let Some(cluster) = &cluster {
-            let connecting = self.connect_kafka(cluster, config.clone());
-            let side = unless_interrupted(stop, connecting).await?;
-            sides.push(side);
-            store_flags.environment.extend(cluster.child_environment());
-        }
-
-        let launcher: Box<dyn Launcher> = match (&self.fleet.run, remote) {
-            (Some(run), Some(remote)) => {
-                Box::new(self.assemble_fleet(run, remote, config, stop).await?)
-            }
-            _ => Box::new(Local {
-                store: store_flags,
-                verbose: self.verbose,
-            }),
-        };
-        Ok(Connections { sides, launcher })
-    }
-
     /// Waits until the workers have joined `run`, and returns the launcher that uses them.
     async fn assemble_fleet(
         &self,
         run: &LakePath,
         store: storage::Config,
         config: &Config,
+        given: &GivenOptions,
         stop: &CancellationToken,
     ) -> Result<Leader, Failure> {
         let connecting = Box::pin(connect(
@@ -182,7 +252,7 @@ impl SetupArgs {
         ));
         let store = unless_interrupted(stop, connecting).await?;
 
-        let report = report_command(store.config(), &run.prefix);
+        let report = report_command(store.config(), &run.prefix, given);
         let leader = Leader::assemble(
             store,
             &self.fleet,
@@ -196,16 +266,11 @@ impl SetupArgs {
     }
 
     /// The configuration of the store; `None` if the bench uses the embedded store or no store.
-    fn remote_store(&self, rates: &[Rate]) -> Result<Option<storage::Config>, Failure> {
+    fn remote_store(&self) -> Result<Option<storage::Config>, Failure> {
         if let Some(run) = &self.fleet.run {
             return self.storage.resolve_lake(run).map(Some);
         }
-        if self.is_embedded() {
-            self.storage.refuse_other_store()?;
-            self.refuse_too_much_memory(rates)?;
-            return Ok(None);
-        }
-        if !self.transport.has_delta() {
+        if self.is_embedded() || !self.transport.has_delta() {
             return Ok(None);
         }
         self.storage.resolve(None).map(Some)

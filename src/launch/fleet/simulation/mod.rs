@@ -16,6 +16,7 @@ use crate::exit::Failure;
 use crate::launch::Launcher;
 use crate::model::events::Purpose;
 use crate::model::fleet::Side;
+use crate::model::record::{Record, RunRecord, RunState, SweepRecord};
 use world::{BUILD, GET_MS, PUT_MS, World};
 
 #[track_caller]
@@ -556,6 +557,7 @@ async fn only_results_are_stored_and_only_when_they_change() {
         tempfile::tempdir().unwrap(),
     );
     let (run, mut published) = (world.run(), Published::default());
+    let mut record = Record::default();
     let large = b"0123456".repeat(PART_BYTES as usize / 6);
     for name in [
         "1.json",
@@ -570,19 +572,25 @@ async fn only_results_are_stored_and_only_when_they_change() {
         fs::write(from.path().join(name), "").unwrap();
     }
     fs::write(from.path().join("summary.csv"), "rate,\n1,\n2,\n3,\n").unwrap();
-    published.update(&run, from.path()).await.unwrap();
+    published.update(&run, from.path(), &record).await.unwrap();
     assert!(
         world.keys().is_empty(),
         "the results of an earlier bench are stored"
     );
-    published
-        .directories
-        .extend([from.path().to_owned(), from.path().join("10ms")]);
-    published.update(&run, from.path()).await.unwrap();
+    for directory in ["", "10ms"] {
+        let runs =
+            ["1", "2", "3"].map(|rate| RunRecord::new(rate.parse().unwrap(), RunState::Finished));
+        record.sweeps.push(SweepRecord {
+            directory: directory.to_owned(),
+            runs: runs.into(),
+            ..SweepRecord::default()
+        });
+    }
+    published.update(&run, from.path(), &record).await.unwrap();
     fs::remove_file(from.path().join("2.json")).unwrap();
     for bytes in [large.len(), PART_BYTES as usize, 1] {
         fs::write(from.path().join("1.json"), &large[..bytes]).unwrap();
-        published.update(&run, from.path()).await.unwrap();
+        published.update(&run, from.path(), &record).await.unwrap();
         fetch(&run, to.path()).await.unwrap();
         assert!(fs::read(to.path().join("1.json")).unwrap() == large[..bytes]);
     }

@@ -40,7 +40,7 @@ pub(super) struct Chart {
     /// What the chart shows, and in which unit.
     pub(super) title: String,
     /// The name of the horizontal axis.
-    pub(super) x_name: &'static str,
+    pub(super) x_name: String,
     pub(super) x_scale: Scale,
     pub(super) y_scale: Scale,
     /// The x positions at which lines have values, in ascending order.
@@ -116,6 +116,17 @@ impl Quality {
     /// The prefix to print before a value of this quality.
     pub(super) fn mark(self) -> &'static str {
         if self == Self::Rough { "~" } else { "" }
+    }
+}
+
+impl Dash {
+    /// The dash that tells a percentile from the others of the same colour.
+    pub(super) fn of_percentile(percentile: f64) -> Self {
+        match percentile {
+            50.0 => Self::Dashed,
+            99.0 => Self::Solid,
+            _ => Self::LongAndShort,
+        }
     }
 }
 

@@ -5,7 +5,7 @@ use maud::{Markup, html};
 use super::canvas::{Canvas, Point};
 use super::symbols::{cross, with_halo};
 use super::{Band, Chart, Dash, Limit, Line, Mark, Pin, Quality};
-use crate::output::page::axis::{Axis, number};
+use crate::output::page::axis::{Axis, Scale, number};
 use crate::output::page::palette::{GRID, SOFT_TEXT, TEXT};
 
 /// Beyond these positions, a label must be aligned inwards to stay within the chart.
@@ -166,7 +166,7 @@ impl<'a> Plot<'a> {
             g text-anchor="middle" {
                 @for tick in self.x_ticks() {
                     @if let Some(x) = self.x_of(tick) {
-                        text x=(canvas.x(x)) y=(bottom) dy="21" { (self.x_axis.label(tick)) }
+                        text x=(canvas.x(x)) y=(bottom) dy="21" { (self.x_label(tick)) }
                     }
                 }
                 text x=(canvas.x(50.0)) y=(bottom) dy="40" {
@@ -175,6 +175,15 @@ impl<'a> Plot<'a> {
                 }
             }
         }
+    }
+
+    fn x_label(&self, tick: f64) -> String {
+        if self.chart.x_scale == Scale::Named
+            && let Some(place) = self.chart.places.iter().find(|place| place.at == tick)
+        {
+            return place.name.clone();
+        }
+        self.x_axis.label(tick)
     }
 
     fn x_ticks(&self) -> Vec<f64> {

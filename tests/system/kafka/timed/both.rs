@@ -56,6 +56,28 @@ fn one_bench_gives_one_answer_and_the_oracle_agrees() {
 
 #[test]
 #[ignore = "needs Kafka"]
+fn each_transport_is_repeated_with_its_own_variants_and_compared() {
+    let broker = Broker::take();
+    let bench = "bench --rate 100 --duration 0.5 --vary data-compression=none,zstd \
+                 --vary kafka-config=linger.ms=0,linger.ms=9";
+    let old = both(bench);
+    let baseline = old.exits(0).path("benchmark-results");
+    let new = both(&format!(
+        "{bench} --repeat 2 --baseline {}",
+        baseline.display()
+    ));
+    assert_eq!(new.exits(0).rows("summary.csv").len(), 8);
+    let result = new.json("benchmark-results/kafka-config-linger.ms-9_kafka/2/100.json");
+    assert_eq!(result["run"]["kafka"]["settings"]["linger.ms"], "9");
+    new.check(
+        new.said().contains("Comparison with the baseline"),
+        "no comparison",
+    );
+    broker.has_only(&[]);
+}
+
+#[test]
+#[ignore = "needs Kafka"]
 fn the_capacity_of_each_is_found() {
     let broker = Broker::take();
     // The last message may be half a second late, and the rate is still sustained.

@@ -1,0 +1,256 @@
+//! Keeps the record of the running command and its summaries up to date on the disk.
+//!
+//! The record has its partial name until a run has finished. So if the command ends sooner, the
+//! earlier command's record and report are still there.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use super::earlier::{discard_reports, is_foreign};
+use super::{BenchError, Config};
+use crate::analysis::ownership::{Origin, SUMMARY};
+use crate::exit::{Exit, Failure};
+use crate::model::record::{
+    BaselineRecord, CommandKind, ComparisonRecord, Ending, InvocationKey, Record, RunRecord,
+    RunState, SweepRecord,
+};
+use crate::model::result::StepReport;
+use crate::model::units::Rate;
+use crate::output::{self, PartialFile, SummedSweep};
+
+pub(crate) struct Recorder {
+    output_dir: PathBuf,
+    record: Record,
+    /// The finished runs, by the index of their sweep in the record.
+    finished: BTreeMap<usize, SummedSweep>,
+    /// Removes secrets from an error, since results are passed around.
+    redact: fn(&str) -> String,
+    /// The partial record of an earlier command, which a refused command puts back.
+    earlier_partial: Option<Vec<u8>>,
+    is_saved: bool,
+    has_replaced_reports: bool,
+}
+
+impl Recorder {
+    /// Begins a record without runs. `config` has the command's own output directory.
+    pub(crate) fn new(
+        command: CommandKind,
+        config: &Config,
+        baseline: Option<BaselineRecord>,
+        redact: fn(&str) -> String,
+    ) -> Self {
+        let output_dir = config.output.output_dir.clone();
+        let record = Record {
+            record_version: Record::VERSION,
+            command,
+            invocation: Origin::of(&config.info).key(),
+            objective: config.info.objective.clone(),
+            asserted: config.info.asserted.clone(),
+            baseline,
+            sweeps: Vec::new(),
+            ending: None,
+        };
+        Self {
+            earlier_partial: fs::read(output_dir.join(Record::PARTIAL_FILE)).ok(),
+            output_dir,
+            record,
+            finished: BTreeMap::new(),
+            redact,
+            is_saved: false,
+            has_replaced_reports: false,
+        }
+    }
+
+    pub(super) fn output_dir(&self) -> &Path {
+        &self.output_dir
+    }
+
+    pub(super) fn record(&self) -> &Record {
+        &self.record
+    }
+
+    /// Whether the record is on the disk.
+    pub(super) fn is_saved(&self) -> bool {
+        self.is_saved
+    }
+
+    /// Adds the runs of `sweeps` that the record doesn't have yet.
+    pub(crate) fn plan(&mut self, sweeps: &[Config]) {
+        for config in sweeps {
+            let index = self.index_of(config);
+            let runs = &mut self.record.sweeps[index].runs;
+            for &rate in &config.rates {
+                if runs.iter().all(|run| run.rate != rate) {
+                    runs.push(RunRecord::new(rate, RunState::Planned));
+                }
+            }
+        }
+    }
+
+    /// The index of a sweep in the record. A new sweep is added.
+    fn index_of(&mut self, config: &Config) -> usize {
+        let path = &config.output.output_dir;
+        let relative = path.strip_prefix(&self.output_dir).unwrap_or(path);
+        let directory = relative.display().to_string();
+        let sweeps = &mut self.record.sweeps;
+        if let Some(index) = sweeps.iter().position(|sweep| sweep.directory == directory) {
+            return index;
+        }
+        sweeps.push(SweepRecord {
+            directory,
+            variant: config.info.variant.clone(),
+            repetition: config.repetition,
+            runs: Vec::new(),
+        });
+        sweeps.len() - 1
+    }
+
+    /// Makes this the record of an earlier command, whose runs `--resume` keeps.
+    pub(super) fn continue_invocation(&mut self, invocation: InvocationKey) {
+        self.record.invocation = invocation;
+    }
+
+    /// Records a run. It takes the place of the planned or running one of the same rate, if any.
+    pub(super) fn set_run(&mut self, config: &Config, run: RunRecord) {
+        let index = self.index_of(config);
+        let runs = &mut self.record.sweeps[index].runs;
+        let is_open = |state| matches!(state, RunState::Planned | RunState::Running);
+        match runs
+            .iter_mut()
+            .find(|other| other.rate == run.rate && is_open(other.state))
+        {
+            Some(open) => *open = run,
+            None => runs.push(run),
+        }
+    }
+
+    /// Records a result whose files are in place.
+    pub(super) fn add_result(&mut self, config: &Config, step: &StepReport) {
+        self.set_run(config, RunRecord::new(step.rate, RunState::Finished));
+        let index = self.index_of(config);
+        let mut steps = self
+            .finished
+            .remove(&index)
+            .map(|sweep| sweep.steps)
+            .unwrap_or_default();
+        steps.retain(|earlier| earlier.rate != step.rate);
+        steps.push(step.clone());
+        steps.sort_by_key(|step| step.rate);
+        let sweep = SummedSweep {
+            info: config.info.clone(),
+            repetition: config.repetition.unwrap_or(1),
+            steps,
+        };
+        self.finished.insert(index, sweep);
+    }
+
+    pub(super) fn begin_run(&mut self, config: &Config, rate: Rate) -> io::Result<()> {
+        self.set_run(config, RunRecord::new(rate, RunState::Running));
+        self.save()
+    }
+
+    pub(super) fn finish_run(&mut self, config: &Config, step: &StepReport) -> io::Result<()> {
+        self.add_result(config, step);
+        if !self.has_replaced_reports {
+            discard_reports(&self.output_dir, &self.record)?;
+            self.has_replaced_reports = true;
+        }
+        self.save()?;
+        self.write_summaries(config)
+    }
+
+    /// Records why the current run has no result. A run that had already finished stays finished.
+    pub(super) fn abort_run(&mut self, error: &BenchError) {
+        let mut runs = self
+            .record
+            .sweeps
+            .iter_mut()
+            .flat_map(|sweep| &mut sweep.runs);
+        let Some(run) = runs.find(|run| run.state == RunState::Running) else {
+            return;
+        };
+        if let Some(loss) = error.loss() {
+            run.state = RunState::Lost;
+            run.error = Some((self.redact)(&loss));
+        } else if error.is_interruption() {
+            run.state = RunState::Interrupted;
+        } else {
+            run.state = RunState::Failed;
+            run.error = Some((self.redact)(&error.to_string()));
+        }
+    }
+
+    pub(crate) fn set_comparison(&mut self, comparison: ComparisonRecord) {
+        if let Some(baseline) = &mut self.record.baseline {
+            baseline.comparison = Some(comparison);
+        }
+    }
+
+    /// Records how the command ended. A command that was refused before it had a result leaves no
+    /// record, since the user knows that it has measured nothing.
+    pub(crate) fn end(&mut self, failure: Option<&Failure>) -> io::Result<()> {
+        if !self.is_saved {
+            return Ok(());
+        }
+        let ending = match failure {
+            None => Ending::Finished,
+            Some(failure) if failure.exit == Exit::Interrupted => Ending::Interrupted,
+            Some(failure) if failure.exit == Exit::Usage && !self.record.has_results() => {
+                return self.take_back();
+            }
+            Some(failure) => Ending::Failed {
+                error: (self.redact)(&failure.message),
+            },
+        };
+        self.record.ending = Some(ending);
+        self.save()
+    }
+
+    fn take_back(&mut self) -> io::Result<()> {
+        self.is_saved = false;
+        let partial = self.output_dir.join(Record::PARTIAL_FILE);
+        match &self.earlier_partial {
+            Some(bytes) => PartialFile::write_whole(&partial, bytes),
+            None => output::remove_if_exists(&partial),
+        }
+    }
+
+    pub(crate) fn save(&mut self) -> io::Result<()> {
+        let json = serde_json::to_string_pretty(&self.record)? + "\n";
+        let partial = self.output_dir.join(Record::PARTIAL_FILE);
+        if self.record.has_results() {
+            PartialFile::write_whole(&self.output_dir.join(Record::FILE), json.as_bytes())?;
+            output::remove_if_exists(&partial)?;
+        } else {
+            PartialFile::write_whole(&partial, json.as_bytes())?;
+        }
+        self.is_saved = true;
+        Ok(())
+    }
+
+    /// Writes the summaries that have the results of a sweep: its own, and that of all variants.
+    pub(super) fn write_summaries(&mut self, config: &Config) -> io::Result<()> {
+        let index = self.index_of(config);
+        let Some(sweep) = self.finished.get(&index) else {
+            return Ok(());
+        };
+        let csv = output::summary_csv(&sweep.info, &sweep.steps);
+        PartialFile::write_whole(&config.output.output_dir.join(SUMMARY), &csv)?;
+
+        let file = self.output_dir.join(SUMMARY);
+        if self.record.has_variants() && !is_foreign(&file) {
+            let sweeps: Vec<_> = self.finished.values().collect();
+            PartialFile::write_whole(&file, &output::summary_of_variants(&sweeps))?;
+        }
+        Ok(())
+    }
+
+    #[cfg(test)]
+    pub(super) fn into_steps(self) -> Vec<StepReport> {
+        self.finished
+            .into_values()
+            .flat_map(|sweep| sweep.steps)
+            .collect()
+    }
+}

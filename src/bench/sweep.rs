@@ -1,0 +1,83 @@
+//! The driver of `s3mq bench`: one loop over repetitions, rates and variants. All variants run a
+//! rate before any runs the next rate, so that they see the machine and the network alike.
+
+use std::path::PathBuf;
+
+use super::resume::resume;
+use super::{BenchError, Config, Session, now};
+use crate::exit::Failure;
+
+/// How a bench runs its variants.
+#[derive(Clone, Copy)]
+pub(crate) struct SweepOptions {
+    pub(crate) repeat: u16,
+    /// Whether the runs that the latest bench has made are kept.
+    pub(crate) resumes: bool,
+}
+
+impl SweepOptions {
+    /// The sweeps of the first repetition, then those of the second, and so on. Each variant has a
+    /// directory, in which its repetitions are numbered.
+    pub(crate) fn sweeps_of(self, variants: &[Config]) -> Vec<Config> {
+        let mut sweeps = Vec::new();
+        for number in 1..=self.repeat {
+            for mut config in variants.iter().cloned() {
+                let mut directory = PathBuf::from(config.info.variant.directory());
+                if self.repeat > 1 {
+                    directory.push(number.to_string());
+                    config.repetition = Some(number);
+                    if let Some(invocation) = &mut config.info.invocation {
+                        invocation.repeat = Some(self.repeat);
+                    }
+                }
+                sweeps.push(config.in_directory(&directory.to_string_lossy()));
+            }
+        }
+        sweeps
+    }
+}
+
+/// Makes all runs of a bench, until one fails.
+pub(crate) async fn run(session: &mut Session, options: SweepOptions) -> Result<(), Failure> {
+    let rates = session.config().rates.clone();
+    let mut sweeps = options.sweeps_of(&session.variants);
+    if options.resumes {
+        resume(session, &mut sweeps)?;
+    }
+    session.prepare(&sweeps).await?;
+    for sweep in &sweeps {
+        // The summaries of resumed runs are written again, since the objective may have changed.
+        session
+            .recorder
+            .write_summaries(sweep)
+            .map_err(BenchError::Results)?;
+    }
+    session.console.announce_runs(&sweeps);
+
+    for repetition in sweeps.chunks_mut(session.variants.len()) {
+        begin_repetition(session, repetition, options.repeat);
+        for &rate in &rates {
+            for sweep in repetition.iter() {
+                if sweep.rates.contains(&rate) {
+                    session.run(sweep, rate).await?;
+                }
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Announces a repetition, and notes its time in its sweeps. Does nothing without `--repeat`.
+fn begin_repetition(session: &mut Session, sweeps: &mut [Config], repeat: u16) {
+    let unfinished = sweeps.iter().find(|sweep| !sweep.rates.is_empty());
+    let Some(number) = unfinished.and_then(|sweep| sweep.repetition) else {
+        return;
+    };
+    session.console.note(&format!("run {number} of {repeat}"));
+    for sweep in sweeps {
+        // Resumed results without an invocation are identified by their time, which has to stay.
+        if sweep.info.invocation.is_some() {
+            sweep.info.begun = now();
+        }
+    }
+}

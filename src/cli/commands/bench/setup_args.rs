@@ -1,0 +1,349 @@
+//! The flags of all commands that run rates, and how they are resolved into a variant's [`Config`].
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use clap::Args as ClapArgs;
+
+use super::RunFlags;
+use super::embedded::InjectedBehavior;
+use super::prices::PriceArgs;
+use super::setup::VariantSetup;
+use crate::bench::{Config, now};
+use crate::cli::VERSION;
+use crate::cli::flags::faults::FaultArgs;
+use crate::cli::flags::schema::SchemaArgs;
+use crate::cli::flags::store_model::{ModelArgs, described};
+use crate::cli::flags::stored_payload;
+use crate::cli::flags::transport::TransportArgs;
+use crate::cli::given_file::{self, TextFiles};
+use crate::cli::parsing::given_options::GivenOptions;
+use crate::cli::storage::{BackendArg, StorageArgs};
+use crate::compat::flags::PollArgs;
+use crate::exit::Failure;
+use crate::input::{MAX_MESSAGE_BYTES, Rereadable};
+use crate::model::config::{CompressibilityArgs, MessageArgs, OutputArgs, PayloadFileArgs};
+use crate::model::cost::StorePrices;
+use crate::model::fleet::FleetArgs;
+use crate::model::result::{Deadlines, PayloadFile, RunInfo, TransportKind};
+use crate::model::store::StoreKind;
+use crate::model::units::Seconds;
+use crate::model::variant::Variant;
+use crate::model::workload::{Payload, Records, RowTable, RowsInfo};
+use crate::system::machine::Machine;
+use s3mq_queue::command::user_text::redact_secrets;
+use s3mq_queue::{SubscriptionType, deltalake_version};
+
+/// What each rate is run with, and on which store.
+#[derive(Clone, Debug, ClapArgs)]
+pub(crate) struct SetupArgs {
+    #[command(flatten)]
+    pub(crate) run: RunFlags,
+
+    /// How long consumers may take to catch up after the last producer has finished. A run that
+    /// takes longer gets the verdict `collapsed`. An outage of the store doesn't count towards this
+    /// time, but an outage of Kafka does
+    #[arg(long, value_name = "SECONDS", default_value = "60")]
+    drain_timeout_seconds: Seconds,
+
+    #[command(flatten)]
+    pub(super) output: OutputArgs,
+
+    #[command(flatten)]
+    prices: PriceArgs,
+
+    /// Label the results, such as --tag network=10G. May be repeated
+    #[arg(long = "tag", value_name = "NAME=VALUE", value_parser = parse_tag)]
+    tags: Vec<(String, String)>,
+
+    /// Keep the embedded store's objects in files below this directory [default: in memory]
+    #[arg(long, value_name = "DIR")]
+    pub(super) data_dir: Option<PathBuf>,
+
+    #[command(flatten)]
+    pub(super) model: ModelArgs,
+
+    #[command(flatten)]
+    pub(super) faults: FaultArgs,
+
+    /// Print the command line of each process that is started
+    #[arg(long)]
+    pub(super) verbose: bool,
+
+    /// Print no progress
+    #[arg(long)]
+    pub(super) quiet: bool,
+
+    #[command(flatten)]
+    pub(super) message: MessageArgs,
+
+    #[command(flatten)]
+    compressibility: CompressibilityArgs,
+
+    #[command(flatten)]
+    own_messages: PayloadFileArgs,
+
+    #[command(flatten)]
+    pub(super) schema: SchemaArgs,
+
+    #[command(flatten)]
+    pub(super) poll: PollArgs,
+
+    #[command(flatten)]
+    pub(crate) transport: TransportArgs,
+
+    #[command(flatten)]
+    pub(super) fleet: FleetArgs,
+
+    #[command(flatten)]
+    pub(super) storage: StorageArgs,
+}
+
+/// Parses a tag and hides its secrets, because results are passed around.
+fn parse_tag(text: &str) -> Result<(String, String), String> {
+    match redact_secrets(text).split_once('=') {
+        Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
+        _ => Err("must be NAME=VALUE".to_owned()),
+    }
+}
+
+/// What the variants of a command have read so far. A file is read only once, since it may be a
+/// pipe.
+#[derive(Default)]
+pub(super) struct Inputs {
+    texts: TextFiles,
+    payloads: BTreeMap<PathBuf, Arc<Rereadable>>,
+    pub(super) injected: Option<InjectedBehavior>,
+    pub(super) warnings: Vec<String>,
+}
+
+/// The `--payload-file` and its description for the results; empty without that option.
+#[derive(Default)]
+struct OwnMessages {
+    source: Option<Arc<Rereadable>>,
+    payload_file: Option<PayloadFile>,
+    rows: Option<RowsInfo>,
+    zstd_share: Option<f64>,
+}
+
+impl SetupArgs {
+    /// Validates the flags of one variant, reads the files that they name, and makes its settings.
+    pub(super) fn resolve(
+        mut self,
+        variant: Variant,
+        transport: TransportKind,
+        inputs: &mut Inputs,
+        given: &GivenOptions,
+    ) -> Result<VariantSetup, Failure> {
+        if self.run.length.is_auto() && self.run.consumer_pause.is_some() {
+            return Err(Failure::usage(
+                "--consumer-pause pauses halfway through a run, so it can't go with \
+                 --duration auto; give a time",
+            ));
+        }
+        // By default, a fleet's tables are in the bucket of its run.
+        if let Some(run) = &self.fleet.run
+            && self.storage.bucket.is_none()
+        {
+            self.storage.bucket = run.bucket.clone();
+        }
+        let first_transport = if self.transport.has_delta() {
+            TransportKind::Delta
+        } else {
+            TransportKind::Kafka
+        };
+        let run = self.run.resolve(first_transport)?;
+        let poll = self.poll.resolve(run.commit_interval)?;
+        self.message.size().map_err(Failure::usage)?;
+
+        let table = self.read_schema(first_transport, &mut inputs.texts)?;
+        let OwnMessages {
+            source: payload_source,
+            payload_file,
+            rows,
+            zstd_share,
+        } = self.read_payload_file(table.as_ref(), inputs)?;
+        let compression_ratio = self.compressibility.compression_ratio;
+        let generated_share =
+            compression_ratio.map(|ratio| Payload::compressed_share(self.message.bytes(), ratio));
+        // This follows the reading of the payload file, which may be in the user's store.
+        self.prefer_model_to_store_variables(given);
+        let injected = match &mut inputs.injected {
+            Some(injected) => injected,
+            unread => unread.insert(self.injected()?),
+        };
+        let price_file = self.prices.read(
+            &self.transport.kafka,
+            self.run.retention(),
+            &mut inputs.texts,
+        )?;
+        let StorePrices {
+            prices,
+            priced_store,
+        } = price_file
+            .for_store(StoreKind::Other)
+            .map_err(Failure::runtime_from)?;
+
+        let info = RunInfo {
+            version: VERSION.to_owned(),
+            deltalake_version: deltalake_version().to_owned(),
+            build_profile: env!("S3MQ_BUILD_PROFILE").to_owned(),
+            begun: now(),
+            invocation: None,
+            variant,
+            tags: self.tags.iter().cloned().collect(),
+            store: String::new(),
+            store_traits: Default::default(),
+            region: None,
+            kafka: None,
+            workers: self.fleet.workers,
+            until_decided: self.run.length.is_auto(),
+            store_model: injected.model.as_ref().map(described),
+            faults: injected
+                .faults
+                .as_ref()
+                .map(|faults| self.faults.described(faults)),
+            delays: self.faults.delays.values(),
+            deadlines: Deadlines {
+                requests: self.storage.deadlines,
+                drain_timeout_seconds: self.drain_timeout_seconds,
+            },
+            run,
+            message: self.message.clone(),
+            compression_ratio,
+            payload_file,
+            rows,
+            zstd_share: zstd_share.or(generated_share),
+            poll: self.poll.policy(),
+            poll_interval_ms: poll.interval().as_secs_f64() * 1e3,
+            notifications: self.poll.uses_notifications(),
+            hedging: !self.storage.no_hedging,
+            unsigned_payload: false,
+            average_rate: self.prices.average_rate,
+            prices,
+            prices_given: price_file.has_store_prices(),
+            priced_store,
+            kms_per_million: None,
+            kafka_prices: price_file.kafka.clone(),
+            objective: Vec::new(),
+            asserted: Vec::new(),
+            broker_usd_per_month: self.prices.broker_cost_per_month,
+            machine: Machine::this(),
+        };
+        let config = Config {
+            info,
+            transport_index: 0,
+            repetition: None,
+            rates: Vec::new(),
+            output: self.output.clone(),
+            payload_path: payload_source
+                .as_ref()
+                .map(|source| source.path().to_owned()),
+            round_trips_us: None,
+        };
+        Ok(VariantSetup {
+            config,
+            args: self,
+            payload_source,
+            transport,
+            prices: price_file,
+        })
+    }
+
+    /// Reads `--schema`, and refuses the options that don't work with rows.
+    fn read_schema(
+        &self,
+        first_transport: TransportKind,
+        files: &mut TextFiles,
+    ) -> Result<Option<RowTable>, Failure> {
+        let Some(table) = self.schema.read(&self.run.keys, files)? else {
+            return Ok(None);
+        };
+        if self.run.preload_versions > 0 {
+            return Err(Failure::usage(
+                "--preload-versions can't write rows; leave it or --schema out",
+            ));
+        }
+        let subscription = self.run.subscription.settings(Default::default());
+        let is_key_shared = subscription.is_some_and(|settings| {
+            settings.options.subscription_type == SubscriptionType::KeyShared
+        });
+        if first_transport == TransportKind::Delta && is_key_shared && table.key.is_none() {
+            return Err(Failure::usage(
+                "a key_shared subscription of rows needs keys; give --keys",
+            ));
+        }
+        Ok(Some(table))
+    }
+
+    /// Reads the file with the user's own messages, if there is one, and sets the message size to
+    /// their mean size.
+    fn read_payload_file(
+        &mut self,
+        table: Option<&RowTable>,
+        inputs: &mut Inputs,
+    ) -> Result<OwnMessages, Failure> {
+        let Some(file) = self.own_messages.payload_file.clone() else {
+            if let Some(warning) = self.message.repetition_warning(None) {
+                inputs.warnings.push(warning);
+            }
+            return Ok(OwnMessages::default());
+        };
+
+        let source = match inputs.payloads.get(&file) {
+            Some(source) => Arc::clone(source),
+            None => Arc::new(self.open_payload_file(&file)?),
+        };
+        inputs.payloads.insert(file.clone(), Arc::clone(&source));
+        let records = self.read_records(&file, &source)?;
+        let rows = table.map(|table| table.check(&records)).transpose();
+        let rows = rows.map_err(|error| given_file::cannot_use("--payload-file", &file, &error))?;
+        if let Some(warning) = self.message.repetition_warning(Some(&records)) {
+            inputs.warnings.push(warning);
+        }
+
+        let mean_bytes = records.mean_bytes();
+        self.message.message_size = Some(mean_bytes.round() as usize);
+        let format = self.own_messages.payload_format;
+        let payload_file = Some(PayloadFile {
+            file,
+            format,
+            records: records.count(),
+            mean_bytes,
+        });
+        Ok(OwnMessages {
+            source: Some(source),
+            payload_file,
+            rows,
+            zstd_share: records.zstd_share(table),
+        })
+    }
+
+    fn open_payload_file(&self, file: &Path) -> Result<Rereadable, Failure> {
+        if let Some(copy) = stored_payload::copy_of(file, &self.storage)? {
+            return Ok(copy);
+        }
+        Rereadable::new(file, Records::MAX_FILE_BYTES)
+            .map_err(|error| given_file::cannot_use("--payload-file", file, &error))
+    }
+
+    /// Reads the records of the payload file from `source`. An error names the user's `file`.
+    pub(super) fn read_records(
+        &self,
+        file: &Path,
+        source: &Rereadable,
+    ) -> Result<Records, Failure> {
+        Records::read(
+            source.path(),
+            self.own_messages.payload_format,
+            MAX_MESSAGE_BYTES,
+        )
+        .map_err(|error| given_file::cannot_use("--payload-file", file, &error))
+    }
+
+    /// Whether the bench uses the embedded store.
+    pub(crate) fn is_embedded(&self) -> bool {
+        self.transport.has_delta() && self.storage.backend() == BackendArg::Embedded
+    }
+}

@@ -1,0 +1,113 @@
+//! Expands the options of a command into its variants: each combination of `--vary`, on each
+//! transport, with each commit interval.
+
+use clap::FromArgMatches;
+
+use super::SetupArgs;
+use crate::cli::flags::transport::applies_to;
+use crate::cli::parsing::given_options::GivenOptions;
+use crate::cli::parsing::vary;
+use crate::exit::Failure;
+use crate::model::result::TransportKind;
+use crate::model::variant::{Variant, VariedOption};
+
+/// The longest name of a directory that common file systems take, in bytes.
+const MAX_DIRECTORY_BYTES: usize = 255;
+
+/// The flags of one variant.
+pub(crate) struct VariantArgs {
+    pub(super) variant: Variant,
+    pub(super) transport: TransportKind,
+    pub(super) args: SetupArgs,
+}
+
+impl SetupArgs {
+    /// A variant for each commit interval on Delta, and one on Kafka, as far as they are asked for.
+    /// `varied` has the values that `--vary` gave to these flags.
+    pub(crate) fn into_variants(self, varied: &Variant) -> Vec<VariantArgs> {
+        let mut variants = Vec::new();
+        if self.transport.has_delta() {
+            let intervals = self.run.commit_intervals.all();
+            for &interval in intervals {
+                let mut variant = varied.clone();
+                if intervals.len() > 1 {
+                    variant.options.push(VariedOption::interval(interval));
+                }
+                let mut args = self.clone();
+                args.run.commit_intervals = interval.into();
+                variants.push(args.on(TransportKind::Delta, variant));
+            }
+        }
+        if self.transport.has_kafka() {
+            variants.push(self.on(TransportKind::Kafka, varied.clone()));
+        }
+        variants
+    }
+
+    fn on(self, transport: TransportKind, mut variant: Variant) -> VariantArgs {
+        if self.transport.has_delta() && self.transport.has_kafka() {
+            // Each transport runs only once for all values of the other's options.
+            variant
+                .options
+                .retain(|option| applies_to(transport, &option.name));
+            variant.options.push(VariedOption::transport(transport));
+        }
+        VariantArgs {
+            variant,
+            transport,
+            args: self,
+        }
+    }
+}
+
+/// The variants of `bench` or `plan`, each once.
+pub(super) fn expand(given: &GivenOptions) -> Result<Vec<VariantArgs>, Failure> {
+    let mut variants: Vec<VariantArgs> = Vec::new();
+    for combination in &given.combinations {
+        let Some((_, matches)) = combination.matches.subcommand() else {
+            continue;
+        };
+        let args = SetupArgs::from_arg_matches(matches).map_err(Failure::usage_from)?;
+        for mut next in args.into_variants(&combination.variant) {
+            // The options of `--vary` come first, in the user's order.
+            next.variant.options.sort_by_key(|option| {
+                let position = given.varied.iter().position(|name| *name == option.name);
+                position.unwrap_or(usize::MAX)
+            });
+            if variants.iter().all(|known| known.variant != next.variant) {
+                check_directory(&next.variant, &variants)?;
+                variants.push(next);
+            }
+        }
+    }
+    if !given.varied.is_empty() {
+        vary::check_count(variants.len())?;
+    }
+    Ok(variants)
+}
+
+/// Fails unless `variant` can have a directory of its own, even where names ignore case.
+fn check_directory(variant: &Variant, others: &[VariantArgs]) -> Result<(), Failure> {
+    let directory = variant.directory();
+    if directory.len() > MAX_DIRECTORY_BYTES {
+        return Err(Failure::usage(format!(
+            "--vary: {variant} is too long for the name of a directory; give shorter values"
+        )));
+    }
+    for VariantArgs { variant: other, .. } in others {
+        if other.directory().eq_ignore_ascii_case(&directory) {
+            return Err(Failure::usage(format!(
+                "--vary: {other} and {variant} would share the directory {directory}; leave one out, or rename it"
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Names the variant in the failure of one of its checks.
+pub(super) fn naming(variant: &Variant, mut failure: Failure) -> Failure {
+    if !variant.workload().is_empty() {
+        failure.message = format!("with {variant}: {}", failure.message);
+    }
+    failure
+}

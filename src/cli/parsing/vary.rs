@@ -1,0 +1,312 @@
+//! `--vary OPTION=VALUE,VALUE`. Each combination of the values becomes ordinary flags, and the
+//! command line is parsed once for each. So every option keeps its own parser and its own rules.
+
+use std::ffi::OsString;
+use std::path::Path;
+
+use clap::{Arg, ArgAction, ArgMatches, Command};
+use toml::Value;
+
+use super::config_file::{
+    CONFIG, FileOptions, KAFKA_CONFIG, flags_of_value, resolve_beside_config,
+};
+use super::definition::without_variables;
+use super::given_options::{GivenOptions, OptionOrigin};
+use super::options::{command_in, conflict, name_in, option_named};
+use super::{mistakes, with_flags};
+use crate::exit::Failure;
+use crate::model::kafka::Property;
+use crate::model::variant::{COMMIT_INTERVAL, TRANSPORT, Variant, VariedOption, distinct};
+
+const VARY: &str = "vary";
+/// More combinations are probably a mistake, and would fit no table or chart.
+const MAX_VARIANTS: usize = 64;
+
+/// The options under these headings of `--help` can vary, except for [`FIXED_OPTIONS`].
+const VARIABLE_HEADINGS: [&str; 6] = [
+    "Workload",
+    "Messages",
+    "Table",
+    "Subscription",
+    "Polling",
+    "Timeouts",
+];
+const FIXED_OPTIONS: [&str; 3] = ["prefix", "keep-data", VARY];
+/// The options under other headings that can vary.
+const VARIABLE_OPTIONS: [&str; 5] = [
+    TRANSPORT,
+    KAFKA_CONFIG,
+    "kafka-partitions",
+    "kafka-replication-factor",
+    "no-hedging",
+];
+
+/// The definition of `--vary`.
+pub(crate) fn option() -> Arg {
+    let help = format!(
+        "Run each rate with each of these values of an option, such as message-size=100B,1KB. It \
+         takes the options of the workload, the messages, the table and the clients. May be \
+         repeated, which runs every combination, up to {MAX_VARIANTS}"
+    );
+    Arg::new(VARY)
+        .long(VARY)
+        .value_name("OPTION=LIST")
+        .action(ArgAction::Append)
+        .hide_env_values(true)
+        .help_heading("Workload")
+        .help(help)
+}
+
+fn can_vary(option: &Arg) -> bool {
+    let name = option.get_long().unwrap_or_default();
+    let heading = option.get_help_heading().unwrap_or_default();
+    VARIABLE_OPTIONS.contains(&name)
+        || (VARIABLE_HEADINGS.contains(&heading) && !FIXED_OPTIONS.contains(&name))
+}
+
+/// Fails if `--vary` gives too many variants.
+pub(crate) fn check_count(variants: usize) -> Result<(), Failure> {
+    if variants <= MAX_VARIANTS {
+        return Ok(());
+    }
+    Err(Failure::usage(format!(
+        "--vary gives {variants} variants, and a bench runs at most {MAX_VARIANTS}; give fewer values"
+    )))
+}
+
+/// One combination of the varied values, and the whole command line as it was parsed with them.
+pub(crate) struct Combination {
+    pub(crate) variant: Variant,
+    pub(crate) matches: ArgMatches,
+}
+
+/// A value for some of the varied options, and the flags that give those values.
+#[derive(Clone, Default)]
+pub(super) struct Choice {
+    pub(super) variant: Variant,
+    pub(super) flags: Vec<String>,
+}
+
+/// A varied option, with at least one choice.
+struct Axis {
+    name: String,
+    choices: Vec<Choice>,
+}
+
+/// All that `--vary` asks for. It is empty without that option.
+#[derive(Default)]
+pub(super) struct Variation {
+    axes: Vec<Axis>,
+    /// The options that lose their values from variables and from the `--config` file.
+    overridden: Vec<Arg>,
+}
+
+impl Variation {
+    /// Reads `--vary` from the `typed` words, the environment or the `file`.
+    pub(super) fn read(
+        typed: &[OsString],
+        file: &FileOptions,
+        definition: &Command,
+    ) -> Result<Self, Failure> {
+        let mut variation = Self::default();
+        let Some(given) = parse_leniently(typed, file, definition) else {
+            return Ok(variation);
+        };
+        for text in given.matches.get_many::<String>(VARY).into_iter().flatten() {
+            variation
+                .add(text, &given)
+                .map_err(|problem| Failure::usage(format!("--vary: {problem}")))?;
+        }
+        let counts = variation.axes.iter().map(|axis| axis.choices.len());
+        check_count(counts.fold(1, usize::saturating_mul))?;
+        Ok(variation)
+    }
+
+    /// Adds one `OPTION=LIST`, unless a flag or a variable overrides it.
+    fn add(&mut self, text: &str, given: &GivenOptions) -> Result<(), String> {
+        let Some((name, list)) = text.split_once('=') else {
+            return Err("give an option and its values, such as producers=1,4".to_owned());
+        };
+        let command = &given.command;
+        let option = variable_option(command, name.trim().trim_start_matches('-'))?;
+        let name = option.get_long().unwrap_or_default();
+        if self.axes.iter().any(|axis| axis.name == name) {
+            return Err(format!(
+                "`{name}` is varied twice; give all its values in one list"
+            ));
+        }
+
+        // A varied property of Kafka comes in addition to the other properties.
+        if name != KAFKA_CONFIG {
+            if given.origin(name) > given.origin(VARY) {
+                return Ok(());
+            }
+            if given.origin(name) == OptionOrigin::Flag {
+                return Err(format!(
+                    "--{name} is given too; leave it out, or don't vary it"
+                ));
+            }
+            let clashing = command
+                .get_arguments()
+                .filter(|&other| other == option || conflict(command, option, other));
+            self.overridden.extend(clashing.cloned());
+        }
+
+        let choices =
+            choices_of(option, list, given).map_err(|problem| format!("`{name}` {problem}"))?;
+        self.axes.push(Axis {
+            name: name.to_owned(),
+            choices,
+        });
+        Ok(())
+    }
+
+    pub(super) fn names(&self) -> Vec<String> {
+        self.axes.iter().map(|axis| axis.name.clone()).collect()
+    }
+
+    pub(super) fn override_file(&self, file: &mut FileOptions) {
+        for name in self.overridden.iter().filter_map(Arg::get_long) {
+            file.flags.retain(|flag| name_in(flag) != Some(name));
+            file.names.retain(|other| other != name);
+        }
+    }
+
+    pub(super) fn override_variables(&self, definition: Command) -> Command {
+        if self.overridden.is_empty() {
+            return definition;
+        }
+        definition.mut_subcommands(|command| {
+            without_variables(command, |id| {
+                self.overridden.iter().any(|option| option.get_id() == id)
+            })
+        })
+    }
+
+    /// Every combination of the values. The first option changes most slowly.
+    pub(super) fn choices(&self) -> Vec<Choice> {
+        let mut combined = vec![Choice::default()];
+        for axis in &self.axes {
+            for earlier in std::mem::take(&mut combined) {
+                for choice in &axis.choices {
+                    let mut both = earlier.clone();
+                    both.variant
+                        .options
+                        .extend_from_slice(&choice.variant.options);
+                    both.flags.extend_from_slice(&choice.flags);
+                    combined.push(both);
+                }
+            }
+        }
+        combined
+    }
+}
+
+/// Parses the options of a command that takes `--vary`. Errors are ignored, since a varied option
+/// may be required by another. They are reported when the line is parsed again.
+fn parse_leniently(
+    typed: &[OsString],
+    file: &FileOptions,
+    definition: &Command,
+) -> Option<GivenOptions> {
+    option_named(command_in(typed, definition)?, VARY)?;
+    let parser = definition.clone().ignore_errors(true);
+    let matches = parser
+        .try_get_matches_from(with_flags(typed, &file.flags))
+        .ok()?;
+    GivenOptions::new(definition, &matches, &file.names)
+}
+
+/// The option called `name`, if it can vary.
+fn variable_option<'a>(command: &'a Command, name: &str) -> Result<&'a Arg, String> {
+    let Some(option) = option_named(command, name) else {
+        let advice = match mistakes::intended_name(name, mistakes::option_names(command)) {
+            Some(intended) => format!("did you mean `{intended}`?"),
+            None => "`s3mq bench --help` lists them".to_owned(),
+        };
+        return Err(format!(
+            "`{}` is no option of a bench; {advice}",
+            name.escape_debug()
+        ));
+    };
+    if matches!(option.get_long(), Some("rate" | "rates")) {
+        return Err("give several rates as --rates 1k,10k".to_owned());
+    }
+    if !can_vary(option) {
+        return Err(format!(
+            "`{name}` can't vary, since all variants share it; run a bench for each value, and \
+             name their directories in `s3mq report`"
+        ));
+    }
+    Ok(option)
+}
+
+/// The choices that a `list` of values gives. An error is worded to follow the option's name.
+fn choices_of(option: &Arg, list: &str, given: &GivenOptions) -> Result<Vec<Choice>, String> {
+    let name = option.get_long().unwrap_or_default();
+    let values = distinct(list.split(',').map(str::trim));
+    for value in &values {
+        check_item(name, value)?;
+    }
+    // These two options take lists themselves, and the bench makes a variant of each item.
+    if matches!(name, COMMIT_INTERVAL | TRANSPORT) {
+        let flags = flags_of_value(option, &Value::from(values))?;
+        return Ok(vec![Choice {
+            flags,
+            ..Choice::default()
+        }]);
+    }
+
+    let mut choices = Vec::new();
+    for &text in &values {
+        let mut value = Value::from(text);
+        if given.origin(VARY) == OptionOrigin::File
+            && let Some(config) = given.matches.get_one::<String>(CONFIG)
+            && let Some(resolved) = resolve_beside_config(Path::new(config), option, &value)
+        {
+            value = resolved;
+        }
+        let mut choice = Choice {
+            flags: flags_of_value(option, &value)?,
+            ..Choice::default()
+        };
+        if values.len() > 1 {
+            choice.variant.options.push(VariedOption::new(name, text));
+        }
+        choices.push(choice);
+    }
+    Ok(choices)
+}
+
+/// Refuses a value that the option's own parser would accept, but that can't be in a list.
+fn check_item(name: &str, value: &str) -> Result<(), &'static str> {
+    match value.as_bytes() {
+        [] => Err("has an empty value; write the list like 1,4,16"),
+        // A leading zero shows that the comma was meant to group digits, as in `10,000`.
+        [b'0', b'0'..=b'9', ..] => Err(
+            "has a value with a leading zero, and a comma always separates values here; write 10k or 10000",
+        ),
+        _ if name == KAFKA_CONFIG && !Property::from(value).is_safe_to_print() => {
+            Err("takes whole properties without secrets, such as linger.ms=0,linger.ms=5")
+        }
+        _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::Cli;
+
+    /// An option that lands under a heading by accident would vary without any effect.
+    #[test]
+    fn only_settings_of_a_run_can_vary() {
+        let definition = Cli::definition();
+        let options = definition.find_subcommand("bench").unwrap().get_arguments();
+        let names: Vec<_> = options
+            .filter(|option| can_vary(option))
+            .filter_map(Arg::get_long)
+            .collect();
+        insta::assert_snapshot!(names.join("\n"));
+    }
+}

@@ -1,0 +1,174 @@
+//! A variant is one combination of the values that a bench varies. The values come from `--vary`,
+//! from a list of commit intervals, or from two transports.
+
+use std::fmt;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::config::CommitInterval;
+use super::result::TransportKind;
+
+pub(crate) const COMMIT_INTERVAL: &str = "commit-interval";
+pub(crate) const GROUP_COMMIT: &str = "group-commit";
+pub(crate) const TRANSPORT: &str = "transport";
+
+/// The value of one varied option.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct VariedOption {
+    /// The option's name, without dashes in front.
+    pub(crate) name: String,
+    /// The value, as the option takes it.
+    pub(crate) value: String,
+}
+
+impl VariedOption {
+    pub(crate) fn new(name: &str, value: &str) -> Self {
+        Self {
+            name: name.to_owned(),
+            value: value.to_owned(),
+        }
+    }
+
+    pub(crate) fn interval(interval: CommitInterval) -> Self {
+        Self::new(COMMIT_INTERVAL, &interval.with_unit())
+    }
+
+    pub(crate) fn transport(transport: TransportKind) -> Self {
+        Self::new(TRANSPORT, &transport.to_string())
+    }
+
+    /// The value as tables and charts show it.
+    pub(crate) fn shown_value(&self) -> String {
+        if self.name == COMMIT_INTERVAL
+            && let Ok(CommitInterval::Ms(ms)) = self.value.parse()
+        {
+            return format!("{ms} ms");
+        }
+        self.value.clone()
+    }
+
+    /// This option's part of a directory's name. A value may be a path, so only characters that are
+    /// safe in a file name are kept.
+    fn directory_part(&self) -> String {
+        let is_unsafe = |c: char| !c.is_alphanumeric() && c != '.';
+        let value = self.value.replace(is_unsafe, "-");
+        match self.name.as_str() {
+            COMMIT_INTERVAL => format!("interval-{value}"),
+            TRANSPORT => value,
+            name => format!("{name}-{value}"),
+        }
+    }
+}
+
+/// Formats the option as `producers=4`. An interval and a transport are clear without a name.
+impl fmt::Display for VariedOption {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.name.as_str() {
+            COMMIT_INTERVAL | TRANSPORT => f.write_str(&self.shown_value()),
+            name => write!(f, "{name}={}", self.value),
+        }
+    }
+}
+
+/// The options that a bench has varied, with their values in one sweep. The list is empty if the
+/// bench has varied nothing.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(transparent)]
+pub(crate) struct Variant {
+    pub(crate) options: Vec<VariedOption>,
+}
+
+impl Variant {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.options.is_empty()
+    }
+
+    pub(crate) fn get(&self, name: &str) -> Option<&VariedOption> {
+        self.options.iter().find(|option| option.name == name)
+    }
+
+    /// Whether `name` is the only varied option.
+    pub(crate) fn has_only(&self, name: &str) -> bool {
+        matches!(self.options.as_slice(), [only] if only.name == name)
+    }
+
+    pub(crate) fn with(&self, option: VariedOption) -> Self {
+        let mut variant = self.clone();
+        variant.options.push(option);
+        variant
+    }
+
+    pub(crate) fn without(&self, name: &str) -> Self {
+        let mut variant = self.clone();
+        variant.options.retain(|option| option.name != name);
+        variant
+    }
+
+    /// The options that make this variant a workload of its own. Variants with the same workload
+    /// are alternatives: the user may choose any of them.
+    pub(crate) fn workload(&self) -> Self {
+        self.without(COMMIT_INTERVAL)
+            .without(GROUP_COMMIT)
+            .without(TRANSPORT)
+    }
+
+    /// Whether the objective and `--fail-on` apply to this variant. Kafka beside a store is only a
+    /// reference, because the exit code says whether the store is enough.
+    pub(crate) fn is_gated(&self) -> bool {
+        let kafka = VariedOption::transport(TransportKind::Kafka);
+        !self.options.contains(&kafka)
+    }
+
+    /// The name of the variant's directory, such as `producers-4_interval-100ms`.
+    pub(crate) fn directory(&self) -> String {
+        let parts: Vec<_> = self
+            .options
+            .iter()
+            .map(VariedOption::directory_part)
+            .collect();
+        parts.join("_")
+    }
+
+    /// The variant for programs to read: `producers=4 commit-interval=100ms`.
+    pub(crate) fn to_text(&self) -> String {
+        let mut pairs = Vec::new();
+        for VariedOption { name, value } in &self.options {
+            pairs.push(format!("{name}={value}"));
+        }
+        pairs.join(" ")
+    }
+
+    /// Appends the variant in brackets, unless it is empty: `rate 500 (producers=4)`.
+    pub(crate) fn qualify(&self, text: &str) -> String {
+        if self.is_empty() {
+            return text.to_owned();
+        }
+        format!("{text} ({self})")
+    }
+}
+
+/// Formats the variant for people: `producers=4, 100 ms`.
+impl fmt::Display for Variant {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let parts: Vec<_> = self.options.iter().map(ToString::to_string).collect();
+        f.write_str(&parts.join(", "))
+    }
+}
+
+/// The names of all options that these variants have.
+pub(crate) fn varied_names<'a>(variants: impl IntoIterator<Item = &'a Variant>) -> Vec<&'a str> {
+    let options = variants.into_iter().flat_map(|variant| &variant.options);
+    distinct(options.map(|option| option.name.as_str()))
+}
+
+/// Each item once, in the order of first appearance.
+pub(crate) fn distinct<T: PartialEq>(items: impl IntoIterator<Item = T>) -> Vec<T> {
+    let mut distinct = Vec::new();
+    for item in items {
+        if !distinct.contains(&item) {
+            distinct.push(item);
+        }
+    }
+    distinct
+}

@@ -1,0 +1,88 @@
+//! The chart of a bench that ran several variants at a single rate.
+
+use super::axis::Scale;
+use super::chart::{COLOURS, Chart, Dash, Line, Place, Quality};
+use super::curves::{Curves, SOURCE, Series};
+use super::limits::{ShownRates, latency_limits};
+use crate::model::units::Rate;
+use crate::model::variant::{Variant, distinct, varied_names};
+
+/// The latency against the first varied option. Each combination of the other options has a colour.
+pub(super) fn latency_over_option(curves: &Curves, rate: Rate) -> Chart {
+    let variants: Vec<_> = curves
+        .sweeps
+        .iter()
+        .map(|sweep| &sweep.context.variant)
+        .collect();
+    let names = varied_names(variants.iter().copied());
+    let name = names.first().copied().unwrap_or_default();
+    let values = distinct(variants.iter().filter_map(|variant| variant.get(name)));
+
+    let mut chart = Chart {
+        title: format!("Latency against {name} at {} messages/s", rate.grouped()),
+        x_name: name.to_owned(),
+        x_scale: Scale::Named,
+        has_ticks_at_places: true,
+        joins_gaps: true,
+        limits: latency_limits(curves.sweeps, ShownRates::Only(rate)),
+        source: SOURCE.to_owned(),
+        ..Chart::default()
+    };
+    for (number, value) in (1..).zip(&values) {
+        chart
+            .places
+            .push(Place::new(f64::from(number), &value.shown_value()));
+    }
+
+    let combinations = distinct(variants.iter().map(|variant| variant.without(name)));
+    for (index, others) in combinations.into_iter().enumerate() {
+        let mut sweep_indices = Vec::new();
+        for &value in &values {
+            // Kafka lacks the options of tables, so its one sweep stands at each of their values.
+            sweep_indices.push(variants.iter().position(|variant| {
+                variant.without(name) == others && variant.get(name).is_none_or(|own| own == value)
+            }));
+        }
+        let group = Group {
+            others,
+            sweep_indices,
+            colour: index % COLOURS,
+        };
+        for percentile in curves.key_percentiles() {
+            group.add_line(&mut chart, curves, rate, percentile);
+        }
+    }
+    chart.label_latencies();
+    chart
+}
+
+/// The variants that differ only in the option on the x axis.
+struct Group {
+    others: Variant,
+    /// The sweep at each place of the chart; `None` if it has no result.
+    sweep_indices: Vec<Option<usize>>,
+    colour: usize,
+}
+
+impl Group {
+    fn add_line(&self, chart: &mut Chart, curves: &Curves, rate: Rate, percentile: f64) {
+        let mut series = Series::default();
+        let mut qualities = Vec::new();
+        for &sweep_index in &self.sweep_indices {
+            if let Some(index) = sweep_index {
+                series.push(curves.reading(index, rate, percentile));
+                qualities.push(curves.quality(index, rate, percentile));
+            } else {
+                series.push_gap();
+                qualities.push(Quality::default());
+            }
+        }
+        let name = self.others.qualify(&format!("p{percentile}"));
+        let line = Line {
+            qualities,
+            dash: Dash::of_percentile(percentile),
+            ..Line::solid(name, self.colour, series.latencies)
+        };
+        chart.add_line_with_band(line, series.intervals);
+    }
+}

@@ -1,0 +1,202 @@
+//! Draws a command, what it varies, and how it ends. The command and a later report must both say
+//! how it ended.
+
+use std::fs;
+
+use rand::prelude::*;
+use s3mq_testkit::seeds;
+
+use super::scenario::pick;
+use crate::support::harness::{Finished, s3mq};
+
+const RUN_SECONDS: f64 = 2.0;
+
+/// Fault rules by which the store loses a commit of this rate.
+pub(crate) fn losing_a_commit(rate: u32) -> String {
+    let entry = format!("*/{rate}/_delta_log/*00003.json");
+    format!(
+        "[[rule]]\nmethod = 'GET'\nkey = '{entry}'\naction = 'status'\nstatus = 404\n\
+         [[rule]]\naction = 'omit'\nlisted = '{entry}'\n"
+    )
+}
+
+/// A fault rule by which the producers of this rate fail.
+pub(crate) fn refusing_uploads(rate: u32) -> String {
+    format!(
+        "[[rule]]\nmethod = 'PUT'\nkey = '*/{rate}/*.parquet'\naction = 'status'\nstatus = 403\n"
+    )
+}
+
+/// A fault rule that slows down the benches with `--prefix slow`.
+pub(crate) const SLOW_PREFIX: &str =
+    "[[rule]]\nmethod = 'GET'\nkey = 'slow/*.parquet'\naction = 'delay'\ndelay_ms = 300\n";
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Ending {
+    Finished,
+    FailedRole,
+    LostCommit,
+    Interrupted,
+    Killed,
+    FailedAssertion,
+    Regression,
+}
+
+impl Ending {
+    const ALL: [Self; 7] = [
+        Self::Finished,
+        Self::FailedRole,
+        Self::LostCommit,
+        Self::Interrupted,
+        Self::Killed,
+        Self::FailedAssertion,
+        Self::Regression,
+    ];
+
+    fn exit_code(self) -> i32 {
+        match self {
+            Self::Finished => 0,
+            Self::FailedRole => 1,
+            Self::LostCommit => 3,
+            Self::FailedAssertion | Self::Regression => 4,
+            Self::Interrupted => 130,
+            Self::Killed => 137,
+        }
+    }
+
+    fn is_early(self) -> bool {
+        !matches!(self.exit_code(), 0 | 4)
+    }
+}
+
+#[derive(Debug)]
+struct Experiment {
+    command: String,
+    ending: Ending,
+    /// The rate at which a role fails or a commit is lost.
+    faulty_rate: u32,
+    signal_seconds: f64,
+    has_earlier_results: bool,
+}
+
+impl Experiment {
+    /// The seeds take the endings in turn, so that a few seeds cover them all.
+    fn draw(seed: u64) -> Self {
+        let random = &mut SmallRng::seed_from_u64(seed);
+        let ending = Ending::ALL[seed as usize % Ending::ALL.len()];
+        let varied = pick(
+            random,
+            &[
+                "--commit-interval 200ms",
+                "--commit-interval 200ms,250ms",
+                "--commit-interval 200ms --vary message-size=100B,1KB",
+                "--commit-interval 200ms --producers 2 --vary group-commit=true,false",
+                "--vary consumers=1,2 --vary commit-interval=200ms,250ms",
+            ],
+        );
+        let mut faulty_rate = 40;
+        let command = match random.random_range(0..5) {
+            _ if ending == Ending::Regression => format!("bench --rate 40 --repeat 5 {varied}"),
+            0 => "capacity --max-rate 40 --commit-interval 200ms".to_owned(),
+            1 => "tune --rate 40 --commit-intervals 200,250".to_owned(),
+            _ => {
+                faulty_rate = pick(random, &[20, 40, 40]);
+                format!(
+                    "bench --rates 20,40 --repeat {} {varied}",
+                    pick(random, &[1, 1, 2])
+                )
+            }
+        };
+        Self {
+            command: format!("{command} --duration {RUN_SECONDS} --faults faults.toml"),
+            ending,
+            faulty_rate,
+            // Every command makes at least two runs.
+            signal_seconds: random.random_range(0.01..2.0 * RUN_SECONDS),
+            has_earlier_results: random.random_bool(0.5),
+        }
+    }
+
+    fn play(&self) -> Finished {
+        let first = s3mq("--version").run();
+        let faults = match self.ending {
+            Ending::FailedRole => refusing_uploads(self.faulty_rate),
+            Ending::LostCommit => losing_a_commit(self.faulty_rate),
+            _ => SLOW_PREFIX.to_owned(),
+        };
+        fs::write(first.path("faults.toml"), faults).unwrap();
+        if self.has_earlier_results {
+            first
+                .then("bench --rates 7,40 --duration 2 --commit-interval 200ms --output-dir out")
+                .exits(0);
+        }
+
+        let command = s3mq(&self.command)
+            .in_directory_of(&first)
+            .arg("--output-dir=out");
+        let seconds = self.signal_seconds.to_string();
+        match self.ending {
+            Ending::Interrupted => command.env("SIMULATION_SIGTERM_AT", &seconds).run(),
+            Ending::Killed => command.env("SIMULATION_SIGKILL_AT", &seconds).run(),
+            Ending::FailedAssertion => command.arg("--assert=achieved>1000").run(),
+            Ending::Regression => {
+                first
+                    .then(&format!("{} --output-dir old", self.command))
+                    .exits(0);
+                command
+                    .args(["--prefix=slow", "--baseline=old", "--fail-on=p50>10%"])
+                    .run()
+            }
+            _ => command.run(),
+        }
+    }
+
+    fn judge(&self, command: &Finished) {
+        command.exits(self.ending.exit_code());
+        let is_kept = command.path("out/7.json").exists();
+        command.check(is_kept == self.has_earlier_results, "the earlier result");
+
+        let report = command.then("report out");
+        if let Some(headline) = command.marked_headline() {
+            report.check(report.marked_headline() == Some(headline), command);
+        }
+        let Some(headline) = report.marked_headline() else {
+            report.check(
+                self.ending.is_early() && !self.has_earlier_results,
+                "no answer",
+            );
+            report.exits(2).complains(&["has no results, since"]);
+            return;
+        };
+        report.exits(0);
+        if self.ending != Ending::Finished {
+            report.check(headline.starts_with(['✗', '?']), "the mark");
+        }
+        let tells_of_loss = headline.contains("messages were lost");
+        report.check(
+            tells_of_loss == (self.ending == Ending::LostCommit),
+            "the loss",
+        );
+        let is_complete = headline.contains("Nothing was lost");
+        report.check(
+            is_complete != self.ending.is_early(),
+            "whether nothing was lost",
+        );
+
+        for file in ["report.html", "report.md", "report.svg"] {
+            let report = command.then(&format!("report out -o {file}"));
+            let text = report.exits(0).read(file);
+            let is_marked = text.contains("Partial,") || text.contains("outdated,");
+            report.check(is_marked == self.ending.is_early(), file);
+        }
+    }
+}
+
+#[test]
+fn seeds_a_command_and_its_report_say_how_it_ended() {
+    for seed in seeds(0..7) {
+        let experiment = Experiment::draw(seed);
+        println!("seed {seed}: {experiment:?}");
+        experiment.judge(&experiment.play());
+    }
+}

@@ -1,0 +1,191 @@
+//! What a command records, and what later commands make of that record.
+
+use std::fs;
+
+use crate::generated::endings::{SLOW_PREFIX, losing_a_commit, refusing_uploads};
+use crate::support::excerpts::lines_with;
+use crate::support::harness::{Finished, s3mq};
+
+const BENCH: &str = "bench --duration 2 --commit-interval 200ms --quiet";
+const RECORD: &str = "benchmark-results/bench.record";
+
+fn with_faults(command: &str, rules: &str) -> Finished {
+    let command = s3mq(command);
+    fs::write(command.path("faults.toml"), rules).unwrap();
+    command.run()
+}
+
+fn states(bench: &Finished) -> Vec<String> {
+    let record = bench.json(RECORD);
+    let sweeps = record["sweeps"].as_array().unwrap().iter();
+    let runs = sweeps.flat_map(|sweep| sweep["runs"].as_array().unwrap());
+    runs.map(|run| run["state"].as_str().unwrap().to_owned())
+        .collect()
+}
+
+#[test]
+fn a_lost_commit_is_a_loss_even_after_resuming() {
+    let sweep = format!("{BENCH} --rates 20,40,60 --faults faults.toml --assert lost=0");
+    let bench = with_faults(&sweep, &losing_a_commit(40));
+    assert_eq!(states(bench.exits(3)), ["finished", "lost", "planned"]);
+    let resumed = bench.then(&format!("{sweep} --resume"));
+    assert_eq!(states(resumed.exits(3)), ["finished", "lost", "finished"]);
+    let compared = bench.then("compare benchmark-results benchmark-results");
+    snapshot!([
+        bench.marked_headline().unwrap(),
+        resumed.marked_headline().unwrap(),
+        lines_with(&compared.stdout, "In the second")
+    ]);
+}
+
+#[test]
+fn a_loss_in_the_first_run_survives_a_resumed_bench_without_that_rate() {
+    let bench = with_faults(
+        &format!("{BENCH} --rate 20 --faults faults.toml"),
+        &losing_a_commit(20),
+    );
+    bench
+        .exits(3)
+        .then("report")
+        .complains(&["messages were lost"]);
+    let resumed = bench.then(&format!("{BENCH} --rate 40 --resume"));
+    assert_eq!(states(resumed.exits(3)), ["finished", "lost"]);
+}
+
+#[test]
+fn a_failure_shows_in_a_part_of_the_results_and_in_a_group() {
+    let sweep = format!("{BENCH} --rates 20,40 --faults faults.toml --repeat 2");
+    let bench = with_faults(&sweep, &refusing_uploads(40));
+    assert_eq!(
+        states(bench.exits(1)),
+        ["finished", "failed", "planned", "planned"]
+    );
+    for command in ["report benchmark-results/1", "report .", "compare . ."] {
+        let reader = bench.then(command);
+        reader.check(
+            reader.stdout.contains("artial, since the command failed"),
+            "the ending",
+        );
+    }
+}
+
+#[test]
+fn a_report_shows_the_failed_gate_after_the_baseline_is_gone() {
+    let bench = format!("{BENCH} --rate 40 --repeat 5 --faults faults.toml");
+    let old = with_faults(&format!("{bench} --output-dir old"), SLOW_PREFIX);
+    let gated = format!("{bench} --baseline old --fail-on p50>10%");
+    let passed = old.then(&gated);
+    let failed = old.then(&format!("{gated} --prefix slow"));
+    fs::remove_dir_all(old.path("old")).unwrap();
+    for file in ["report.md", "report.html"] {
+        let text = old.then(&format!("report -o {file}")).exits(0).read(file);
+        for words in [
+            "with the baseline “old”",
+            "limit: --fail-on",
+            "95 % interval",
+        ] {
+            failed.check(text.contains(words), words);
+        }
+    }
+    snapshot!([passed.exits(0), failed.exits(4)].map(|bench| bench.marked_headline().unwrap()));
+}
+
+#[test]
+fn a_command_replaces_only_the_files_that_it_announces() {
+    let announcements = [
+        "capacity --max-rate 40",
+        "tune --rate 40 --commit-intervals 200",
+        "bench --rate 40 --commit-interval 200ms,1s",
+        "bench --rate 40 --repeat 2",
+        "bench --rate 40",
+    ]
+    .map(|command| {
+        let first = s3mq(&format!("{BENCH} --rates 20,40 --output-dir out")).run();
+        let before = first.read("out/20.json");
+        let second = first.then(&format!("{command} --duration 2 --quiet --output-dir out"));
+        assert_eq!(second.exits(0).read("out/20.json"), before);
+        lines_with(&second.stdout, "replace")
+    });
+    snapshot!(announcements);
+}
+
+#[test]
+fn a_damaged_or_missing_record_costs_no_result() {
+    let command = format!("{BENCH} --rate 40 --repeat 2 --vary producers=2,1");
+    let bench = s3mq(&command).run();
+    let whole = bench.exits(0).read(RECORD);
+    let table = |command: &Finished| lines_with(&command.stdout, "million");
+    for damaged in [
+        String::new(),
+        whole[..whole.len() / 2].to_owned(),
+        whole.replace("\"record_version\": 1", "\"record_version\": 2"),
+        whole.replace("producers-1/2", "../2"),
+    ] {
+        fs::write(bench.path(RECORD), damaged).unwrap();
+        let report = bench.then("report");
+        assert_eq!(table(report.exits(0)), table(&bench));
+        report.check(report.stderr.contains("bench.record"), "no warning");
+        report.check(report.stdout.starts_with('?'), "the mark");
+    }
+    let resumed = bench.then(&format!("{command} --resume"));
+    resumed.exits(0).check(
+        resumed.stdout.contains("finished: 4, left: 0"),
+        "it ran again",
+    );
+
+    fs::remove_file(bench.path(RECORD)).unwrap();
+    assert_eq!(
+        bench.then("report").marked_headline(),
+        bench.marked_headline()
+    );
+    fs::remove_dir_all(bench.path("benchmark-results/producers-1/2")).unwrap();
+    assert!(bench.then("report").verdict().starts_with("partial"));
+}
+
+#[test]
+fn the_marker_of_an_earlier_release_still_makes_results_outdated() {
+    let bench = s3mq(&format!("{BENCH} --rate 40")).run();
+    fs::remove_file(bench.path(RECORD)).unwrap();
+    let marker =
+        "The latest bench of s3mq in this directory has finished no rate. The results are older.\n";
+    fs::write(bench.path("benchmark-results/bench.partial"), marker).unwrap();
+    assert!(bench.then("report").verdict().contains("outdated"));
+}
+
+#[test]
+fn a_repeated_bench_is_resumed() {
+    let command = format!("{BENCH} --rate 40 --repeat 3");
+    let killed = s3mq(&command).env("SIMULATION_SIGKILL_AT", "3").run();
+    assert_eq!(states(&killed), ["finished", "running", "planned"]);
+    let resumed = killed.then(&format!("{command} --resume --json"));
+    assert_eq!(resumed.exits(0).stdout.lines().count(), 2);
+    assert_eq!(states(&resumed), ["finished"; 3]);
+}
+
+#[test]
+fn a_limit_is_recorded_with_all_its_digits() {
+    let bench = s3mq(&format!("{BENCH} --rate 40 --assert cost>0.004")).run();
+    assert_eq!(bench.json(RECORD)["objective"][0], "cost > $0.004 a month");
+}
+
+#[test]
+fn grouped_benches_may_have_variants() {
+    let first = s3mq("--version").run();
+    for directory in ["before/1", "before/2", "after/1", "after/2"] {
+        first.then(&format!(
+            "bench --rate 40 --duration 2 --commit-interval 200ms,1s --output-dir {directory}"
+        ));
+    }
+    let compared = first.then("compare before after");
+    assert_eq!(
+        lines_with(&compared.exits(0).stdout, " p50 ")
+            .lines()
+            .count(),
+        2
+    );
+    let report = first.then("report before");
+    report.check(
+        report.verdict().contains("with each interval"),
+        "the answer",
+    );
+}

@@ -1,0 +1,159 @@
+//! `--vary`, in a bench and in a plan.
+
+use std::fs;
+
+use crate::support::benches::json_lines;
+use crate::support::harness::{Finished, s3mq};
+
+const BENCH: &str = "bench --duration 2 --rate 40 --quiet";
+
+/// The variant of each line that `--json` has printed.
+fn variants(command: &Finished) -> Vec<String> {
+    let lines = json_lines(command.exits(0));
+    lines
+        .iter()
+        .map(|line| line["variant"].as_str().unwrap().to_owned())
+        .collect()
+}
+
+#[test]
+fn every_combination_runs_and_all_share_a_summary_and_a_picture() {
+    let bench = s3mq(&format!(
+        "{BENCH} --commit-interval 200ms --vary message-size=100B,1KB --vary producers=1,4"
+    ))
+    .run();
+    let columns = [
+        "vary_message_size",
+        "message_bytes",
+        "vary_producers",
+        "producers",
+    ];
+    let rows = bench.exits(0).rows("summary.csv");
+    let rows: Vec<_> = rows
+        .iter()
+        .map(|row| columns.map(|name| row[name].as_str()).join(" "))
+        .collect();
+    assert_eq!(
+        rows,
+        [
+            "100B 100 1 1",
+            "100B 100 4 4",
+            "1KB 1000 1 1",
+            "1KB 1000 4 4"
+        ]
+    );
+    let result = bench.json("benchmark-results/message-size-1KB_producers-4/40.json");
+    assert_eq!(result["result"]["producer"]["data_bytes"], 80_000);
+
+    let picture = bench.read("benchmark-results/latency.svg");
+    for words in [">message-size<", ">100B<", ">1KB<", "p50 (producers=4"] {
+        bench.check(picture.contains(words), words);
+    }
+    snapshot!([bench.then("report").stdout]);
+}
+
+#[test]
+fn each_workload_must_meet_an_slo_with_one_of_its_alternatives() {
+    let bench = "bench --duration 15 --rate 40 --quiet --commit-interval 200ms,1s --subscription s";
+    let headlines = [
+        ("--vary work-time-us=0,10 --slo p50<350ms", 0),
+        ("--vary work-time-us=0,10 --assert p50<350ms", 4),
+        ("--vary work-time-us=0,50000 --slo p50<350ms", 4),
+    ]
+    .map(|(options, code)| {
+        let bench = s3mq(&format!("{bench} {options}")).run();
+        bench.exits(code).marked_headline().unwrap()
+    });
+    snapshot!(headlines);
+}
+
+#[test]
+fn a_varied_value_overrides_files_and_variables_but_not_flags() {
+    let plan = s3mq("plan --rate 40 --json --config a.toml");
+    let file = "keys = 7\nkey-distribution = 'zipf'\nvary = ['keys=5,50', 'no-hedging=true,false']";
+    fs::write(plan.path("a.toml"), file).unwrap();
+    let plan = plan.run();
+    assert_eq!(variants(&plan).len(), 4);
+    let printed = plan.then("plan --rate 40 --json --config a.toml --print-config");
+    fs::write(plan.path("b.toml"), &printed.stdout).unwrap();
+    assert_eq!(plan.then("plan --config b.toml").stdout, plan.stdout);
+
+    let fixed = plan.then("plan --config b.toml --keys 9");
+    assert_eq!(variants(&fixed), ["no-hedging=true", "no-hedging=false"]);
+
+    let bench = s3mq(BENCH)
+        .arg("--vary=no-hedging=true,false")
+        .env("S3MQ_NO_HEDGING", "true")
+        .run();
+    for is_off in [true, false] {
+        let result = bench.json(&format!("benchmark-results/no-hedging-{is_off}/40.json"));
+        assert_eq!(result["run"]["hedging"], !is_off);
+    }
+}
+
+#[test]
+fn varied_intervals_keep_their_directories() {
+    let bench = s3mq(BENCH)
+        .args(["--vary=commit-interval=1000ms,200ms", "--json"])
+        .run();
+    assert_eq!(
+        variants(&bench),
+        ["commit-interval=200ms", "commit-interval=1s"]
+    );
+    bench.read("benchmark-results/interval-1s/40.json");
+}
+
+#[test]
+fn all_variants_get_the_messages_of_a_pipe() {
+    let bench = s3mq(BENCH).args([
+        "--vary=producers=1,2",
+        "--payload-file=/dev/stdin",
+        "--json",
+    ]);
+    assert_eq!(variants(&bench.stdin_of("one\ntwo\n").run()).len(), 2);
+}
+
+#[test]
+fn a_resumed_bench_may_add_values_but_not_drop_them() {
+    let first = s3mq(BENCH).arg("--vary=keys=1,2").run();
+    let more = first.then(&format!("{BENCH} --vary keys=1,2,3 --resume --json"));
+    assert_eq!(variants(&more), ["keys=3"]);
+    assert_eq!(more.rows("summary.csv").len(), 3);
+    let fewer = first.then(&format!("{BENCH} --vary keys=1,2 --resume"));
+    fewer
+        .exits(2)
+        .complains(&["was made with --vary keys=1,2,3"]);
+}
+
+#[test]
+fn mistakes_are_refused_before_anything_runs() {
+    let cases = [
+        "producers",
+        "producer=1,2",
+        "bucket=a,b",
+        "rate=1,2",
+        "producers=1,,2",
+        "producers=1,many",
+        "keys=10,000",
+        "message-size=100B,1B",
+        "message-size=1KB,1kb",
+        "producers=2,3 --tables 2",
+        "producers=1,100 --duration 9",
+        "producers=1,2 --producers 3",
+        "tables=1,2 --producers 2 --keep-data",
+        "keys=1,2 --vary keys=3,4",
+        "keys=1,2,3,4,5,6,7,8,9 --vary seed=1,2,3,4,5,6,7,8",
+        "kafka-config=sasl.password=a,sasl.password=b",
+    ];
+    snapshot!(cases.map(|options| {
+        s3mq(&format!("bench --rate 40 --vary {options}"))
+            .run()
+            .refusal()
+    }));
+}
+
+#[test]
+fn a_plan_covers_all_variants() {
+    let plan = s3mq("plan --rate 1k --vary message-size=100B,10KB --vary retention=1d,7d").run();
+    snapshot!([plan.exits(0).transcript()]);
+}
