@@ -41,6 +41,19 @@ async fn short_bench(store: &TestStore, prefix: &str) -> Finished {
 }
 
 #[s3mq_testkit::test]
+async fn a_table_that_another_bench_is_deleting_is_not_called_foreign() {
+    // The second bench lists the table, and reads its first entry once the first bench has ended.
+    let rule = "method = 'GET'\nkey = '*00000.json'\nafter = 2.5\nuntil = 4.5\naction = 'delay'\ndelay_ms = 5000";
+    let (store, results) = (
+        world::start(S3::default().rule(rule)).await,
+        tempdir().unwrap(),
+    );
+    let first = sending(&store, &results, "shared", 5).await;
+    short_bench(&store, "shared").await.exits(0);
+    first.finish().await.exits(0);
+}
+
+#[s3mq_testkit::test]
 async fn messages_that_are_sent_to_the_table_of_a_running_bench_stay() {
     let (store, results) = (world::start(S3::default()).await, tempdir().unwrap());
     let bench = sending(&store, &results, "joined", 5).await;

@@ -97,7 +97,11 @@ impl Transport for Tables {
             .iter()
             .flat_map(|&rate| all_directories(run, rate))
             .collect();
-        root.refuse_foreign(&directories).await?;
+        if root.refuse_foreign(&directories).await.is_err() {
+            // Another bench may have deleted its table between the listing and the look at the
+            // table's log. The listed objects then seem foreign, but are gone now.
+            root.refuse_foreign(&directories).await?;
+        }
 
         let mut lock = self.lock.lock().await;
         if lock.is_none() {
