@@ -239,7 +239,7 @@ impl Unit {
         }
     }
 
-    /// Formats a threshold so that parsing the text gives the same value.
+    /// Formats a threshold so that parsing the text gives the same value, to the microsecond.
     pub(super) fn show_exactly(self, value: f64) -> String {
         match self {
             Self::DollarsPerMonth if self.parse(&self.show(value)) != Ok(value) => {

@@ -43,7 +43,9 @@ pub(crate) use context::{RunContext, interval_name};
 pub(crate) use cost_calculator::{Change, Deployment, Footprint, Saving, Stored, Traffic};
 pub(crate) use doubt::{cost_mark, interval_in_words, latency_mark, marked_latency};
 pub(crate) use example_programs::ExamplePrograms;
-pub(crate) use experiment::{Completion, Experiment, Figures, Finder, StoredSweep, Unfinished};
+pub(crate) use experiment::{
+    Completion, Experiment, Figures, Finder, StoredSweep, Unfinished, read_record,
+};
 pub(crate) use figure::{dollars, latency};
 pub(crate) use machine::machine_limits;
 pub(crate) use naming::MAX_NAME_CHARS;

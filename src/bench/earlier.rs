@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use super::Config;
 use crate::analysis::ownership::{RateFile, SUMMARY, is_ours};
-use crate::analysis::{Attempt, rates_in};
+use crate::analysis::{Attempt, rates_in, read_record};
 use crate::exit::Failure;
 use crate::model::record::{CommandKind, Record, RunState};
 use crate::model::units::Rate;
@@ -41,6 +41,8 @@ pub(super) fn announce(output_dir: &Path, record: &Record) {
         ));
     }
 
+    warn_of_replaced_record(output_dir, record);
+
     let mut names: Vec<_> = replaced_files(output_dir, record)
         .iter()
         .map(|name| name.display().to_string())
@@ -64,6 +66,23 @@ pub(super) fn announce(output_dir: &Path, record: &Record) {
     ));
 }
 
+/// Warns if the record that `record` will replace is more than a list of results.
+fn warn_of_replaced_record(output_dir: &Path, record: &Record) {
+    for name in [Record::FILE, Record::PARTIAL_FILE] {
+        let file = output_dir.join(name);
+        let what = match read_record(&file) {
+            Ok(Some(earlier))
+                if earlier.has_lost_run() && earlier.invocation != record.invocation =>
+            {
+                "says that an earlier command lost messages"
+            }
+            Ok(_) => continue,
+            Err(_) => "is damaged or wasn't written by s3mq",
+        };
+        eprint_warning(&format!("{} {what}, and will be replaced", file.display()));
+    }
+}
+
 /// The earlier files whose names `record` needs, relative to `output_dir`. A pattern such as
 /// `500.*` stands for all files of a rate.
 fn replaced_files(output_dir: &Path, record: &Record) -> Vec<PathBuf> {
@@ -83,7 +102,7 @@ fn replaced_files(output_dir: &Path, record: &Record) -> Vec<PathBuf> {
     if record.has_variants() {
         summaries.push(SUMMARY.into());
     }
-    summaries.push(page::FILE.into());
+    summaries.extend([page::FILE, page::PICTURE_FILE, Record::FILE].map(PathBuf::from));
 
     // A resumed bench already has results, so the summaries and the report are its own.
     if !record.has_results() {

@@ -152,10 +152,6 @@ impl Recorder {
 
     pub(super) fn finish_run(&mut self, config: &Config, step: &StepReport) -> io::Result<()> {
         self.add_result(config, step);
-        if !self.has_replaced_reports {
-            discard_reports(&self.output_dir, &self.record)?;
-            self.has_replaced_reports = true;
-        }
         self.save()?;
         self.write_summaries(config)
     }
@@ -218,12 +214,14 @@ impl Recorder {
 
     pub(crate) fn save(&mut self) -> io::Result<()> {
         let json = serde_json::to_string_pretty(&self.record)? + "\n";
-        let partial = self.output_dir.join(Record::PARTIAL_FILE);
+        let file = self.output_dir.join(self.record.file_name());
+        PartialFile::write_whole(&file, json.as_bytes())?;
         if self.record.has_results() {
-            PartialFile::write_whole(&self.output_dir.join(Record::FILE), json.as_bytes())?;
-            output::remove_if_exists(&partial)?;
-        } else {
-            PartialFile::write_whole(&partial, json.as_bytes())?;
+            output::remove_if_exists(&self.output_dir.join(Record::PARTIAL_FILE))?;
+            if !self.has_replaced_reports {
+                discard_reports(&self.output_dir, &self.record)?;
+                self.has_replaced_reports = true;
+            }
         }
         self.is_saved = true;
         Ok(())

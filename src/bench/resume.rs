@@ -5,7 +5,7 @@ use super::earlier::discard_partial;
 use super::{BenchError, Config, Recorder, Session};
 use crate::analysis::{Experiment, Figures, Finder, RateResult, StoredSweep};
 use crate::exit::Failure;
-use crate::model::record::{CommandKind, InvocationKey, Record, RunState};
+use crate::model::record::{CommandKind, Ending, InvocationKey, Record, RunState};
 use crate::model::variant::{COMMIT_INTERVAL, TRANSPORT, distinct, varied_names};
 use crate::output::console::{eprint_warning, print_wrapped};
 
@@ -13,15 +13,19 @@ use crate::output::console::{eprint_warning, print_wrapped};
 /// are kept, even of rates that aren't asked for now.
 pub(super) fn resume(session: &mut Session, sweeps: &mut [Config]) -> Result<(), Failure> {
     session.recorder.plan(sweeps);
-    let Some(earlier) = latest_bench(session, sweeps)? else {
+    let Some(earlier) = latest_command(session)? else {
         return Ok(());
     };
-    for config in sweeps.iter() {
-        if let Some(stored) = sweep_of(&earlier, config)
-            && !is_resumable(&stored.finished, config)?
-        {
-            return Ok(());
+    if !can_continue(&earlier, session, sweeps)? {
+        // Only the record knows of such a loss, and a new bench would replace the record.
+        if earlier.record.has_lost_run() && earlier.directory == session.recorder.output_dir() {
+            return Err(Failure::usage(format!(
+                "--resume: the latest command in {} lost messages, and had other options; give the \
+                 same options, or leave --resume out to begin anew",
+                earlier.directory.display()
+            )));
         }
+        return Ok(());
     }
 
     let invocation = &earlier.record.invocation;
@@ -38,7 +42,8 @@ pub(super) fn resume(session: &mut Session, sweeps: &mut [Config]) -> Result<(),
         join_invocation(config, invocation, results.first().copied());
         if let Some(stored) = sweep_of(&earlier, config) {
             kept += keep_results(&mut session.recorder, stored, config);
-            keep_losses(&mut session.recorder, stored, config)?;
+            keep_losses(&mut session.recorder, stored, config);
+            discard_interrupted(stored)?;
         }
     }
     let left: usize = sweeps.iter().map(|config| config.rates.len()).sum();
@@ -46,8 +51,8 @@ pub(super) fn resume(session: &mut Session, sweeps: &mut [Config]) -> Result<(),
     Ok(())
 }
 
-/// The latest bench in the output directory, if it has runs to keep in the directories of `sweeps`.
-fn latest_bench(session: &Session, sweeps: &[Config]) -> Result<Option<Experiment>, Failure> {
+/// The latest command in the output directory.
+fn latest_command(session: &Session) -> Result<Option<Experiment>, Failure> {
     let output_dir = session.recorder.output_dir();
     let finder = Finder {
         figures: Figures::OnlyFinished,
@@ -69,30 +74,58 @@ fn latest_bench(session: &Session, sweeps: &[Config]) -> Result<Option<Experimen
     for damage in &latest.damage {
         eprint_warning(damage);
     }
+    Ok(Some(latest))
+}
 
-    if !latest.has(Figures::OnlyFinished) && latest.loss().is_none() {
+/// Whether `sweeps` continue the `earlier` command. If they don't, they begin a new bench.
+///
+/// # Errors
+/// If the user probably meant to continue, but gave other options.
+fn can_continue(
+    earlier: &Experiment,
+    session: &Session,
+    sweeps: &[Config],
+) -> Result<bool, Failure> {
+    if !earlier.has(Figures::OnlyFinished) && !earlier.record.has_lost_run() {
         print_wrapped("the latest bench here finished no rate, so --resume measures all rates");
-        return Ok(None);
+        return Ok(false);
     }
-    if latest.record.command != CommandKind::Bench {
+    if earlier.record.command != CommandKind::Bench {
         print_wrapped("the latest command here was a search, so --resume measures all rates");
-        return Ok(None);
+        return Ok(false);
     }
-    if latest.directory == output_dir
-        && let Some(options) = other_plan(&latest.record, session.recorder.record())
+
+    let planned = session.recorder.record();
+    if earlier.directory == session.recorder.output_dir()
+        && let Some(options) = other_plan(&earlier.record, planned)
     {
+        if fits_beside(&earlier.record, planned) {
+            return Ok(false);
+        }
         return Err(Failure::usage(format!(
             "--resume: {} was made with {options}; give the same options, or another --output-dir",
-            output_dir.display()
+            earlier.directory.display()
         )));
     }
-    if sweeps
-        .iter()
-        .all(|config| sweep_of(&latest, config).is_none())
-    {
-        return Ok(None);
+
+    let mut has_common_sweep = false;
+    for config in sweeps {
+        if let Some(stored) = sweep_of(earlier, config) {
+            if !is_resumable(&stored.finished, config)? {
+                return Ok(false);
+            }
+            has_common_sweep = true;
+        }
     }
-    Ok(Some(latest))
+    Ok(has_common_sweep)
+}
+
+/// Whether a plain sweep is `planned` beside the repetitions or transports of a finished bench. It
+/// then replaces none of their results.
+fn fits_beside(earlier: &Record, planned: &Record) -> bool {
+    let names = varied_names(earlier.variants());
+    let is_finished = earlier.ending == Some(Ending::Finished);
+    is_finished && planned.sweeps.len() == 1 && matches!(names[..], [] | [TRANSPORT])
 }
 
 fn sweep_of<'a>(earlier: &'a Experiment, config: &Config) -> Option<&'a StoredSweep> {
@@ -103,29 +136,30 @@ fn sweep_of<'a>(earlier: &'a Experiment, config: &Config) -> Option<&'a StoredSw
         .find(|sweep| sweep.directory == *directory)
 }
 
-/// The options that gave the `earlier` bench other sweeps than the `planned` one; `None` if the
-/// bench may go on.
+/// The options that gave the `earlier` bench other sweeps than the `planned` one; `None` if all of
+/// its sweeps are planned again.
 fn other_plan(earlier: &Record, planned: &Record) -> Option<String> {
     let variants = earlier.variants();
     let mut names = varied_names(variants.iter().copied());
-    // A plain sweep begins anew beside earlier repetitions or transports, and replaces none of them.
-    if planned.sweeps.len() == 1 && matches!(names[..], [] | [TRANSPORT]) {
-        return None;
-    }
     if earlier.repeat() != planned.repeat() {
         return Some(format!("--repeat {}", earlier.repeat()));
     }
     // Further values may be added, like further rates.
-    let planned_variants = planned.variants();
-    if variants
+    let directories: Vec<_> = planned
+        .sweeps
         .iter()
-        .all(|variant| planned_variants.contains(variant))
+        .map(|sweep| &sweep.directory)
+        .collect();
+    if earlier
+        .sweeps
+        .iter()
+        .all(|sweep| directories.contains(&&sweep.directory))
     {
         return None;
     }
 
     if names.is_empty() {
-        names = varied_names(planned_variants);
+        names = varied_names(planned.variants());
         return Some(format!("one --{}", names.join(" and one --")));
     }
     let mut flags = Vec::new();
@@ -171,15 +205,19 @@ fn keep_results(recorder: &mut Recorder, stored: &StoredSweep, config: &mut Conf
     kept
 }
 
-/// Keeps the runs that ended with a loss. The figures of interrupted runs are removed, because they
-/// would be mistaken for figures of this bench.
-fn keep_losses(
-    recorder: &mut Recorder,
-    stored: &StoredSweep,
-    config: &mut Config,
-) -> Result<(), BenchError> {
+/// Removes the figures of interrupted runs, which would be mistaken for figures of this bench.
+fn discard_interrupted(stored: &StoredSweep) -> Result<(), BenchError> {
     for run in &stored.record.runs {
-        discard_partial(&stored.directory, &[run.rate])?;
+        if run.state != RunState::Lost {
+            discard_partial(&stored.directory, &[run.rate])?;
+        }
+    }
+    Ok(())
+}
+
+/// Keeps the runs that ended with a loss.
+fn keep_losses(recorder: &mut Recorder, stored: &StoredSweep, config: &mut Config) {
+    for run in &stored.record.runs {
         if run.state == RunState::Lost {
             print_wrapped(&format!(
                 "{} lost messages and is not run again; leave --resume out to measure all rates again",
@@ -189,7 +227,6 @@ fn keep_losses(
             recorder.set_run(config, run.clone());
         }
     }
-    Ok(())
 }
 
 /// Rates that were measured with other settings can't be resumed. That is an error if one of them

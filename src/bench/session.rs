@@ -132,10 +132,10 @@ impl Session {
         outcome.and(published)
     }
 
-    /// Has the launcher store the results, if there are any. Gives up soon after an interruption.
+    /// Has the launcher store the record and the results. Gives up soon after an interruption.
     async fn publish(&self) -> Result<(), Failure> {
         let record = self.recorder.record();
-        if !self.recorder.is_saved() || !record.has_results() {
+        if !self.recorder.is_saved() {
             return Ok(());
         }
         let grace_is_over = async {

@@ -37,6 +37,20 @@ impl Record {
         self.sweeps.iter().any(SweepRecord::has_results)
     }
 
+    pub(crate) fn has_lost_run(&self) -> bool {
+        let mut runs = self.sweeps.iter().flat_map(|sweep| &sweep.runs);
+        runs.any(|run| run.state == RunState::Lost)
+    }
+
+    /// The name that the record's file has now.
+    pub(crate) fn file_name(&self) -> &'static str {
+        if self.has_results() {
+            Self::FILE
+        } else {
+            Self::PARTIAL_FILE
+        }
+    }
+
     pub(crate) fn variants(&self) -> Vec<&Variant> {
         distinct(self.sweeps.iter().map(|sweep| &sweep.variant))
     }

@@ -8,18 +8,35 @@ use serde::{Deserialize, Serialize};
 
 use super::config::CommitInterval;
 use super::result::TransportKind;
+use super::units::{parse_bytes, parse_count, parse_ms};
 
 pub(crate) const COMMIT_INTERVAL: &str = "commit-interval";
 pub(crate) const GROUP_COMMIT: &str = "group-commit";
 pub(crate) const TRANSPORT: &str = "transport";
 
 /// The value of one varied option.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct VariedOption {
     /// The option's name, without dashes in front.
     pub(crate) name: String,
     /// The value, as the option takes it.
     pub(crate) value: String,
+}
+
+/// Two spellings of a value are equal, such as `1KB` and `1000B`, or `1s` and `1000ms`.
+impl PartialEq for VariedOption {
+    fn eq(&self, other: &Self) -> bool {
+        let is_same_quantity = self.quantity().is_some() && self.quantity() == other.quantity();
+        self.name == other.name && (self.value == other.value || is_same_quantity)
+    }
+}
+
+/// A value that is a number.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Quantity {
+    /// A count, a size in bytes, or a number whose unit only the option knows.
+    Count(u64),
+    Milliseconds(u64),
 }
 
 impl VariedOption {
@@ -36,6 +53,17 @@ impl VariedOption {
 
     pub(crate) fn transport(transport: TransportKind) -> Self {
         Self::new(TRANSPORT, &transport.to_string())
+    }
+
+    pub(crate) fn quantity(&self) -> Option<Quantity> {
+        let text = &self.value;
+        let has_unit = text.ends_with(char::is_alphabetic);
+        if has_unit && let Ok(ms) = parse_ms(text) {
+            return Some(Quantity::Milliseconds(ms));
+        }
+        parse_count(text)
+            .or(parse_bytes(text).ok())
+            .map(Quantity::Count)
     }
 
     /// The value as tables and charts show it.

@@ -189,3 +189,75 @@ fn grouped_benches_may_have_variants() {
         "the answer",
     );
 }
+
+#[test]
+fn resuming_with_other_options_never_erases_a_loss() {
+    for (first, second) in [("", "--rate 40"), ("--repeat 2", "--rate 20")] {
+        let sweep = format!("{BENCH} --rates 20,40 --faults faults.toml {first}");
+        let bench = with_faults(sweep.trim(), &losing_a_commit(40));
+        bench.then(&format!("{BENCH} {second} --resume")).exits(2);
+        assert!(states(&bench).contains(&"lost".to_owned()));
+    }
+}
+
+#[test]
+fn a_loss_outlasts_the_results_beside_it() {
+    let sweep = format!("{BENCH} --rates 20,40 --faults faults.toml");
+    let bench = with_faults(&sweep, &losing_a_commit(40));
+    fs::remove_file(bench.path("benchmark-results/20.json")).unwrap();
+    bench.then(&format!("{BENCH} --rate 20 --resume")).exits(3);
+    let anew = bench.then(&format!("{BENCH} --rate 20"));
+    anew.exits(0).check(
+        anew.stderr.contains("lost messages, and will be replaced"),
+        "the warning",
+    );
+
+    let varied = with_faults(
+        &format!("{sweep} --vary producers=1,2"),
+        &losing_a_commit(40),
+    );
+    varied.then(&format!(
+        "{BENCH} --rate 20 --output-dir benchmark-results/producers-2"
+    ));
+    let report = varied.then("report");
+    report.check(
+        report.marked_headline().unwrap().starts_with('✗'),
+        "the loss",
+    );
+    report.check(
+        report.stdout.contains("“producers=2”"),
+        "the replaced variant",
+    );
+
+    fs::write(varied.path(RECORD), "{").unwrap();
+    let part = varied.then("report benchmark-results/producers-1");
+    part.check(
+        part.marked_headline().unwrap().starts_with('?'),
+        "the damage",
+    );
+}
+
+#[test]
+fn the_flag_repeat_overrides_resume_in_a_file() {
+    let command = format!("{BENCH} --rate 20 --repeat 2");
+    let first = s3mq(&command).run();
+    fs::write(first.path("job.toml"), "resume = true").unwrap();
+    let second = first.then(&format!("{command} --config job.toml"));
+    second
+        .exits(0)
+        .check(second.stdout.contains("will replace"), "new runs");
+}
+
+#[test]
+fn a_baseline_matches_variants_by_value() {
+    let bench = format!("{BENCH} --rate 20 --repeat 5");
+    let old = s3mq(&format!(
+        "{bench} --vary message-size=100B,1KB --output-dir old"
+    ))
+    .run();
+    let gated = format!("{bench} --baseline old --fail-on p50>10%");
+    old.then(&format!("{gated} --vary message-size=1000B,100"))
+        .exits(0);
+    let lacking = old.then(&format!("{gated} --vary message-size=1KB,2KB"));
+    lacking.exits(2).complains(&["lacks message-size=100B"]);
+}

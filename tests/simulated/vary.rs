@@ -136,7 +136,7 @@ fn mistakes_are_refused_before_anything_runs() {
         "producers=1,many",
         "keys=10,000",
         "message-size=100B,1B",
-        "message-size=1KB,1kb",
+        "subscription=a,A",
         "producers=2,3 --tables 2",
         "producers=1,100 --duration 9",
         "producers=1,2 --producers 3",

@@ -3,7 +3,7 @@
 
 use super::Answer;
 use super::caveat::Caveat;
-use super::wording::sentence;
+use super::wording::{listed, sentence};
 use crate::analysis::experiment::LostRun;
 use crate::analysis::{Completion, Decision, Unfinished};
 use crate::model::record::BaselineRecord;
@@ -18,6 +18,7 @@ impl Answer {
         }
         if let Some(first) = completion.lost_runs.first() {
             self.headline = sentence(&loss_clause(first));
+            self.table.show_rate(self.rate);
             self.decision = Some(Decision::Missed);
             self.example_programs = None;
         }
@@ -28,6 +29,16 @@ impl Answer {
         if let Some(clause) = partial_clause(completion) {
             self.headline = format!("{} {}", sentence(&clause), self.headline);
             self.withdraw_pass();
+        }
+        if !completion.missing_variants.is_empty() {
+            let names: Vec<_> = completion
+                .missing_variants
+                .iter()
+                .map(|variant| format!("“{variant}”"))
+                .collect();
+            self.findings
+                .conditions
+                .add(format!("there is no result for {}", listed(&names)));
         }
         if let Some(Unfinished::Failed { error }) = &completion.unfinished
             && completion.lost_runs.iter().all(|run| run.error != *error)
@@ -85,11 +96,16 @@ fn partial_clause(completion: &Completion) -> Option<String> {
     Some(format!("partial, since {reason}"))
 }
 
-/// The same facts as clauses, for the caption of a picture.
+/// The facts that make an answer worse, as clauses, for the caption of a picture.
 pub(super) fn caption_clauses(completion: &Completion) -> Vec<String> {
     let mut clauses = Vec::new();
     clauses.extend(partial_clause(completion));
     clauses.extend(completion.lost_runs.iter().map(loss_clause));
+    let failures = completion
+        .baselines
+        .iter()
+        .filter_map(|baseline| baseline.failures().first());
+    clauses.extend(failures.map(|failure| format!("--fail-on: {failure}")));
     if completion.has_damaged_record {
         clauses.push(DAMAGED_RECORD.to_owned());
     }

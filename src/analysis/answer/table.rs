@@ -5,10 +5,12 @@ use crate::analysis::doubt::{marked_cost, marked_latency, marked_requests, range
 use crate::analysis::figure::{Figure, dollars, latency};
 use crate::analysis::{CatchUp, RunContext, Stored};
 use crate::model::result::{Outcome, StepReport};
+use crate::model::units::Rate;
 use crate::model::variant::{
     COMMIT_INTERVAL, GROUP_COMMIT, Variant, VariedOption, distinct, varied_names,
 };
 
+const RATE_HEADING: &str = "rate/s";
 /// What follows the dollars in a cell with Kafka's estimate.
 const ESTIMATE_SUFFIX: &str = "+ machines (estimate)";
 
@@ -86,6 +88,17 @@ impl Table {
             }
         }
         table
+    }
+
+    /// Names the rate of all rows, unless the table has a column of rates.
+    pub(super) fn show_rate(&mut self, rate: Rate) {
+        if self.head.iter().any(|heading| heading == RATE_HEADING) {
+            return;
+        }
+        self.head.insert(0, RATE_HEADING.to_owned());
+        for row in &mut self.rows {
+            row.insert(0, rate.grouped());
+        }
     }
 
     /// Replaces each estimate of Kafka's cost with a pointer to the report.
@@ -190,7 +203,7 @@ impl<'a> Columns<'a> {
             }
         }
         if self.has_several_rates {
-            row.push("rate/s", step.rate.grouped());
+            row.push(RATE_HEADING, step.rate.grouped());
         }
 
         for &percentile in &self.percentiles {

@@ -26,9 +26,11 @@ pub(crate) fn expense(step: &StepReport) -> Expense {
     }
 }
 
-/// The cheapest candidate that is sustained and meets the objective.
+/// The cheapest candidate that is sustained and meets the objective. An interrupted candidate
+/// counts only if no finished one passes.
 pub(crate) fn cheapest(sweeps: &[Sweep]) -> Option<&Sweep> {
-    passing(sweeps).reduce(|best, next| if is_cheaper(next, best) { next } else { best })
+    let rank = |sweep: &Sweep| (sweep.first().producer.interrupted, expense(sweep.first()));
+    passing(sweeps).reduce(|best, next| if rank(next) < rank(best) { next } else { best })
 }
 
 impl Answer {

@@ -72,6 +72,9 @@ impl Comparison {
                 self.record_failure(test);
             }
         }
+        if self.failures.is_empty() {
+            self.check_commands_finished(after);
+        }
     }
 
     /// Fails the comparison if new runs are outdated or have no results.
@@ -85,6 +88,17 @@ impl Comparison {
                 "only {} of {all} new runs have results",
                 after.runs.len()
             ));
+        }
+    }
+
+    /// Fails the comparison if a new command didn't finish, or may not have.
+    fn check_commands_finished(&mut self, after: &RunSet) {
+        if let Some(reason) = &after.completion.unfinished {
+            self.failures
+                .push(format!("the new runs are partial, since {reason}"));
+        } else if after.completion.has_damaged_record {
+            self.failures
+                .push("the record of the new runs can't be read".to_owned());
         }
     }
 

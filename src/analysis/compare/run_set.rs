@@ -240,6 +240,15 @@ impl RunSet {
         }
         lines
     }
+
+    /// A variant of this set that `--fail-on` checks, but that none of the `planned` runs has.
+    pub(crate) fn unplanned_variant(&self, planned: &[&RunInfo]) -> Option<Variant> {
+        let own: Vec<_> = self.runs.iter().flatten().map(|rate| &rate.run).collect();
+        let mut gated = variants_beside(&own, planned)
+            .into_iter()
+            .filter(Variant::is_gated);
+        gated.find(|variant| !planned.iter().any(|info| is_run_of(variant, info)))
+    }
 }
 
 /// The settings that differ between runs that would be compared, with their values.
@@ -249,7 +258,11 @@ fn differences(before: &[Settings], after: &[Settings]) -> Vec<String> {
     let mut common = variants_beside(&infos_before, &infos_after);
     common.retain(|variant| !settings_of(variant, after).is_empty());
     if common.is_empty() {
-        return vec!["they have no variant in common".to_owned()];
+        let [before, after] = [infos_before, infos_after]
+            .map(|infos| distinct(infos.iter().map(|info| info.variant.to_text())).join(", "));
+        return vec![format!(
+            "they have no variant in common: [{before}] against [{after}]"
+        )];
     }
 
     let mut lines = Vec::new();

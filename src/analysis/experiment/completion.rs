@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-use super::Experiment;
+use super::{Experiment, Figures};
 use crate::model::record::{BaselineRecord, Ending, RunState};
 use crate::model::units::Rate;
 use crate::model::variant::Variant;
@@ -15,6 +15,8 @@ pub(crate) struct Completion {
     /// Whether some results are older than the latest command in their directory.
     pub(crate) is_outdated: bool,
     pub(crate) lost_runs: Vec<LostRun>,
+    /// The planned variants that have no figures at all.
+    pub(crate) missing_variants: Vec<Variant>,
     pub(crate) baselines: Vec<BaselineRecord>,
     /// Whether a record can't be read, so that the other fields may lack something.
     pub(crate) has_damaged_record: bool,
@@ -67,6 +69,11 @@ impl Completion {
             completion
                 .baselines
                 .extend(experiment.record.baseline.clone());
+            if experiment.has(Figures::AlsoPartial) {
+                completion
+                    .missing_variants
+                    .extend(experiment.missing_variants());
+            }
             completion.has_damaged_record |= !experiment.damage.is_empty();
         }
         completion
@@ -117,6 +124,20 @@ impl Experiment {
             }
         }
         None
+    }
+
+    fn missing_variants(&self) -> Vec<Variant> {
+        let mut missing = Vec::new();
+        for variant in self.record.variants() {
+            let mut sweeps = self
+                .sweeps
+                .iter()
+                .filter(|sweep| sweep.record.variant == *variant);
+            if !sweeps.any(|sweep| sweep.has(Figures::AlsoPartial)) {
+                missing.push(variant.clone());
+            }
+        }
+        missing
     }
 
     pub(super) fn lost_runs(&self) -> Vec<LostRun> {

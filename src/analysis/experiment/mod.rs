@@ -1,14 +1,15 @@
 //! An experiment is the record of one command, together with that command's results. Answers,
 //! comparisons, exit codes and `--resume` all start from experiments.
 //!
-//! `find` reads the records that belong to a directory, and `guess` makes up a record for results
-//! that have none. `completion` says what the results alone don't show, and `gates` gives the exit
-//! code.
+//! `find` chooses the experiments of a directory. `stored` reads their records, and `guess` makes
+//! one up for results that have none. `completion` says what the results alone don't show, and
+//! `gates` gives the exit code.
 
 mod completion;
 mod find;
 mod gates;
 mod guess;
+mod stored;
 
 use std::path::{Path, PathBuf};
 
@@ -22,6 +23,7 @@ use crate::model::result::StepReport;
 
 pub(crate) use completion::{Completion, LostRun, Unfinished};
 pub(crate) use find::{Figures, Finder};
+pub(crate) use stored::read_record;
 
 pub(crate) struct Experiment {
     pub(crate) directory: PathBuf,

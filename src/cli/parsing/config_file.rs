@@ -12,6 +12,7 @@ use toml::{Spanned, Value};
 use super::given_options::{GivenOptions, OptionValues, option_values};
 use super::options::{
     conflict, is_given, is_on_command_line, is_repeatable, is_switch, name_in, option_named,
+    override_each_other,
 };
 use super::values::{is_boolean, is_switched_off, parse_switch, trim_choice};
 use super::{mistakes, secrets};
@@ -238,7 +239,8 @@ impl<'a> ConfigFile<'a> {
         }
         self.command
             .get_arguments()
-            .any(|other| is_given(self.given, other) && self.clash(option, other))
+            .filter(|other| is_given(self.given, other))
+            .any(|other| option == other || override_each_other(self.command, option, other))
     }
 
     /// Whether two options are the same, or conflict.

@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 
 use clap::{Arg, CommandFactory, Id};
 
-use super::options::{command_in, conflict, name_in, option_named};
+use super::options::{command_in, name_in, option_named, override_each_other};
 use super::{config_file, help, secrets, values};
 use crate::cli::{Cli, storage};
 use crate::compat::names::with_earlier_options;
@@ -195,7 +195,11 @@ fn overridden_options(command: &clap::Command, typed: &[OsString]) -> Vec<Id> {
     let mut overridden = Vec::new();
     for option in command.get_arguments() {
         let is_variable_set = option.get_env().and_then(std::env::var_os).is_some();
-        if is_variable_set && flags.iter().any(|flag| conflict(command, option, flag)) {
+        if is_variable_set
+            && flags
+                .iter()
+                .any(|flag| override_each_other(command, option, flag))
+        {
             overridden.push(option.get_id().clone());
         }
     }

@@ -18,6 +18,16 @@ pub(crate) fn conflict(command: &Command, one: &Arg, other: &Arg) -> bool {
         || command.get_arg_conflicts_with(other).contains(&one)
 }
 
+/// Whether giving one of these options more directly, as a flag for example, discards the other.
+///
+/// `--resume` and `--repeat` do so although they don't conflict. A job that has `S3MQ_RESUME` set
+/// must still measure anew with `--repeat`, as it always has.
+pub(crate) fn override_each_other(command: &Command, one: &Arg, other: &Arg) -> bool {
+    let mut names = [one.get_long(), other.get_long()];
+    names.sort_unstable();
+    names == [Some("repeat"), Some("resume")] || conflict(command, one, other)
+}
+
 /// The option's name in `--NAME` or `--NAME=VALUE`.
 pub(crate) fn name_in(flag: &str) -> Option<&str> {
     flag.split('=').next()?.strip_prefix("--")

@@ -244,7 +244,11 @@ fn variable_option<'a>(command: &'a Command, name: &str) -> Result<&'a Arg, Stri
 /// The choices that a `list` of values gives. An error is worded to follow the option's name.
 fn choices_of(option: &Arg, list: &str, given: &GivenOptions) -> Result<Vec<Choice>, String> {
     let name = option.get_long().unwrap_or_default();
-    let values = distinct(list.split(',').map(str::trim));
+    let options = distinct(
+        list.split(',')
+            .map(|text| VariedOption::new(name, text.trim())),
+    );
+    let values: Vec<_> = options.iter().map(|option| option.value.as_str()).collect();
     for value in &values {
         check_item(name, value)?;
     }

@@ -68,12 +68,14 @@ impl Published {
         }
 
         files.retain(|name, version| !self.is_stored(name, version));
-        // JSON files and summaries are uploaded last, because readers assume that all files of a
+        // The record follows the files of the runs that it calls finished.
+        let records = files.remove_entry(record.file_name()).into_iter().collect();
+        // JSON files and summaries are uploaded late, because readers assume that all files of a
         // rate are complete once its JSON file exists.
         let (last, first): (LocalFiles, LocalFiles) = files
             .into_iter()
             .partition(|(name, _)| name.ends_with(".json") || name.ends_with(SUMMARY));
-        for files in [first, last] {
+        for files in [first, last, records] {
             for (name, file) in upload_all(run, directory, files).await? {
                 // If the file has shrunk, the surplus parts of its earlier version must be deleted.
                 if let Some(earlier) = self.files.get(&name) {
@@ -136,6 +138,9 @@ fn results_in(root: &Path, record: &Record) -> io::Result<LocalFiles> {
 
 /// The paths at which `record` may have files. Not all of them exist.
 fn result_paths(root: &Path, record: &Record) -> Vec<PathBuf> {
+    if !record.has_results() {
+        return vec![root.join(record.file_name())];
+    }
     let mut paths =
         Vec::from([Record::FILE, page::FILE, page::PICTURE_FILE].map(|name| root.join(name)));
     if record.has_variants() {

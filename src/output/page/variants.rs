@@ -16,7 +16,8 @@ pub(super) fn latency_over_option(curves: &Curves, rate: Rate) -> Chart {
         .collect();
     let names = varied_names(variants.iter().copied());
     let name = names.first().copied().unwrap_or_default();
-    let values = distinct(variants.iter().filter_map(|variant| variant.get(name)));
+    let mut values = distinct(variants.iter().filter_map(|variant| variant.get(name)));
+    values.sort_by_key(|value| value.quantity());
 
     let mut chart = Chart {
         title: format!("Latency against {name} at {} messages/s", rate.grouped()),

@@ -110,7 +110,15 @@ impl Baseline {
         let differences = self
             .runs
             .differences_from_planned(&infos, &variants[0].rates);
-        refuse_differences(&differences).map_err(Failure::usage)
+        refuse_differences(&differences).map_err(Failure::usage)?;
+        if !self.limits.is_empty()
+            && let Some(variant) = self.runs.unplanned_variant(&infos)
+        {
+            return Err(Failure::usage(format!(
+                "--fail-on needs all variants of the baseline, and this bench lacks {variant}; add it, or measure a new baseline"
+            )));
+        }
+        Ok(())
     }
 
     /// Compares a bench that has made all its runs with the baseline, and records the findings. A

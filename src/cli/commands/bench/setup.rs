@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::embedded::InjectedBehavior;
 use super::prices::{KnownStore, record_prices, traits_of};
 use super::setup_args::Inputs;
-use super::variants::{VariantArgs, naming};
+use super::variants::{VariantArgs, with_variant_name};
 use super::{ObjectiveArgs, SetupArgs};
 use crate::analysis::{Assertion, Deployment};
 use crate::bench::Config;
@@ -49,7 +49,7 @@ impl Setup {
         } in all_args
         {
             let resolved = args.resolve(variant.clone(), transport, &mut inputs, given);
-            variants.push(resolved.map_err(|failure| naming(&variant, failure))?);
+            variants.push(resolved.map_err(|failure| with_variant_name(&variant, failure))?);
         }
         for warning in distinct(inputs.warnings) {
             eprint_warning(&warning);
@@ -90,7 +90,8 @@ impl Setup {
         check: impl Fn(&VariantSetup) -> Result<(), Failure>,
     ) -> Result<(), Failure> {
         for variant in self.variants.iter().rev() {
-            check(variant).map_err(|failure| naming(&variant.config.info.variant, failure))?;
+            check(variant)
+                .map_err(|failure| with_variant_name(&variant.config.info.variant, failure))?;
         }
         Ok(())
     }

@@ -105,7 +105,7 @@ fn check_directory(variant: &Variant, others: &[VariantArgs]) -> Result<(), Fail
 }
 
 /// Names the variant in the failure of one of its checks.
-pub(super) fn naming(variant: &Variant, mut failure: Failure) -> Failure {
+pub(super) fn with_variant_name(variant: &Variant, mut failure: Failure) -> Failure {
     if !variant.workload().is_empty() {
         failure.message = format!("with {variant}: {}", failure.message);
     }
