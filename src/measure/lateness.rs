@@ -27,10 +27,6 @@ const MAX_TREND_POINTS: usize = 16;
 const MIN_POINTS: usize = 4;
 /// Data points from the warm-up are dropped only as long as this many points remain.
 const ENOUGH_POINTS: usize = 6;
-/// Each data point should cover a time span of at least this factor times the smallest lateness, if
-/// the run is long enough. Points with shorter spans are correlated, because a slow commit delays
-/// the next commits.
-const INDEPENDENCE_FACTOR: f64 = 4.0;
 /// The one-sided significance level of the slope's confidence interval.
 const ERROR_RATE: f64 = 0.002;
 /// Replaces `ERROR_RATE` if the store is never idle and every point is more than `SLOW_SECONDS`
@@ -55,9 +51,8 @@ const BRIEF_SECONDS: f64 = 2.5;
 /// much. The fitted line alone would hardly show a collapse at the end of a run.
 const LATE_END_SECONDS: f64 = 1.0;
 
-/// A climb is a lasting rise of the lateness that is detected without fitting a line. It must last
-/// `MIN_CLIMB_SECONDS`, and stay `CLIMB_HEIGHT_SECONDS` above what a level trend allows.
-const MIN_CLIMB_SECONDS: f64 = 10.0;
+/// A climb is a lasting rise of the lateness that is detected without fitting a line. It must stay
+/// this far above what a level trend allows.
 const CLIMB_HEIGHT_SECONDS: f64 = 1.0;
 /// How often the lateness must rise to count as a climb. Two rises can come from a single jump,
 /// since a point may average commits from before and after the jump.
@@ -93,8 +88,6 @@ impl Trend {
 pub(crate) struct Lateness {
     interval_seconds: f64,
     has_uneven_arrivals: bool,
-    /// Whether this is the part of a series that follows a step in the lateness.
-    follows_shift: bool,
     /// When the first commit was ready.
     origin: Option<f64>,
     /// The width of a bucket. All commits that were ready within one bucket are averaged into one
@@ -110,7 +103,6 @@ impl Lateness {
         Self {
             interval_seconds,
             has_uneven_arrivals: pacing != Pacing::Even,
-            follows_shift: false,
             origin: None,
             bucket_seconds: jitter_seconds(interval_seconds),
             points: BTreeMap::new(),
@@ -182,8 +174,13 @@ impl Lateness {
             // step, which show whether the store still keeps up.
             let mut later = self.clone();
             later.points.retain(|_, point| point.ready > shift.at);
-            later.follows_shift = true;
             trend = later.fitted_trend(warmup_end, series_count);
+        }
+        if let Some(earlier) = self.before_largest_rise()
+            && let growth @ Trend::Growing { .. } = earlier.fitted_trend(warmup_end, series_count)
+        {
+            // A stall or a slowdown must not hide a backlog that was growing before it.
+            trend = trend.worse(growth);
         }
         if trend == Trend::Unknown
             && let Some(slope) = self.climb()
@@ -194,6 +191,22 @@ impl Lateness {
             };
         }
         trend
+    }
+
+    /// The part of the series before its largest rise. Returns `None` if the lateness later falls
+    /// back, since the store has then worked off whatever it was behind.
+    fn before_largest_rise(&self) -> Option<Self> {
+        let points = self.points();
+        let rise_to = |index: usize| points[index].lateness() - points[index - 1].lateness();
+        let risen = (1..points.len()).max_by(|&a, &b| rise_to(a).total_cmp(&rise_to(b)))?;
+        // The point just before the rise may already include some of it.
+        let last = points[risen.checked_sub(2)?];
+        if least_lateness(&points[risen..]) <= last.lateness() {
+            return None;
+        }
+        let mut earlier = self.clone();
+        earlier.points.retain(|_, point| point.ready <= last.ready);
+        Some(earlier)
     }
 
     /// Finds a step change in the lateness after the warm-up, if there was one.
@@ -240,7 +253,7 @@ impl Lateness {
         let stayed_high = second_half
             .iter()
             .all(|point| excess_rise(base, point) > CLIMB_HEIGHT_SECONDS);
-        if seconds >= MIN_CLIMB_SECONDS && rose_repeatedly && stayed_high {
+        if rose_repeatedly && stayed_high {
             Some((last.lateness() - base.lateness()) / seconds)
         } else {
             None
@@ -250,8 +263,7 @@ impl Lateness {
     /// Classifies the trend by linear regression. The significance level is divided by
     /// `series_count`, the number of series tested (Bonferroni correction).
     fn fitted_trend(&self, warmup_end: f64, series_count: usize) -> Trend {
-        let measured = self.after_warmup(warmup_end);
-        let points = measured.independent_points();
+        let points = self.after_warmup(warmup_end).points();
         if points.len() < MIN_POINTS {
             return Trend::Unknown;
         }
@@ -259,10 +271,7 @@ impl Lateness {
             return Trend::Unknown;
         };
         let slope = LineFit::of_lateness(&points).slope;
-        // A few merged points can line up by chance, and so understate the error. Merging adds no
-        // information, so use at least the standard error of the unmerged points.
-        let unmerged_error = self.slope_error(&measured.points());
-        let slope_error = self.slope_error(&points).max(unmerged_error);
+        let slope_error = self.slope_error(&points);
         let error_rate = self.error_rate(&points) / series_count as f64;
         let margin = students_t.inverse_cdf(1.0 - error_rate) * slope_error;
 
@@ -280,8 +289,7 @@ impl Lateness {
 
     fn error_rate(&self, points: &[Commit]) -> f64 {
         let is_slow = self.is_never_idle(points) && least_lateness(points) > SLOW_SECONDS;
-        // A step explains a high lateness, which is then no sign of an overload.
-        if is_slow && !self.follows_shift {
+        if is_slow {
             ERROR_RATE_IF_SLOW
         } else {
             ERROR_RATE
@@ -327,21 +335,6 @@ impl Lateness {
             first.remove();
         }
         kept
-    }
-
-    /// Merges neighbouring points until they are nearly independent, so that a slow commit hardly
-    /// affects the next point. Stops before fewer than [`MIN_POINTS`] would remain.
-    fn independent_points(&self) -> Vec<Commit> {
-        let mut kept = self.clone();
-        let wanted_seconds = INDEPENDENCE_FACTOR * least_lateness(&kept.points());
-        while kept.bucket_seconds < wanted_seconds {
-            let coarser = kept.coarser();
-            if coarser.points.len() < MIN_POINTS {
-                break;
-            }
-            kept = coarser;
-        }
-        kept.points()
     }
 }
 
@@ -450,36 +443,14 @@ mod tests {
     }
 
     #[test]
-    fn merged_points_that_line_up_by_chance_are_no_growth() {
-        // These points are from a store that takes 400 ms for a request, and has no other limit.
-        let mut lateness = Lateness::new(Duration::from_millis(400), Pacing::Even);
-        let mut received = 0.0;
-        for (messages, ready, late) in [
-            (182.0, 11.994, 2.487),
-            (99.0, 12.718, 2.019),
-            (158.0, 13.318, 1.951),
-            (190.0, 14.333, 2.174),
-            (193.0, 15.180, 2.265),
-            (89.0, 15.866, 2.436),
-            (200.0, 16.641, 1.985),
-            (119.0, 17.509, 2.235),
-            (184.0, 18.148, 2.246),
-            (182.0, 19.043, 2.654),
-            (100.0, 19.838, 2.319),
-            (222.0, 20.716, 2.123),
-            (187.0, 21.639, 2.370),
-            (123.0, 22.352, 2.292),
-            (172.0, 23.186, 2.938),
-        ] {
-            received += messages;
-            lateness.add(Commit {
-                messages,
-                ready,
-                delivered: ready + late,
-                received,
+    fn a_late_stall_does_not_hide_the_growth_before_it() {
+        for at in (30..58).map(f64::from) {
+            let stalled = run(60, |second| {
+                0.04 * second + if second < at { 0.0 } else { 8.0 }
             });
+            let trend = Lateness::trend(&[stalled], 6.0);
+            assert!(matches!(trend, Trend::Growing { .. }), "at {at} s");
         }
-        assert_eq!(Lateness::trend(&[lateness], 12.513), Trend::Unknown);
     }
 
     #[test]
@@ -599,7 +570,7 @@ mod tests {
     #[test]
     fn a_climb_that_bends_is_growth_and_one_jump_is_no_climb() {
         let bent = run(60, |second| 2.0 + (0.5 * second).min(24.0 - 0.2 * second));
-        assert_eq!(bent.for_trend().fitted_trend(6.0, 1), Trend::Unknown);
+        assert!(bent.for_trend().climb().is_some());
         assert!(matches!(
             Lateness::trend(&[bent], 6.0),
             Trend::Growing { .. }

@@ -11,12 +11,10 @@ use super::fit::{LevelFit, LineFit};
 
 /// The minimum number of data points both before and after a shift.
 const MIN_SIDE: usize = 2;
-/// A step function is preferred to a line if its squared error is less than this fraction of the
-/// line's.
-const BETTER_FIT: f64 = 0.5;
-/// Stricter versions of `BETTER_FIT` and `MIN_SIDE`. A shift must meet both to count as certain,
-/// and so to be reported to the user.
+/// Only a certain shift is reported to the user. Its squared error must be less than this fraction
+/// of a line's.
 const CERTAIN_FIT: f64 = 0.2;
+/// Replaces `MIN_SIDE` for a certain shift.
 const MIN_CERTAIN_SIDE: usize = 4;
 /// A shift counts as certain only if at least this fraction of the points lies before it, and
 /// likewise after it. A level that lasts less long may be temporary.
@@ -38,7 +36,7 @@ pub(crate) struct Shift {
 }
 
 impl Shift {
-    /// Fits a step function to the points. Returns the step if it fits clearly better than a line,
+    /// Fits a step function to the points. Returns the step if it fits better than a line,
     /// and if the lateness doesn't keep rising after it.
     pub(super) fn find(points: &[Commit]) -> Option<Self> {
         let indexes = MIN_SIDE..points.len().saturating_sub(MIN_SIDE);
@@ -50,7 +48,7 @@ impl Shift {
         let mut others = points.to_vec();
         let between = others.remove(best.index);
         let line = LineFit::of_lateness(&others);
-        if best.squared_error() >= BETTER_FIT * line.squared_error {
+        if best.squared_error() >= line.squared_error {
             return None;
         }
 

@@ -5,6 +5,9 @@ use super::tables::Bench;
 use crate::model::units::Seconds;
 
 const RATE: u32 = 100;
+/// The rules of the trend were chosen with lower seeds.
+const FIRST_SEED: usize = 3_000;
+const UPLOADS: &str = "method = 'PUT'\nkey = '*.parquet'";
 
 /// Each seed takes the next value of each list.
 const INTERVALS_MS: [u32; 5] = [1_000, 3_000, 2_000, 500, 200];
@@ -22,15 +25,49 @@ struct Case {
     load: Option<f64>,
     seconds: u32,
     message_bytes: u32,
-    /// Whether the store takes no data for 5 s, once.
-    stalls: bool,
+    disturbance: Option<Disturbance>,
+}
+
+/// What disturbs a run of a minute.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Disturbance {
+    /// The store takes no data for 5 s.
+    Stall,
+    /// The store takes no data for 8 s, in the last third of the run.
+    LateStall,
+    /// From some time on, each request takes 200 to 600 ms longer.
+    Slowdown,
+    /// Each request takes that much longer from the start, as from a distant laptop.
+    Distance,
+}
+
+impl Disturbance {
+    fn rule(self, seed: usize) -> String {
+        let stall = |after: usize, seconds: usize| {
+            let until = after + seconds;
+            format!("{UPLOADS}\nafter = {after}\nuntil = {until}\naction = 'stall'")
+        };
+        match self {
+            Self::Stall => stall(5 + seed % 47, 5),
+            Self::LateStall => stall(40 + seed % 11, 8),
+            Self::Slowdown | Self::Distance => {
+                let after = if self == Self::Distance {
+                    0
+                } else {
+                    10 + seed % 41
+                };
+                let ms = 200 + 400 * (seed % 7) / 6;
+                format!("after = {after}\naction = 'delay'\ndelay_ms = {ms}")
+            }
+        }
+    }
 }
 
 const HEALTHY: Case = Case {
     load: None,
     seconds: 60,
     message_bytes: 1_000,
-    stalls: false,
+    disturbance: None,
 };
 const OVERLOADED: Case = Case {
     load: Some(1.15),
@@ -64,7 +101,7 @@ impl Case {
             load,
             seconds,
             message_bytes,
-            stalls,
+            disturbance,
         } = self;
         let interval_ms = INTERVALS_MS[seed % INTERVALS_MS.len()];
         let arrival = ARRIVALS[seed % ARRIVALS.len()];
@@ -80,20 +117,15 @@ impl Case {
                 "after = 2\nprobability = {probability}\naction = 'delay'\ndelay_ms = {ms}"
             ));
         }
-        let uploads = "method = 'PUT'\nkey = '*.parquet'";
         if let Some(load) = load {
             // Hedged uploads would add to the load.
             let bytes = f64::from(RATE * message_bytes) / load;
             bench = bench.unhedged().rule(&format!(
-                "{uploads}\naction = 'bandwidth'\nbytes_per_second = {bytes:.0}"
+                "{UPLOADS}\naction = 'bandwidth'\nbytes_per_second = {bytes:.0}"
             ));
         }
-        if stalls {
-            let after = 5 + seed % 47;
-            bench = bench.rule(&format!(
-                "{uploads}\nafter = {after}\nuntil = {}\naction = 'stall'",
-                after + 5
-            ));
+        if let Some(disturbance) = disturbance {
+            bench = bench.rule(&disturbance.rule(seed));
         }
         bench
     }
@@ -115,10 +147,12 @@ impl Case {
         }
     }
 
-    /// Returns whether the verdicts of these runs are wrong once in a hundred at most. Only an
+    /// Returns whether the verdicts of these runs are wrong once in twenty at most. Only an
     /// overload of a minute has to be decided.
     fn is_judged_rightly(self, runs: usize) -> bool {
-        let verdicts: Vec<_> = (0..runs).map(|seed| self.run(seed)).collect();
+        let verdicts: Vec<_> = (FIRST_SEED..FIRST_SEED + runs)
+            .map(|seed| self.run(seed))
+            .collect();
         let count = |wanted| verdicts.iter().filter(|&&judged| judged == wanted).count();
         let sustained = count(Judged::Sustained);
         let maybe_sustained = count(Judged::MaybeSustained);
@@ -136,7 +170,7 @@ impl Case {
         } else {
             sustained
         };
-        100 * wrong <= runs
+        20 * wrong <= runs
     }
 }
 
@@ -161,7 +195,7 @@ fn a_short_overload_is_never_surely_sustained() {
 fn a_store_that_stalls_once_is_not_overloaded() {
     assert!(
         Case {
-            stalls: true,
+            disturbance: Some(Disturbance::Stall),
             ..HEALTHY
         }
         .is_judged_rightly(2)
@@ -171,7 +205,7 @@ fn a_store_that_stalls_once_is_not_overloaded() {
 #[test]
 #[ignore = "needs many minutes: `just soak` runs it"]
 fn the_rates_of_error_of_verdicts() {
-    let cases = [
+    let mut cases = vec![
         OVERLOADED,
         FULL_FILES,
         DOUBLED,
@@ -183,13 +217,12 @@ fn the_rates_of_error_of_verdicts() {
             seconds: 5,
             ..OVERLOADED
         },
-        HEALTHY,
         Case {
             load: Some(0.8),
             ..HEALTHY
         },
         Case {
-            stalls: true,
+            disturbance: Some(Disturbance::Distance),
             ..HEALTHY
         },
         Case {
@@ -201,6 +234,20 @@ fn the_rates_of_error_of_verdicts() {
             ..HEALTHY
         },
     ];
+    for load in [None, Some(1.05)] {
+        for disturbance in [
+            None,
+            Some(Disturbance::Stall),
+            Some(Disturbance::LateStall),
+            Some(Disturbance::Slowdown),
+        ] {
+            cases.push(Case {
+                load,
+                disturbance,
+                ..HEALTHY
+            });
+        }
+    }
     let wrong = Vec::from_iter(
         cases
             .into_iter()

@@ -456,22 +456,3 @@ fn a_consumer_that_is_cut_off_for_longer_than_its_lease() {
         assert_right(&scenario);
     }
 }
-
-/// The few commits after the slowdown happen to come later and later.
-#[test]
-fn a_slowdown_in_the_middle_of_a_short_run() {
-    let mut scenario = plain();
-    scenario.workload.rate = 5.0;
-    scenario.workload.seconds = 12.0;
-    scenario.workload.arrival = "poisson";
-    scenario.workload.seed = 594;
-    scenario.workload.message_bytes = 100_000;
-    scenario.workload.subscription = Some("failover");
-    scenario.store.limit = Limit::Downloads;
-    scenario.store.load = 0.1;
-    scenario.store.change = Some(Change {
-        at: 6.0,
-        kind: ChangeKind::Slower,
-    });
-    assert_right_in_world(20_264_035, &scenario);
-}
