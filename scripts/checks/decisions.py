@@ -92,6 +92,10 @@ def usd_a_month(result):
     return sum(result["bill"]["parts"].values()) if result.get("bill") else sum_of_cost(result)
 
 
+def usd_with_all_commits(result):
+    return result["fewer_commits"]["usd_per_month"] if result.get("fewer_commits") else usd_a_month(result)
+
+
 def sum_of_cost(result):
     cost = result["cost"]
     names = ("requests_usd_per_month", "storage_usd_per_month", "retention_usd_per_month", "machines_usd_per_month")
@@ -253,7 +257,7 @@ def compare(compared, binary, before, after):
         "p50": lambda result: result["consumer"]["latency"]["p50_us"] / 1e3,
         "p99": lambda result: result["consumer"]["latency"]["p99_us"] / 1e3,
         "achieved": lambda result: result["producer"]["achieved_rate"],
-        "cost": usd_a_month,
+        "cost": usd_with_all_commits,
     }
     for rate, figure, said_before, said_after, change, interval, finding in rows:
         logs = [np.log([figures[figure](run[float(rate)]["result"]) for run in runs]) for runs in sets]
@@ -298,7 +302,7 @@ def capacity(compared, _, directory, rate):
 
 def tune(compared, _, directory, interval_ms, limit_ms):
     settings = {run["run"]["autocommit_duration_ms"]: run["result"] for one in runs_of(directory) for run in one.values()}
-    met = {interval: usd_a_month(result) for interval, result in settings.items()
+    met = {interval: usd_with_all_commits(result) for interval, result in settings.items()
            if result["verdict"]["outcome"] == "sustained" and result["consumer"]["latency"]["p99_us"] < float(limit_ms) * 1e3}
     compared.same("commit interval", int(interval_ms), min(met, key=met.get))
 

@@ -24,7 +24,7 @@ docker() { :; }
 s3mq() { "$BINARY" "${@/#60s/1s}" || [ $? = 4 ]; }
 """
 # What the summary has from `s3mq report`, and from `s3mq compare`.
-SUMMARY_PARTS = ("Nothing was lost.", "95 % interval")
+SUMMARY_PARTS = ("Nothing was lost.", "95% CI")
 
 
 def main() -> None:

@@ -5,7 +5,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-use super::doubt::{cost_may_cross, uneven_excess_usd};
+use super::assessment::{cost_may_cross, uneven_excess_usd};
 use super::figure::{Figure, SENT_NOT_CARRIED, Unit, latency};
 use crate::measure::{Bounds, Percentiles};
 use crate::model::result::{Outcome, StepReport};
@@ -136,6 +136,14 @@ impl FigureLimit {
         let includes_polling = step.polling_usd() > 0.0;
         if !self.allows(usd) {
             let shown = self.show(usd);
+            if step.fewer_commits.is_some() {
+                let polling = if includes_polling {
+                    " and with polling"
+                } else {
+                    ""
+                };
+                return Some(format!("with all commits{polling}, it would be {shown}"));
+            }
             if includes_polling {
                 return Some(format!("with polling, it is up to {shown}"));
             }
@@ -178,11 +186,11 @@ impl FigureLimit {
 
 /// Why a rate isn't sustained; `None` if it is.
 fn why_not_sustained(step: &StepReport) -> Option<String> {
-    let verdict = &step.verdict;
-    if verdict.outcome == Outcome::Sustained {
+    if step.verdict.outcome == Outcome::Sustained {
         return None;
     }
-    match verdict.reasons.first() {
+    let verdict = step.verdict_in_words();
+    match step.verdict.reasons.first() {
         Some(reason) => Some(format!("it is {verdict}: {reason}")),
         None => Some(format!("it is {verdict}")),
     }
@@ -380,17 +388,6 @@ impl Assertion {
         self.applies_to(step.rate) && self.max_usd().is_some_and(|usd| cost_may_cross(step, usd))
     }
 
-    /// Describes the assertion's [failure](Self::failure) as a clause. It uses the same terms as
-    /// the printed answer: "missed" or "undecided".
-    pub(super) fn failure_in_words(&self, step: &StepReport) -> Option<String> {
-        let failure = self.failure(step)?;
-        if self.is_undecided(step) || self.lacks_messages(step) || self.is_near_rough_cost(step) {
-            Some(format!("{self:#} is undecided: {failure}"))
-        } else {
-            Some(format!("{self:#} is missed: {failure}"))
-        }
-    }
-
     /// Whether the assertion is on a percentile that has too few samples above it to be estimated.
     pub(super) fn lacks_messages(&self, step: &StepReport) -> bool {
         if !self.applies_to(step.rate) {
@@ -488,13 +485,16 @@ impl Assertion {
         }
     }
 
-    /// Whether this is an upper limit on a latency, which the rate would meet if that latency were
-    /// lower by `margin` seconds.
-    fn is_within_margin(&self, step: &StepReport, margin: f64) -> bool {
+    /// Whether this is an upper limit on a latency, which a sustained rate might meet if the hosts'
+    /// clocks were known exactly.
+    pub(super) fn may_pass_with_exact_clocks(&self, step: &StepReport) -> bool {
+        let Some(margin) = step.uncertainty_seconds() else {
+            return false;
+        };
         let Some(limit) = self.upper_limit() else {
             return false;
         };
-        if limit.figure.unit() != Unit::Seconds {
+        if limit.figure.unit() != Unit::Seconds || step.verdict.outcome != Outcome::Sustained {
             return false;
         }
         limit
@@ -516,42 +516,6 @@ pub(crate) fn objective_in_words(objective: &[Assertion]) -> String {
     } else {
         format!("sustained with {}", limits.join(" and "))
     }
-}
-
-/// Whether a rate that fails the objective might meet it, if the hosts' clocks were known exactly.
-pub(super) fn may_pass_with_exact_clocks(objective: &[Assertion], step: &StepReport) -> bool {
-    let Some(margin) = step.uncertainty_seconds() else {
-        return false;
-    };
-    if step.verdict.outcome != Outcome::Sustained {
-        return false;
-    }
-    objective.iter().all(|assertion| {
-        assertion.failure(step).is_none() || assertion.is_within_margin(step, margin)
-    })
-}
-
-/// Why a rate isn't sustained, or doesn't meet the objective; `None` if neither is the case.
-pub(crate) fn why_unmet(objective: &[Assertion], step: &StepReport) -> Option<String> {
-    if let Some(reason) = why_not_sustained(step) {
-        return Some(reason);
-    }
-    objective
-        .iter()
-        .find_map(|assertion| assertion.failure_in_words(step))
-}
-
-/// The assertions that these rates don't meet, one line for each.
-pub(crate) fn failed_assertions(assertions: &[Assertion], steps: &[StepReport]) -> Vec<String> {
-    let mut lines = Vec::new();
-    for step in steps {
-        for assertion in assertions {
-            if let Some(failure) = assertion.failure_in_words(step) {
-                lines.push(format!("rate {}: {failure}", step.rate));
-            }
-        }
-    }
-    lines
 }
 
 /// Returns a warning if a run isn't sustained, but still passes an objective that checks `achieved`
@@ -577,6 +541,7 @@ pub(crate) fn misleading_pass(objective: &[Assertion], step: &StepReport) -> Opt
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::analysis::failed_assertions;
     use crate::analysis::fixtures::nothing_measured;
     use crate::measure::Latencies;
 
@@ -665,7 +630,7 @@ mod tests {
                 "{limit}"
             );
             assert_eq!(
-                may_pass_with_exact_clocks(&[limit.parse().unwrap()], &step),
+                failures(limit, &step)[0].contains("is undecided"),
                 open,
                 "{limit}"
             );

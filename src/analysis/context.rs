@@ -1,6 +1,7 @@
 //! The settings of a run that its answer depends on, and how the answer's sentences name them.
 
 use super::answer::currency::Currency;
+use super::assessment::is_uneven;
 use super::cost_calculator::kafka::{KafkaAssumptions, codec, compresses};
 use super::workload::Workload;
 use super::{Assertion, Deployment, ExamplePrograms};
@@ -8,6 +9,7 @@ use crate::model::config::CommitInterval;
 use crate::model::cost::PRICED_REGION;
 use crate::model::kafka::KafkaInfo;
 use crate::model::result::{PayloadFile, RunInfo, StepReport, TransportKind};
+use crate::model::store::StoreKind;
 use crate::model::store::StoreTraits;
 use crate::model::variant::{GROUP_COMMIT, Variant};
 use crate::model::workload::Arrival;
@@ -31,6 +33,8 @@ pub(crate) struct RunContext {
     /// Whether the prices belong to the store that was measured. Always true if the user supplied
     /// the prices.
     pub(super) is_billed: bool,
+    /// Whether the run was on the priced store or on its model, in whichever region.
+    pub(super) is_on_priced_store: bool,
     pub(super) currency: Currency,
     pub(super) store: StoreTraits,
     pub(super) region: Option<String>,
@@ -80,6 +84,7 @@ impl RunContext {
             kafka: info.kafka.clone(),
             prices: info.prices.name.clone(),
             is_billed: info.priced_store.is_none() || (has_own_prices && !is_in_other_region),
+            is_on_priced_store: is_on_priced_store(info),
             currency: Currency::of(info, None),
             store: info.store_traits,
             region: info.region.clone(),
@@ -158,7 +163,7 @@ impl RunContext {
     /// The example programs for a rate; `None` for Kafka, or if the rate misses the objective.
     pub(super) fn example_programs(&self, step: &StepReport) -> Option<ExamplePrograms> {
         let programs = self.example_programs.as_ref()?;
-        self.is_met(step).then(|| programs.clone())
+        self.assess(step).passes().then(|| programs.clone())
     }
 
     /// Whether the bill lacks the cost of polling. That is so if the measured store notified the
@@ -177,6 +182,22 @@ impl RunContext {
             return None;
         }
         Some(self.deployment.polling_usd(step))
+    }
+
+    /// Adds what the priced store would charge beyond the measured bill, unless `step` has that.
+    pub(crate) fn add_unmeasured_costs(&self, step: &mut StepReport) {
+        if step.polling_usd_per_month.is_none() {
+            step.polling_usd_per_month = self.polling_usd(step);
+        }
+
+        // An undisturbed run on the priced store shows what that store really takes.
+        let is_disturbed = self.store.has_faults
+            || step.producer.store_stalls.count > 0
+            || step.latency_shift.is_some()
+            || is_uneven(step);
+        if step.fewer_commits.is_none() && (is_disturbed || !self.is_on_priced_store) {
+            step.fewer_commits = self.deployment.fewer_commits(step);
+        }
     }
 
     pub(crate) fn commit_interval(&self) -> CommitInterval {
@@ -208,6 +229,16 @@ impl RunContext {
     }
 }
 
+fn is_on_priced_store(info: &RunInfo) -> bool {
+    let measured = match info.store_model.as_ref().map(|model| model.name.as_str()) {
+        Some("s3-standard") => StoreKind::Aws,
+        Some("s3-express") => StoreKind::Express,
+        _ => info.store_traits.kind,
+    };
+    info.priced_store.is_none_or(|priced| priced == measured)
+}
+
+/// Parses stored conditions. Reading a record has already checked them.
 pub(super) fn parse_conditions(texts: &[String]) -> Vec<Assertion> {
     texts.iter().filter_map(|text| text.parse().ok()).collect()
 }

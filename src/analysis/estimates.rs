@@ -2,7 +2,7 @@
 
 use super::cost_calculator::kafka::KafkaCost;
 use super::cost_calculator::saving::{Baseline, TrafficSource};
-use super::{Assertion, RunContext, Saving, Traffic, why_unmet};
+use super::{Assertion, Assessment, RunContext, Saving, Traffic};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;
 
@@ -66,7 +66,7 @@ impl RunContext {
         let mut limits = self.objective.clone();
         limits.retain(|limit| limit.max_usd().is_none());
         let is_steady = step.verdict.outcome == Outcome::Sustained && step.has_steady_state();
-        if step.bill.is_none() || !is_steady || why_unmet(&limits, step).is_some() {
+        if step.bill.is_none() || !is_steady || !Assessment::new(&limits, step).passes() {
             return Vec::new();
         }
 

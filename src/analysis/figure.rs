@@ -117,6 +117,10 @@ impl Figure {
             return Some("messages were lost, duplicated or reordered");
         }
 
+        if self == Self::Lost && step.consumer.removed_versions() > 0 {
+            return Some("versions were deleted unread");
+        }
+
         // The remaining checks apply only to latencies, and only if the run wasn't interrupted.
         if self.unit() != Unit::Seconds || step.producer.interrupted {
             return None;

@@ -1,5 +1,6 @@
 //! Detects when the bottleneck was the measuring machine rather than the store.
 
+use crate::model::cause::MachineSign;
 use crate::model::events::{Consumed, Produced};
 use crate::model::result::{Outcome, Process};
 use crate::model::role::Kind;
@@ -16,14 +17,16 @@ const MAX_THROTTLED_SHARE: f64 = 0.05;
 /// The threshold for the p99 of the send delay, above which a producer's pacer counts as late. A
 /// pacer normally wakes every millisecond.
 const LATE_PACER_US: u64 = 20_000;
+/// A late pacer explains nothing unless it accounts for this share of the p99 of the latency.
+const LATE_PACER_SHARE: f64 = 0.1;
 
-/// Describes each sign that the machine was the bottleneck, the weakest sign first.
+/// Lists each sign that the machine was the bottleneck, the weakest sign first.
 pub(crate) fn machine_limits(
     producers: &[Process<Produced>],
     consumers: &[Process<Consumed>],
     bench_pause_seconds: f64,
     outcome: Outcome,
-) -> Vec<String> {
+) -> Vec<MachineSign> {
     let mut roles = Vec::new();
     for producer in producers {
         let summary = &producer.account.summary;
@@ -45,25 +48,28 @@ pub(crate) fn machine_limits(
     let mut signs = Vec::new();
     if matches!(outcome, Outcome::Degrading | Outcome::Collapsed) {
         signs.extend(roles.iter().filter_map(RoleUsage::busy_core));
+        let latencies = consumers
+            .iter()
+            .filter_map(|consumer| consumer.account.summary.latency.as_ref());
+        let latency_us = latencies.map(|latency| latency.p99_us).max().unwrap_or(0);
         for producer in producers {
-            signs.extend(late_pacer(producer, producers.len()));
+            signs.extend(late_pacer(producer, producers.len(), latency_us));
         }
     }
 
     // Throttling and pauses count for every outcome, since they add latency at sustained rates too.
     signs.extend(roles.iter().filter_map(RoleUsage::throttling));
     if bench_pause_seconds >= LONG_PAUSE_SECONDS {
-        signs.push(format!(
-            "the bench itself stood still for {bench_pause_seconds:.1} s, and an embedded store \
-             with it"
-        ));
+        signs.push(MachineSign::BenchPaused {
+            seconds: bench_pause_seconds,
+        });
     }
     signs.extend(roles.iter().filter_map(RoleUsage::long_pause));
     signs
 }
 
 /// The resource usage of a producer or a consumer. Each method checks for one sign of an overloaded
-/// machine, and returns its description.
+/// machine.
 struct RoleUsage {
     name: String,
     resources: ResourceUsage,
@@ -72,47 +78,57 @@ struct RoleUsage {
 }
 
 impl RoleUsage {
-    fn busy_core(&self) -> Option<String> {
+    fn busy_core(&self) -> Option<MachineSign> {
         let share = self.resources.cpu_seconds / self.active_seconds.max(1e-9);
         let is_busy = share > BUSY_CORE && self.active_seconds > 1.0;
-        is_busy.then(|| format!("the {} used {:.0} % of a core", self.name, 100.0 * share))
+        is_busy.then(|| MachineSign::BusyCore {
+            process: self.name.clone(),
+            share,
+        })
     }
 
-    fn throttling(&self) -> Option<String> {
+    fn throttling(&self) -> Option<MachineSign> {
         let quota = self.resources.cpu_quota?;
         let share = self.resources.throttled_share?;
         let is_throttled = share > MAX_THROTTLED_SHARE;
         if !is_throttled {
             return None;
         }
-        Some(format!(
-            "the {} was throttled in {:.0} % of the periods of its quota of {quota:.2} processors",
-            self.name,
-            100.0 * share
-        ))
+        Some(MachineSign::Throttled {
+            process: self.name.clone(),
+            share,
+            quota,
+        })
     }
 
-    fn long_pause(&self) -> Option<String> {
+    fn long_pause(&self) -> Option<MachineSign> {
         let seconds = self.resources.longest_pause_seconds;
         let is_long = seconds >= LONG_PAUSE_SECONDS;
-        is_long.then(|| format!("the {} stood still for {seconds:.1} s", self.name))
+        is_long.then(|| MachineSign::Paused {
+            process: self.name.clone(),
+            seconds,
+        })
     }
 }
 
-/// Returns a note if a producer sent late although there was almost no backpressure from the store.
-fn late_pacer(producer: &Process<Produced>, producer_count: usize) -> Option<String> {
+/// Returns a sign if a producer sent late although there was almost no backpressure from the store.
+fn late_pacer(
+    producer: &Process<Produced>,
+    producer_count: usize,
+    latency_us: u64,
+) -> Option<MachineSign> {
     let summary = &producer.account.summary;
     let late_us = summary.send_delay.as_ref()?.p99_us;
     let ran_freely = summary.held_up_seconds < 0.01 * summary.sending_seconds;
-    if late_us <= LATE_PACER_US || !ran_freely {
+    let matters = late_us as f64 >= LATE_PACER_SHARE * latency_us as f64;
+    if late_us <= LATE_PACER_US || !ran_freely || !matters {
         return None;
     }
 
-    let name = process_name(producer, Kind::Producer, producer_count);
-    Some(format!(
-        "the {name} sent {:.1} ms late (p99), without waiting for the store",
-        late_us as f64 / 1e3
-    ))
+    Some(MachineSign::LatePacer {
+        process: process_name(producer, Kind::Producer, producer_count),
+        p99_us: late_us,
+    })
 }
 
 /// The name of one of `count` processes. A result file doesn't keep names, so a process that was

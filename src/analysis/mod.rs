@@ -4,12 +4,12 @@
 
 mod answer;
 mod assertion;
+mod assessment;
 mod blame;
 mod catch_up;
 mod compare;
 mod context;
 pub(crate) mod cost_calculator;
-mod doubt;
 mod estimates;
 mod example_programs;
 mod experiment;
@@ -18,6 +18,7 @@ mod figure;
 pub(crate) mod fixtures;
 mod floor;
 mod machine;
+mod marks;
 mod naming;
 mod notes;
 mod objective;
@@ -34,23 +35,23 @@ mod welch;
 mod workload;
 
 pub(crate) use answer::{Answer, CostBars, Sentences, Table, cheapest, expense};
-pub(crate) use assertion::{
-    Assertion, failed_assertions, misleading_pass, objective_in_words, parse_objective, why_unmet,
-};
+pub(crate) use assertion::{Assertion, misleading_pass, objective_in_words, parse_objective};
+pub(crate) use assessment::{Assessment, Check, Decision, failed_assertions};
 pub(crate) use catch_up::CatchUp;
 pub(crate) use compare::{Comparison, Limit, RunCount, RunSet, fail_on_message};
 pub(crate) use context::{RunContext, interval_name};
 pub(crate) use cost_calculator::{Change, Deployment, Footprint, Saving, Stored, Traffic};
-pub(crate) use doubt::{cost_mark, interval_in_words, latency_mark, marked_latency};
 pub(crate) use example_programs::ExamplePrograms;
 pub(crate) use experiment::{
     Completion, Experiment, Figures, Finder, StoredSweep, Unfinished, read_record,
 };
 pub(crate) use figure::{dollars, latency};
 pub(crate) use machine::machine_limits;
+pub(crate) use marks::{
+    cost_mark, interval_in_words, latency_mark, marked_latency, marked_requests,
+};
 pub(crate) use naming::MAX_NAME_CHARS;
 pub(crate) use notes::notes;
-pub(crate) use objective::{Decision, decision};
 pub(crate) use ownership::rates_in;
 pub(crate) use rate_result::{Interval, RateResult, Upgrade};
 pub(crate) use read_error::ReadError;

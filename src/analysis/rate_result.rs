@@ -69,11 +69,8 @@ impl RateResult {
         rate.missing = missing;
         rate.file = path.with_file_name(format!("{}.json", file.rate));
 
-        // Older results lack the estimated cost of polling, but have everything to calculate it.
-        if rate.result.polling_usd_per_month.is_none() {
-            let context = RunContext::new(&rate.run);
-            rate.result.polling_usd_per_month = context.polling_usd(&rate.result);
-        }
+        // Older results lack these costs, but have everything to calculate them.
+        RunContext::new(&rate.run).add_unmeasured_costs(&mut rate.result);
         Ok(rate)
     }
 

@@ -348,6 +348,15 @@ impl ResultSet {
             }
         }
 
+        // The other kinds compare or search, and so expect some runs to fail.
+        let is_bench = matches!(
+            self.kind,
+            Kind::Sweep | Kind::Runs | Kind::Transports | Kind::Variants
+        );
+        if is_bench {
+            answer.add_gates(&sides, &self.completion);
+        }
+
         let naming = match self.kind {
             Kind::Tuning => RowNames::Sides("commit interval"),
             Kind::Variants => RowNames::VariedOptions,

@@ -142,9 +142,9 @@ impl Attempt {
         let is_busy = step
             .machine_load
             .is_some_and(|load| load.busy_share >= BUSY_MACHINE);
-        let is_too_slow = unmet.is_some() && !context.is_too_expensive(step);
+        let is_too_slow = unmet.is_some() && !context.assess(step).is_too_expensive();
         Self {
-            held_back: is_too_slow && (is_busy || context.is_held_back(step)),
+            held_back: is_too_slow && (is_busy || context.assess(step).is_held_back()),
             rate: step.rate,
             seconds,
             verdict: step.verdict.to_string(),
@@ -560,7 +560,7 @@ mod tests {
             objective: vec!["p99<500ms".parse().unwrap()],
             ..RunContext::default()
         };
-        let unmet = crate::analysis::why_unmet(&context.objective, &step);
+        let unmet = context.assess(&step).why_unmet();
         Attempt::new(&step, seconds, unmet, &context)
     }
 

@@ -233,6 +233,19 @@ impl Timeline {
         self.rows.last()
     }
 
+    /// Whether messages are waiting for more than twice the p99 so far. The latencies and the trend
+    /// show such a stall only once it is over.
+    pub(crate) fn is_stalled(&self) -> bool {
+        let (Some(row), Some(latency)) = (self.last(), self.latencies.summary()) else {
+            return false;
+        };
+        let is_late = row
+            .lag_us
+            .is_some_and(|lag_us| lag_us as f64 > 2.0 * latency.p99_us as f64);
+        // Rare messages make the lag long too, but they are delivered before the next is sent.
+        is_late && row.backlog > row.received.max(1)
+    }
+
     /// Whether a consumer was paused or catching up in the last closed interval in which messages
     /// were sent.
     pub(crate) fn is_paused_while_sending(&self) -> bool {

@@ -72,15 +72,18 @@ fn keep_worse(sweep: &mut Sweep, rate: RateResult) {
 fn badness(step: &StepReport, context: &RunContext) -> impl Ord + use<> {
     let outcome = step.verdict.outcome;
     let p99_us = step.consumer.latency.as_ref().map(|latency| latency.p99_us);
+    let assessment = context.assess(step);
+    let asserted: Vec<_> = assessment.checks_of(&context.asserted).collect();
     (
         outcome == Outcome::Lossy,
         !step.consumer.has_only_duplicates(),
         !step.producer.interrupted,
         outcome == Outcome::Collapsed,
         outcome == Outcome::Degrading,
-        context.failed_assertion(step).is_some(),
-        !context.is_met(step),
-        Reverse(context.decision(step)),
+        asserted.iter().any(|check| check.fails()),
+        !assessment.passes(),
+        Reverse(assessment.decision()),
+        Reverse(asserted.iter().map(|check| check.decision).min()),
         p99_us,
     )
 }

@@ -14,6 +14,7 @@ pub(super) struct Workload {
     is_rows: bool,
     /// The commit interval; `None` for Kafka.
     interval: Option<CommitInterval>,
+    has_group_commit: bool,
     /// The `linger.ms` of Kafka's client; `None` for Delta.
     linger_ms: Option<String>,
 }
@@ -23,6 +24,7 @@ impl Workload {
         let mut workload = Self {
             bytes: info.mean_message_bytes().round() as u64,
             is_rows: info.rows.is_some(),
+            has_group_commit: info.run.has_group_commit,
             ..Self::default()
         };
         match &info.kafka {
@@ -47,6 +49,13 @@ impl Workload {
         let intervals = sides.iter().filter_map(|side| side.interval);
         if let Some(interval) = one_or_two(intervals.map(interval_name)) {
             clause += &format!(", commit interval {interval}");
+        }
+        // A bench may turn group commit on by itself, but the libraries don't.
+        let on_stores = sides.iter().filter(|side| side.interval.is_some());
+        match distinct(on_stores.map(|side| side.has_group_commit))[..] {
+            [true] => clause += ", with group commit",
+            [_, _] => clause += ", partly with group commit",
+            _ => {}
         }
         let lingers = sides.iter().filter_map(|side| side.linger_ms.clone());
         if let Some(linger_ms) = one_or_two(lingers) {

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use super::earlier::{check_sweep, refuse_foreign};
 use super::{BenchError, Config, Session, duration};
 use crate::analysis::{
-    Assertion, Attempt, Found, RunContext, Search, objective_in_words, why_unmet,
+    Assertion, Assessment, Attempt, Found, RunContext, Search, objective_in_words,
 };
 use crate::exit::Failure;
 use crate::model::result::TransportKind;
@@ -161,7 +161,7 @@ impl Capacity {
             session.check_topics(&config).await?;
             let step = &session.run(&config, rate).await?;
 
-            let why_unmet = why_unmet(objective, step);
+            let why_unmet = Assessment::new(objective, step).why_unmet();
             if let Some(reason) = &why_unmet {
                 session.console.note(&format!("rate {rate}: {reason}"));
             }

@@ -30,7 +30,7 @@ impl Session {
         for warning in &checks.warnings {
             eprint_warning(warning);
         }
-        for failure in &checks.failures {
+        for failure in &checks.failures() {
             eprint_wrapped(failure);
         }
         say_how_to_resume(&experiment.record, self.config());

@@ -200,7 +200,7 @@ impl Console {
     pub(super) fn step_ended(&mut self, name: &str, step: &StepReport, timeline: &[TimelineRow]) {
         self.progress = None;
 
-        let mut line = format!("{name}: {}", step.verdict);
+        let mut line = format!("{name}: {}", step.verdict_in_words());
         if let Some(latency) = &step.consumer.latency {
             let p50 = marked_latency(step, 50.0, latency.p50_us as f64 / 1e6);
             let p99 = marked_latency(step, 99.0, latency.p99_us as f64 / 1e6);

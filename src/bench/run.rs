@@ -6,7 +6,7 @@ use tokio_util::sync::CancellationToken;
 use super::step::{Measurement, Step};
 use super::{BenchError, Config, Console, Files, Recorder, earlier, unless_stopped};
 use crate::launch::Launcher;
-use crate::model::groups::loss_reason;
+use crate::model::groups::loss_cause;
 use crate::model::result::{FaultCount, StepReport};
 use crate::model::units::Rate;
 use crate::output;
@@ -133,7 +133,7 @@ impl Run<'_> {
         if report.producer.interrupted {
             let mut loss = None;
             if report.is_lossy() {
-                let reason = loss_reason(&report.consumer, &report.subscriptions);
+                let reason = loss_cause(&report.consumer, &report.subscriptions);
                 loss = Some(format!("{}: {reason}", config.name_of(self.rate)));
             }
             return Err(BenchError::CutShort { loss });

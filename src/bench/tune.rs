@@ -4,9 +4,7 @@
 use std::cmp::Ordering;
 
 use super::{Config, Session};
-use crate::analysis::{
-    Decision, Deployment, ResultSet, RunContext, cheapest, decision, expense, interval_name,
-};
+use crate::analysis::{Deployment, ResultSet, RunContext, cheapest, expense, interval_name};
 use crate::exit::Failure;
 use crate::model::config::CommitInterval;
 use crate::model::result::StepReport;
@@ -155,7 +153,7 @@ impl Candidate {
     /// Whether the trial left the objective undecided, and a longer run can decide it.
     fn needs_longer_run(&self, context: &RunContext, max_duration: Seconds) -> bool {
         let step = &self.step;
-        decision(&context.objective, step) == Decision::Undecided
+        context.assess(step).needs_longer_run()
             && context.can_be_decided(step, max_duration)
             && !self.config.info.until_decided
     }
@@ -204,7 +202,7 @@ async fn confirm(
         if candidate.needs_longer_run(&context, max_duration) {
             candidate.run_until_decided(session, max_duration).await?;
         }
-        if context.is_met(&candidate.step) {
+        if context.assess(&candidate.step).passes() {
             break;
         }
     }

@@ -6,11 +6,12 @@ use super::totals;
 use crate::analysis::machine_limits;
 use crate::analysis::timeline::TimelineRow;
 use crate::measure::Trend;
+use crate::model::cause::Cause;
 use crate::model::events::{Consumed, ConsumerSummary, Produced, ProducerSummary};
-use crate::model::groups::{SubscriptionReport, loss_reason};
-use crate::model::lease::{LeaseLossCause, LostLease};
+use crate::model::groups::{SubscriptionReport, loss_cause};
+use crate::model::lease::LostLease;
 use crate::model::result::{Outcome, Process, Verdict};
-use crate::model::units::{Rate, grouped};
+use crate::model::units::Rate;
 
 /// The figures that a verdict is derived from.
 pub(super) struct Evidence<'a> {
@@ -37,81 +38,47 @@ const MAX_LATE_WAKE_UP_SECONDS: f64 = 0.2;
 /// At the end of sending, a consumer may lag by this many commit intervals, plus its usual latency.
 const MAX_LAG_INTERVALS: f64 = 3.0;
 
-/// A verdict, and how certain it is.
+/// The causes of a verdict, and how certain that verdict is.
 pub(super) struct Judgement {
-    pub(super) verdict: Verdict,
+    pub(super) causes: Vec<Cause>,
     /// Whether the verdict depends on the latency's trend, and that trend is unknown.
     pub(super) is_tentative: bool,
 }
 
-/// Decides whether a rate was sustained. If it wasn't, the verdict lists all reasons.
+/// Finds all causes for which a rate wasn't sustained, in the order of their rank.
 pub(super) fn judge(evidence: &Evidence<'_>) -> Judgement {
-    // The answer of a lossy run expects the lost leases first.
-    let mut reasons = evidence.lost_lease_reasons();
-    reasons.extend(evidence.never_caught_up());
-    let depends_on_trend = reasons.is_empty() && evidence.has_committed_all();
+    let mut causes = evidence.lost_lease_causes();
+    causes.extend(evidence.never_caught_up());
+    let depends_on_trend = causes.is_empty() && evidence.has_committed_all();
 
     // Messages that a slow consumer has not read yet don't count as lost.
-    let is_lossy = !evidence.consumer.is_whole();
-    if is_lossy {
-        reasons.push(loss_reason(evidence.consumer, evidence.subscriptions));
+    if evidence.consumer.is_whole() {
+        causes.extend(evidence.falling_behind());
     } else {
-        reasons.extend(evidence.falling_behind());
+        causes.push(loss_cause(evidence.consumer, evidence.subscriptions));
     }
 
-    let undrained = evidence.undrained_consumers();
-    if !undrained.is_empty() {
-        let names = undrained.join(", the ");
-        reasons.push(format!(
-            "the {names} had not caught up within --drain-timeout-seconds"
-        ));
+    let processes = evidence.undrained_consumers();
+    if !processes.is_empty() {
+        causes.push(Cause::Undrained { processes });
     }
 
-    let outcome = if is_lossy {
-        Outcome::Lossy
-    } else if !undrained.is_empty() {
-        Outcome::Collapsed
-    } else if reasons.is_empty() {
-        Outcome::Sustained
-    } else {
-        Outcome::Degrading
-    };
-
-    let limits = machine_limits(
+    let outcome = Verdict::from_causes(&causes).outcome;
+    let signs = machine_limits(
         evidence.producers,
         evidence.consumers,
         evidence.bench_pause_seconds,
         outcome,
     );
-    let harness_bound = !limits.is_empty() || evidence.has_lost_lease_to_scheduler();
-    reasons.extend(limits);
+    causes.extend(signs.into_iter().map(Cause::Machine));
 
     let is_tentative = depends_on_trend
         && evidence.trend == Trend::Unknown
         && matches!(outcome, Outcome::Sustained | Outcome::Degrading);
     Judgement {
-        verdict: Verdict {
-            outcome,
-            harness_bound,
-            reasons,
-        },
+        causes,
         is_tentative,
     }
-}
-
-/// Describes a growing backlog for the verdict. The latency rises by `slope` ± `margin` seconds per
-/// second.
-fn backlog_growth(slope: f64, margin: Option<f64>) -> String {
-    let rise_ms = 1e3 * slope;
-    let percent = 100.0 / (1.0 + slope);
-    let margin = match margin {
-        Some(margin) => format!(" ± {:.0}", 1e3 * margin),
-        None => String::new(),
-    };
-    format!(
-        "the backlog grows: the latency rises by {rise_ms:.0}{margin} ms a second, so messages \
-         arrive at {percent:.0} % of the rate"
-    )
 }
 
 impl Evidence<'_> {
@@ -119,30 +86,26 @@ impl Evidence<'_> {
         self.producer.committed >= self.producer.planned
     }
 
-    /// A reason for each consumer that lost its lease.
-    fn lost_lease_reasons(&self) -> Vec<String> {
-        let mut reasons = Vec::new();
+    /// A cause for each consumer that lost its lease.
+    fn lost_lease_causes(&self) -> Vec<Cause> {
+        let mut causes = Vec::new();
         for consumer in self.consumers {
             let lost_lease = self
                 .lost_leases
                 .iter()
                 .find(|lost| lost.consumer == consumer.number);
             if let Some(lost) = lost_lease {
-                reasons.push(format!("the {} {}", consumer.name, lost.loss));
+                causes.push(Cause::LostLease {
+                    process: consumer.name.clone(),
+                    loss: lost.loss,
+                });
             }
         }
-        reasons
-    }
-
-    /// Whether a consumer lost its lease because its process wasn't scheduled in time.
-    fn has_lost_lease_to_scheduler(&self) -> bool {
-        self.lost_leases
-            .iter()
-            .any(|lost| lost.loss.cause == LeaseLossCause::NotScheduled)
+        causes
     }
 
     /// The names of the consumers that had not caught up by the drain deadline.
-    fn undrained_consumers(&self) -> Vec<&str> {
+    fn undrained_consumers(&self) -> Vec<String> {
         // An interruption doesn't wait for the drain deadline, so no consumer can have missed it.
         if self.producer.interrupted {
             return Vec::new();
@@ -150,7 +113,7 @@ impl Evidence<'_> {
         let mut names = Vec::new();
         for consumer in self.consumers {
             if totals::is_behind(consumer, self.group_of(consumer), self.lost_leases) {
-                names.push(consumer.name.as_str());
+                names.push(consumer.name.clone());
             }
         }
         names
@@ -172,43 +135,42 @@ impl Evidence<'_> {
 
     /// Lists the evidence that the queue is falling behind. The latency's trend decides if it is
     /// known. Otherwise only obvious signs of falling behind count.
-    fn falling_behind(&self) -> Vec<String> {
-        let mut reasons = Vec::new();
+    fn falling_behind(&self) -> Vec<Cause> {
+        let mut causes = Vec::new();
         match self.trend {
             Trend::Growing { slope, margin } => {
-                reasons.extend(self.shortfall());
-                reasons.push(backlog_growth(slope, margin));
+                causes.extend(self.shortfall());
+                causes.push(Cause::GrowingBacklog { slope, margin });
             }
             Trend::Level if self.has_committed_all() => {}
             Trend::Level | Trend::Unknown => {
-                reasons.extend(self.shortfall());
-                reasons.extend(self.lag());
-                reasons.extend(self.too_short());
+                causes.extend(self.shortfall());
+                causes.extend(self.lag());
+                causes.extend(self.too_short());
             }
         }
-        reasons
+        causes
     }
 
-    /// The reason to give if the paused consumer never caught up. This needs a separate check,
+    /// The cause to give if the paused consumer never caught up. This needs a separate check,
     /// because the latencies and the trend exclude the messages that it receives while catching up.
-    fn never_caught_up(&self) -> Option<String> {
+    fn never_caught_up(&self) -> Option<Cause> {
         let pause = self.consumer.pause.as_ref()?;
         if pause.caught_up_seconds.is_some() || self.producer.interrupted {
             return None;
         }
-        Some(format!(
-            "the paused consumer never caught up, so the latencies leave out its last {} messages",
-            grouped(pause.messages)
-        ))
+        Some(Cause::NeverCaughtUp {
+            messages: pause.messages,
+        })
     }
 
     fn last_sending_row(&self) -> Option<&TimelineRow> {
         self.timeline.iter().rfind(|row| row.sent > 0)
     }
 
-    /// The reason to give if the producers left messages unsent, or ended more than a hundredth of
+    /// The cause to give if the producers left messages unsent, or ended more than a hundredth of
     /// the run behind their schedule.
-    fn shortfall(&self) -> Option<String> {
+    fn shortfall(&self) -> Option<Cause> {
         let send_delay = self.last_sending_row()?.send_delay.as_ref()?;
         let late_seconds = send_delay.max_us as f64 / 1e6;
         let max_late_seconds = MAX_LATE_WAKE_UP_SECONDS.max(self.producer.sending_seconds / 100.0);
@@ -221,14 +183,11 @@ impl Evidence<'_> {
         if self.has_committed_all() && !is_behind {
             return None;
         }
-        let percent = 100.0 * achieved / target;
-        Some(format!(
-            "achieved {achieved:.1} a second, {percent:.1} % of the target"
-        ))
+        Some(Cause::Shortfall { achieved, target })
     }
 
-    /// The reason to give if the consumer was far behind when the producers ended.
-    fn lag(&self) -> Option<String> {
+    /// The cause to give if the consumer was far behind when the producers ended.
+    fn lag(&self) -> Option<Cause> {
         let at_end = self.last_sending_row()?;
         // The lag is capped at the backlog's length in seconds, because a table that gets only rare
         // keys appears to lag even while no message is due for it.
@@ -250,25 +209,25 @@ impl Evidence<'_> {
         if lag_seconds <= max_seconds {
             return None;
         }
-        Some(format!(
-            "at the end of sending the consumer was {lag_seconds:.2} s behind, more than \
-             {max_seconds:.2} s"
-        ))
+        Some(Cause::Lag {
+            seconds: lag_seconds,
+            max_seconds,
+        })
     }
 
-    /// The reason to give if the median latency spans most of the run. Such a run is too short to
+    /// The cause to give if the median latency spans most of the run. Such a run is too short to
     /// distinguish a high but steady latency from a growing backlog.
-    fn too_short(&self) -> Option<String> {
+    fn too_short(&self) -> Option<Cause> {
         let p50_seconds = self.consumer.latency.as_ref()?.p50_us as f64 / 1e6;
         let seconds = self.producer.sending_seconds;
         let max_seconds = self.commit_interval.as_secs_f64() + (seconds / 2.0).max(1.0);
         if p50_seconds <= max_seconds {
             return None;
         }
-        Some(format!(
-            "with a p50 of {p50_seconds:.1} s, a run of {seconds:.1} s doesn't show that the rate \
-             is sustained; raise --duration"
-        ))
+        Some(Cause::TooShort {
+            p50_seconds,
+            run_seconds: seconds,
+        })
     }
 }
 
@@ -373,7 +332,7 @@ mod tests {
         }
 
         fn verdict(&self) -> Verdict {
-            self.judged().verdict
+            Verdict::from_causes(&self.judged().causes)
         }
 
         fn judged(&self) -> Judgement {
@@ -462,10 +421,8 @@ mod tests {
             change(&mut run);
             assert_eq!(run.verdict().outcome, Outcome::Sustained, "{reason}");
             run.trend = Trend::Unknown;
-            let Judgement {
-                verdict,
-                is_tentative,
-            } = run.judged();
+            let verdict = run.verdict();
+            let is_tentative = run.judged().is_tentative;
             assert!(
                 is_tentative && verdict.outcome == Outcome::Degrading,
                 "{verdict:?}"
@@ -596,6 +553,10 @@ mod tests {
         late.trend = GROWING;
         late.producer["send_delay"] = latency(300_000);
         assert!(late.verdict().harness_bound);
+        // That delay can't explain a latency of many seconds.
+        let usual = std::mem::replace(&mut late.consumer["latency"], latency(12_000_000));
+        assert!(!late.verdict().harness_bound);
+        late.consumer["latency"] = usual;
         // Held up by the store, a pacer is late through no fault of the harness.
         late.producer["held_up_seconds"] = json!(5.0);
         assert!(!late.verdict().harness_bound);

@@ -93,7 +93,7 @@ pub(super) fn report_if_released(event: Present, mut report: impl FnMut(Event)) 
         Present::Maintained(round) => Event::Maintained(round),
         Present::Subscription(summary) => Event::Subscription(summary),
         Present::Produced(produced) => Event::Produced(produced),
-        Present::Consumed(consumed) => Event::Consumed(consumed),
+        Present::Consumed { consumed, .. } => Event::Consumed(consumed),
         Present::Failed {
             error,
             exit_code,

@@ -76,7 +76,13 @@ pub(crate) enum Event {
     /// A producer has finished.
     Produced(Box<Produced>),
     /// A consumer has finished.
-    Consumed(Box<Consumed>),
+    Consumed {
+        #[serde(flatten)]
+        consumed: Box<Consumed>,
+        /// Whether more messages may be lost than were counted.
+        #[serde(default)]
+        lost_is_incomplete: bool,
+    },
     /// A consumer of a subscription has lost its lease. `Failed` follows.
     LostLease {
         #[serde(flatten)]
@@ -554,6 +560,11 @@ impl ConsumerSummary {
             Some(subscription) => subscription.activity.removed_versions,
             None => 0,
         }
+    }
+
+    /// Whether [`Self::lost`] may be too low, because the consumer didn't see all versions.
+    pub(crate) fn lost_is_incomplete(&self) -> bool {
+        self.removed_versions() > 0 || !self.ended.has_all()
     }
 
     /// Whether every committed message came once, in order and readable.

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::cause::Cause;
 use super::events::ConsumerSummary;
 use s3mq_queue::SubscriptionName;
 
@@ -48,23 +49,16 @@ pub(crate) struct SubscriptionReport {
     pub(crate) summary: ConsumerSummary,
 }
 
-/// Returns the explanation of a lossy verdict, which names the affected `subscriptions`. `total`
+/// Returns the cause of a lossy verdict, which names the affected `subscriptions`. `total`
 /// is the summary of all consumers.
-pub(crate) fn loss_reason(total: &ConsumerSummary, subscriptions: &[SubscriptionReport]) -> String {
-    let names: Vec<_> = subscriptions
+pub(crate) fn loss_cause(total: &ConsumerSummary, subscriptions: &[SubscriptionReport]) -> Cause {
+    let affected = subscriptions
         .iter()
-        .filter(|subscription| !subscription.summary.is_whole())
-        .map(|subscription| format!("`{}`", subscription.name))
-        .collect();
-    let to = match names.len() {
-        0 => "",
-        1 => " to the subscription ",
-        _ => " to the subscriptions ",
-    };
-    let fault = if total.has_only_duplicates() {
-        "came more than once"
-    } else {
-        "did not come through whole"
-    };
-    format!("committed messages {fault}{to}{}", names.join(", "))
+        .filter(|subscription| !subscription.summary.is_whole());
+    Cause::Loss {
+        has_only_duplicates: total.has_only_duplicates(),
+        subscriptions: affected
+            .map(|subscription| subscription.name.to_string())
+            .collect(),
+    }
 }

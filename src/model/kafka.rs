@@ -8,7 +8,7 @@ use clap::Args;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::model::result::Verdict;
+use super::cause::Cause;
 use crate::model::units::count;
 
 /// Which cluster is used, and how.
@@ -293,22 +293,16 @@ impl KafkaLimits {
         self.held_back_ms > 0 || throttled_seconds > seconds / 100.0
     }
 
-    /// The client's limit, in words.
-    pub(crate) fn client_limit(&self) -> Option<String> {
-        let ms = self.held_back_ms;
-        if ms == 0 {
-            return None;
-        }
-        Some(format!(
-            "s3mq's client, librdkafka, held messages back for {ms} ms (docs/kafka.md#limits)"
-        ))
+    pub(crate) fn client_limit(&self) -> Option<Cause> {
+        let held_back_ms = self.held_back_ms;
+        (held_back_ms > 0).then_some(Cause::KafkaClient { held_back_ms })
     }
 
     /// Both limits, in words.
     pub(crate) fn in_words(&self) -> Option<String> {
         match (self.client_limit(), self.quota()) {
             (Some(client), Some(quota)) => Some(format!("{client}, and {quota}")),
-            (client, None) => client,
+            (Some(client), None) => Some(client.to_string()),
             (None, quota) => quota,
         }
     }
@@ -322,15 +316,6 @@ impl KafkaLimits {
             "a quota throttled s3mq for up to {} ms at a time; raise it to measure the cluster",
             self.throttled_ms
         ))
-    }
-
-    /// Marks a verdict as harness-bound if the client was a limit.
-    pub(crate) fn apply_to_verdict(&self, mut verdict: Verdict) -> Verdict {
-        if let Some(reason) = self.client_limit() {
-            verdict.harness_bound = true;
-            verdict.reasons.push(reason);
-        }
-        verdict
     }
 }
 

@@ -2,6 +2,7 @@
 //! results. Each of these has a single type, which is used both to write and to read it.
 
 pub(crate) mod bandwidth;
+pub(crate) mod cause;
 pub(crate) mod config;
 pub(crate) mod cost;
 pub(crate) mod events;

@@ -11,6 +11,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use strum::IntoStaticStr;
 
+use super::cause::Cause;
 use super::config::RecordStats;
 use crate::measure::{Bounds, LatencySummary};
 use crate::model::bandwidth::{BandwidthLimit, ClientLimit};
@@ -419,6 +420,12 @@ pub(crate) struct StepReport {
     pub(crate) fleet: Option<FleetReport>,
     /// The verdict on this rate.
     pub(crate) verdict: Verdict,
+    /// The causes of the verdict, in the order of its `reasons`. Older results lack them.
+    #[serde(default)]
+    pub(crate) causes: Vec<Cause>,
+    /// Whether more messages may be lost than were counted. Older results lack it.
+    #[serde(default)]
+    pub(crate) lost_is_incomplete: bool,
     /// The transfers that were too slow, if they are why the rate isn't sustained.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) bandwidth_limit: Option<BandwidthLimit>,
@@ -447,6 +454,10 @@ pub(crate) struct StepReport {
     /// 8 %, the bill is rough. `None` for Kafka, and in older results.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) thirds_usd_per_month: Option<[f64; 3]>,
+    /// Set if the run made clearly fewer commits than it would on the priced store. Limits on the
+    /// cost, rankings and comparisons then use the bill with all commits.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) fewer_commits: Option<FewerCommits>,
     /// What polling would add to the bill at most, as `s3mq plan` estimates it. It is set if the
     /// store notified its clients, and the prices are those of another store. Limits on the cost and
     /// comparisons add it to the bill.
@@ -559,20 +570,28 @@ impl StepReport {
         }
     }
 
+    /// The monthly cost with all commits that the settings ask for.
+    pub(crate) fn usd_with_all_commits(&self) -> f64 {
+        match self.fewer_commits {
+            Some(fewer) => fewer.usd_per_month,
+            None => self.total_usd(),
+        }
+    }
+
     /// What polling would add to the cost of a month at most.
     pub(crate) fn polling_usd(&self) -> f64 {
         self.polling_usd_per_month.unwrap_or(0.0)
     }
 
-    /// The monthly cost plus the most that polling would add. This is the figure that is compared
-    /// with a cost limit, a broker's price or another run.
+    /// The monthly cost with all commits, plus the most that polling would add. This figure is
+    /// compared with a cost limit, a broker's price or another run.
     pub(crate) fn usd_with_polling(&self) -> f64 {
-        self.total_usd() + self.polling_usd()
+        self.usd_with_all_commits() + self.polling_usd()
     }
 
     /// Whether `usd` lies between the monthly cost without polling and the cost with it.
     pub(crate) fn polling_may_cross(&self, usd: f64) -> bool {
-        (self.total_usd()..self.usd_with_polling()).contains(&usd)
+        (self.usd_with_all_commits()..self.usd_with_polling()).contains(&usd)
     }
 
     /// Like `total_usd`, but `None` for a broker whose price wasn't given.
@@ -629,6 +648,16 @@ pub(crate) fn planned_for_table(producers: &[Process<Produced>], table: u16) -> 
         .filter(|producer| producer.table == table)
         .map(|producer| producer.account.summary.planned)
         .sum()
+}
+
+/// A slow or stalled store stretches the commit interval, which makes a run seem cheap.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct FewerCommits {
+    pub(crate) measured_per_second: f64,
+    /// What the settings ask for, within what the priced store can take.
+    pub(crate) expected_per_second: f64,
+    /// The bill with the expected commits. It is calculated.
+    pub(crate) usd_per_month: f64,
 }
 
 /// A change of the latency from one level to another, as when the store gets slower and stays so.

@@ -1,6 +1,6 @@
 //! The figures that several tables show, and their text.
 
-use crate::analysis::{RunContext, latency_mark};
+use crate::analysis::latency_mark;
 use crate::measure::{LatencySummary, Stage, StageSummary};
 use crate::model::events::Purpose;
 use crate::model::result::StepReport;
@@ -83,12 +83,4 @@ pub(super) fn stage_summary(step: &StepReport, stage: Stage) -> Option<&StageSum
 /// The requests that producers and consumers together attempted for one purpose.
 pub(super) fn attempts_of_both_roles(step: &StepReport, purpose: Purpose) -> u64 {
     step.producer.requests.attempts(purpose) + step.consumer.requests.attempts(purpose)
-}
-
-/// Whether any condition of the objective applies to this rate.
-pub(super) fn has_objective(context: &RunContext, step: &StepReport) -> bool {
-    context
-        .objective
-        .iter()
-        .any(|condition| condition.applies_to(step.rate))
 }

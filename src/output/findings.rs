@@ -1,6 +1,6 @@
 //! The details of results as text, and the rows that the terminal, Markdown and HTML share.
 
-use super::cells::{Percentile, UNKNOWN, has_objective, latency_ms, one_decimal};
+use super::cells::{Percentile, UNKNOWN, latency_ms, one_decimal};
 use super::console::wrap_if_terminal;
 use super::cost_table::{cost_table, footprint_table};
 use super::log_age_table::log_age_table;
@@ -9,8 +9,8 @@ use super::rate_table::{kafka_settings, rate_table};
 use super::runs_table::runs_table;
 use super::table::{Row, text_table};
 use crate::analysis::{
-    CatchUp, Comparison, Kind, ResultSet, RunContext, Sweep, Traffic, cost_mark, failed_assertions,
-    interval_name,
+    CatchUp, Comparison, Kind, ResultSet, RunContext, Sweep, cost_mark, failed_assertions,
+    interval_name, marked_requests,
 };
 use crate::model::record::ComparedFigure;
 use crate::model::result::{RunInfo, StepReport};
@@ -98,7 +98,7 @@ pub(super) fn comparison_rows(figures: &[ComparedFigure]) -> Vec<Row> {
             ("before", row.before),
             ("after", row.after),
             ("change", row.change.unwrap_or_default()),
-            ("95 % interval", row.interval.unwrap_or_default()),
+            ("95% CI", row.interval.unwrap_or_default()),
             ("finding", row.finding),
         ]);
         rows.push(cells);
@@ -145,7 +145,7 @@ pub(crate) fn render_comparison(comparison: &Comparison) -> String {
     }
     text.push_str(&text_table(
         comparison_rows(&comparison.figures()),
-        &["95 % interval"],
+        &["95% CI"],
     ));
 
     let mut sentences = comparison.notes.clone();
@@ -197,7 +197,7 @@ pub(super) fn start_row(sweeps: &[Sweep], sweep: &Sweep, step: &StepReport) -> R
 fn main_figures(context: &RunContext, step: &StepReport, extra_columns: &ExtraColumns) -> Row {
     let achieved_rate = step.producer.achieved_rate.map(one_decimal);
     let mut row = vec![
-        ("verdict", step.verdict.to_string()),
+        ("verdict", step.verdict_in_words()),
         ("achieved/s", achieved_rate.unwrap_or_default()),
         ("p50 ms", latency_ms(step, Percentile::P50)),
         ("p99 ms", latency_ms(step, Percentile::P99)),
@@ -217,7 +217,7 @@ fn main_figures(context: &RunContext, step: &StepReport, extra_columns: &ExtraCo
         "$ a month on S3"
     };
     row.push((cost_heading, cost_cell(context, step)));
-    row.push(("requests/s", requests_cell(step)));
+    row.push(("requests/s", requests_cell(context, step)));
     if extra_columns.objective {
         row.push(("objective", objective_cell(context, step)));
     }
@@ -236,21 +236,17 @@ fn cost_cell(context: &RunContext, step: &StepReport) -> String {
 }
 
 /// The requests a second to the store; empty if the rate used no store.
-fn requests_cell(step: &StepReport) -> String {
+fn requests_cell(context: &RunContext, step: &StepReport) -> String {
     if !step.has_store() {
         return String::new();
     }
-    let requests = Traffic::measured(step).load().requests();
-    format!("{}{requests:.1}", cost_mark(step))
+    marked_requests(step, context)
 }
 
 /// Whether a rate meets its objective; empty if it has none.
 fn objective_cell(context: &RunContext, step: &StepReport) -> String {
-    if !has_objective(context, step) {
-        return String::new();
-    }
-    let decision: &str = context.decision(step).into();
-    decision.to_owned()
+    let word = context.assess(step).objective_word();
+    word.unwrap_or_default().to_owned()
 }
 
 /// The settings that the figures depend on most: one line for each sweep, or for each set of runs

@@ -107,7 +107,7 @@ fn row(info: &RunInfo, step: &StepReport) -> Row {
         row.push(("PUTs", grouped(producer_puts(step))));
         row.push(("GETs", grouped(consumer_gets(step))));
     }
-    row.push(("verdict", step.verdict.to_string()));
+    row.push(("verdict", step.verdict_in_words()));
     row
 }
 

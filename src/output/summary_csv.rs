@@ -3,8 +3,8 @@
 
 use serde_json::{Map, Value};
 
-use super::cells::{attempts_of_both_roles, has_objective, stage_summary};
-use crate::analysis::{CatchUp, Decision, RunContext, decision};
+use super::cells::{attempts_of_both_roles, stage_summary};
+use crate::analysis::{CatchUp, RunContext};
 use crate::measure::Stage;
 use crate::model::config::{CommitInterval, value_name};
 use crate::model::events::Purpose;
@@ -123,6 +123,11 @@ impl SummaryRow {
         add_confidence(&mut row, step);
         add_bill_and_objective(&mut row, info, step);
         row.text("variant", &info.variant.to_text());
+        row.flag("lost_is_incomplete", step.consumer.lost_is_incomplete());
+        row.usd(
+            "bill_with_all_commits_usd_per_month",
+            step.fewer_commits.map(|fewer| fewer.usd_per_month),
+        );
         row
     }
 
@@ -357,7 +362,7 @@ fn add_bill_and_objective(row: &mut SummaryRow, info: &RunInfo, step: &StepRepor
     row.rate("billed_rate", Some(billed_rate));
 
     let context = RunContext::new(info);
-    match objective_word(&context, step) {
+    match context.assess(step).objective_word() {
         Some(word) => row.text("objective", word),
         None => row.empty("objective"),
     }
@@ -370,18 +375,6 @@ fn add_bill_and_objective(row: &mut SummaryRow, info: &RunInfo, step: &StepRepor
     row.usd("kafka_estimate_usd_per_month", kafka_usd);
     row.usd("bill_usd_per_month", bill_usd);
     row.usd("bill_floor_usd_per_month", floor_usd);
-}
-
-/// Whether a rate meets the objective, as a word; `None` if no condition applies to the rate.
-fn objective_word(context: &RunContext, step: &StepReport) -> Option<&'static str> {
-    if !has_objective(context, step) {
-        return None;
-    }
-    match decision(&context.objective, step) {
-        Decision::Met => Some("met"),
-        Decision::Missed => Some("missed"),
-        Decision::Undecided => Some("undecided"),
-    }
 }
 
 #[cfg(test)]

@@ -92,6 +92,7 @@ fn what_was_not_measured_is_empty_null_or_a_dash() {
             "bill_usd_per_month",
             "bill_floor_usd_per_month",
             "variant",
+            "bill_with_all_commits_usd_per_month",
         ]
         .contains(&name);
         assert_eq!(field.is_empty(), unmeasured, "{name}: {field}");

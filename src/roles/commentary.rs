@@ -47,10 +47,9 @@ impl Commentary {
             Event::Produced(produced) if self.prints_summary => {
                 eprint_wrapped(&describe_producer(&produced.summary))
             }
-            Event::Consumed(consumed) if self.prints_summary => eprint_wrapped(&describe_consumer(
-                &consumed.summary,
-                self.has_older_messages,
-            )),
+            Event::Consumed { consumed, .. } if self.prints_summary => eprint_wrapped(
+                &describe_consumer(&consumed.summary, self.has_older_messages),
+            ),
             _ => {}
         }
     }

@@ -220,14 +220,15 @@ fn released_fields_and_columns_are_written() {
 fn released_results_are_reported_compared_and_merged() {
     let report = with_results("report").args(RELEASES).run();
     // From the fourth release on, the verdicts are tentative.
-    let cells = ["  sustained", "  undecided"].map(|cell| report.stdout.matches(cell).count());
+    let cells = ["  sustained  ", "  sustained (tentative)"]
+        .map(|cell| report.stdout.matches(cell).count());
     report
         .exits(0)
         .check(cells == [3, RELEASES.len() - 3], "the answers");
     let page = report.read("report.html");
     report.check(
-        page.contains("<summary>100 messages/s: sustained</summary>"),
-        "one verdict for all",
+        page.contains("<summary>100 messages/s: sustained for 4b0107a,"),
+        "the verdict of each",
     );
     report.check(page.contains("begun unknown"), "when the first began");
     report.check(

@@ -71,3 +71,59 @@ fn a_limit_on_the_cost_is_decided_with_a_long_commit_interval() {
     let bench = s3mq("bench --rate 10 --commit-interval 15s --duration auto --slo cost<3.5").run();
     bench.check(bench.exits(0).stdout.contains('✓'), "it isn't decided");
 }
+
+fn run_with_rule(command: &str, rule: &str) -> crate::support::harness::Finished {
+    let command = s3mq(&format!("{command} --faults faults.toml"));
+    let rule = format!("[[rule]]\nmethod = 'PUT'\n{rule}");
+    std::fs::write(command.path("faults.toml"), rule).unwrap();
+    command.run()
+}
+
+#[test]
+fn fewer_commits_are_no_saving_unless_the_interval_is_auto() {
+    let slow = "key = '*.parquet'\naction = 'delay'\ndelay_ms = 200";
+    let bench = "bench --rate 100 --duration 15 --slo cost<200 --commit-interval";
+    let fixed = run_with_rule(&format!("{bench} 100ms"), slow);
+    let result = fixed.exits(4).result(100);
+    let usd = |field: &str| result["result"][field]["usd_per_month"].as_f64().unwrap();
+    assert!(usd("bill") < 200.0);
+    assert!(
+        (280.0..295.0).contains(&usd("fewer_commits")),
+        "{}",
+        usd("fewer_commits")
+    );
+
+    let auto = run_with_rule(&format!("{bench} auto"), slow);
+    assert!(auto.result(100)["result"]["fewer_commits"].is_null());
+}
+
+#[test]
+fn a_run_until_decided_does_not_end_during_a_stall() {
+    let bench = run_with_rule(
+        "bench --rate 200 --duration auto --commit-interval 200ms --slo p50<1s",
+        "key = '*/_delta_log/*.json'\nnth = [40]\naction = 'stall'\nseconds = 3",
+    );
+    bench.check(
+        bench.marked_headline().unwrap().starts_with('✓'),
+        "a decided answer",
+    );
+}
+
+#[test]
+fn a_plan_names_a_crowded_table_and_counts_retention() {
+    let plan = "plan --rate 3200 --producers 16 --commit-interval 100ms";
+    let says = |options: &str, words| {
+        let text = s3mq(&format!("{plan} {options}")).run().stdout;
+        text.replace("\n  ", " ").contains(words)
+    };
+    assert!(says("--group-commit=false", "18 commits a second, not 160"));
+    assert!(says("--tables 1", "with group commit"));
+    assert!(!says("--tables 1", "commits a second"));
+
+    let [plain, kept] = ["--json", "--json --retention 7d"].map(|options| {
+        let text = s3mq(&format!("{plan} {options}")).run().stdout;
+        let json: serde_json::Value = serde_json::from_str(&text).unwrap();
+        json["per_second"][0]["gets"].as_f64().unwrap()
+    });
+    assert!(kept > plain);
+}

@@ -151,7 +151,7 @@ fn an_undecided_choice_is_confirmed_by_a_longer_run() {
     let mut texts = vec![
         lines_with(&tune.exits(0).stderr, "commit interval"),
         tune.verdict(),
-        lines_with(&tune.stdout, "95 % sure"),
+        lines_with(&tune.stdout, "95% CI"),
     ];
     for (name, is_confirmed) in [("100ms", false), ("500ms", true)] {
         let file = tune.json(&format!("tune-results/{name}/200.json"));
@@ -217,7 +217,7 @@ fn auto_ends_a_rate_early_and_its_files_give_its_interval() {
         ),
         (
             "report --markdown benchmark-results",
-            format!("95 % sure: {rounded}"),
+            format!("95% CI: {rounded}"),
         ),
     ] {
         let read = s3mq(command).in_directory_of(&bench).run();

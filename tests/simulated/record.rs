@@ -79,11 +79,7 @@ fn a_report_shows_the_failed_gate_after_the_baseline_is_gone() {
     fs::remove_dir_all(old.path("old")).unwrap();
     for file in ["report.md", "report.html"] {
         let text = old.then(&format!("report -o {file}")).exits(0).read(file);
-        for words in [
-            "with the baseline “old”",
-            "limit: --fail-on",
-            "95 % interval",
-        ] {
+        for words in ["with the baseline “old”", "limit: --fail-on", "95% CI"] {
             failed.check(text.contains(words), words);
         }
     }

@@ -84,10 +84,10 @@ fn why_capacity_may_be_higher(
         return None;
     }
     if let Some(failed) = failed {
-        if context.is_kafka_limited(failed) {
+        if context.assess(failed).is_kafka_limited() {
             return Some("beyond it, a quota or s3mq's client may be the limit");
         }
-        if context.is_held_back(failed) {
+        if context.assess(failed).is_held_back() {
             return Some("beyond it, this machine may be the limit");
         }
     }

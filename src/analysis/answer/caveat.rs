@@ -1,14 +1,19 @@
 //! The reasons why the figures of an answer can't be taken as they stand.
 
-use std::collections::BTreeSet;
 use std::fmt::{self, Display};
 
 use strum::EnumDiscriminants;
 
 use super::finding_list::{Entry, FindingList};
-use crate::analysis::doubt::{BillRange, Doubt};
-use crate::analysis::figure::dollars_between;
+use super::short_run::ShortRun;
+use crate::analysis::assessment::BillRange;
+use crate::analysis::cost_calculator::commits::CrowdedTable;
+use crate::analysis::figure::{dollars, dollars_between};
 use crate::analysis::search::AtLeast;
+use crate::model::result::FewerCommits;
+
+/// The short answer gives the evidence for its caveats only if it has at most this many.
+const MAX_EXPLAINED: usize = 2;
 
 /// A reason to distrust the figures. The order of the variants is their rank: the most serious
 /// comes first.
@@ -33,11 +38,13 @@ pub(super) enum Caveat {
     },
     /// A search found only a lower bound of the capacity.
     AtLeast(AtLeast),
-    /// The run was too short.
-    Doubt(Doubt),
+    CrowdedTable(CrowdedTable),
+    /// The run made too few commits. Here and below, figures are `None` if several runs differ.
+    FewerCommits(Option<FewerCommits>),
+    ShortRun(ShortRun),
     /// The cost differs between the three thirds of the run. The range goes from the cheapest third
     /// to the most expensive.
-    UnevenCost(BillRange),
+    UnevenCost(Option<BillRange>),
     /// Like `UnevenCost`, for an answer that reports request rates instead of dollars.
     UnevenRequests,
     /// No long run has confirmed the capacity.
@@ -49,6 +56,10 @@ impl Caveat {
     fn summary(&self) -> &str {
         match self {
             Self::Loss(what) => what,
+            Self::BusyMachine {
+                may_include_server: true,
+                ..
+            } => "the local server or other programs overloaded this machine",
             Self::BusyMachine { .. } => "other programs overloaded this machine",
             Self::Machine(_) => "this machine may be the limit",
             Self::Kafka {
@@ -57,95 +68,128 @@ impl Caveat {
             } => "the cluster may not be the limit",
             Self::Kafka { .. } => "not all of the latency is the cluster's",
             Self::AtLeast(_) => "the capacity may be higher",
-            Self::Doubt(_) => "the run is too short",
+            Self::CrowdedTable(_) => {
+                "a table on S3 can't commit this often, so messages would wait longer"
+            }
+            Self::FewerCommits(_) => {
+                "the cost (~) is too low, since the run made fewer commits than planned"
+            }
+            Self::ShortRun(_) => "the run is too short",
             Self::UnevenCost(_) => "the cost is rough (~), since the run was uneven",
             Self::UnevenRequests => "the requests are rough (~), since the run was uneven",
             Self::Unconfirmed => "the capacity is unconfirmed",
         }
     }
 
-    /// Whether the short answer names every rate that has this kind of caveat.
-    fn is_shown_for_every_rate(&self) -> bool {
-        matches!(self, Self::Machine(_) | Self::AtLeast(_))
+    /// The figures behind the caveat, in words that continue its summary.
+    fn evidence(&self) -> String {
+        match self {
+            Self::Loss(_)
+            | Self::Machine(None)
+            | Self::FewerCommits(None)
+            | Self::UnevenCost(None)
+            | Self::UnevenRequests => String::new(),
+            Self::BusyMachine { cpu_percent, .. } => {
+                format!(", taking {cpu_percent:.0} % of its CPU")
+            }
+            Self::Machine(Some(evidence)) => format!(": {evidence}"),
+            Self::Kafka { limits, .. } => format!(": {limits}"),
+            Self::AtLeast(reason) => format!(": {reason}"),
+            Self::CrowdedTable(table) => format!(
+                ". It takes about {:.0} commits a second, not {:.0}",
+                table.max_per_second, table.asked_per_second
+            ),
+            Self::FewerCommits(Some(fewer)) => format!(
+                ". With {:.1} commits a second instead of {:.1}, a month costs {}",
+                fewer.expected_per_second,
+                fewer.measured_per_second,
+                dollars(fewer.usd_per_month)
+            ),
+            Self::ShortRun(run) => format!(" {}", run.questions()),
+            Self::UnevenCost(Some(bills)) => format!(
+                ": its thirds cost {}",
+                dollars_between(bills.lowest, bills.highest)
+            ),
+            Self::Unconfirmed => ": only short runs have tested it".to_owned(),
+        }
+    }
+
+    /// What the user can do, in words that end the sentence.
+    fn remedy(&self) -> String {
+        let remedy = match self {
+            Self::BusyMachine {
+                may_include_server: true,
+                ..
+            } => "give s3mq a machine of its own",
+            Self::BusyMachine { .. } => "repeat the run",
+            Self::CrowdedTable(_) => "use a longer interval, group commit or more tables",
+            Self::ShortRun(run) => &run.remedy(),
+            _ => return String::new(),
+        };
+        format!("; {remedy}")
+    }
+
+    /// Makes this caveat stand for a differing `other` one too. Returns false if it can't.
+    fn absorb(&mut self, other: &Self) -> bool {
+        match (self, other) {
+            (
+                Self::BusyMachine { cpu_percent, .. },
+                Self::BusyMachine {
+                    cpu_percent: other, ..
+                },
+            ) => *cpu_percent = cpu_percent.max(*other),
+            (Self::CrowdedTable(table), Self::CrowdedTable(other)) => {
+                table.asked_per_second = table.asked_per_second.max(other.asked_per_second)
+            }
+            (Self::Machine(evidence), Self::Machine(_)) => *evidence = None,
+            (Self::FewerCommits(fewer), Self::FewerCommits(_)) => *fewer = None,
+            (Self::UnevenCost(bills), Self::UnevenCost(_)) => *bills = None,
+            (Self::ShortRun(run), Self::ShortRun(other)) => run.merge(other),
+            // The first of these is about the rate of the verdict, and the report has the others.
+            (Self::Loss(_), Self::Loss(_)) | (Self::Kafka { .. }, Self::Kafka { .. }) => {}
+            _ => return false,
+        }
+        true
     }
 }
 
 impl Display for Caveat {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.summary())?;
-        match self {
-            Self::Loss(_) | Self::Machine(None) | Self::UnevenRequests => Ok(()),
-            Self::BusyMachine {
-                cpu_percent,
-                may_include_server,
-            } => {
-                if *may_include_server {
-                    f.write_str(" (with any local server)")?;
-                }
-                write!(f, ", taking {cpu_percent:.0} % of its CPU; repeat the run")
-            }
-            Self::Machine(Some(evidence)) => write!(f, ": {evidence}"),
-            Self::Kafka { limits, .. } => write!(f, ": {limits}"),
-            Self::AtLeast(reason) => write!(f, ": {reason}"),
-            Self::Doubt(doubt) => write!(f, " {doubt}"),
-            Self::UnevenCost(bills) => {
-                let range = dollars_between(bills.lowest, bills.highest);
-                write!(f, ": its thirds cost {range}")
-            }
-            Self::Unconfirmed => f.write_str(": only short runs have tested it"),
-        }
+        write!(f, "{}{}{}", self.summary(), self.evidence(), self.remedy())
     }
 }
 
 impl FindingList<Caveat> {
-    /// The caveats for the short answer. It names each kind of caveat, and each side that has it.
-    /// If there are at most two main caveats, it also explains the more serious one.
-    pub(super) fn brief_sentences(&self) -> Vec<String> {
-        let entries = self.main_entries();
-        let mut brief = FindingList::<String>::default();
-        for (index, entry) in entries.iter().enumerate() {
-            let is_explained = index == 0 && entries.len() <= 2;
-            let clause = if is_explained {
-                entry.finding.to_string()
+    /// The caveats for the short answer: one sentence for each kind, the most serious first.
+    pub(super) fn brief_sentences(&self, sides: &[String]) -> Vec<String> {
+        let groups = self.grouped_by_kind();
+        let mut sentences = Vec::new();
+        for group in &groups {
+            let caveat = &group.finding;
+            let clause = if groups.len() <= MAX_EXPLAINED {
+                caveat.to_string()
             } else {
-                entry.finding.summary().to_owned()
+                format!("{}{}", caveat.summary(), caveat.remedy())
             };
-            brief.merge(&entry.subjects, clause);
-
-            // The explanation has the figures of one side, so the other sides get only the summary.
-            for other in self.same_kind_on_other_sides(entry) {
-                brief.merge(&other.subjects, other.finding.summary().to_owned());
-            }
+            sentences.push(group.sentence(&clause, sides));
         }
-        brief.sentences()
+        sentences
     }
 
-    /// The first caveat of the same kind as `main` for each side that `main` isn't about.
-    fn same_kind_on_other_sides(&self, main: &Entry<Caveat>) -> Vec<&Entry<Caveat>> {
-        let mut named: BTreeSet<_> = main.sides().collect();
-        let mut others = Vec::new();
-        if main.subjects.is_empty() || main.finding.is_shown_for_every_rate() {
-            return others;
-        }
-        for entry in self.entries() {
-            let is_same_kind = Rank::from(&entry.finding) == Rank::from(&main.finding);
-            if is_same_kind && entry.sides().any(|side| !named.contains(side)) {
-                named.extend(entry.sides());
-                others.push(entry);
-            }
-        }
-        others
-    }
-
-    /// The main caveats of the short answer, the most serious first. For most kinds of caveat
-    /// only the first entry is kept, because it concerns the rate that the verdict is about.
-    fn main_entries(&self) -> Vec<&Entry<Caveat>> {
-        let mut entries: Vec<_> = self.entries().iter().collect();
+    fn grouped_by_kind(&self) -> Vec<Entry<Caveat>> {
+        let mut entries = self.entries().to_vec();
         entries.sort_by_key(|entry| Rank::from(&entry.finding));
-        entries.dedup_by(|later, earlier| {
-            let is_same_kind = Rank::from(&later.finding) == Rank::from(&earlier.finding);
-            is_same_kind && !later.finding.is_shown_for_every_rate()
-        });
-        entries
+
+        let mut groups: Vec<Entry<Caveat>> = Vec::new();
+        for entry in entries {
+            if let Some(group) = groups.last_mut()
+                && group.finding.absorb(&entry.finding)
+            {
+                group.subjects.extend(entry.subjects);
+            } else {
+                groups.push(entry);
+            }
+        }
+        groups
     }
 }

@@ -3,12 +3,14 @@
 
 use super::Side;
 use super::caveat::Caveat;
+use super::finding_list::Subject;
 use super::findings::Findings;
+use super::short_run::ShortRun;
+use crate::analysis::assessment::{Doubt, cost_doubts};
 use crate::analysis::blame::{Blame, blame};
-use crate::analysis::doubt::{has_rough_cost, uneven_bills};
 use crate::analysis::figure::latency;
 use crate::analysis::notes::obstacles;
-use crate::analysis::{Decision, RunContext, machine_limits, why_unmet};
+use crate::analysis::{Decision, RunContext};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::store::StoreKind;
 use crate::model::units::grouped;
@@ -60,14 +62,12 @@ impl Focus<'_> {
     }
 
     /// The subject of a finding about `step`. It names the rate, unless that is the shown rate.
-    fn subject(&self, step: &StepReport) -> Option<String> {
+    fn subject(&self, step: &StepReport) -> Subject {
+        let side = Subject::from(self.side.name());
         if step.rate == self.shown.rate {
-            return self.side.name.clone();
-        }
-        let rate = step.rate.grouped();
-        match self.side.name() {
-            Some(name) => Some(format!("{name} at {rate}/s")),
-            None => Some(format!("At {rate}/s")),
+            side
+        } else {
+            side.at(step.rate)
         }
     }
 
@@ -84,20 +84,10 @@ impl Focus<'_> {
     fn add_doubts(&self, findings: &mut Findings, other_rates: Relevance) {
         let context = self.side.context;
 
-        // Undecided rates come first, and then the shown rate. The order matters because the short
-        // answer shows only the first doubt, and an undecided objective is more important than an
-        // imprecise percentile.
-        let mut steps = self.side.steps.clone();
-        steps.sort_by_key(|step| {
-            let is_decided = context.decision(step) != Decision::Undecided;
-            let is_other_rate = step.rate != self.shown.rate;
-            (is_decided, is_other_rate)
-        });
-
-        for step in steps {
+        for step in &self.side.steps {
             let subject = self.subject(step);
             let relevance = self.relevance(step, other_rates);
-            findings.add_doubts(subject.as_deref(), step, context, relevance);
+            findings.add_doubts(&subject, step, context, relevance);
         }
     }
 
@@ -108,14 +98,14 @@ impl Focus<'_> {
 
         let caveats = [
             busy_machine_caveat(step, context),
-            slow_client_caveat(step),
+            slow_client_caveat(step, context),
             kafka_caveat(step, context),
         ];
         for caveat in caveats.into_iter().flatten() {
-            findings.caveats.add_about(subject.as_deref(), caveat);
+            findings.caveats.add_about(subject.clone(), caveat);
         }
         for obstacle in obstacles(step) {
-            findings.delays.add_about(subject.as_deref(), obstacle);
+            findings.delays.add_about(subject.clone(), obstacle);
         }
     }
 
@@ -129,14 +119,14 @@ impl Focus<'_> {
         if !is_explained_by_verdict {
             let subject = self.subject(failed);
             let reason = failure_reason(failed, context);
-            findings.reasons.add_about(subject.as_deref(), reason);
+            findings.reasons.add_about(subject, reason);
         }
 
         let higher_pass = self
             .side
             .steps
             .iter()
-            .find(|step| step.rate > failed.rate && context.is_met(step));
+            .find(|step| step.rate > failed.rate && context.assess(step).passes());
         if let Some(step) = higher_pass {
             let hint = format!("a higher rate, {}/s, passes", step.rate.grouped());
             findings.hints.add_about(self.side.name(), hint);
@@ -160,7 +150,7 @@ impl Focus<'_> {
         let step = self.shown;
         let context = self.side.context;
         let subject = self.side.name();
-        let meets_objective = context.is_met(step) && !context.limits(step).is_empty();
+        let meets_objective = context.assess(step).passes() && !context.limits(step).is_empty();
 
         if let Some(note) = distant_store_note(step) {
             if meets_objective {
@@ -199,26 +189,38 @@ impl Findings {
     /// answer, the doubts appear only in the report.
     pub(super) fn add_doubts(
         &mut self,
-        subject: Option<&str>,
+        subject: &Subject,
         step: &StepReport,
         context: &RunContext,
         relevance: Relevance,
     ) {
-        let is_undecided = context.decision(step) == Decision::Undecided;
-        let is_relied_on = step.tentative || context.is_met(step) || has_rough_cost(step);
+        let assessment = context.assess(step);
+        let is_undecided = assessment.decision() == Decision::Undecided;
+        let is_relied_on = step.tentative || assessment.passes() || !cost_doubts(step).is_empty();
         let may_change_answer = is_undecided || (relevance == Relevance::Deciding && is_relied_on);
 
-        let too_short = context.doubt(step).map(Caveat::Doubt);
-        let too_uneven = match uneven_bills(step) {
-            Some(bills) if context.shows_dollars() => Some(Caveat::UnevenCost(bills)),
-            Some(_) => Some(Caveat::UnevenRequests),
-            None => None,
-        };
-        for doubt in [too_short, too_uneven].into_iter().flatten() {
-            if may_change_answer {
-                self.caveats.add_about(subject, doubt);
+        let mut caveats = Vec::new();
+        caveats.extend(ShortRun::new(step, context).map(Caveat::ShortRun));
+        for doubt in assessment.doubts {
+            match doubt {
+                Doubt::UnevenBill(bills) if context.shows_dollars() => {
+                    caveats.push(Caveat::UnevenCost(bills))
+                }
+                Doubt::UnevenBill(_) => caveats.push(Caveat::UnevenRequests),
+                Doubt::FewerCommits(fewer) => caveats.push(Caveat::FewerCommits(Some(fewer))),
+                _ => {}
+            }
+        }
+        for caveat in caveats {
+            // A bill that is too low misleads wherever the table shows it.
+            let is_shown = match caveat {
+                Caveat::FewerCommits(_) => context.shows_dollars(),
+                _ => may_change_answer,
+            };
+            if is_shown {
+                self.caveats.add_about(subject.clone(), caveat);
             } else {
-                self.details.add_about(subject, doubt.to_string());
+                self.details.add_about(subject.clone(), caveat.to_string());
             }
         }
     }
@@ -251,7 +253,7 @@ pub(super) fn ended_within_first_interval(step: &StepReport, context: &RunContex
 /// Whether a shorter commit interval is safe to recommend after this run. A shorter interval costs
 /// more, and adds to the load of a store that may be behind already.
 fn can_afford_shorter_interval(step: &StepReport, context: &RunContext) -> bool {
-    step.verdict.outcome == Outcome::Sustained && !context.is_too_expensive(step)
+    step.verdict.outcome == Outcome::Sustained && !context.assess(step).is_too_expensive()
 }
 
 /// A note if the idle store answered so slowly that it may be in another region.
@@ -272,7 +274,7 @@ fn distant_store_note(step: &StepReport) -> Option<String> {
 /// because a busy machine can't be the reason for a high bill.
 fn busy_machine_caveat(step: &StepReport, context: &RunContext) -> Option<Caveat> {
     let load = step.machine_load?;
-    if !load.is_overloaded_by_others() || context.is_too_expensive(step) {
+    if !load.is_overloaded_by_others() || context.assess(step).is_too_expensive() {
         return None;
     }
     Some(Caveat::BusyMachine {
@@ -282,18 +284,15 @@ fn busy_machine_caveat(step: &StepReport, context: &RunContext) -> Option<Caveat
 }
 
 /// A caveat if s3mq or its machine may have limited a rate.
-fn slow_client_caveat(step: &StepReport) -> Option<Caveat> {
+fn slow_client_caveat(step: &StepReport, context: &RunContext) -> Option<Caveat> {
     if !step.verdict.harness_bound {
         return None;
     }
 
-    let mut signs = machine_limits(
-        &step.producers,
-        &step.consumers,
-        step.bench_pause_seconds,
-        step.verdict.outcome,
-    );
-    let strongest_sign = signs.pop();
+    let strongest_sign = context
+        .assess(step)
+        .strongest_machine_sign()
+        .map(ToString::to_string);
     let evidence = strongest_sign.or(step.client_limit.map(|limit| limit.to_string()));
 
     // A slow Kafka client also sets `harness_bound`, but `kafka_caveat` reports that case.
@@ -307,7 +306,7 @@ fn slow_client_caveat(step: &StepReport) -> Option<Caveat> {
 fn kafka_caveat(step: &StepReport, context: &RunContext) -> Option<Caveat> {
     Some(Caveat::Kafka {
         limits: step.kafka_limits.in_words()?,
-        may_explain_failure: context.is_kafka_limited(step),
+        may_explain_failure: context.assess(step).is_kafka_limited(),
     })
 }
 
@@ -315,7 +314,7 @@ fn kafka_caveat(step: &StepReport, context: &RunContext) -> Option<Caveat> {
 fn failure_reason(step: &StepReport, context: &RunContext) -> String {
     let outcome = step.verdict.outcome;
     if outcome == Outcome::Sustained {
-        return why_unmet(&context.objective, step).unwrap_or_default();
+        return context.assess(step).why_unmet().unwrap_or_default();
     }
 
     let has_known_cause = step.bandwidth_limit.is_some() || !step.lost_leases.is_empty();
@@ -324,8 +323,8 @@ fn failure_reason(step: &StepReport, context: &RunContext) -> String {
         return format!("{missing} messages did not arrive within --drain-timeout-seconds");
     }
 
-    match step.verdict.reasons.first() {
-        Some(reason) => reason.clone(),
+    match context.assess(step).causes.first() {
+        Some(cause) => cause.to_string(),
         None => "no reason is known".to_owned(),
     }
 }

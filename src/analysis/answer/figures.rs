@@ -3,11 +3,14 @@
 use std::fmt;
 
 use super::explain::Focus;
-use crate::analysis::doubt::{cost_mark, interval, marked_cost, marked_latency, marked_requests};
 use crate::analysis::figure::{Figure, dollars, latency};
+use crate::analysis::marks::{cost_mark, interval, marked_cost, marked_latency, marked_requests};
 use crate::analysis::{CatchUp, RunContext, Stored, Traffic};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::grouped;
+
+/// What a small object takes on MinIO with ext4: one block for its directory, and one for its file.
+const MIN_BYTES_ON_DISK: f64 = 8192.0;
 
 #[derive(Clone, Debug)]
 pub(crate) struct KeyFigure {
@@ -73,7 +76,7 @@ impl KeyFigure {
             return figures;
         }
 
-        figures.push(Self::requests(step));
+        figures.push(Self::requests(step, context));
         if let Some(stored) = Stored::predicted(step, &context.deployment) {
             figures.push(Self::stored(stored, step, context));
         }
@@ -122,7 +125,7 @@ impl KeyFigure {
         let p99 = marked_latency(step, 99.0, summary.p99_us as f64 / 1e6);
         let mut note = String::new();
         if let Some(interval) = confidence_interval(step, 99.0) {
-            note += &format!("95 % sure: {interval}; ");
+            note += &format!("95% CI: {interval}; ");
         }
         if let Some(floor) = context.floor_seconds(step, 99.0) {
             note += &format!("floor about {}; ", latency(floor));
@@ -138,7 +141,7 @@ impl KeyFigure {
     fn percentile(step: &StepReport, percentile: f64) -> Option<Self> {
         let seconds = Figure::Percentile(percentile).value(step).ok()?;
         let value = marked_latency(step, percentile, seconds);
-        let note = format!("95 % sure: {}", confidence_interval(step, percentile)?);
+        let note = format!("95% CI: {}", confidence_interval(step, percentile)?);
         Some(Self::new(format!("p{percentile} latency"), value, note))
     }
 
@@ -162,13 +165,13 @@ impl KeyFigure {
         Self::new("messages received", grouped(step.consumer.received), note)
     }
 
-    fn requests(step: &StepReport) -> Self {
-        let load = Traffic::measured(step).load();
+    fn requests(step: &StepReport, context: &RunContext) -> Self {
+        let load = context.deployment.measured_load(step);
         let note = format!(
             "{:.1} PUT, {:.1} GET, {:.1} LIST",
             load.puts, load.gets, load.lists
         );
-        Self::new("requests a second", marked_requests(step), note)
+        Self::new("requests a second", marked_requests(step, context), note)
     }
 
     /// The key figure for the bytes and objects that the store would hold in production.
@@ -184,6 +187,16 @@ impl KeyFigure {
         );
         if context.store.kind.may_be_self_hosted() {
             note += "; parity or replicas come on top";
+            if stored.bytes < stored.objects * MIN_BYTES_ON_DISK {
+                let on_disk = Stored {
+                    bytes: stored.objects * MIN_BYTES_ON_DISK,
+                    ..stored
+                };
+                note += &format!(
+                    "; on MinIO with ext4, such small objects take at least {}",
+                    on_disk.size()
+                );
+            }
         }
         Self::new("stored", stored.size(), note)
     }

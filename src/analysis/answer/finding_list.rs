@@ -2,7 +2,53 @@
 
 use std::fmt::Display;
 
-use super::wording::{both_names, sentence};
+use super::wording::{listed, sentence};
+use crate::model::units::Rate;
+use crate::model::variant::distinct;
+
+/// A sentence names at most this many subjects.
+const MAX_SUBJECTS: usize = 3;
+
+/// What a finding is about.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct Subject {
+    /// `None` stands for all sides.
+    side: Option<String>,
+    /// `None` stands for the side as the answer shows it.
+    rate: Option<Rate>,
+}
+
+impl From<Option<&str>> for Subject {
+    fn from(side: Option<&str>) -> Self {
+        Self {
+            side: side.map(str::to_owned),
+            rate: None,
+        }
+    }
+}
+
+impl Subject {
+    pub(super) fn at(mut self, rate: Rate) -> Self {
+        self.rate = Some(rate);
+        self
+    }
+
+    fn covers(&self, other: &Self) -> bool {
+        let has_side = self.side.is_none() || self.side == other.side;
+        has_side && (self.rate.is_none() || self.rate == other.rate)
+    }
+
+    /// `MinIO at 1,000/s`. A name that is itself a list gets quotes.
+    fn name(&self) -> String {
+        let mut parts = Vec::new();
+        match &self.side {
+            Some(side) if side.contains(", ") => parts.push(format!("“{side}”")),
+            side => parts.extend(side.clone()),
+        }
+        parts.extend(self.rate.map(|rate| format!("{}/s", rate.grouped())));
+        parts.join(" at ")
+    }
+}
 
 /// Findings in the order in which they were added.
 #[derive(Clone, Debug)]
@@ -13,9 +59,7 @@ pub(super) struct FindingList<T> {
 /// A finding, and what it is about.
 #[derive(Clone, Debug)]
 pub(super) struct Entry<T> {
-    /// The sides or rates that the finding is about, such as `MinIO at 1,000/s`. A finding without
-    /// subjects is about the whole answer.
-    pub(super) subjects: Vec<String>,
+    pub(super) subjects: Vec<Subject>,
     pub(super) finding: T,
 }
 
@@ -30,39 +74,32 @@ impl<T> Default for FindingList<T> {
 impl<T: Display + PartialEq> FindingList<T> {
     /// Adds a finding about the whole answer.
     pub(super) fn add(&mut self, finding: impl Into<T>) {
-        self.merge(&[], finding.into());
+        self.add_about(Subject::default(), finding);
     }
 
     /// Adds a finding about the whole answer, ahead of all other findings.
     pub(super) fn add_first(&mut self, finding: impl Into<T>) {
         let entry = Entry {
-            subjects: Vec::new(),
+            subjects: vec![Subject::default()],
             finding: finding.into(),
         };
         self.entries.insert(0, entry);
     }
 
-    /// Adds a finding about a side or a rate. If `subject` is `None`, the finding is about the
-    /// whole answer. This happens when an answer has a single side, which has no name.
-    pub(super) fn add_about(&mut self, subject: Option<&str>, finding: impl Into<T>) {
-        match subject {
-            Some(subject) => self.merge(&[subject.to_owned()], finding.into()),
-            None => self.add(finding),
+    /// Adds a finding. If the list already has it, only the subject is added.
+    pub(super) fn add_about(&mut self, subject: impl Into<Subject>, finding: impl Into<T>) {
+        let finding = finding.into();
+        match self
+            .entries
+            .iter_mut()
+            .find(|entry| entry.finding == finding)
+        {
+            Some(entry) => entry.subjects.push(subject.into()),
+            None => self.entries.push(Entry {
+                subjects: vec![subject.into()],
+                finding,
+            }),
         }
-    }
-
-    /// Adds a finding. If the list already has it, only the subjects are added.
-    pub(super) fn merge(&mut self, subjects: &[String], finding: T) {
-        for entry in &mut self.entries {
-            if entry.finding == finding {
-                entry.add_subjects(subjects);
-                return;
-            }
-        }
-        self.entries.push(Entry {
-            subjects: subjects.to_vec(),
-            finding,
-        });
     }
 
     pub(super) fn clear(&mut self) {
@@ -73,45 +110,54 @@ impl<T: Display + PartialEq> FindingList<T> {
         &self.entries
     }
 
-    pub(super) fn sentences(&self) -> Vec<String> {
-        self.entries.iter().map(Entry::sentence).collect()
+    /// A sentence for each finding. `sides` has the names of all sides of the answer.
+    pub(super) fn sentences(&self, sides: &[String]) -> Vec<String> {
+        self.entries
+            .iter()
+            .map(|entry| entry.sentence(&entry.finding.to_string(), sides))
+            .collect()
     }
 }
 
-impl<T: Display> Entry<T> {
-    /// The sides that the subjects name. A subject such as `At 1,000/s` names none.
-    pub(super) fn sides(&self) -> impl Iterator<Item = &str> {
-        let named = self
-            .subjects
-            .iter()
-            .filter(|subject| !subject.starts_with("At "));
-        named.filter_map(|subject| subject.split(" at ").next())
+impl<T> Entry<T> {
+    /// Turns `clause` into a sentence. It begins with the subjects, unless they cover all `sides`.
+    pub(super) fn sentence(&self, clause: &str, sides: &[String]) -> String {
+        let subjects = self.widest_subjects(sides);
+        if subjects == [Subject::default()] {
+            return sentence(clause);
+        }
+
+        let mut names: Vec<_> = subjects.iter().map(Subject::name).collect();
+        if names.len() > MAX_SUBJECTS {
+            let others = names.split_off(1);
+            names.push(format!("{} others", others.len()));
+        }
+        let are_rates = subjects.iter().all(|subject| subject.side.is_none());
+        let preposition = if are_rates { "At" } else { "For" };
+        format!("{preposition} {}, {clause}.", listed(&names))
     }
 
-    /// Adds subjects, and drops those that a wider subject covers. The whole answer covers every
-    /// subject, and `MinIO` covers `MinIO at 1,000/s`.
-    fn add_subjects(&mut self, subjects: &[String]) {
-        if self.subjects.is_empty() || subjects.is_empty() {
-            self.subjects.clear();
-            return;
+    /// The fewest subjects that cover the same runs.
+    fn widest_subjects(&self, sides: &[String]) -> Vec<Subject> {
+        let mut widened = self.subjects.clone();
+        for subject in &mut widened {
+            let has_side = |side: &String| {
+                self.subjects.contains(&Subject {
+                    side: Some(side.clone()),
+                    rate: subject.rate,
+                })
+            };
+            if !sides.is_empty() && sides.iter().all(has_side) {
+                subject.side = None;
+            }
         }
 
-        self.subjects.extend_from_slice(subjects);
-        for side in self.subjects.clone() {
-            let prefix = format!("{side} at ");
-            self.subjects
-                .retain(|subject| !subject.starts_with(&prefix));
-        }
-    }
-
-    /// The finding as a sentence that begins with its subjects.
-    fn sentence(&self) -> String {
-        let clause = self.finding.to_string();
-        match self.subjects.as_slice() {
-            [] => sentence(&clause),
-            [only] => format!("{only}: {clause}."),
-            [first, second] => format!("{}: {clause}.", both_names(first, second)),
-            [first, ..] => format!("{first} and other runs: {clause}."),
-        }
+        let mut widest = distinct(widened.iter().cloned());
+        widest.retain(|subject| {
+            !widened
+                .iter()
+                .any(|other| other != subject && other.covers(subject))
+        });
+        widest
     }
 }

@@ -13,6 +13,8 @@ const MAX_REMARKS: usize = 3;
 /// finding first.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Findings {
+    /// The names of all sides. A finding about all of them names none.
+    pub(super) sides: Vec<String>,
     /// The workload, and any reasons why the figures don't describe a real, healthy store. The
     /// short answer shows all of these conditions.
     pub(super) conditions: FindingList<String>,
@@ -45,8 +47,8 @@ pub(crate) struct Sentences {
 impl Findings {
     /// Puts the findings into words, and divides them between the short answer and the report.
     pub(super) fn sentences(&self) -> Sentences {
-        let brief_caveats = self.caveats.brief_sentences();
-        let mut report_only = self.caveats.sentences();
+        let brief_caveats = self.caveats.brief_sentences(&self.sides);
+        let mut report_only = self.caveats.sentences(&self.sides);
         report_only.retain(|sentence| !brief_caveats.contains(sentence));
 
         let mut remarks = Vec::new();
@@ -59,10 +61,10 @@ impl Findings {
                 }
             }
         }
-        report_only.extend(self.details.sentences());
+        report_only.extend(self.details.sentences(&self.sides));
 
         let mut caveats = Vec::new();
-        for paragraph in [self.conditions.sentences(), brief_caveats] {
+        for paragraph in [self.conditions.sentences(&self.sides), brief_caveats] {
             if !paragraph.is_empty() {
                 caveats.push(paragraph.join(" "));
             }
@@ -84,10 +86,10 @@ impl Findings {
         };
         [
             costs,
-            self.reasons.sentences(),
-            self.delays.sentences(),
+            self.reasons.sentences(&self.sides),
+            self.delays.sentences(&self.sides),
             self.saving.iter().map(Saving::to_string).collect(),
-            self.hints.sentences(),
+            self.hints.sentences(&self.sides),
         ]
     }
 }
@@ -95,14 +97,19 @@ impl Findings {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::analysis::answer::finding_list::Subject;
 
     #[test]
     fn a_side_is_named_once_in_a_finding() {
         let mut list = FindingList::<String>::default();
-        for subject in ["MinIO at 1,000/s", "MinIO", "Kafka at 500/s"] {
-            list.add_about(Some(subject), "too short");
+        let at = |side| Subject::from(Some(side)).at("500".parse().unwrap());
+        for subject in [at("MinIO"), Some("MinIO").into(), at("Kafka")] {
+            list.add_about(subject, "too short");
         }
-        assert_eq!(list.sentences(), ["MinIO and Kafka at 500/s: too short."]);
+        assert_eq!(
+            list.sentences(&[]),
+            ["For MinIO and Kafka at 500/s, too short."]
+        );
     }
 
     #[test]
@@ -123,23 +130,20 @@ mod tests {
         } = found.sentences();
         assert_eq!(
             caveats,
-            ["This machine may be the limit: it slept. The capacity is unconfirmed."]
+            ["This machine may be the limit: it slept. \
+                 The capacity is unconfirmed: only short runs have tested it."]
         );
-        assert_eq!(remarks, ["a and b: too slow.", "Try again."]);
-        assert_eq!(
-            report_only,
-            [
-                "The capacity is unconfirmed: only short runs have tested it.",
-                "a: too dear."
-            ]
-        );
+        assert_eq!(remarks, ["For a and b, too slow.", "Try again."]);
+        assert_eq!(report_only, ["For a, too dear."]);
     }
 
     #[test]
-    fn a_caveat_names_each_side_even_if_their_figures_differ() {
-        let mut found = Findings::default();
-        for (subject, cpu_percent) in [("100 ms", 70.0), ("100 ms at 5/s", 80.0), ("1000 ms", 90.0)]
-        {
+    fn a_caveat_of_all_sides_is_said_once_with_its_remedy() {
+        let mut found = Findings {
+            sides: vec!["100 ms".to_owned(), "1000 ms".to_owned()],
+            ..Findings::default()
+        };
+        for (subject, cpu_percent) in [("100 ms", 70.0), ("1000 ms", 90.0)] {
             let caveat = Caveat::BusyMachine {
                 cpu_percent,
                 may_include_server: false,
@@ -148,10 +152,7 @@ mod tests {
         }
         assert_eq!(
             found.sentences().caveats,
-            [
-                "100 ms: other programs overloaded this machine, taking 70 % of its CPU; repeat \
-                 the run. 1000 ms: other programs overloaded this machine."
-            ]
+            ["Other programs overloaded this machine, taking 90 % of its CPU; repeat the run."]
         );
     }
 }

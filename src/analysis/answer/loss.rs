@@ -4,6 +4,7 @@ use super::caveat::Caveat;
 use super::explain::Focus;
 use super::{Answer, Side};
 use crate::analysis::notes::losses;
+use crate::model::cause::Cause;
 use crate::model::result::StepReport;
 
 impl Answer {
@@ -28,14 +29,12 @@ impl Answer {
             findings.caveats.add(Caveat::Loss(loss));
         }
 
-        // A verdict's reasons begin with its lost leases. They explain duplicates, so the short
-        // answer shows one of them beside the count.
-        let mut reasons = step.verdict.reasons.iter().cloned();
-        for lost_lease in reasons.by_ref().take(step.lost_leases.len()) {
-            findings.reasons.add(lost_lease);
-        }
-        for reason in reasons {
-            findings.caveats.add(Caveat::Loss(reason));
+        for cause in focus.side.context.assess(step).causes {
+            match cause {
+                // A lost lease explains duplicates, so the short answer shows it beside their count.
+                Cause::LostLease { .. } => findings.reasons.add(cause.to_string()),
+                _ => findings.caveats.add(Caveat::Loss(cause.to_string())),
+            }
         }
         Some(answer)
     }

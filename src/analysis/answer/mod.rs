@@ -15,11 +15,13 @@ mod explain;
 mod figures;
 mod finding_list;
 mod findings;
+mod gates;
 mod loss;
 mod money;
 mod plan;
 mod setting;
 mod several;
+mod short_run;
 mod side;
 mod sweep;
 mod table;
@@ -59,6 +61,8 @@ pub(crate) struct Answer {
     findings: Findings,
     /// The rate that the verdict is about.
     pub(crate) rate: Rate,
+    /// The rate whose failure the verdict tells of.
+    failed_rate: Option<Rate>,
     pub(crate) figures: Vec<KeyFigure>,
     /// The options that give these figures in production; `None` unless a store met the objective.
     pub(crate) example_programs: Option<ExamplePrograms>,
@@ -75,6 +79,7 @@ impl Answer {
             table: Table::default(),
             findings: Findings::default(),
             rate,
+            failed_rate: None,
             figures: Vec::new(),
             example_programs: None,
             measured: String::new(),
@@ -92,7 +97,7 @@ impl Answer {
     }
 
     /// Whether the store costs more than the broker, or may do so.
-    fn costs_more(&self) -> bool {
+    pub(crate) fn costs_more(&self) -> bool {
         self.findings
             .costs
             .as_ref()
@@ -125,6 +130,7 @@ impl Answer {
         naming: RowNames,
         completion: &Completion,
     ) -> Self {
+        self.findings.sides = sides.iter().filter_map(|side| side.name.clone()).collect();
         let workloads: Vec<_> = sides.iter().map(|side| &side.context.workload).collect();
         let workload = Workload::in_words(&workloads);
         self.findings.conditions.add_first(workload);

@@ -3,9 +3,9 @@
 use std::fmt;
 
 use super::findings::Findings;
+use crate::analysis::assessment::cost_may_cross;
 use crate::analysis::context::RunContext;
 use crate::analysis::cost_mark;
-use crate::analysis::doubt::cost_may_cross;
 use crate::analysis::figure::{dollars, dollars_between, rounded_usd};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::store::StoreKind;
@@ -73,7 +73,7 @@ impl CostComparison {
     /// store, and the broker has a price or an estimate.
     pub(super) fn new(step: &StepReport, context: &RunContext, broker: &Broker) -> Option<Self> {
         let broker_usd = rounded_usd(broker.usd_per_month()?);
-        if !step.has_store() || !context.is_met(step) {
+        if !step.has_store() || !context.assess(step).passes() {
             return None;
         }
 
@@ -103,7 +103,7 @@ impl CostComparison {
         Some(Self {
             store_name: store_name.to_owned(),
             is_billed,
-            store_usd: rounded_usd(step.total_usd()),
+            store_usd: rounded_usd(step.usd_with_all_commits()),
             store_usd_with_polling: rounded_usd(step.usd_with_polling()),
             rough_mark: cost_mark(step),
             broker_usd,
@@ -566,7 +566,10 @@ mod tests {
             };
             let answer = answer(&info, &notified());
             assert_eq!(answer.mark(), mark, "{answer}");
-            assert_eq!(RunContext::new(&info).is_met(&notified()), mark == '✓');
+            assert_eq!(
+                RunContext::new(&info).assess(&notified()).passes(),
+                mark == '✓'
+            );
             assert!(answer.to_string().contains("--poll adaptive"), "{answer}");
         }
     }

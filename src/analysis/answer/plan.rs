@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::caveat::Caveat;
 use super::findings::Findings;
 use super::table::{Row, estimate_cell};
 use super::{Answer, Table};
@@ -132,14 +133,18 @@ fn findings_of_variants(plans: &[Plan], objective: &[Assertion]) -> Option<Findi
         }
     }
     forecasts.sort_by_key(|(_, forecast)| forecast.reach);
-    for (plan, Forecast { limit, reach, rate }) in forecasts {
-        let mut subject = plan.variant.to_string();
-        if reach.depends_on_rate() && plan.rates.len() > 1 {
-            subject += &format!(" from {}/s on", rate.grouped());
-        }
+    for (plan, forecast) in forecasts {
+        let name = plan.variant.to_string();
         findings
             .reasons
-            .add_about(Some(&subject), format!("{limit:#} {reach}"));
+            .add_about(Some(name.as_str()), plan.forecast_in_words(&forecast));
+    }
+    for plan in plans {
+        let name = plan.variant.to_string();
+        if let Some(caveat) = plan.crowded_table() {
+            findings.caveats.add_about(Some(name.as_str()), caveat);
+        }
+        findings.sides.push(name);
     }
     Some(findings)
 }
@@ -210,11 +215,11 @@ impl Plan {
         } else {
             format!("take {} requests a second", requests_per_second(highest))
         };
-        let prediction = format!(
-            "{} messages/s would {needs}; p99 is {} plus the store's latency",
-            highest.rate.grouped(),
-            latency(0.99 * self.commit_seconds)
-        );
+        let mut prediction = format!("{} messages/s would {needs}", highest.rate.grouped());
+        if highest.crowded_table.is_none() {
+            let wait = latency(0.99 * self.commit_seconds);
+            prediction += &format!("; p99 is {wait} plus the store's latency");
+        }
         let Some(worst) = worst else {
             return prediction;
         };
@@ -272,16 +277,25 @@ impl Plan {
             .add(Workload::in_words(&[&self.workload]));
         findings.conditions.add(ONLY_CALCULATED);
 
-        for Forecast { limit, reach, rate } in forecasts {
-            let reason = format!("{limit:#} {reach}");
-            if reach.depends_on_rate() && self.rates.len() > 1 {
-                let subject = format!("From {}/s on", rate.grouped());
-                findings.reasons.add_about(Some(&subject), reason);
-            } else {
-                findings.reasons.add(reason);
-            }
+        if let Some(caveat) = self.crowded_table() {
+            findings.caveats.add(caveat);
+        }
+        for forecast in forecasts {
+            findings.reasons.add(self.forecast_in_words(forecast));
         }
         findings
+    }
+
+    fn forecast_in_words(&self, forecast: &Forecast) -> String {
+        let Forecast { limit, reach, rate } = forecast;
+        if reach.depends_on_rate() && self.rates.len() > 1 {
+            return format!("{limit:#} {reach} from {}/s on", rate.grouped());
+        }
+        format!("{limit:#} {reach}")
+    }
+
+    fn crowded_table(&self) -> Option<Caveat> {
+        self.rates.last()?.crowded_table.map(Caveat::CrowdedTable)
     }
 
     /// The assumptions behind the costs or the stored amounts in the table, as a clause.

@@ -45,17 +45,11 @@ fn conditions(results: &ResultSet) -> Vec<String> {
     }
     for sweep in sweeps {
         for condition in conditions_of(sweep) {
-            if sweeps
-                .iter()
-                .all(|other| conditions_of(other).contains(&condition))
-            {
-                list.add(condition);
-            } else {
-                list.add_about(Some(&sweep.name), condition);
-            }
+            list.add_about(Some(sweep.name.as_str()), condition);
         }
     }
-    list.sentences()
+    let names: Vec<_> = sweeps.iter().map(|sweep| sweep.name.clone()).collect();
+    list.sentences(&names)
 }
 
 fn conditions_of(sweep: &Sweep) -> Vec<&'static str> {

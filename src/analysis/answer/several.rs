@@ -10,8 +10,8 @@ use super::table::Row;
 use super::verdict::success_phrase;
 use super::wording::{both_names, headline, place_and_duration};
 use super::{Answer, KeyFigure, Side, Table};
-use crate::analysis::doubt::intervals_overlap;
 use crate::analysis::figure::Figure;
+use crate::analysis::marks::intervals_overlap;
 use crate::analysis::{Comparison, Decision, Sweep};
 use crate::model::result::StepReport;
 use crate::model::units::Rate;
@@ -47,6 +47,7 @@ impl Answer {
         let verdict = format!("{name}{so_far} {passes} in {passed} of {tried} runs");
 
         answer.headline = headline(answer.decision, &verdict);
+        answer.failed_rate = (passed < tried).then_some(answer.rate);
         answer.measured = place_and_duration_at(runs, answer.rate);
         let detail = format!("the figures are those of the worst run, {}", worst.name);
         answer.findings.details.add(detail);
@@ -82,6 +83,7 @@ impl Answer {
             findings,
             rate,
             figures: comparison_figures(comparison, rate),
+            failed_rate: None,
             example_programs: None,
             measured: place_and_duration_at(runs, rate),
         })
@@ -187,7 +189,7 @@ fn passing_at(sweeps: &[Sweep], rate: Rate) -> Vec<Pass<'_>> {
     let mut passing = Vec::new();
     for sweep in sweeps {
         if let Some(step) = sweep.step(rate)
-            && sweep.context.is_met(step)
+            && sweep.context.assess(step).passes()
         {
             passing.push(Pass { sweep, step });
         }

@@ -27,7 +27,9 @@ impl<'a> Side<'a> {
     /// The highest rate up to which all rates pass. A pass above a failure doesn't count.
     pub(super) fn highest_passed(&self) -> Option<&'a StepReport> {
         let steps = self.steps.iter().copied();
-        steps.take_while(|step| self.context.is_met(step)).last()
+        steps
+            .take_while(|step| self.context.assess(step).passes())
+            .last()
     }
 
     /// The lowest rate that doesn't pass.
@@ -35,7 +37,7 @@ impl<'a> Side<'a> {
         self.steps
             .iter()
             .copied()
-            .find(|step| !self.context.is_met(step))
+            .find(|step| !self.context.assess(step).passes())
     }
 
     /// The rate that this side's verdict is about; `None` if the side has no rates.
@@ -43,13 +45,10 @@ impl<'a> Side<'a> {
         self.highest_passed().or_else(|| self.first_failed())
     }
 
-    /// Decides whether the run `step` meets the objective. A pass counts as undecided if the run at
-    /// any lower message rate is undecided.
-    pub(super) fn decision(&self, step: &StepReport) -> Decision {
-        if self.is_inconclusive(step) {
-            return Decision::Undecided;
-        }
-        let decision = self.context.decision(step);
+    /// Whether this side meets the objective up to the rate of `step`. That is undecided if any
+    /// lower rate is.
+    pub(super) fn decision_up_to(&self, step: &StepReport) -> Decision {
+        let decision = self.context.assess(step).decision();
         if decision == Decision::Met && self.has_undecided_rate_below(step.rate) {
             return Decision::Undecided;
         }
@@ -57,16 +56,9 @@ impl<'a> Side<'a> {
     }
 
     fn has_undecided_rate_below(&self, rate: Rate) -> bool {
-        self.steps
-            .iter()
-            .any(|step| step.rate < rate && self.context.decision(step) == Decision::Undecided)
-    }
-
-    /// Whether a rate fell behind, but the cause may be s3mq, its machine or a quota.
-    pub(super) fn is_inconclusive(&self, step: &StepReport) -> bool {
-        let outcome = step.verdict.outcome;
-        let fell_behind = matches!(outcome, Outcome::Degrading | Outcome::Collapsed);
-        fell_behind && self.context.is_held_back(step)
+        self.steps.iter().any(|step| {
+            step.rate < rate && self.context.assess(step).decision() == Decision::Undecided
+        })
     }
 
     /// Whether the verdict depends on a bill that omits the requests of polling. Two bills matter:
@@ -79,8 +71,9 @@ impl<'a> Side<'a> {
         {
             return true;
         }
-        self.first_failed()
-            .is_some_and(|step| context.is_too_expensive(step) && context.bill_lacks_polls(step))
+        self.first_failed().is_some_and(|step| {
+            context.assess(step).is_too_expensive() && context.bill_lacks_polls(step)
+        })
     }
 
     /// Whether every committed message arrived, once and in order.
@@ -88,7 +81,7 @@ impl<'a> Side<'a> {
         self.steps.iter().all(|step| {
             let outcome = step.verdict.outcome;
             let is_intact = matches!(outcome, Outcome::Sustained | Outcome::Degrading);
-            is_intact && step.consumer.ended.has_all()
+            is_intact && !step.consumer.lost_is_incomplete()
         })
     }
 }

@@ -42,9 +42,10 @@ impl Answer {
                 .add(format!("durability: {}", kafka.durability));
         }
 
-        let decision = focus.side.decision(step);
+        let decision = focus.side.decision_up_to(step);
         Self {
             findings,
+            failed_rate: focus.failed.map(|step| step.rate),
             figures: KeyFigure::of_rate(step, context, BrokerCost::BesideStore),
             example_programs: context.example_programs(step),
             measured: place_and_duration(&[(step, context)]),
@@ -109,7 +110,7 @@ mod tests {
             &[low, high],
             &["The store sustains 20,000 messages/s, the highest rate tried."],
         );
-        let next = "At 30,000/s: the backlog grows.";
+        let next = "At 30,000/s, the backlog grows.";
         assert_says(
             plain,
             &[low, high, fails],

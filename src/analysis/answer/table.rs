@@ -1,8 +1,8 @@
 //! The one table of an answer.
 
 use super::Side;
-use crate::analysis::doubt::{marked_cost, marked_latency, marked_requests, range};
 use crate::analysis::figure::{Figure, dollars, latency};
+use crate::analysis::marks::{marked_cost, marked_latency, marked_requests, range};
 use crate::analysis::{CatchUp, RunContext, Stored};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;
@@ -209,14 +209,16 @@ impl<'a> Columns<'a> {
         for &percentile in &self.percentiles {
             row.push(&format!("p{percentile}"), percentile_cell(step, percentile));
             if percentile == self.deciding_percentile {
-                row.push_optional("95 % sure", confidence_cell(step, percentile));
+                row.push_optional("95% CI", confidence_cell(step, percentile));
             }
         }
 
         let catch_up = CatchUp::new(step).map(|catch_up| catch_up.to_string());
         row.push_optional("clocks", clocks_cell(step));
         row.push_optional("catching up", catch_up);
-        row.push("verdict", verdict_cell(step, side.context));
+        row.push("verdict", step.verdict_in_words());
+        let objective = side.context.assess(step).objective_word();
+        row.push_optional("objective", objective.map(str::to_owned));
         if self.shows_dollars {
             row.push_optional("a month", cost_cell(step, side.context));
         } else {
@@ -230,7 +232,10 @@ impl<'a> Columns<'a> {
 /// keeps a constant amount. Without one, it grows each month.
 fn push_resources(row: &mut Row, step: &StepReport, context: &RunContext) {
     let is_sustained = step.verdict.outcome == Outcome::Sustained;
-    row.push_optional("requests/s", is_sustained.then(|| marked_requests(step)));
+    row.push_optional(
+        "requests/s",
+        is_sustained.then(|| marked_requests(step, context)),
+    );
 
     let stored = Stored::predicted(step, &context.deployment);
     let (kept, growth) = match context.retention_seconds {
@@ -274,26 +279,6 @@ fn confidence_cell(step: &StepReport, percentile: f64) -> Option<String> {
 fn clocks_cell(step: &StepReport) -> Option<String> {
     let seconds = step.uncertainty_seconds()?;
     Some(format!("± {}", latency(seconds)))
-}
-
-/// The cell of the verdict column, which normally shows the rate's outcome. If the rate is
-/// sustained, and it has an objective or a tentative verdict, the cell shows the decision instead.
-fn verdict_cell(step: &StepReport, context: &RunContext) -> String {
-    let outcome = step.verdict.outcome;
-    let needs_decision = step.tentative || !context.limits(step).is_empty();
-    let word: &str = if outcome == Outcome::Sustained && needs_decision {
-        context.decision(step).into()
-    } else {
-        outcome.into()
-    };
-
-    if step.producer.interrupted {
-        format!("{word} (partial, {:.0} s)", step.producer.sending_seconds)
-    } else if step.verdict.harness_bound {
-        format!("{word} (slow client)")
-    } else {
-        word.to_owned()
-    }
 }
 
 /// The cost of a month. A rate that isn't sustained has no steady state, and so no cost.

@@ -93,7 +93,7 @@ fn rate_to_compare(store: &Side, kafka: &Side) -> Option<Rate> {
 /// Decides whether the store meets the objective. Without an objective there is nothing to meet or
 /// miss, so this returns `None` unless the result is undecided.
 fn store_decision(store: &Side) -> Option<Decision> {
-    let decision = store.decision(store.deciding_step()?);
+    let decision = store.decision_up_to(store.deciding_step()?);
     if store.context.objective.is_empty() && decision != Decision::Undecided {
         return None;
     }
@@ -134,10 +134,11 @@ fn add_differences(findings: &mut Findings, on_store: &Focus, kafka: &Side) {
 fn kafka_verdict(store: &Side, kafka: &Side, is_lower_bound: bool) -> String {
     let failed = kafka.first_failed();
     let deciding = kafka.deciding_step();
-    let is_held_back = failed.is_some_and(|step| kafka.context.is_held_back(step));
+    let is_held_back = failed.is_some_and(|step| kafka.context.assess(step).is_held_back());
     let may_carry_more = is_lower_bound || is_held_back;
     let has_objective = deciding.is_some_and(|step| !kafka.context.limits(step).is_empty());
-    let is_undecided = deciding.is_some_and(|step| kafka.decision(step) == Decision::Undecided);
+    let is_undecided =
+        deciding.is_some_and(|step| kafka.decision_up_to(step) == Decision::Undecided);
 
     let Some(passed) = kafka.highest_passed() else {
         let clause = if may_carry_more {
@@ -366,8 +367,8 @@ mod tests {
                 };
                 let (mut s3, mut kafka) = (nothing_measured(), nothing_measured());
                 (s3.verdict.outcome, kafka.verdict.outcome) = (Outcome::Degrading, outcome);
-                (kafka.verdict, kafka.kafka_limits) =
-                    (limits.apply_to_verdict(kafka.verdict), limits);
+                kafka.verdict.harness_bound = limits.client_limit().is_some();
+                kafka.kafka_limits = limits;
                 assert_eq!(kafka.verdict.harness_bound, limits.throttled_ms == 0);
                 let answer = compared(&[s3], &[kafka], context);
                 assert!(answer.headline.contains(headline), "{answer}");
@@ -402,7 +403,11 @@ mod tests {
                 objective: vec![objective.parse().unwrap()],
                 ..RunContext::default()
             };
-            assert_eq!(context.is_kafka_limited(&step), excuses, "{objective}");
+            assert_eq!(
+                context.assess(&step).is_kafka_limited(),
+                excuses,
+                "{objective}"
+            );
             let answer = Answer::from_steps(&[&step], context);
             assert_eq!(answer.mark(), if excuses { '?' } else { '✗' }, "{answer}");
             assert!(
@@ -436,7 +441,7 @@ mod tests {
             );
             let said = answer.sentences().caveats.concat();
             assert!(
-                said.contains(&format!("{name}: the capacity may be higher")),
+                said.contains(&format!("For {name}, the capacity may be higher")),
                 "{said}"
             );
         }

@@ -5,7 +5,7 @@ use super::explain::{Focus, Relevance};
 use super::findings::Findings;
 use super::wording::headline;
 use super::{Answer, NO_OBJECTIVE, Side};
-use crate::analysis::doubt::intervals_overlap;
+use crate::analysis::marks::intervals_overlap;
 use crate::analysis::notes::obstacles;
 use crate::analysis::{Change, Decision, Sweep, Traffic};
 use crate::model::config::CommitInterval;
@@ -20,9 +20,13 @@ pub(crate) struct Expense {
 }
 
 pub(crate) fn expense(step: &StepReport) -> Expense {
+    let mut requests_per_second = Traffic::measured(step).load().requests();
+    if let Some(fewer) = step.fewer_commits {
+        requests_per_second *= fewer.expected_per_second / fewer.measured_per_second;
+    }
     Expense {
         usd_per_month: step.usd_with_polling(),
-        requests_per_second: Traffic::measured(step).load().requests(),
+        requests_per_second,
     }
 }
 
@@ -48,7 +52,7 @@ impl Answer {
                 findings.details.add_about(side.name(), detail);
             }
             findings.add_doubts(
-                side.name(),
+                &side.name().into(),
                 sweep.first(),
                 side.context,
                 Relevance::Background,
@@ -167,7 +171,9 @@ fn add_close_rivals(findings: &mut Findings, sweeps: &[Sweep], best: &Sweep) {
                  their confidence intervals overlap"
             ));
         }
-        if is_cheaper(rival, best) && best.context.decision(rival.first()) == Decision::Undecided {
+        if is_cheaper(rival, best)
+            && best.context.assess(rival.first()).decision() == Decision::Undecided
+        {
             findings.reasons.add(format!(
                 "{rival_name} is cheaper, and may meet the objective in a longer run"
             ));
@@ -200,7 +206,7 @@ fn faster_and_cheaper_than<'a>(sweep: &Sweep, sweeps: &'a [Sweep]) -> Option<&'a
 fn passing(sweeps: &[Sweep]) -> impl Iterator<Item = &Sweep> {
     sweeps
         .iter()
-        .filter(|sweep| sweep.context.is_met(sweep.first()))
+        .filter(|sweep| sweep.context.assess(sweep.first()).passes())
 }
 
 fn is_cheaper(sweep: &Sweep, other: &Sweep) -> bool {

@@ -21,7 +21,7 @@ impl Side<'_> {
         };
 
         let failed_rate = failed.rate.grouped();
-        if self.decision(failed) == Decision::Undecided {
+        if self.decision_up_to(failed) == Decision::Undecided {
             Some(format!("{verdict}, while {failed_rate} is undecided"))
         } else if self.context.limits(passed).is_empty() {
             Some(format!("{verdict}, but not {failed_rate}"))
@@ -34,14 +34,14 @@ impl Side<'_> {
     /// verdict in the rate's result.
     pub(super) fn verdict_at(&self, step: &StepReport) -> String {
         let name = self.context.name(step);
-        if self.is_inconclusive(step) {
+        if self.context.assess(step).is_inconclusive() {
             let rate = step.rate.grouped();
             return format!("this run doesn't show whether {name} sustains {rate} messages/s");
         }
 
         let outcome = failure_phrase(step, self.context)
             .unwrap_or_else(|| success_phrase(step, self.context));
-        if self.decision(step) == Decision::Undecided {
+        if self.decision_up_to(step) == Decision::Undecided {
             format!("{name} so far {outcome}")
         } else {
             format!("{name} {outcome}")
@@ -59,26 +59,24 @@ pub(super) fn success_phrase(step: &StepReport, context: &RunContext) -> String 
 }
 
 /// The phrase for a rate that fails; `None` if the rate passes. If the rate is sustained, the
-/// phrase names the first limit that was missed.
+/// phrase names the limit that was missed most clearly.
 fn failure_phrase(step: &StepReport, context: &RunContext) -> Option<String> {
     let rate = step.rate.grouped();
     if step.verdict.outcome != Outcome::Sustained {
         return Some(format!("doesn't sustain {rate} messages/s"));
     }
 
-    for limit in &context.objective {
-        let Some(reason) = limit.failure(step) else {
-            continue;
-        };
-        let is_cost_limit = limit.max_usd().is_some();
-        let phrase = if limit.lacks_messages(step) {
-            format!("has had too few messages for {limit:#} at {rate} messages/s")
-        } else if step.verdict.harness_bound && !is_cost_limit {
-            format!("misses {limit:#} at {rate} messages/s with a slow client ({reason})")
-        } else {
-            format!("misses {limit:#} at {rate} messages/s ({reason})")
-        };
-        return Some(phrase);
-    }
-    None
+    let assessment = context.assess(step);
+    let check = assessment.worst_failure()?;
+    let limit = &check.condition;
+    let reason = check.failure.as_ref()?;
+    let is_cost_limit = limit.max_usd().is_some();
+    let phrase = if limit.lacks_messages(step) {
+        format!("has had too few messages for {limit:#} at {rate} messages/s")
+    } else if step.verdict.harness_bound && !is_cost_limit {
+        format!("misses {limit:#} at {rate} messages/s with a slow client ({reason})")
+    } else {
+        format!("misses {limit:#} at {rate} messages/s ({reason})")
+    };
+    Some(phrase)
 }

@@ -14,6 +14,7 @@ use std::collections::BTreeSet;
 
 use strum::Display;
 
+use super::cost_calculator::commits::COMMIT_TOLERANCE;
 use super::figure::Figure;
 use super::welch::{LEVEL, LogRatio, MIN_RUNS, holm};
 use crate::model::record::{ComparedFigure, ComparisonRecord};
@@ -165,6 +166,8 @@ impl Row {
 pub(crate) struct Comparison {
     /// A line for each rate at which the second set was lossy. A loss outweighs all other findings.
     pub(crate) losses: Vec<String>,
+    /// Whether those `losses` are nothing worse than duplicates.
+    has_only_duplicates: bool,
     pub(crate) rows: Vec<Row>,
     pub(crate) notes: Vec<String>,
     /// The limits of `--fail-on` that the second set exceeds, or that can't be checked.
@@ -187,6 +190,7 @@ impl Comparison {
         }
         let mut comparison = Self {
             losses: after.losses(),
+            has_only_duplicates: after.has_only_duplicates(),
             notes: notes::on_sets(before, after),
             ..Self::default()
         };
@@ -242,7 +246,17 @@ impl Comparison {
         }
         for figure in FIGURES {
             match Row::of_figure(figure, runs) {
-                Ok(row) => self.rows.push(row),
+                Ok(mut row) => {
+                    // A bill with all commits is calculated, and so is less exact.
+                    if figure == Figure::Cost && runs.iter().any(|run| run.fewer_commits.is_some())
+                    {
+                        row.min_difference = COMMIT_TOLERANCE;
+                        self.notes.push(format!(
+                            "{point}: some runs made too few commits, so their cost is calculated"
+                        ));
+                    }
+                    self.rows.push(row);
+                }
                 Err(reason) => {
                     let note = format!("{point}: {figure} is not compared: {reason}");
                     self.notes.push(note);
@@ -317,7 +331,12 @@ impl Comparison {
     pub(crate) fn verdict(&self, before: &str, after: &str) -> String {
         let changes = self.changes_in_words();
         if !self.losses.is_empty() {
-            format!("In {after}, messages were lost, duplicated or reordered.")
+            let fault = if self.has_only_duplicates {
+                "duplicated"
+            } else {
+                "lost, duplicated or reordered"
+            };
+            format!("In {after}, messages were {fault}.")
         } else if !self.failures.is_empty() && !self.has(Finding::Worse) {
             format!("Compared with {before}, {after} fails a limit.")
         } else if !changes.is_empty() {

@@ -167,8 +167,20 @@ impl RunSet {
         self.steps().map(|step| step.rate).collect()
     }
 
+    /// Whether runs were lossy, but did nothing worse than to duplicate messages.
+    pub(super) fn has_only_duplicates(&self) -> bool {
+        let worst = StepReport::worst_lossy(self.steps());
+        self.completion.lost_runs.is_empty()
+            && worst.is_some_and(|step| step.consumer.has_only_duplicates())
+    }
+
     /// A line for each rate at which runs were lossy.
     pub(super) fn losses(&self) -> Vec<String> {
+        let fault = if self.has_only_duplicates() {
+            "duplicated"
+        } else {
+            "lost, duplicated or reordered"
+        };
         let lost_runs = self.completion.lost_runs.iter();
         let mut lines: Vec<_> = lost_runs.map(|run| run.error.clone()).collect();
         for point in self.points_beside(self) {
@@ -179,7 +191,7 @@ impl RunSet {
                 .count();
             if lossy > 0 {
                 lines.push(format!(
-                    "{point}: {lossy} of {} new runs lost, duplicated or reordered messages",
+                    "{point}: {lossy} of {} new runs {fault} messages",
                     runs.len()
                 ));
             }

@@ -10,7 +10,7 @@ use statrs::distribution::{ContinuousCDF, Normal};
 
 use super::*;
 use crate::analysis::fixtures::{costing, paused};
-use crate::analysis::{RateResult, failed_assertions, why_unmet};
+use crate::analysis::{Assessment, RateResult, failed_assertions};
 use crate::model::cost::bill::Bill;
 use crate::model::fleet::FleetReport;
 use crate::model::result::Outcome;
@@ -218,7 +218,7 @@ fn a_worse_run_never_turns_a_failure_into_a_pass() {
                 .map(|one| {
                     [
                         !failed_assertions(&one, std::slice::from_ref(step)).is_empty(),
-                        why_unmet(&one, step).is_some(),
+                        !Assessment::new(&one, step).passes(),
                     ]
                 })
                 .concat()

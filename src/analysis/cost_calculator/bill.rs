@@ -126,6 +126,16 @@ impl Deployment {
         }
     }
 
+    /// All requests of this traffic, with those of retention.
+    pub(in crate::analysis) fn load(&self, traffic: &Traffic) -> Load {
+        traffic.load() + self.retention_load(traffic)
+    }
+
+    /// The requests of a run, with those that retention would add in the long term.
+    pub(crate) fn measured_load(&self, step: &StepReport) -> Load {
+        self.load(&Traffic::measured(step))
+    }
+
     /// All charges for a month of this traffic.
     pub(in crate::analysis) fn charges(&self, traffic: &Traffic) -> Charges {
         let retention = self.retention_load(traffic);

@@ -11,6 +11,7 @@ use s3mq_queue::command::{ConsumerSettings, RANGE_BYTES, SubscriptionSettings, r
 use s3mq_queue::{DataCompression, IDLE_LIST_INTERVAL, SubscriptionType};
 
 use super::Stored;
+use super::commits::max_table_commits;
 use super::traffic::{EntryReads, Traffic};
 use crate::model::config::{CommitInterval, compresses_too_well};
 use crate::model::cost::bill::Loads;
@@ -97,6 +98,8 @@ pub(crate) struct Deployment {
     pub(in crate::analysis) retention: Option<Seconds>,
     pub(in crate::analysis) average_rate: Option<Rate>,
     pub(in crate::analysis) prices: Prices,
+    /// The commits a second that one table takes on the priced store.
+    pub(in crate::analysis) max_table_commits: f64,
     pub(in crate::analysis) kms_per_million: Option<f64>,
     /// Whether the store is real or modelled S3 Standard, and is billed at S3 Standard's prices.
     pub(in crate::analysis) is_on_s3_standard: bool,
@@ -135,6 +138,7 @@ impl Deployment {
             retention: run.retention,
             average_rate: info.average_rate,
             prices: info.prices.clone(),
+            max_table_commits: max_table_commits(info.priced_store),
             kms_per_million: info.kms_per_million,
             is_on_s3_standard: is_on_s3_standard(info),
             zstd_share: if is_compressed { None } else { info.zstd_share },

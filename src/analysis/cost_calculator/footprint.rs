@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use super::time::{MONTH_SECONDS, TIME_UNITS};
 use super::{Deployment, Traffic};
-use crate::analysis::doubt::has_rough_traffic;
+use crate::analysis::assessment::has_rough_traffic;
 use crate::model::config::DELETED_FILE_RETENTION;
 use crate::model::cost::Load;
 use crate::model::result::{Outcome, StepReport};
@@ -108,7 +108,7 @@ pub(crate) struct Footprint {
 impl Footprint {
     pub(crate) fn new(step: &StepReport, deployment: &Deployment) -> Self {
         Self {
-            load: Traffic::measured(step).load(),
+            load: deployment.measured_load(step),
             stored: Stored::predicted(step, deployment),
         }
     }

@@ -2,6 +2,7 @@
 //! savings. The types that result files store are in `model/cost`. docs/cost.md has the method.
 
 mod bill;
+pub(super) mod commits;
 mod counted;
 pub(super) mod deployment;
 mod footprint;

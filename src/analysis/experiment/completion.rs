@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-use super::{Experiment, Figures};
+use super::{Checks, Experiment, Figures};
 use crate::model::record::{BaselineRecord, Ending, RunState};
 use crate::model::units::Rate;
 use crate::model::variant::Variant;
@@ -17,6 +17,8 @@ pub(crate) struct Completion {
     pub(crate) lost_runs: Vec<LostRun>,
     /// The planned variants that have no figures at all.
     pub(crate) missing_variants: Vec<Variant>,
+    /// The checks of all benches against their objectives.
+    pub(crate) checks: Checks,
     pub(crate) baselines: Vec<BaselineRecord>,
     /// Whether a record can't be read, so that the other fields may lack something.
     pub(crate) has_damaged_record: bool,
@@ -64,6 +66,9 @@ impl Completion {
             if completion.unfinished.is_none() {
                 completion.unfinished = experiment.unfinished();
             }
+            let checks = experiment.checks();
+            completion.checks.unmet.extend(checks.unmet);
+            completion.checks.has_failing_rate |= checks.has_failing_rate;
             completion.is_outdated |= experiment.is_outdated;
             completion.lost_runs.extend(experiment.lost_runs());
             completion

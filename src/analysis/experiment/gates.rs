@@ -2,20 +2,45 @@
 
 use super::{Experiment, StoredSweep};
 use crate::analysis::compare::fail_on_message;
-use crate::analysis::{Assertion, misleading_pass, why_unmet};
+use crate::analysis::{Assertion, Assessment, Check, Decision, misleading_pass};
 use crate::exit::{Exit, Failure};
-use crate::model::groups::loss_reason;
+use crate::model::groups::loss_cause;
 use crate::model::record::CommandKind;
 use crate::model::result::StepReport;
 use crate::model::units::Rate;
 use crate::model::variant::Variant;
 
-/// What checking a bench against its objective has found, as lines for the user.
-#[derive(Default)]
+/// What checking a bench against its objective has found.
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Checks {
-    pub(crate) failures: Vec<String>,
+    /// The checks that decide the exit code, as far as they aren't clearly met.
+    pub(crate) unmet: Vec<GateCheck>,
+    /// Whether some workload passes with none of its alternatives at some rate.
+    pub(crate) has_failing_rate: bool,
     /// The passes that are misleading.
     pub(crate) warnings: Vec<String>,
+}
+
+/// A check of one run that the exit code depends on.
+#[derive(Clone, Debug)]
+pub(crate) struct GateCheck {
+    /// The name of the run.
+    pub(crate) run: String,
+    pub(crate) rate: Rate,
+    pub(crate) check: Check,
+}
+
+impl Checks {
+    /// A line for each check that fails the command.
+    pub(crate) fn failures(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for GateCheck { run, check, .. } in &self.unmet {
+            if let Some(failure) = check.failure_in_words() {
+                lines.push(format!("{run}: {failure}"));
+            }
+        }
+        lines
+    }
 }
 
 impl Experiment {
@@ -56,7 +81,7 @@ impl Experiment {
         let (sweep, step) = lossy
             .into_iter()
             .min_by_key(|(_, step)| step.consumer.has_only_duplicates())?;
-        let reason = loss_reason(&step.consumer, &step.subscriptions);
+        let reason = loss_cause(&step.consumer, &step.subscriptions);
         Some(format!("{}: {reason}", sweep.record.name_of(step.rate)))
     }
 
@@ -72,7 +97,7 @@ impl Experiment {
             "meets the objective"
         };
         match self.record.command {
-            CommandKind::Bench => match self.checks().failures.len() {
+            CommandKind::Bench => match self.checks().failures().len() {
                 0 => None,
                 count => Some(format!(
                     "the objective (--slo, --assert) is missed or undecided: {count} of its \
@@ -88,7 +113,7 @@ impl Experiment {
             }
             CommandKind::Tune => {
                 let mut steps = self.sweeps.iter().flat_map(StoredSweep::steps);
-                if steps.any(|step| why_unmet(&objective, step).is_none()) {
+                if steps.any(|step| Assessment::new(&objective, step).passes()) {
                     return None;
                 }
                 Some(format!(
@@ -120,15 +145,20 @@ impl Experiment {
                 let required = if self.is_met_for(&workload, step.rate, &objective) {
                     &asserted
                 } else {
+                    checks.has_failing_rate = true;
                     &objective
                 };
                 let run = sweep.record.name_of(step.rate);
                 if let Some(warning) = misleading_pass(required, step) {
                     checks.warnings.push(format!("{run} {warning}"));
                 }
-                for condition in required {
-                    if let Some(failure) = condition.failure_in_words(step) {
-                        checks.failures.push(format!("{run}: {failure}"));
+                for check in Assessment::new(&objective, step).checks_of(required) {
+                    if check.decision != Decision::Met {
+                        checks.unmet.push(GateCheck {
+                            run: run.clone(),
+                            rate: step.rate,
+                            check: check.clone(),
+                        });
                     }
                 }
             }
@@ -149,7 +179,11 @@ impl Experiment {
                 .flat_map(StoredSweep::steps)
                 .filter(|step| step.rate == rate)
                 .collect();
-            if !runs.is_empty() && runs.iter().all(|step| why_unmet(objective, step).is_none()) {
+            if !runs.is_empty()
+                && runs
+                    .iter()
+                    .all(|step| Assessment::new(objective, step).passes())
+            {
                 return true;
             }
         }

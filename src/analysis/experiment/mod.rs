@@ -23,6 +23,7 @@ use crate::model::result::StepReport;
 
 pub(crate) use completion::{Completion, LostRun, Unfinished};
 pub(crate) use find::{Figures, Finder};
+pub(crate) use gates::{Checks, GateCheck};
 pub(crate) use stored::read_record;
 
 pub(crate) struct Experiment {

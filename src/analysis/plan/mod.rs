@@ -7,6 +7,7 @@ mod file_sizes;
 use serde::Serialize;
 
 use self::file_sizes::FileSizes;
+use super::cost_calculator::commits::CrowdedTable;
 use super::cost_calculator::deployment::{ENTRY_BYTES, MISSES_PER_INTERVAL, PRODUCER_MISSES};
 use super::cost_calculator::kafka::{KafkaAssumptions, KafkaCost};
 use super::cost_calculator::saving::{Baseline, TrafficSource};
@@ -82,6 +83,8 @@ pub(crate) struct RatePlan {
     pub(crate) stored: Stored,
     pub(crate) checkpoints: Stored,
     pub(crate) replay: Replay,
+    #[serde(skip)]
+    pub(super) crowded_table: Option<CrowdedTable>,
     /// The estimate of the same topic on Kafka.
     pub(crate) kafka: KafkaCost,
     /// The commit interval, under the name that it has in `summary.csv`.
@@ -273,7 +276,8 @@ impl Planner<'_> {
             gets: requests.pair(|total| total.gets as u64),
             lists: requests.pair(|total| total.lists as u64),
             usd: requests.pair(|&total| info.prices.usd_per_second(total)),
-            per_second: peak.pair(Traffic::load),
+            per_second: peak.pair(|traffic| deployment.load(traffic)),
+            crowded_table: deployment.crowded_table(rate),
             usd_per_month: billed.pair(|traffic| self.usd_per_month(traffic)),
             bill: billed.pair(|traffic| deployment.bill(traffic, billed_rate)),
             saving: self.largest_saving(rate, billed.least),

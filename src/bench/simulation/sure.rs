@@ -94,7 +94,8 @@ fn auto_ends_all_producers_after_the_same_message_once_the_objective_is_decided(
             (step.consumer.received, step.verdict.outcome),
             (step.to_receive(), Outcome::Sustained)
         );
-        let decided = crate::analysis::decision(&[objective.parse().unwrap()], step);
+        let decided =
+            crate::analysis::Assessment::new(&[objective.parse().unwrap()], step).decision();
         assert_ne!(decided, crate::analysis::Decision::Undecided, "{objective}");
     }
 }

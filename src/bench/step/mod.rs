@@ -20,6 +20,7 @@ use super::{BenchError, Config, Console, Files, unless_stopped};
 use crate::analysis::RunContext;
 use crate::analysis::timeline::WholeTimeline;
 use crate::launch::{Launcher, Worker, WorkerEvent};
+use crate::measure::Trend;
 use crate::model::config::ConsumerFiles;
 use crate::model::events::Event;
 use crate::model::result::StepReport;
@@ -399,7 +400,11 @@ impl Step<'_> {
             return;
         };
         let run = &self.config.info.run;
-        if !rule.is_decided(seconds, &state.timeline.sections, || state.trend(run)) {
+        let trend = || match state.trend(run) {
+            Trend::Level if state.timeline.is_stalled() => Trend::Unknown,
+            trend => trend,
+        };
+        if !rule.is_decided(seconds, &state.timeline.sections, trend) {
             return;
         }
         *stopping_rule = None;

@@ -12,11 +12,12 @@ use crate::bench::totals::{self, ConsumerTotals};
 use crate::bench::verdict::{Evidence, judge};
 use crate::measure::{Bounds, CONFIDENCE, Stage};
 use crate::model::bandwidth::{BandwidthLimit, ClientLimit, Direction};
+use crate::model::cause::Cause;
 use crate::model::cost::Cost;
 use crate::model::cost::bill::Loads;
 use crate::model::events::{CheckpointOutcome, ConsumerSummary, Mark, ProducerSummary};
 use crate::model::fleet::FleetReport;
-use crate::model::result::{Outcome, RssGrowth, RunInfo, StepReport};
+use crate::model::result::{Outcome, RssGrowth, RunInfo, StepReport, Verdict};
 use crate::model::run::RunSettings;
 use crate::system::machine::LoadMeter;
 use s3mq_clock::Anchor;
@@ -48,7 +49,9 @@ impl Step<'_> {
             report.latency_shift = latency_shift;
             report.confidence_intervals = confidence_intervals(&timeline, run);
         }
-        report.verdict = report.kafka_limits.apply_to_verdict(report.verdict);
+        if let Some(cause) = report.kafka_limits.client_limit() {
+            report.add_cause(cause);
+        }
 
         if let Some(meter) = meter {
             report.machine_load = meter.stop(report.cpu_seconds());
@@ -105,7 +108,9 @@ impl Step<'_> {
         let report = StepReport {
             rate: self.rate,
             transport: self.config.info.transport(),
-            verdict: judgement.verdict,
+            verdict: Verdict::from_causes(&judgement.causes),
+            causes: judgement.causes,
+            lost_is_incomplete: consumer.lost_is_incomplete(),
             tentative: judgement.is_tentative,
             kafka_limits: state.kafka_limits,
             loads,
@@ -138,6 +143,7 @@ impl Step<'_> {
             client_limit: None,
             cost: Cost::default(),
             bill: None,
+            fewer_commits: None,
             polling_usd_per_month: None,
             thirds_usd_per_month: None,
         };
@@ -179,7 +185,7 @@ fn add_costs(step: &mut StepReport, info: &RunInfo, loads_in_thirds: Option<[Loa
     if let Some(thirds) = loads_in_thirds {
         step.thirds_usd_per_month = Some(thirds.map(|loads| deployment.usd_with(step, loads)));
     }
-    step.polling_usd_per_month = RunContext::new(info).polling_usd(step);
+    RunContext::new(info).add_unmeasured_costs(step);
 }
 
 /// Finds the bottleneck of a step that wasn't sustained, and records it in the report. The client's
@@ -200,14 +206,13 @@ fn record_bottleneck(
         window_limit
     };
     if let Some(limit) = step.client_limit {
-        step.verdict.harness_bound = true;
-        step.verdict.reasons.push(limit.to_string());
+        step.add_cause(Cause::Client { limit });
         return;
     }
 
     step.bandwidth_limit = bandwidth_bottleneck(step, commit_interval, bandwidth_limits);
     if let Some(limit) = step.bandwidth_limit {
-        step.verdict.reasons.insert(0, limit.to_string());
+        step.add_cause(Cause::Bandwidth { limit });
     }
 }
 

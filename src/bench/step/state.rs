@@ -130,7 +130,9 @@ impl StepState {
                 }
             }
             Event::Produced(report) => process.final_report = Some(FinalReport::Produced(report)),
-            Event::Consumed(report) => process.final_report = Some(FinalReport::Consumed(report)),
+            Event::Consumed { consumed, .. } => {
+                process.final_report = Some(FinalReport::Consumed(consumed));
+            }
             Event::LostLease { loss, consumed } => {
                 process.lost_lease = Some(loss);
                 if let Some(last_interval) = process.interval {

@@ -65,7 +65,7 @@ pub(super) fn run(args: Args) -> Result<Exit, Failure> {
         .collect();
     if !intervals.is_empty() {
         print_verbatim(&format!(
-            "95 % sure, if the rate was sustained: {}",
+            "95% CI, if the rate was sustained: {}",
             intervals.join(", ")
         ));
     }

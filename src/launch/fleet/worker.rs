@@ -303,7 +303,7 @@ fn report_event(id: RoleId, mut event: Event, correction_us: i64, outbox: &Outbo
     // a jump of the wall clock. Subtract it, so that only real jumps remain.
     match &mut event {
         Event::Produced(produced) => produced.summary.wall_clock_step_us -= correction_us,
-        Event::Consumed(consumed) => consumed.summary.wall_clock_step_us -= correction_us,
+        Event::Consumed { consumed, .. } => consumed.summary.wall_clock_step_us -= correction_us,
         _ => {}
     }
 

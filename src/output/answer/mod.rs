@@ -11,14 +11,13 @@ use crate::analysis::{Answer, MAX_NAME_CHARS, Table};
 
 /// The limits of a short answer, without the rows of its table.
 const MAX_LINES: usize = 12;
-const MAX_WORDS: usize = 120;
 const MAX_COLUMNS: usize = 100;
 
 /// The columns that are dropped, in this order, while a table is too wide.
-const OPTIONAL_COLUMNS: [&str; 10] = [
-    "95 % sure",
+const OPTIONAL_COLUMNS: [&str; 11] = [
     "objects/month",
     "objects kept",
+    "95% CI",
     "p50",
     "clocks",
     "catching up",
@@ -26,9 +25,10 @@ const OPTIONAL_COLUMNS: [&str; 10] = [
     "bytes/month",
     "bytes kept",
     "requests/s",
+    "objective",
 ];
 /// Columns of words are aligned left, while figures are aligned right.
-const WORD_COLUMNS: [&str; 4] = ["", "verdict", "a month", "on Kafka"];
+const WORD_COLUMNS: [&str; 5] = ["", "verdict", "objective", "a month", "on Kafka"];
 
 /// The width of sentences on standard output.
 pub(super) fn text_width() -> usize {
@@ -82,7 +82,7 @@ fn is_short(verdict: &str, caveats: &[String], remarks: &[String]) -> bool {
     sentences.extend_from_slice(caveats);
     sentences.extend_from_slice(remarks);
     let text = wrapped(&sentences.join("\n"), MAX_COLUMNS) + "\n\n\nReport: FILE";
-    text.lines().count() <= MAX_LINES && text.split_whitespace().count() <= MAX_WORDS
+    text.lines().count() <= MAX_LINES
 }
 
 fn table_lines(table: Table, max_width: usize) -> Vec<String> {

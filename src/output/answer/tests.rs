@@ -91,11 +91,6 @@ fn within_limits(answer: &Answer) -> String {
         text.lines().count() - table.lines().count() <= 12,
         "too many lines:\n{text}"
     );
-    let words = verdict
-        .split_whitespace()
-        .chain(rest.split_whitespace())
-        .count();
-    assert!(words <= 120, "{words} words:\n{text}");
     assert!(
         text.lines().all(|line| line.chars().count() <= 100),
         "too wide:\n{text}"
@@ -153,7 +148,7 @@ fn throttle_kafka(rate: &mut RateResult) {
         throttled_total_ms: 9_000,
     };
     rate.result.kafka_limits = limits;
-    rate.result.verdict = limits.apply_to_verdict(rate.result.verdict.clone());
+    rate.result.verdict.harness_bound |= limits.client_limit().is_some();
 }
 
 fn grow_backlog(rate: &mut RateResult) {
@@ -391,7 +386,7 @@ fn a_run_on_an_overloaded_machine_says_so() {
         };
         let text = within_limits(&study.answer().unwrap());
         assert_eq!(
-            text.contains("Other programs overloaded this machine"),
+            text.contains("other programs overloaded this machine"),
             is_said,
             "{text}"
         );
@@ -531,7 +526,10 @@ fn a_run_shorter_than_its_commit_interval_says_that_it_understates_latency() {
 
 #[test]
 fn the_table_agrees_with_an_undecided_headline_without_an_objective() {
-    for (tentative, mark, cell) in [(true, '?', "  undecided"), (false, '✓', "  sustained")] {
+    for (tentative, mark, cell) in [
+        (true, '?', "  sustained (tentative)"),
+        (false, '✓', "  sustained"),
+    ] {
         let text = within_limits(&first_rate(STORE_SWEEP, |rate| {
             (rate.result.tentative, rate.run.objective) = (tentative, Vec::new());
         }));
@@ -549,7 +547,7 @@ fn a_crowded_answer_drops_the_estimate_of_kafka_with_its_assumptions() {
             [is_shown; 2],
             "{text}"
         );
-        answer.headline += &" word".repeat(MAX_WORDS);
+        answer.headline += &" word".repeat(200);
     }
 }
 

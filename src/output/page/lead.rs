@@ -9,7 +9,7 @@ use super::limits::{ShownRates, cost_limits, latency_limits};
 use super::timelines::{MAX_PLACES, RateTimelines};
 use super::variants::latency_over_option;
 use crate::analysis::{
-    Answer, Decision, Kind, ResultSet, Sweep, Traffic, cheapest, decision, interval_name,
+    Answer, Decision, Deployment, Kind, ResultSet, Sweep, cheapest, interval_name,
 };
 use crate::model::result::Outcome;
 use crate::model::units::Rate;
@@ -47,25 +47,33 @@ struct PinRequest {
     x: f64,
     /// Whether the answer is about this point.
     is_chosen: bool,
+    /// Whether the chart shows the cost too, so that a pin can stand for the whole objective.
+    has_cost_axis: bool,
     label: Option<String>,
 }
 
-/// Adds a pin that shows whether a rate meets the objective. A rate whose latency is unknown gets a
-/// pin only if it fails.
+/// Adds a pin that shows whether a point meets its limit. A point without a limit wasn't judged, so
+/// its pin is plain. A rate whose latency is unknown gets a pin only if it fails.
 fn add_pin(chart: &mut Chart, curves: &Curves, request: PinRequest) {
     let sweep = &curves.sweeps[request.sweep_index];
     let Some(step) = sweep.step(request.rate) else {
         return;
     };
     let ms = curves.main_reading(request.sweep_index, request.rate).ms;
-    let kind = match decision(&sweep.context.objective, step) {
+    let assessment = sweep.context.assess(step);
+    let decision = if request.has_cost_axis {
+        Some(assessment.decision())
+    } else {
+        assessment.decision_on_percentile(curves.main_percentile)
+    };
+    let kind = match decision {
         // The line already shows that the rate was not sustained.
         _ if step.verdict.outcome != Outcome::Sustained => PinKind::Plain,
-        Decision::Missed => PinKind::Failed,
+        Some(Decision::Missed) => PinKind::Failed,
         _ if ms.is_none() => return,
-        Decision::Met if request.is_chosen => PinKind::Chosen,
-        Decision::Undecided if request.is_chosen => PinKind::Undecided,
-        Decision::Met | Decision::Undecided => PinKind::Plain,
+        Some(Decision::Met) if request.is_chosen && assessment.passes() => PinKind::Chosen,
+        Some(Decision::Undecided) if request.is_chosen => PinKind::Undecided,
+        _ => PinKind::Plain,
     };
     chart.pins.push(Pin {
         x: request.x,
@@ -80,10 +88,11 @@ fn over_rates(curves: &Curves, answer: &Answer) -> Chart {
     for (sweep_index, sweep) in curves.sweeps.iter().enumerate() {
         for step in sweep.steps() {
             let request = PinRequest {
+                has_cost_axis: false,
                 sweep_index,
                 rate: step.rate,
                 x: step.rate.per_second(),
-                is_chosen: step.rate == answer.rate && answer.is_good(),
+                is_chosen: step.rate == answer.rate && !answer.costs_more(),
                 label: None,
             };
             add_pin(&mut chart, curves, request);
@@ -123,6 +132,7 @@ fn by_percentile(curves: &Curves, rate: Rate) -> Chart {
             _ => None,
         };
         let request = PinRequest {
+            has_cost_axis: false,
             sweep_index,
             rate,
             x: percentile_x(percentile),
@@ -192,9 +202,11 @@ fn trials_by_cost(sweeps: &[Sweep]) -> Vec<Trial<'_>> {
     let mut trials = Vec::new();
     for (sweep_index, sweep) in sweeps.iter().enumerate() {
         let cost = if is_priced {
-            sweep.first().total_usd()
+            sweep.first().usd_with_all_commits()
         } else {
-            Traffic::measured(sweep.first()).load().requests()
+            Deployment::new(sweep.info())
+                .measured_load(sweep.first())
+                .requests()
         };
         trials.push(Trial {
             sweep_index,
@@ -255,6 +267,7 @@ fn add_trial_pins(chart: &mut Chart, curves: &Curves, trials: &[Trial], rate: Ra
         };
 
         let request = PinRequest {
+            has_cost_axis: true,
             sweep_index: trial.sweep_index,
             rate,
             x: trial.cost,
@@ -305,6 +318,7 @@ fn add_set_of_runs(chart: &mut Chart, curves: &Curves, sweep_indices: &[usize], 
         };
         series.push(curves.main_reading(sweep_index, rate));
         let request = PinRequest {
+            has_cost_axis: false,
             sweep_index,
             rate,
             x: chart.places[run_index].at,

@@ -236,7 +236,7 @@ fn method() -> Markup {
                      commits to give the percentile an upper bound."
                 }
                 li {
-                    "Bands, and ranges labelled “95 % sure”, are 95 % confidence intervals. They \
+                    "Bands, and ranges labelled “95% CI”, are 95% confidence intervals. They \
                      show where the value of a much longer run would probably lie, judging by how \
                      much the sections of this run differ."
                 }

@@ -11,7 +11,7 @@ use crate::analysis::{Answer, CostBars, Decision, Kind, ResultSet, Sentences, Ta
 /// The columns of the answer's table that a phone has no room for.
 const MINOR_COLUMNS: [&str; 7] = [
     "p50",
-    "95 % sure",
+    "95% CI",
     "clocks",
     "objects/month",
     "objects kept",
@@ -19,7 +19,7 @@ const MINOR_COLUMNS: [&str; 7] = [
     "bytes kept",
 ];
 /// The columns whose cells may take several lines.
-const WORD_COLUMNS: [&str; 2] = ["verdict", "a month"];
+const WORD_COLUMNS: [&str; 3] = ["verdict", "objective", "a month"];
 
 pub(super) fn opening(
     results: &ResultSet,

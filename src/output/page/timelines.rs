@@ -82,8 +82,8 @@ impl<'a> RateTimelines<'a> {
         let mut verdicts = Vec::new();
         let mut named_verdicts = Vec::new();
         for Timeline { sweep, step, .. } in &self.timelines {
-            verdicts.push(step.verdict.to_string());
-            named_verdicts.push(format!("{} ({})", step.verdict, sweep.name));
+            verdicts.push(step.verdict_in_words());
+            named_verdicts.push(format!("{} for {}", step.verdict_in_words(), sweep.name));
         }
         verdicts.dedup();
         match verdicts.as_slice() {

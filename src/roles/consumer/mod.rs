@@ -82,7 +82,10 @@ pub(crate) async fn run<T: Topic>(
         files.close_as_partial()
     };
     closed.map_err(|error| T::Error::from(error).into())?;
-    files.report(Event::Consumed(Box::new(consumed)));
+    files.report(Event::Consumed {
+        consumed: Box::new(consumed),
+        lost_is_incomplete: summary.lost_is_incomplete(),
+    });
     Ok(summary)
 }
 

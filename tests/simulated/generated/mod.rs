@@ -3,9 +3,12 @@
 //!
 //! A [`Scenario`] says what is done. `commands` and `roles` play it, `evidence` reads what really
 //! happened, and `judge` holds s3mq's results against that. `endings` draws the ways in which
-//! a command can end instead.
+//! a command can end instead. `agreement` and `disturbances` draw objectives.
 
+mod agreement;
+mod chance;
 mod commands;
+mod disturbances;
 pub(crate) mod endings;
 mod evidence;
 mod judge;
@@ -21,6 +24,8 @@ use s3mq_testkit::{run_seeded, seeds};
 
 use self::scenario::{Scenario, Usage};
 
+const SEEDS: std::ops::Range<u64> = 3..6;
+
 /// Plays a scenario, and returns what is wrong with its results.
 async fn objections(scenario: &Scenario) -> Vec<String> {
     match &scenario.usage {
@@ -32,7 +37,8 @@ async fn objections(scenario: &Scenario) -> Vec<String> {
 #[test]
 fn seeds_a_bench_says_what_happened() {
     let mut failed = Vec::new();
-    for seed in seeds(3..6) {
+    let mut wrong_trends = Vec::new();
+    for seed in seeds(SEEDS) {
         let scenario = Scenario::draw(seed);
         // The scenario is printed first, since the product may panic.
         println!("seed {seed}: {scenario}");
@@ -40,9 +46,15 @@ fn seeds_a_bench_says_what_happened() {
         for objection in &objections {
             println!("  seed {seed} FAILS: {objection}");
         }
-        if !objections.is_empty() {
+        if objections
+            .iter()
+            .any(|objection| !objection.contains(chance::WRONG_TREND))
+        {
             failed.push(seed);
+        } else if !objections.is_empty() {
+            wrong_trends.push(seed);
         }
     }
     assert!(failed.is_empty(), "these seeds fail: {failed:?}");
+    chance::assert_rare(&wrong_trends, seeds(SEEDS).count());
 }

@@ -160,7 +160,7 @@ fn sustained_rate(side: &Side) -> String {
     };
 
     match steps.clone().find(|step| !is_sustained(step)) {
-        Some(failed) if failed.tentative || side.is_inconclusive(failed) => {
+        Some(failed) if failed.tentative || side.context.assess(failed).is_inconclusive() => {
             format!("{rate} ({} is undecided)", failed.rate.grouped())
         }
         None if side.steps.len() > 1 => format!("{rate} (the highest rate tried)"),

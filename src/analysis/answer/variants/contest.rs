@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use crate::analysis::answer::finding_list::Subject;
 use crate::analysis::answer::findings::Findings;
 use crate::analysis::answer::{Side, expense};
-use crate::analysis::{Assertion, Decision, RunContext};
+use crate::analysis::{Assertion, Decision};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;
 use crate::model::variant::Variant;
@@ -22,14 +23,11 @@ impl<'a> Run<'a> {
     }
 
     fn passes(self) -> bool {
-        self.side.context.is_met(self.step)
+        self.side.context.assess(self.step).passes()
     }
 
     pub(super) fn decision(self) -> Decision {
-        if self.side.is_inconclusive(self.step) {
-            return Decision::Undecided;
-        }
-        self.side.context.decision(self.step)
+        self.side.context.assess(self.step).decision()
     }
 
     fn is_cheaper_than(self, other: Self) -> bool {
@@ -39,8 +37,10 @@ impl<'a> Run<'a> {
     /// The conditions of `--assert` that this run misses or leaves undecided.
     pub(super) fn unmet_assertions(self) -> Vec<UnmetAssertion> {
         let mut unmet = Vec::new();
-        for assertion in &self.side.context.asserted {
-            let decision = self.decision_on(assertion);
+        let context = self.side.context;
+        for check in context.assess(self.step).checks_of(&context.asserted) {
+            let assertion = &check.condition;
+            let decision = check.decision;
             if decision == Decision::Met {
                 continue;
             }
@@ -53,24 +53,6 @@ impl<'a> Run<'a> {
             unmet.push(UnmetAssertion { decision, clause });
         }
         unmet
-    }
-
-    /// Decides a single condition. The run needn't be sustained to meet it.
-    fn decision_on(self, assertion: &Assertion) -> Decision {
-        if assertion.failure(self.step).is_none() {
-            if assertion.is_undecided(self.step) || assertion.is_near_rough_cost(self.step) {
-                return Decision::Undecided;
-            }
-            return Decision::Met;
-        }
-        if self.side.is_inconclusive(self.step) {
-            return Decision::Undecided;
-        }
-        let context = RunContext {
-            objective: vec![assertion.clone()],
-            ..self.side.context.clone()
-        };
-        context.decision(self.step)
     }
 }
 
@@ -177,13 +159,13 @@ impl<'a> Contest<'a> {
         let Some(winner) = self.winner() else {
             return;
         };
-        let subject = format!("At {}/s", self.rate.grouped());
+        let subject = Subject::from(None).at(self.rate);
         if let Some(rival) = self.rival_with_rough_cost() {
             let reason = format!(
                 "{} may be cheaper, but its run was too short for a steady cost; raise --duration",
                 rival.name()
             );
-            findings.reasons.add_about(Some(&subject), reason);
+            findings.reasons.add_about(subject.clone(), reason);
         }
         for rival in &self.runs {
             let is_sustained = rival.step.verdict.outcome == Outcome::Sustained;
@@ -193,7 +175,7 @@ impl<'a> Contest<'a> {
                     "{} is cheaper, and may meet the objective in a longer run",
                     rival.name()
                 );
-                findings.reasons.add_about(Some(&subject), reason);
+                findings.reasons.add_about(subject.clone(), reason);
             }
         }
     }

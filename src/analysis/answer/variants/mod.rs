@@ -43,8 +43,7 @@ impl Answer {
             answer.example_programs = None;
         }
 
-        // The short answer explains the doubts of only one variant, so the variant that the reader
-        // would choose comes first.
+        // The short answer has few remarks, so the variant that the reader would choose comes first.
         let mut chosen_first: Vec<_> = sides.iter().collect();
         chosen_first.sort_by_key(|side| side.name() != Some(shown.winner_name()));
         for side in chosen_first {
@@ -170,7 +169,7 @@ fn by_workload<'a>(sides: &[&'a Side<'a>]) -> Vec<Vec<&'a Side<'a>>> {
 fn sustained_decision(sides: &[&Side]) -> Decision {
     let mut best = Decision::Missed;
     for side in sides {
-        match side.deciding_step().map(|step| side.decision(step)) {
+        match side.deciding_step().map(|step| side.decision_up_to(step)) {
             Some(Decision::Undecided) => return Decision::Undecided,
             Some(Decision::Met) => best = Decision::Met,
             Some(Decision::Missed) | None => {}
@@ -280,6 +279,6 @@ mod tests {
         short[0].confidence_intervals[0].high_us = None;
         long[1].confidence_intervals[0].high_us = None;
         let caveats = answer(&[], &short, &long).sentences().caveats.concat();
-        assert!(caveats.contains("1000 ms and 100 ms at 1/s: "), "{caveats}");
+        assert!(caveats.contains("1000 ms and 100 ms at 1/s, "), "{caveats}");
     }
 }

@@ -121,10 +121,11 @@ async fn a_gate_within_the_uncertainty_is_no_pass() {
         step.fleet.as_ref().unwrap().uncertainty_us,
     );
     let unmet = |us: u64| {
-        crate::analysis::why_unmet(
+        crate::analysis::Assessment::new(
             &[format!("p50<{}ms", us.div_ceil(1_000)).parse().unwrap()],
             &step,
         )
+        .why_unmet()
     };
     says(
         &unmet(p50_us + uncertainty_us / 2).unwrap(),

@@ -55,10 +55,10 @@ impl Chart {
             add(
                 &mut entries,
                 patch(SOFT_TEXT, 0.3),
-                "shaded: 95 % sure; ↑ upper bound unknown",
+                "shaded: 95% CI; ↑ upper bound unknown",
             );
         } else if self.intervals().next().is_some() {
-            add(&mut entries, patch(SOFT_TEXT, 0.3), "shaded: 95 % sure");
+            add(&mut entries, patch(SOFT_TEXT, 0.3), "shaded: 95% CI");
         }
         for (kind, name) in PIN_NAMES {
             if self.pins.iter().any(|pin| pin.kind == kind) {

@@ -1,5 +1,6 @@
 //! Whether the verdict and its reasons are right.
 
+use super::super::chance::WRONG_TREND;
 use super::super::phrases;
 use super::super::store::{ChangeKind, Limit, SLOWDOWN_MS};
 use super::{Ruling, Run, latency};
@@ -39,6 +40,7 @@ pub(super) fn outcome(run: &Run) -> Ruling {
     // A run may end during an outage, and a paused consumer may never catch up.
     let is_disturbed = run.change().is_some() || run.commands.pause_seconds.is_some();
     if is_light(run) && run.is_decided() && !is_disturbed {
+        growth(run)?;
         require!(
             run.reported.has_outcome("sustained"),
             "a load of {load} is called overloaded: {}",
@@ -67,7 +69,7 @@ pub(super) fn growth(run: &Run) -> Ruling {
     if is_light(run) && !ends_in_outage {
         require!(
             !run.reasons().contains(phrases::BACKLOG_GROWS),
-            "the backlog is called growing: {}",
+            "{WRONG_TREND}: {}",
             run.reasons()
         );
     }
@@ -94,6 +96,7 @@ pub(super) fn lasting_change(run: &Run) -> Ruling {
         ChangeKind::Faster if is_plain_to_see => phrases::LATENCY_FELL,
         _ => return Ok(()),
     };
+    growth(run)?;
     require!(
         run.reported.has_outcome("sustained"),
         "one lasting change fails the rate: {}",

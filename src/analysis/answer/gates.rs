@@ -1,0 +1,67 @@
+//! Makes the headline of a bench say what decided its exit code.
+
+use super::wording::sentence;
+use super::{Answer, Side};
+use crate::analysis::experiment::GateCheck;
+use crate::analysis::{Completion, Decision};
+
+impl Answer {
+    pub(in crate::analysis) fn add_gates(&mut self, sides: &[Side], completion: &Completion) {
+        // A loss decides the exit code alone, and is the headline already.
+        if sides
+            .iter()
+            .flat_map(|side| &side.steps)
+            .any(|step| step.is_lossy())
+        {
+            return;
+        }
+        let checks = &completion.checks;
+        let worst = checks
+            .unmet
+            .iter()
+            .min_by_key(|gate| (gate.check.decision, !gate.check.fails()));
+        if let Some(gate) = worst {
+            self.add_unmet_check(gate);
+        }
+        if !checks.has_failing_rate {
+            return;
+        }
+
+        if self.decision == Some(Decision::Met) {
+            self.decision = None;
+        }
+        let has_objective = sides.iter().any(|side| !side.context.objective.is_empty());
+        if has_objective && checks.failures().is_empty() && completion.covers_all_runs() {
+            self.headline += " --assert still passes, since it doesn't ask for `sustained` there.";
+        }
+    }
+
+    /// Lowers the mark to the decision of `gate`. The headline then begins with that check, unless
+    /// it tells of the check already.
+    fn add_unmet_check(&mut self, gate: &GateCheck) {
+        let check = &gate.check;
+        let before = self.decision.unwrap_or(Decision::Met);
+        self.decision = Some(before.min(check.decision));
+
+        let is_named = self.failed_rate == Some(gate.rate);
+        let is_told = match before {
+            Decision::Met => is_named,
+            Decision::Undecided => check.decision == before && (is_named || !check.fails()),
+            Decision::Missed => true,
+        };
+        if is_told {
+            return;
+        }
+        let decision: &str = check.decision.into();
+        let mut clause = format!(
+            "the check '{:#}' is {decision} for {}",
+            check.condition, gate.run
+        );
+        if let Some(failure) = &check.failure
+            && check.condition.is_limit()
+        {
+            clause += &format!(": {failure}");
+        }
+        self.headline = format!("{} {}", sentence(&clause), self.headline);
+    }
+}

@@ -1,0 +1,144 @@
+//! Puts the doubts that a longer run would remove into one sentence.
+
+use crate::analysis::assessment::Doubt;
+use crate::analysis::marks::range;
+use crate::analysis::{Decision, RunContext};
+use crate::model::config::MAX_UNTIL_DECIDED;
+use crate::model::result::{Outcome, StepReport};
+
+/// The questions that a run was too short to answer.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct ShortRun {
+    /// A percentile whose confidence interval contains its limit.
+    near_limit: Option<f64>,
+    /// That confidence interval; `None` if several runs share this caveat.
+    interval: Option<String>,
+    /// The highest percentile that is unreliable.
+    rough_percentile: Option<f64>,
+    /// What the answer calls the bill, if that is unreliable.
+    rough_bill: Option<&'static str>,
+    has_unknown_trend: bool,
+    /// The `--duration` that would give each confidence interval an upper bound.
+    suggested_seconds: Option<u64>,
+    /// Whether `--duration auto` is allowed, and could run long enough to tell pass from fail.
+    may_run_auto: bool,
+}
+
+impl ShortRun {
+    /// Returns `None` if the run was long enough.
+    pub(super) fn new(step: &StepReport, context: &RunContext) -> Option<Self> {
+        let assessment = context.assess(step);
+        let is_undecided = assessment.decision() == Decision::Undecided;
+        let mut run = Self::default();
+        for &doubt in &assessment.doubts {
+            match doubt {
+                Doubt::UnknownTrend => run.has_unknown_trend = true,
+                Doubt::NearLimit {
+                    percentile,
+                    low_us,
+                    high_us,
+                } if is_undecided => {
+                    run.near_limit = Some(percentile);
+                    run.interval = Some(range(low_us, high_us));
+                }
+                Doubt::Unbounded {
+                    percentile,
+                    needs_seconds,
+                } => {
+                    run.add_rough(
+                        Some(percentile),
+                        Some(context.duration_to_measure(needs_seconds)),
+                    );
+                }
+                Doubt::TooFewMessages { percentile }
+                    if step.verdict.outcome != Outcome::Collapsed =>
+                {
+                    run.add_rough(Some(percentile), None);
+                }
+                Doubt::TooShortForBill if context.shows_dollars() => {
+                    run.rough_bill = Some("the cost")
+                }
+                Doubt::TooShortForBill => run.rough_bill = Some("the requests"),
+                _ => {}
+            }
+        }
+        if run == Self::default() {
+            return None;
+        }
+        run.may_run_auto = context.may_run_auto && context.can_be_decided(step, MAX_UNTIL_DECIDED);
+        Some(run)
+    }
+
+    fn add_rough(&mut self, percentile: Option<f64>, suggested_seconds: Option<u64>) {
+        if percentile > self.rough_percentile {
+            self.rough_percentile = percentile;
+        }
+        self.suggested_seconds = self.suggested_seconds.max(suggested_seconds);
+    }
+
+    /// Adds the open questions of another run.
+    pub(super) fn merge(&mut self, other: &Self) {
+        self.near_limit = self.near_limit.or(other.near_limit);
+        self.interval = None;
+        self.add_rough(other.rough_percentile, other.suggested_seconds);
+        self.rough_bill = self.rough_bill.or(other.rough_bill);
+        self.has_unknown_trend |= other.has_unknown_trend;
+        self.may_run_auto &= other.may_run_auto;
+    }
+
+    /// The open questions, in words that continue "the run is too short".
+    pub(super) fn questions(&self) -> String {
+        let mut clauses = Vec::new();
+        if let Some(percentile) = self.near_limit {
+            let mut clause = format!("to tell whether p{percentile} meets its limit");
+            if let Some(interval) = &self.interval {
+                clause += &format!(" (95% CI: {interval})");
+            }
+            clauses.push(clause);
+        }
+
+        let mut rough_figures = Vec::new();
+        rough_figures.extend(
+            self.rough_percentile
+                .map(|percentile| format!("p{percentile}")),
+        );
+        rough_figures.extend(self.rough_bill.map(str::to_owned));
+        if !rough_figures.is_empty() {
+            clauses.push(format!("to be sure of {} (~)", rough_figures.join(" and ")));
+        }
+
+        if self.has_unknown_trend {
+            clauses.push("to show whether the backlog grows".to_owned());
+        }
+        clauses.join(" or ")
+    }
+
+    pub(super) fn remedy(&self) -> String {
+        // Nobody can predict how long it takes to separate a percentile from its limit.
+        let seconds = self.suggested_seconds.filter(|_| self.near_limit.is_none());
+        match seconds {
+            Some(seconds) if seconds <= 120 => format!("try --duration {seconds}s"),
+            Some(seconds) => format!("try --duration {}m", seconds / 60),
+            None if self.may_run_auto && self.rough_bill.is_none() => {
+                "a bench with --duration auto can tell".to_owned()
+            }
+            None => "raise --duration".to_owned(),
+        }
+    }
+}
+
+impl RunContext {
+    /// A round `--duration`, in seconds, that leaves `measured_seconds` after the warm-up.
+    fn duration_to_measure(&self, measured_seconds: f64) -> u64 {
+        // The default warm-up is a tenth of the run, and at most 30 s. A tenth of the run is a
+        // ninth of the measured time.
+        let default_warmup = (measured_seconds / 9.0).min(30.0);
+        let warmup = self.warmup_seconds.max(default_warmup);
+        let seconds = (measured_seconds + warmup) as u64 + 1;
+        if seconds > 120 {
+            seconds.next_multiple_of(60)
+        } else {
+            seconds.next_multiple_of(10)
+        }
+    }
+}

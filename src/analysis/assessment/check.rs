@@ -1,0 +1,64 @@
+//! The decision on one condition of the objective.
+
+use super::causes::OtherLimit;
+use crate::analysis::Assertion;
+use crate::model::result::StepReport;
+
+/// Whether a condition holds, allowing for the uncertainty of the measurement.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
+pub(crate) enum Decision {
+    Missed,
+    Undecided,
+    Met,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Check {
+    pub(crate) condition: Assertion,
+    /// How the measured value violates the condition; `None` if it doesn't. Gates and searches
+    /// follow this even if the condition is undecided, since they need a yes or a no.
+    pub(crate) failure: Option<String>,
+    pub(crate) decision: Decision,
+    /// Whether the run had too few messages or commits to decide the condition.
+    pub(super) needs_longer_run: bool,
+}
+
+impl Check {
+    pub(super) fn new(
+        condition: &Assertion,
+        step: &StepReport,
+        other_limit: Option<OtherLimit>,
+    ) -> Self {
+        let failure = condition.failure(step);
+        let needs_longer_run = condition.is_undecided(step) || condition.lacks_messages(step);
+        let is_rough = needs_longer_run || condition.is_near_rough_cost(step);
+        let is_excused = condition.may_pass_with_exact_clocks(step)
+            || other_limit.is_some_and(|limit| limit.excuses(step.verdict.outcome));
+
+        let decision = match failure {
+            Some(_) if step.is_lossy() => Decision::Missed,
+            Some(_) if is_rough || is_excused => Decision::Undecided,
+            Some(_) => Decision::Missed,
+            None if is_rough => Decision::Undecided,
+            None => Decision::Met,
+        };
+        Self {
+            condition: condition.clone(),
+            failure,
+            decision,
+            needs_longer_run,
+        }
+    }
+
+    pub(crate) fn fails(&self) -> bool {
+        self.failure.is_some()
+    }
+
+    /// The failure as a clause: `p99 < 1 s is missed: it is 1.4 s`.
+    pub(crate) fn failure_in_words(&self) -> Option<String> {
+        let failure = self.failure.as_ref()?;
+        let decision: &str = self.decision.into();
+        Some(format!("{:#} is {decision}: {failure}", self.condition))
+    }
+}

@@ -1,0 +1,118 @@
+//! How far the bill of a run can be trusted.
+
+use super::Doubt;
+use crate::model::result::{Outcome, StepReport};
+
+/// The number of data files that each producer must write for a reliable bill. With fewer files,
+/// the few requests at a run's start or end change the bill by a tenth or more.
+const FILES_FOR_A_BILL: u64 = 10;
+/// Replaces `FILES_FOR_A_BILL` if the producers often compete for a version. Each conflict costs
+/// requests, and the number of conflicts takes longer to average out.
+const FILES_FOR_A_CONTENDED_BILL: u64 = 40;
+
+/// The relative tolerance within which a run counts as steady. It applies to the bill of each third
+/// of the run against the overall bill, and to the achieved rate against the target rate.
+const STEADY_TOLERANCE: f64 = 0.08;
+/// The dearest third of a steady run costs at most this many times as much as the cheapest. After a
+/// change of the store, the overall bill lies between the two, and can be near enough to both.
+const MAX_RATIO_OF_THIRDS: f64 = 1.1;
+
+pub(in crate::analysis) fn cost_doubts(step: &StepReport) -> Vec<Doubt> {
+    let mut doubts = Vec::new();
+    if !pays_for_requests(step) {
+        return doubts;
+    }
+    doubts.extend(step.fewer_commits.map(Doubt::FewerCommits));
+    if is_short(step) {
+        doubts.push(Doubt::TooShortForBill);
+    } else if is_uneven(step) {
+        doubts.push(Doubt::UnevenBill(range_of_thirds(step)));
+    }
+    doubts
+}
+
+/// Whether the run was too short or too uneven for a reliable bill.
+pub(in crate::analysis) fn has_rough_cost(step: &StepReport) -> bool {
+    pays_for_requests(step) && has_rough_traffic(step)
+}
+
+/// Whether a run was too short or too uneven to predict a long one, whatever its requests cost.
+pub(in crate::analysis) fn has_rough_traffic(step: &StepReport) -> bool {
+    is_short(step) || is_uneven(step)
+}
+
+fn pays_for_requests(step: &StepReport) -> bool {
+    step.verdict.outcome == Outcome::Sustained && step.cost.requests_usd_per_month > 0.0
+}
+
+fn has_uneven_cost(step: &StepReport) -> bool {
+    pays_for_requests(step) && is_uneven(step)
+}
+
+/// Whether a run wrote too few files for a reliable bill, or never reached a steady state.
+fn is_short(step: &StepReport) -> bool {
+    let is_contended = step.producer.conflicts > step.producer.commits / 4;
+    let needed_files = if is_contended {
+        FILES_FOR_A_CONTENDED_BILL
+    } else {
+        FILES_FOR_A_BILL
+    };
+    let has_few_files = step.producer.files < needed_files * step.producers.len() as u64;
+    // Older results, which have no `bill`, record no steady state however long they ran.
+    let lacks_steady_state = step.bill.is_some() && !step.has_steady_state();
+    has_few_files || lacks_steady_state
+}
+
+/// Whether the cost varied during the run, or the run deviated from its target rate. Typical causes
+/// are a stall, a change in the store's speed, and random arrivals.
+pub(in crate::analysis) fn is_uneven(step: &StepReport) -> bool {
+    let is_off = |value: f64, expected: f64| (value / expected - 1.0).abs() > STEADY_TOLERANCE;
+    let has_uneven_third = step
+        .thirds_usd_per_month
+        .is_some_and(|thirds| thirds.iter().any(|&usd| is_off(usd, step.total_usd())));
+    let do_thirds_differ = range_of_thirds(step)
+        .is_some_and(|range| range.highest > MAX_RATIO_OF_THIRDS * range.lowest);
+    // With random arrivals, a run that ends early can deviate from its target rate.
+    let misses_rate = step
+        .producer
+        .achieved_rate
+        .is_some_and(|achieved| is_off(achieved, step.rate.per_second()));
+    has_uneven_third || do_thirds_differ || misses_rate
+}
+
+/// A range of monthly bills, in dollars.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(in crate::analysis) struct BillRange {
+    pub(in crate::analysis) lowest: f64,
+    pub(in crate::analysis) highest: f64,
+}
+
+fn range_of_thirds(step: &StepReport) -> Option<BillRange> {
+    let mut thirds = step.thirds_usd_per_month?;
+    thirds.sort_by(f64::total_cmp);
+    let [lowest, _, highest] = thirds;
+    Some(BillRange { lowest, highest })
+}
+
+/// The dollars a month by which the most expensive third of an uneven run exceeds the overall bill;
+/// 0 for a steady run. Cost limits are checked against the most expensive third, because a stalled
+/// store gets fewer requests and so seems cheaper.
+pub(in crate::analysis) fn uneven_excess_usd(step: &StepReport) -> f64 {
+    match step.thirds_usd_per_month {
+        Some(thirds) if has_uneven_cost(step) => {
+            let usd = step.usd_with_all_commits();
+            thirds.into_iter().fold(usd, f64::max) - usd
+        }
+        _ => 0.0,
+    }
+}
+
+/// Whether the threshold `usd` lies within the uncertainty of the measured bill. An unreliable bill
+/// may be off by a factor of two, because of the requests at the run's start and end. Any bill may
+/// also lack the cost of polling.
+pub(in crate::analysis) fn cost_may_cross(step: &StepReport, usd: f64) -> bool {
+    let measured = step.usd_with_all_commits();
+    let highest = (2.0 * measured).max(measured + uneven_excess_usd(step));
+    let is_near = (measured / 2.0..=highest + step.polling_usd()).contains(&usd);
+    (has_rough_cost(step) && is_near) || step.polling_may_cross(usd)
+}
