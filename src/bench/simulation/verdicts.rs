@@ -147,8 +147,8 @@ impl Case {
         }
     }
 
-    /// Returns whether the verdicts of these runs are wrong once in twenty at most. Only an
-    /// overload of a minute has to be decided.
+    /// Returns whether the verdicts of these runs fit an error rate of 1 %, or of 4 % on a slow
+    /// store. Only an overload of a minute has to be decided.
     fn is_judged_rightly(self, runs: usize) -> bool {
         let verdicts: Vec<_> = (FIRST_SEED..FIRST_SEED + runs)
             .map(|seed| self.run(seed))
@@ -170,7 +170,13 @@ impl Case {
         } else {
             sustained
         };
-        20 * wrong <= runs
+        let is_slow = matches!(
+            self.disturbance,
+            Some(Disturbance::Slowdown | Disturbance::Distance)
+        );
+        let error_rate = if is_slow && !is_overload { 0.04 } else { 0.01 };
+        let expected = error_rate * runs as f64;
+        wrong as f64 <= expected + 2.0 * expected.sqrt()
     }
 }
 
