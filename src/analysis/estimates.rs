@@ -65,7 +65,9 @@ impl RunContext {
     pub(crate) fn savings(&self, step: &StepReport) -> Vec<Saving> {
         let mut limits = self.objective.clone();
         limits.retain(|limit| limit.max_usd().is_none());
-        let is_steady = step.verdict.outcome == Outcome::Sustained && step.has_steady_state();
+        let is_steady = step.verdict.outcome == Outcome::Sustained
+            && step.has_steady_state()
+            && step.fewer_commits.is_none();
         if step.bill.is_none() || !is_steady || !Assessment::new(&limits, step).passes() {
             return Vec::new();
         }

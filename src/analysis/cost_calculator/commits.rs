@@ -2,7 +2,7 @@
 
 use super::deployment::Writes;
 use super::{Deployment, Stored, Traffic};
-use crate::model::result::{FewerCommits, Outcome, StepReport};
+use crate::model::result::{FewerCommits, Outcome, RunInfo, StepReport};
 use crate::model::store::StoreKind;
 use crate::model::units::Rate;
 use crate::model::workload::Arrival;
@@ -10,14 +10,19 @@ use crate::model::workload::Arrival;
 /// A run may lack this share of its commits. Producers extend an interval by up to a tenth to
 /// avoid conflicts.
 pub(in crate::analysis) const COMMIT_TOLERANCE: f64 = 0.1;
+/// Missing commits are ignored if they would raise the bill by less than this share.
+const BILL_TOLERANCE: f64 = 0.03;
 
 /// The commits a second that one table takes on the priced store, as measured on the models of S3.
 /// Other stores are assumed to be like S3 Standard.
-pub(super) fn max_table_commits(priced_store: Option<StoreKind>) -> f64 {
-    if priced_store == Some(StoreKind::Express) {
-        90.0
+pub(super) fn max_table_commits(info: &RunInfo) -> f64 {
+    let is_express = info.priced_store == Some(StoreKind::Express);
+    let commits = if is_express { 85.0 } else { 21.0 };
+    // A group commit lists the files of the others first.
+    if info.run.has_group_commit {
+        commits / 2.0
     } else {
-        18.0
+        commits
     }
 }
 
@@ -53,20 +58,24 @@ impl Deployment {
         }
 
         let traffic = Traffic::measured(step);
-        let measured = Writes {
-            files: traffic.files.objects,
-            commits: traffic.entries.objects,
-        };
         let all = Writes {
-            files: measured.files.max(expected.files / seconds),
+            files: traffic.files.objects.max(expected.files / seconds),
             commits: expected.commits / seconds,
         };
-        let missing_usd = self.least_usd(step.rate, &traffic, all)
-            - self.least_usd(step.rate, &traffic, measured);
-        Some(FewerCommits {
-            measured_per_second: measured.commits,
+        // The bill counts the requests of the steady state, which an early stall doesn't touch.
+        let uploads = traffic.loads.uploads.puts;
+        let billed = Writes {
+            files: uploads,
+            commits: uploads * traffic.entries.objects / traffic.files.objects,
+        };
+        // Missed polls and conflicts come on top of the least bill.
+        let overhead_usd = step.total_usd() - self.least_usd(step.rate, &traffic, billed);
+        let usd_per_month = self.least_usd(step.rate, &traffic, all) + overhead_usd.max(0.0);
+        let matters = usd_per_month > (1.0 + BILL_TOLERANCE) * step.total_usd();
+        matters.then_some(FewerCommits {
+            measured_per_second: traffic.entries.objects,
             expected_per_second: all.commits,
-            usd_per_month: step.total_usd() + missing_usd.max(0.0),
+            usd_per_month,
         })
     }
 
@@ -90,7 +99,8 @@ impl Deployment {
                 files += own_files;
                 most_files = most_files.max(own_files);
             }
-            // A payload file may be sorted by key, so that only one producer is busy at a time.
+            // A payload file may be sorted by key. Then only one table is busy at a time, and on
+            // that table only one producer.
             if !self.takes_turns && self.records.is_some() {
                 most_files /= f64::from(self.tables);
                 files = most_files;
@@ -115,6 +125,7 @@ impl Deployment {
     fn fewest_busy_intervals(&self, messages: f64, seconds: f64) -> f64 {
         let mut intervals = seconds / self.commit_seconds;
         if self.arrival == Arrival::Burst {
+            // There is one burst a second.
             intervals = intervals.min(seconds);
         }
         if self.takes_turns && self.arrival != Arrival::Poisson {

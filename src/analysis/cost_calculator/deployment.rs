@@ -138,7 +138,7 @@ impl Deployment {
             retention: run.retention,
             average_rate: info.average_rate,
             prices: info.prices.clone(),
-            max_table_commits: max_table_commits(info.priced_store),
+            max_table_commits: max_table_commits(info),
             kms_per_million: info.kms_per_million,
             is_on_s3_standard: is_on_s3_standard(info),
             zstd_share: if is_compressed { None } else { info.zstd_share },

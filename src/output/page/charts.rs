@@ -146,7 +146,7 @@ fn monthly_usd(sweep: &Sweep, rate: Rate) -> Option<f64> {
         return None;
     }
     if step.has_store() {
-        return Some(step.total_usd());
+        return Some(step.usd_with_all_commits());
     }
     let estimate = sweep.context.kafka_estimate(step)?;
     Some(estimate.usd_per_month())
