@@ -144,6 +144,9 @@ impl FigureLimit {
                 };
                 return Some(format!("with all commits{polling}, it would be {shown}"));
             }
+            if includes_polling && !self.allows(step.total_usd()) {
+                return Some(format!("it is at least {}", self.show(step.total_usd())));
+            }
             if includes_polling {
                 return Some(format!("with polling, it is up to {shown}"));
             }

@@ -69,7 +69,8 @@ impl RateResult {
         rate.missing = missing;
         rate.file = path.with_file_name(format!("{}.json", file.rate));
 
-        // Older results lack these costs, but have everything to calculate them.
+        // Older results lack these fields, but have everything to calculate them.
+        rate.result.lost_is_incomplete = rate.result.consumer.lost_is_incomplete();
         RunContext::new(&rate.run).add_unmeasured_costs(&mut rate.result);
         Ok(rate)
     }

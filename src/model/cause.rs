@@ -3,7 +3,7 @@
 use std::fmt;
 
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use strum::EnumDiscriminants;
 
 use super::bandwidth::{BandwidthLimit, ClientLimit};
@@ -97,6 +97,15 @@ impl Cause {
             _ => false,
         }
     }
+}
+
+/// Reads a list of causes. If a later release has added one, the list is empty, and the result is
+/// read by its reasons like an older one.
+pub(super) fn known_causes<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Vec<Cause>, D::Error> {
+    let json = serde_json::Value::deserialize(deserializer)?;
+    Ok(serde_json::from_value(json).unwrap_or_default())
 }
 
 impl Verdict {

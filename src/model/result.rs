@@ -421,7 +421,7 @@ pub(crate) struct StepReport {
     /// The verdict on this rate.
     pub(crate) verdict: Verdict,
     /// The causes of the verdict, in the order of its `reasons`. Older results lack them.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "super::cause::known_causes")]
     pub(crate) causes: Vec<Cause>,
     /// Whether more messages may be lost than were counted. Older results lack it.
     #[serde(default)]

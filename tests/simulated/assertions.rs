@@ -116,7 +116,7 @@ fn a_plan_names_a_crowded_table_and_counts_retention() {
         let text = s3mq(&format!("{plan} {options}")).run().stdout;
         text.replace("\n  ", " ").contains(words)
     };
-    assert!(says("--group-commit=false", "18 commits a second, not 160"));
+    assert!(says("--group-commit=false", "21 commits a second, not 160"));
     assert!(says("--tables 1", "with group commit"));
     assert!(!says("--tables 1", "commits a second"));
 
@@ -126,4 +126,40 @@ fn a_plan_names_a_crowded_table_and_counts_retention() {
         json["per_second"][0]["gets"].as_f64().unwrap()
     });
     assert!(kept > plain);
+}
+
+#[test]
+fn a_stall_before_the_steady_state_is_not_billed_twice() {
+    run_with_rule(
+        "bench --rate 100 --duration 8 --commit-interval 100ms --assert cost<320",
+        "key = '*/_delta_log/*.json'\nnth = [20]\naction = 'stall'\nseconds = 3",
+    )
+    .exits(0);
+}
+
+#[test]
+fn a_slow_store_is_billed_for_all_that_a_table_takes() {
+    run_with_rule(
+        "bench --rate 100 --duration 10 --commit-interval 20 --store-model s3-standard --assert cost<570",
+        "key = '*.parquet'\naction = 'delay'\ndelay_ms = 200",
+    ).exits(4);
+}
+
+#[test]
+fn the_headline_says_what_decided_the_exit_code() {
+    let bench = "bench --duration 20 --subscription a --work-time-us 300000";
+    let passed = s3mq(&format!("{bench} --rates 2,4 --assert p50<100s")).run();
+    let failed = s3mq(&format!("{bench} --rates 4,8 --assert p50<8s")).run();
+    for (bench, words) in [
+        (
+            passed.exits(0),
+            "but doesn't sustain 4. The checks of --assert still pass",
+        ),
+        (
+            failed.exits(4),
+            "✗ The check 'p50 < 8 s' is missed for rate 8",
+        ),
+    ] {
+        bench.check(bench.marked_headline().unwrap().contains(words), words);
+    }
 }

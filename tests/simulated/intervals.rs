@@ -110,7 +110,9 @@ fn an_assertion_that_a_dearer_interval_leaves_undecided_is_not_called_met() {
     let options = "--duration 15s --rate 37 --arrival poisson --commit-interval 200ms,1s";
     let bench = s3mq(&format!("bench {options} --slo p50<2s --assert p50>100ms")).run();
     assert_mark(bench.exits(0), '?');
-    let is_named = bench.verdict().contains("is undecided with 200 ms");
+    let is_named = bench
+        .verdict()
+        .contains("is undecided for rate 37 (200 ms)");
     bench.check(is_named, "the verdict");
 }
 

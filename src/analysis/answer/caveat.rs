@@ -41,6 +41,8 @@ pub(super) enum Caveat {
     CrowdedTable(CrowdedTable),
     /// The run made too few commits. Here and below, figures are `None` if several runs differ.
     FewerCommits(Option<FewerCommits>),
+    /// Like `FewerCommits`, for an answer without dollars.
+    StretchedInterval,
     ShortRun(ShortRun),
     /// The cost differs between the three thirds of the run. The range goes from the cheapest third
     /// to the most expensive.
@@ -72,7 +74,10 @@ impl Caveat {
                 "a table on S3 can't commit this often, so messages would wait longer"
             }
             Self::FewerCommits(_) => {
-                "the cost (~) is too low, since the run made fewer commits than planned"
+                "the run made fewer commits than planned, so the higher bill counts"
+            }
+            Self::StretchedInterval => {
+                "the store was too slow for the commit interval, so the run made fewer commits"
             }
             Self::ShortRun(_) => "the run is too short",
             Self::UnevenCost(_) => "the cost is rough (~), since the run was uneven",
@@ -85,6 +90,7 @@ impl Caveat {
     fn evidence(&self) -> String {
         match self {
             Self::Loss(_)
+            | Self::StretchedInterval
             | Self::Machine(None)
             | Self::FewerCommits(None)
             | Self::UnevenCost(None)
@@ -96,7 +102,7 @@ impl Caveat {
             Self::Kafka { limits, .. } => format!(": {limits}"),
             Self::AtLeast(reason) => format!(": {reason}"),
             Self::CrowdedTable(table) => format!(
-                ". It takes about {:.0} commits a second, not {:.0}",
+                ". It can take about {:.0} commits a second, not {:.0}",
                 table.max_per_second, table.asked_per_second
             ),
             Self::FewerCommits(Some(fewer)) => format!(
@@ -122,7 +128,8 @@ impl Caveat {
                 ..
             } => "give s3mq a machine of its own",
             Self::BusyMachine { .. } => "repeat the run",
-            Self::CrowdedTable(_) => "use a longer interval, group commit or more tables",
+            Self::CrowdedTable(_) => "use a longer interval, or group commit for several producers",
+            Self::UnevenCost(_) | Self::UnevenRequests => "repeat the run",
             Self::ShortRun(run) => &run.remedy(),
             _ => return String::new(),
         };
@@ -145,8 +152,8 @@ impl Caveat {
             (Self::FewerCommits(fewer), Self::FewerCommits(_)) => *fewer = None,
             (Self::UnevenCost(bills), Self::UnevenCost(_)) => *bills = None,
             (Self::ShortRun(run), Self::ShortRun(other)) => run.merge(other),
-            // The first of these is about the rate of the verdict, and the report has the others.
-            (Self::Loss(_), Self::Loss(_)) | (Self::Kafka { .. }, Self::Kafka { .. }) => {}
+            // The first loss is the most serious, and the report has the others.
+            (Self::Loss(_), Self::Loss(_)) => {}
             _ => return false,
         }
         true

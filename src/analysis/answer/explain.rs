@@ -6,7 +6,7 @@ use super::caveat::Caveat;
 use super::finding_list::Subject;
 use super::findings::Findings;
 use super::short_run::ShortRun;
-use crate::analysis::assessment::{Doubt, cost_doubts};
+use crate::analysis::assessment::Doubt;
 use crate::analysis::blame::{Blame, blame};
 use crate::analysis::figure::latency;
 use crate::analysis::notes::obstacles;
@@ -196,28 +196,33 @@ impl Findings {
     ) {
         let assessment = context.assess(step);
         let is_undecided = assessment.decision() == Decision::Undecided;
-        let is_relied_on = step.tentative || assessment.passes() || !cost_doubts(step).is_empty();
+        let is_relied_on = step.tentative
+            || assessment.passes()
+            || assessment.doubts.iter().any(Doubt::is_about_cost);
         let may_change_answer = is_undecided || (relevance == Relevance::Deciding && is_relied_on);
 
         let mut caveats = Vec::new();
         caveats.extend(ShortRun::new(step, context).map(Caveat::ShortRun));
         for doubt in assessment.doubts {
             match doubt {
+                // The missing commits explain the unevenness.
+                Doubt::UnevenBill(_) if step.fewer_commits.is_some() && context.shows_dollars() => {
+                }
                 Doubt::UnevenBill(bills) if context.shows_dollars() => {
                     caveats.push(Caveat::UnevenCost(bills))
                 }
                 Doubt::UnevenBill(_) => caveats.push(Caveat::UnevenRequests),
-                Doubt::FewerCommits(fewer) => caveats.push(Caveat::FewerCommits(Some(fewer))),
+                Doubt::FewerCommits(fewer) if context.shows_dollars() => {
+                    caveats.push(Caveat::FewerCommits(Some(fewer)));
+                }
+                Doubt::FewerCommits(_) => caveats.push(Caveat::StretchedInterval),
                 _ => {}
             }
         }
         for caveat in caveats {
-            // A bill that is too low misleads wherever the table shows it.
-            let is_shown = match caveat {
-                Caveat::FewerCommits(_) => context.shows_dollars(),
-                _ => may_change_answer,
-            };
-            if is_shown {
+            // A figure that is too low misleads wherever the table shows it.
+            let is_too_low = matches!(caveat, Caveat::FewerCommits(_) | Caveat::StretchedInterval);
+            if may_change_answer || is_too_low {
                 self.caveats.add_about(subject.clone(), caveat);
             } else {
                 self.details.add_about(subject.clone(), caveat.to_string());

@@ -152,6 +152,11 @@ impl<T> Entry<T> {
             }
         }
 
+        widened.sort_by_key(|subject| {
+            sides
+                .iter()
+                .position(|side| subject.side.as_ref() == Some(side))
+        });
         let mut widest = distinct(widened.iter().cloned());
         widest.retain(|subject| {
             !widened

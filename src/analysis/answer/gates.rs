@@ -16,6 +16,7 @@ impl Answer {
             return;
         }
         let checks = &completion.checks;
+        // A clear miss comes first, and then an undecided check that fails the command.
         let worst = checks
             .unmet
             .iter()
@@ -32,7 +33,8 @@ impl Answer {
         }
         let has_objective = sides.iter().any(|side| !side.context.objective.is_empty());
         if has_objective && checks.failures().is_empty() && completion.covers_all_runs() {
-            self.headline += " --assert still passes, since it doesn't ask for `sustained` there.";
+            self.headline +=
+                " The checks of --assert still pass; to fail such a rate, assert `sustained`.";
         }
     }
 
@@ -43,13 +45,11 @@ impl Answer {
         let before = self.decision.unwrap_or(Decision::Met);
         self.decision = Some(before.min(check.decision));
 
+        // An undecided headline would contradict a clear miss.
+        let is_outdated = before == Decision::Undecided && check.decision == Decision::Missed;
         let is_named = self.failed_rate == Some(gate.rate);
-        let is_told = match before {
-            Decision::Met => is_named,
-            Decision::Undecided => check.decision == before && (is_named || !check.fails()),
-            Decision::Missed => true,
-        };
-        if is_told {
+        let is_news = check.fails() || before == Decision::Met;
+        if !is_outdated && (is_named || !is_news) {
             return;
         }
         let decision: &str = check.decision.into();
@@ -62,6 +62,10 @@ impl Answer {
         {
             clause += &format!(": {failure}");
         }
-        self.headline = format!("{} {}", sentence(&clause), self.headline);
+        if is_outdated {
+            self.headline = sentence(&clause);
+        } else {
+            self.headline = format!("{} {}", sentence(&clause), self.headline);
+        }
     }
 }

@@ -44,7 +44,14 @@ impl Answer {
         let passes = success_phrase(step, &worst.context);
         let passed = passing_at(runs, answer.rate).len();
         let tried = runs.iter().filter_map(|run| run.step(answer.rate)).count();
-        let verdict = format!("{name}{so_far} {passes} in {passed} of {tried} runs");
+        let verdict = if passed == 0 && tried > 1 {
+            format!(
+                "none of {tried} runs passes; in the worst, {}",
+                worst.side().verdict_at(step)
+            )
+        } else {
+            format!("{name}{so_far} {passes} in {passed} of {tried} runs")
+        };
 
         answer.headline = headline(answer.decision, &verdict);
         answer.failed_rate = (passed < tried).then_some(answer.rate);

@@ -110,7 +110,10 @@ impl ShortRun {
         if self.has_unknown_trend {
             clauses.push("to show whether the backlog grows".to_owned());
         }
-        clauses.join(" or ")
+        match clauses.as_slice() {
+            [first, second, third] => format!("{first}, {second}, or {third}"),
+            _ => clauses.join(", or "),
+        }
     }
 
     pub(super) fn remedy(&self) -> String {

@@ -294,6 +294,9 @@ fn cost_cell(step: &StepReport, context: &RunContext) -> Option<String> {
     }
 
     let mut cell = marked_cost(step);
+    if let Some(fewer) = step.fewer_commits {
+        cell += &format!(" to {}", dollars(fewer.usd_per_month));
+    }
     if !context.is_billed {
         cell += &format!(" at {} prices", context.price_list());
     }

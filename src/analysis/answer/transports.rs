@@ -214,7 +214,7 @@ mod tests {
             (
                 "lost=0",
                 [1, 2],
-                "meets lost = 0 at 1,000 messages/s, but not at 2,000; \
+                "meets lost = 0 at 1,000 messages/s, but doesn't sustain 2,000; \
                  Kafka meets the objective up to 2,000.",
             ),
             (
@@ -231,7 +231,7 @@ mod tests {
             (
                 "lost=0",
                 [1, 0],
-                "meets lost = 0 at 1,000 messages/s, but not at 2,000; \
+                "meets lost = 0 at 1,000 messages/s, but doesn't sustain 2,000; \
                  Kafka misses the objective.",
             ),
         ] {

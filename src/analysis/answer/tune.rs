@@ -48,8 +48,12 @@ impl Answer {
         let findings = &mut answer.findings;
         for (sweep, side) in sweeps.iter().zip(sides) {
             if let Some(better) = faster_and_cheaper_than(sweep, sweeps) {
-                let detail = better.context.commits_name() + " is both faster and cheaper";
-                findings.details.add_about(side.name(), detail);
+                let detail = format!(
+                    "{} is both faster and cheaper than {}",
+                    better.context.commits_name(),
+                    sweep.context.commits_name()
+                );
+                findings.details.add(detail);
             }
             findings.add_doubts(
                 &side.name().into(),

@@ -25,6 +25,8 @@ impl Side<'_> {
             Some(format!("{verdict}, while {failed_rate} is undecided"))
         } else if self.context.limits(passed).is_empty() {
             Some(format!("{verdict}, but not {failed_rate}"))
+        } else if failed.verdict.outcome != Outcome::Sustained {
+            Some(format!("{verdict}, but doesn't sustain {failed_rate}"))
         } else {
             Some(format!("{verdict}, but not at {failed_rate}"))
         }

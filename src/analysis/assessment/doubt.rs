@@ -32,6 +32,15 @@ pub(in crate::analysis) enum Doubt {
     FewerCommits(FewerCommits),
 }
 
+impl Doubt {
+    pub(in crate::analysis) fn is_about_cost(&self) -> bool {
+        matches!(
+            self,
+            Self::TooShortForBill | Self::UnevenBill(_) | Self::FewerCommits(_)
+        )
+    }
+}
+
 /// The doubts about the verdict, the cost, the p99, and the percentiles that `checks` limit.
 pub(super) fn doubts(step: &StepReport, checks: &[Check]) -> Vec<Doubt> {
     let mut doubts = cost_doubts(step);

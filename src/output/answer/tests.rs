@@ -80,9 +80,11 @@ fn within_limits(answer: &Answer) -> String {
     );
 
     let paragraphs: Vec<_> = text.split("\n\n").collect();
-    let [verdict, table, rest] = paragraphs[..] else {
+    // A wide table continues in a second paragraph.
+    let [verdict, ref table @ .., rest] = paragraphs[..] else {
         panic!("{text}")
     };
+    let table = table.join("\n\n");
     assert!(
         verdict.starts_with(['✓', '✗', '?', '•']) && table.lines().count() > 1,
         "{text}"

@@ -20,7 +20,7 @@ const CONDITIONS: [&str; 7] = [
     "sustained",
     "p50<130ms",
     "p50<550ms",
-    "p90<1s",
+    "p85<1s",
     "cost<45",
     "cost<140",
 ];
@@ -103,7 +103,7 @@ fn judge(bench: &Finished) {
     );
     if bench.status.success() {
         bench.check(
-            !has("missed") || headline.contains("--assert still passes"),
+            !has("missed") || headline.contains("--assert still pass"),
             "why it passes",
         );
     } else {

@@ -35,6 +35,9 @@ pub(super) fn objective_clause(contests: &[Contest]) -> String {
     let decisions = counted.iter().map(|contest| contest.decision());
     let decision = decisions.min().unwrap_or(Decision::Met);
     if decision == Decision::Met {
+        if contests.iter().any(|contest| contest.alternatives > 1) {
+            return format!("every workload has a variant that meets {objective}");
+        }
         return format!("every workload meets {objective}");
     }
 

@@ -33,34 +33,6 @@ impl<'a> Run<'a> {
     fn is_cheaper_than(self, other: Self) -> bool {
         expense(self.step) < expense(other.step)
     }
-
-    /// The conditions of `--assert` that this run misses or leaves undecided.
-    pub(super) fn unmet_assertions(self) -> Vec<UnmetAssertion> {
-        let mut unmet = Vec::new();
-        let context = self.side.context;
-        for check in context.assess(self.step).checks_of(&context.asserted) {
-            let assertion = &check.condition;
-            let decision = check.decision;
-            if decision == Decision::Met {
-                continue;
-            }
-            let outcome: &str = decision.into();
-            let clause = format!(
-                "--assert '{assertion:#}' is {outcome} with {} at {}/s",
-                self.name(),
-                self.step.rate.grouped()
-            );
-            unmet.push(UnmetAssertion { decision, clause });
-        }
-        unmet
-    }
-}
-
-/// A condition of `--assert` that a run misses or leaves undecided.
-pub(super) struct UnmetAssertion {
-    pub(super) decision: Decision,
-    /// The decision in words, for the headline.
-    pub(super) clause: String,
 }
 
 /// The runs of a workload's alternatives at one rate.

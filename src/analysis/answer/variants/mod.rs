@@ -76,24 +76,18 @@ impl Answer {
         sustained: &str,
     ) -> Self {
         let counted = contests.iter().filter(|contest| contest.counts_for_mark());
-        let mut decision = counted
+        let decision = counted
             .map(Contest::decision)
             .min()
             .unwrap_or(shown.decision());
-        let mut verdict = objective_clause(contests);
-
-        // Every variant must meet an assertion, however well the other variants do.
-        let runs = contests.iter().flat_map(|contest| &contest.runs);
-        let unmet = runs.flat_map(|run| run.unmet_assertions());
-        if let Some(worst) = unmet.min_by_key(|assertion| assertion.decision)
-            && worst.decision <= decision
-        {
-            decision = worst.decision;
-            verdict = worst.clause;
-        }
+        let verdict = objective_clause(contests);
 
         let mut answer = Self::new(Some(decision), &verdict, shown.rate);
         answer.headline += &format!(" {}", sentence(sustained));
+        let failed = contests
+            .iter()
+            .find(|contest| contest.counts_for_mark() && contest.winner().is_none());
+        answer.failed_rate = failed.map(|contest| contest.rate);
 
         let choices = contests.iter().filter(|contest| contest.alternatives > 1);
         let winners: Vec<_> = choices.filter_map(Contest::winner).collect();
