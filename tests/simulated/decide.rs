@@ -222,9 +222,7 @@ fn auto_ends_a_rate_early_and_its_files_give_its_interval() {
     ] {
         let read = s3mq(command).in_directory_of(&bench).run();
         read.exits(0).check(
-            read.stdout
-                .replace("sure: at least", "sure:")
-                .contains(&low),
+            read.stdout.replace("CI: at least", "CI:").contains(&low),
             format_args!("not {low}"),
         );
     }

@@ -45,8 +45,8 @@ fn bill_marks(run: &Run) -> Ruling {
     }
     let bill = regex::escape(&exact_bill(run));
     if run.commands.limits_cost {
-        require_mark("answer", &shown.answer, r"(~)?\$[\d,.]+ at S3")?;
-    } else {
+        require_mark("answer", &shown.answer, r"(~)?\$[\d,.]+(?: to \S+)? at S3")?;
+    } else if run.reported.json["result"]["fewer_commits"].is_null() {
         // The requests end the row, because a rough run doesn't say what the store would keep.
         require_mark("answer", &shown.answer, r"requests/s\n.* (~)?[\d.]+\n")?;
     }
