@@ -43,7 +43,7 @@ async fn short_bench(store: &TestStore, prefix: &str) -> Finished {
 #[s3mq_testkit::test]
 async fn a_table_that_another_bench_is_deleting_is_not_called_foreign() {
     // The second bench lists the table, and reads its first entry once the first bench has ended.
-    let rule = "method = 'GET'\nkey = '*00000.json'\nafter = 2.5\nuntil = 4.5\naction = 'delay'\ndelay_ms = 5000";
+    let rule = "method = 'GET'\nkey = '*00000.json'\nafter = 2.5\nuntil = 4.5\naction = 'stall'\nseconds = 5";
     let (store, results) = (
         world::start(S3::default().rule(rule)).await,
         tempdir().unwrap(),
