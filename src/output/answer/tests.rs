@@ -89,8 +89,13 @@ fn within_limits(answer: &Answer) -> String {
         verdict.starts_with(['✓', '✗', '?', '•']) && table.lines().count() > 1,
         "{text}"
     );
+    // A caveat is never cut, so only an answer without remarks may be longer.
+    let remarks = answer.sentences().remarks;
+    let has_remark = remarks
+        .iter()
+        .any(|remark| rest.contains(&wrapped(remark, MAX_COLUMNS)));
     assert!(
-        text.lines().count() - table.lines().count() <= 12,
+        text.lines().count() - table.lines().count() <= 12 || !has_remark,
         "too many lines:\n{text}"
     );
     assert!(
