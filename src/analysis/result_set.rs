@@ -314,7 +314,8 @@ impl ResultSet {
 
         let mut completion = Completion::of(experiments);
         if given.len() > 1 {
-            // Such a report compares its directories, so other comparisons matter only if they failed.
+            // Such a report compares its directories, so other comparisons matter only if they
+            // failed.
             completion
                 .baselines
                 .retain(|baseline| !baseline.failures().is_empty());

@@ -1,6 +1,6 @@
 //! Runs the commands that measure. `sweep`, `capacity` and `tune` choose the runs, and a
-//! [`Session`] makes each of them through `run`. The `recorder` notes what happens, and `conclusion`
-//! takes the answer and the exit code from that record.
+//! [`Session`] makes each of them through `run`. The `recorder` notes what happens, and
+//! `conclusion` takes the answer and the exit code from that record.
 
 mod auto;
 pub(crate) mod capacity;

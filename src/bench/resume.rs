@@ -188,8 +188,8 @@ fn join_invocation(config: &mut Config, key: &InvocationKey, example: Option<&Ra
     }
 }
 
-/// Keeps the finished runs of a sweep, and returns their number. A rate that lacks some of its files
-/// is run again, unless it was lossy.
+/// Keeps the finished runs of a sweep, and returns their number. A rate that lacks some of its
+/// files is run again, unless it was lossy.
 fn keep_results(recorder: &mut Recorder, stored: &StoredSweep, config: &mut Config) -> usize {
     let mut kept = 0;
     for finished in &stored.finished {

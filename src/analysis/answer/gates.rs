@@ -46,10 +46,10 @@ impl Answer {
         self.decision = Some(before.min(check.decision));
 
         // An undecided headline would contradict a clear miss.
-        let is_outdated = before == Decision::Undecided && check.decision == Decision::Missed;
+        let replaces_headline = before == Decision::Undecided && check.decision == Decision::Missed;
         let is_named = self.failed_rate == Some(gate.rate);
-        let is_news = check.fails() || before == Decision::Met;
-        if !is_outdated && (is_named || !is_news) {
+        let is_worth_naming = check.fails() || before == Decision::Met;
+        if !replaces_headline && (is_named || !is_worth_naming) {
             return;
         }
         let decision: &str = check.decision.into();
@@ -62,7 +62,7 @@ impl Answer {
         {
             clause += &format!(": {failure}");
         }
-        if is_outdated {
+        if replaces_headline {
             self.headline = sentence(&clause);
         } else {
             self.headline = format!("{} {}", sentence(&clause), self.headline);

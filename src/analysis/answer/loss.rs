@@ -31,7 +31,8 @@ impl Answer {
 
         for cause in focus.side.context.assess(step).causes {
             match cause {
-                // A lost lease explains duplicates, so the short answer shows it beside their count.
+                // A lost lease explains duplicates, so the short answer shows it beside their
+                // count.
                 Cause::LostLease { .. } => findings.reasons.add(cause.to_string()),
                 _ => findings.caveats.add(Caveat::Loss(cause.to_string())),
             }

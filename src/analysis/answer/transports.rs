@@ -367,7 +367,9 @@ mod tests {
                 };
                 let (mut s3, mut kafka) = (nothing_measured(), nothing_measured());
                 (s3.verdict.outcome, kafka.verdict.outcome) = (Outcome::Degrading, outcome);
-                kafka.verdict.harness_bound = limits.client_limit().is_some();
+                let verdict =
+                    crate::model::result::Verdict::from_causes(limits.client_limit().as_slice());
+                kafka.verdict.harness_bound = verdict.harness_bound;
                 kafka.kafka_limits = limits;
                 assert_eq!(kafka.verdict.harness_bound, limits.throttled_ms == 0);
                 let answer = compared(&[s3], &[kafka], context);

@@ -115,7 +115,8 @@ impl Assessment {
         self.other_limit.is_some()
     }
 
-    /// Whether the run fails, but might have passed without the limits of Kafka's client or a quota.
+    /// Whether the run fails, but might have passed without the limits of Kafka's client or a
+    /// quota.
     pub(super) fn is_kafka_limited(&self) -> bool {
         self.other_limit == Some(OtherLimit::Kafka)
     }

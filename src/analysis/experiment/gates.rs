@@ -130,8 +130,8 @@ impl Experiment {
     }
 
     /// Checks the runs of a bench. Every run must meet `--assert`. It must also meet `--slo`,
-    /// unless an alternative does so at the same rate. A search has no checks, since it expects some
-    /// runs to fail.
+    /// unless an alternative does so at the same rate. A search has no checks, since it expects
+    /// some runs to fail.
     pub(crate) fn checks(&self) -> Checks {
         let mut checks = Checks::default();
         if self.record.command != CommandKind::Bench {

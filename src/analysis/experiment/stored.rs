@@ -133,8 +133,8 @@ fn flaw_of(record: &Record) -> Option<&'static str> {
 }
 
 /// Whether a later command has taken the directory over without replacing `record`, as those of
-/// earlier releases do. If a command has replaced only one variant, the record stays valid, and that
-/// variant has no results.
+/// earlier releases do. If a command has replaced only one variant, the record stays valid, and
+/// that variant has no results.
 fn is_superseded(directory: &Path, record: &Record) -> bool {
     for place in places_of_sweeps(directory) {
         let Some(origin) = Origin::latest_in(&directory.join(&place)) else {

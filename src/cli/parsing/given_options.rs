@@ -73,8 +73,8 @@ impl GivenOptions {
         names.any(|name| is_wanted(name) && self.origin(name) == OptionOrigin::Flag)
     }
 
-    /// Formats the options from the command line and the `--config` file as shell-quoted flags. Only
-    /// options whose name satisfies `is_wanted` are included.
+    /// Formats the options from the command line and the `--config` file as shell-quoted flags.
+    /// Only options whose name satisfies `is_wanted` are included.
     pub(crate) fn typed_flags(&self, is_wanted: impl Fn(&str) -> bool) -> Vec<String> {
         let mut flags = Vec::new();
         for given in option_values(&self.matches, &self.command) {

@@ -43,7 +43,8 @@ impl Answer {
             answer.example_programs = None;
         }
 
-        // The short answer has few remarks, so the variant that the reader would choose comes first.
+        // The short answer has few remarks, so the variant that the reader would choose comes
+        // first.
         let mut chosen_first: Vec<_> = sides.iter().collect();
         chosen_first.sort_by_key(|side| side.name() != Some(shown.winner_name()));
         for side in chosen_first {
