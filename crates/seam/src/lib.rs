@@ -38,6 +38,8 @@ pub trait World: Sync {
     /// The next number from the simulation's seeded random generator.
     fn random(&self) -> u64;
 
+    /// What a threshold of this many versions amounts to in the simulation.
+    fn scaled(&self, versions: u64) -> u64;
     /// Turns blocking work into a future. The work may wait only in [`World::block_on`].
     fn unblock(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()>;
 
@@ -117,6 +119,15 @@ pub fn world() -> Option<&'static dyn World> {
 #[inline]
 pub fn is_simulated() -> bool {
     world().is_some()
+}
+
+/// A threshold that is counted in versions of a log. A simulation may lower it, so that short
+/// histories cross it.
+pub fn scaled(versions: u64) -> u64 {
+    match world() {
+        Some(world) => world.scaled(versions),
+        None => versions,
+    }
 }
 
 /// The simulated process that is running.

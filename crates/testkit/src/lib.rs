@@ -35,7 +35,7 @@ use std::ops::Range;
 pub use network::{client, connect, listen, set_round_trip};
 pub use s3::{ACCESS_KEY, BUCKET, S3, SECRET_KEY};
 pub use s3mq_testkit_macros::test;
-pub use world::{elapsed, run, run_seeded, suspend};
+pub use world::{elapsed, lower_thresholds, run, run_seeded, suspend};
 
 /// Returns the seeds in `S3MQ_SIMULATION_SEEDS=FIRST..END`, or `default` if that variable isn't
 /// set. Name a test that calls this `seeds_...`, so that one filter selects all such tests.

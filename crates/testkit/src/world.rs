@@ -32,6 +32,7 @@ pub(crate) struct State {
     start: Instant,
     /// The cumulative time for which the simulated machine was suspended.
     suspended: Cell<Duration>,
+    has_low_thresholds: Cell<bool>,
     random: RefCell<SmallRng>,
     pub(crate) network: Network,
     pub(crate) processes: Processes,
@@ -51,6 +52,12 @@ pub(crate) fn state() -> Rc<State> {
 /// the monotonic clock and timers don't.
 pub fn suspend(time: Duration) {
     state().suspended.update(|before| before + time);
+}
+
+/// Lowers the queue's thresholds, and keeps their order. For example, a log is then long from 50
+/// entries on, instead of 10,000.
+pub fn lower_thresholds() {
+    state().has_low_thresholds.set(true);
 }
 
 /// Runs a test in a new world with the seed 0.
@@ -82,6 +89,7 @@ fn run_boxed(seed: u64, test: Pin<Box<dyn Future<Output = ()> + '_>>) {
         STATE.set(Some(Rc::new(State {
             start: Instant::now(),
             suspended: Default::default(),
+            has_low_thresholds: Cell::new(false),
             // Invert the seed, so that a test that seeds another generator with it gets a different
             // sequence.
             random: SmallRng::seed_from_u64(!seed).into(),
@@ -127,6 +135,14 @@ impl World for Simulated {
 
     fn random(&self) -> u64 {
         state().random.borrow_mut().random()
+    }
+
+    fn scaled(&self, versions: u64) -> u64 {
+        if state().has_low_thresholds.get() {
+            versions.isqrt() / 2
+        } else {
+            versions
+        }
     }
 
     fn unblock(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {

@@ -10,6 +10,7 @@ use std::ops::RangeInclusive;
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt, stream};
 use object_store::ObjectMeta;
+use s3mq_seam::scaled;
 
 use super::LONG_LOG;
 use super::file_names::{version_of_checkpoint, version_of_log_file};
@@ -33,7 +34,7 @@ pub(crate) async fn list_from_beginning(
     let store = lake.store();
     let log = lake.prefix().child("_delta_log");
     let (oldest, latest) = versions.into_inner();
-    if latest.saturating_sub(oldest) < LONG_LOG || !store.lists_from_an_offset() {
+    if latest.saturating_sub(oldest) < scaled(LONG_LOG) || !store.lists_from_an_offset() {
         return Ok(store.objects().list(Some(log.path())));
     }
 

@@ -5,6 +5,7 @@
 //! lists the log.
 
 use futures::future::{try_join, try_join_all, try_join3};
+use s3mq_seam::scaled;
 use tokio::time::timeout;
 
 use super::blocks::checkpoint_up_to;
@@ -45,7 +46,7 @@ impl Segment {
     /// The segment that ends with `version`, or else with the latest version. `hint` is a version
     /// that probably has a checkpoint.
     pub(super) async fn find(lake: &Lake, hint: u64, version: Option<u64>) -> Option<Self> {
-        if hint < LONG_LOG || !answered(are_misses_cheap(lake)).await? {
+        if hint < scaled(LONG_LOG) || !answered(are_misses_cheap(lake)).await? {
             return None;
         }
         if !answered(is_long_queue(lake, hint)).await? {
@@ -91,8 +92,8 @@ async fn are_misses_cheap(lake: &Lake) -> Result<bool, CoreError> {
 /// Whether the log has an entry of s3mq far before or after `version`, which must be at least
 /// [`LONG_LOG`].
 async fn is_long_queue(lake: &Lake, version: u64) -> Result<bool, CoreError> {
-    let earlier = lake.read_backlog_entry(version - LONG_LOG);
-    let later = lake.read_backlog_entry(version + LONG_LOG);
+    let earlier = lake.read_backlog_entry(version - scaled(LONG_LOG));
+    let later = lake.read_backlog_entry(version + scaled(LONG_LOG));
     let (earlier, later) = try_join(earlier, later).await?;
     Ok(is_by_s3mq(&earlier) || is_by_s3mq(&later))
 }

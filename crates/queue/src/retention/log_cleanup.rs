@@ -14,6 +14,7 @@ use std::collections::BTreeSet;
 use futures::{StreamExt, stream};
 use object_store::ObjectMeta;
 use object_store::path::Path;
+use s3mq_seam::scaled;
 
 use crate::error::CoreError;
 use crate::log::LONG_LOG;
@@ -69,7 +70,7 @@ async fn clean_once(lake: &Lake, latest: u64, before_ms: i64) -> Result<CleanedL
     let Some(mut oldest) = lake.oldest_version().await? else {
         return Ok(CleanedLog::default());
     };
-    if latest.saturating_sub(oldest) >= LONG_LOG
+    if latest.saturating_sub(oldest) >= scaled(LONG_LOG)
         && let Some(cleaned) = if_too_young(lake, oldest, before_ms).await?
     {
         return Ok(cleaned);

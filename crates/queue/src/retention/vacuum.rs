@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use futures::{StreamExt, stream};
 use object_store::path::Path;
+use s3mq_seam::scaled;
 
 use super::table_files::TableFiles;
 use crate::error::CoreError;
@@ -65,7 +66,7 @@ impl Vacuum {
         version: u64,
         grace: Duration,
     ) -> Result<Self, CoreError> {
-        if version < LONG_LOG {
+        if version < scaled(LONG_LOG) {
             return Self::with_listing(lake, grace).await;
         }
         let mut vacuum = Self::new(lake, grace);

@@ -42,6 +42,8 @@ pub struct Connection<L = ()> {
     /// How many more requests reach the store; `None` means no limit. Further requests get a 504,
     /// as if from a gateway.
     requests_left: Mutex<Option<u32>>,
+    /// How many requests have reached the store.
+    requests_sent: Mutex<usize>,
     frozen_changed: Notify,
     bucket: Arc<Mutex<Bucket<L>>>,
 }
@@ -108,6 +110,7 @@ impl<L: Ledger> Connection<L> {
             round_trip: Mutex::default(),
             frozen: Mutex::new(Frozen::No),
             requests_left: Mutex::default(),
+            requests_sent: Mutex::default(),
             frozen_changed: Notify::new(),
             bucket: bucket.clone(),
         })
@@ -133,6 +136,10 @@ impl<L: Ledger> Connection<L> {
     /// Lets this many more requests through. Later requests get a 504, until `reconnect`.
     pub fn cut_off_after(&self, requests: u32) {
         *self.requests_left.lock() = Some(requests);
+    }
+
+    pub fn requests_sent(&self) -> usize {
+        *self.requests_sent.lock()
     }
 
     pub fn reconnect(&self) {
@@ -175,6 +182,7 @@ impl<L: Ledger> Connection<L> {
         bucket.update_clock();
         let line = self.describe(request, &body, bucket.now_ms);
         bucket.requests.push(line);
+        *self.requests_sent.lock() += 1;
 
         if bucket
             .ledger

@@ -90,6 +90,8 @@ pub struct Bucket<L = ()> {
     pub not_found: (&'static str, u32),
     /// Whether the 404 for a missing key lacks its code, as behind some proxies.
     pub drops_no_such_key: bool,
+    /// Whether answers name the version of their object, as in a bucket with versioning.
+    pub is_versioned: bool,
     /// Whether a PUT is applied a while after its condition was checked.
     pub is_racy: bool,
     /// Requests whose address contains this text are denied.
@@ -307,6 +309,9 @@ impl<L: Ledger> Bucket<L> {
         let size = object.body.len();
         let mut answer = Response::builder().header("etag", &object.e_tag);
 
+        if self.is_versioned {
+            answer = answer.header("x-amz-version-id", &object.e_tag);
+        }
         let mut range = 0..size;
         if let Some(requested) = requested {
             let (first, last) = requested.into_inner();
