@@ -36,6 +36,8 @@
 //!   epoch had.
 //! - A commit that expires messages has `s3mq.expired` in its `commitInfo`, so that consumers pass
 //!   over it.
+//! - A `commitInfo` has `s3mq.appendsSince`, so that opening the table can skip the entries before
+//!   it ([`appends`]).
 //! - A `remove` has the tag `s3mq.storedByMs`, so that retention can delete its file by name.
 //! - `_s3mq/cleaned.json` ([`cleaned`]) names the deleted versions that held no messages, so that a
 //!   consumer doesn't report them as lost. It also shows that retention has cut the log, and not
@@ -43,6 +45,7 @@
 
 pub(crate) mod action_columns;
 pub(crate) mod announcement;
+pub(crate) mod appends;
 pub(crate) mod backlog;
 pub(crate) mod blocks;
 pub(crate) mod cleaned;

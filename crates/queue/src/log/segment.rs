@@ -76,7 +76,7 @@ impl Segment {
 }
 
 /// The result of some requests; `None` if they fail or take long.
-async fn answered<T>(requests: impl Future<Output = Result<T, CoreError>>) -> Option<T> {
+pub(super) async fn answered<T>(requests: impl Future<Output = Result<T, CoreError>>) -> Option<T> {
     timeout(SHORTCUT_TIMEOUT, requests).await.ok()?.ok()
 }
 

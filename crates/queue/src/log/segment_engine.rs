@@ -1,4 +1,5 @@
-//! An engine that answers the kernel's listings of a long log from a [`Segment`].
+//! An engine that answers the kernel's listings of a long log from a [`Segment`], and that skips
+//! plain appends. Don't use it to read the data files or the transactions of a table.
 //!
 //! The kernel reads `_last_checkpoint`, and then lists the log from that checkpoint's version on.
 //! So the start of the listing shows whether the table is young, without a further request.
@@ -13,6 +14,7 @@ use delta_kernel::{
 use s3mq_seam::block_on;
 use url::Url;
 
+use super::appends::{AppendSkipper, BackwardScan};
 use super::file_names::{checkpoint_name, entry_name, parse_version};
 use super::kernel::engine;
 use super::lake::Lake;
@@ -28,6 +30,7 @@ type Results<T> = Box<dyn Iterator<Item = DeltaResult<T>>>;
 #[derive(Clone)]
 pub(crate) struct SegmentEngine {
     inner: Arc<dyn Engine>,
+    entries: Arc<AppendSkipper>,
     lake: Lake,
     /// The snapshot's version; `None` for the latest.
     version: Option<u64>,
@@ -39,8 +42,15 @@ pub(crate) struct SegmentEngine {
 impl SegmentEngine {
     /// Call this within a runtime, on a thread that may block.
     pub(crate) fn new(lake: &Lake, version: Option<u64>) -> Self {
+        let inner = Arc::new(engine(lake));
+        let entries = AppendSkipper {
+            inner: inner.json_handler(),
+            lake: lake.clone(),
+            scan: OnceLock::new(),
+        };
         Self {
-            inner: Arc::new(engine(lake)),
+            inner,
+            entries: Arc::new(entries),
             lake: lake.clone(),
             version,
             segment: Arc::default(),
@@ -50,6 +60,11 @@ impl SegmentEngine {
     /// Whether the kernel was given a segment in place of the store's listing.
     pub(crate) fn has_skipped_listing(&self) -> bool {
         matches!(self.segment.get(), Some(Some(_)))
+    }
+
+    /// What was found out about the entries since the checkpoint; `None` if there are none.
+    pub(crate) fn scan(&self) -> Option<&BackwardScan> {
+        self.entries.scan.get()
     }
 
     fn find_segment(&self, hint: u64) -> Option<Segment> {
@@ -119,7 +134,7 @@ impl Engine for SegmentEngine {
     }
 
     fn json_handler(&self) -> Arc<dyn JsonHandler> {
-        self.inner.json_handler()
+        self.entries.clone()
     }
 
     fn parquet_handler(&self) -> Arc<dyn ParquetHandler> {

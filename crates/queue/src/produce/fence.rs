@@ -103,11 +103,7 @@ impl Fence {
             "ended a failed epoch"
         );
         Ok(Fenced {
-            tip: Tip {
-                version,
-                asked,
-                checkpoint: None,
-            },
+            tip: Tip::at(version, asked),
             found: std::mem::take(&mut self.end.found),
             has_unread_versions: self.end.has_unread_versions || self.end.next < version,
         })

@@ -81,7 +81,8 @@ pub(crate) async fn preload(
 ) -> Result<Preloaded, CoreError> {
     let lake = &lake.without_hedging();
     let if_foreign = IfForeign::append_if(options.append_to_existing);
-    let opened = open_for_bytes(lake, &options.columns, if_foreign).await?;
+    let bound_lake = lake.bound();
+    let opened = open_for_bytes(&bound_lake, &options.columns, if_foreign).await?;
     let epoch = |producer| ProducerEpoch {
         producer: i32::from(producer),
         epoch: random::id(),
@@ -103,8 +104,11 @@ pub(crate) async fn preload(
     let mut done = before;
     while done < last {
         let next_checkpoint = next_due(done, options.checkpoint_interval);
-        let end_of_stretch = done - done % STRETCH + STRETCH;
+        // Without checkpoints, the last version is a stretch of its own, so that it can vouch for
+        // all others.
+        let end_of_stretch = (done + STRETCH).min(last - 1).max(done + 1);
         let until = next_checkpoint.unwrap_or(end_of_stretch).min(last);
+        let is_last_alone = done + 1 == last;
         let messages = (done + 1..=until).map_while(|version| Some((version, message()?)));
         let versions = futures::stream::iter(messages).map(|(version, message)| {
             let number = version - before - 1;
@@ -116,7 +120,13 @@ pub(crate) async fn preload(
             } else {
                 Naming::Predictable
             };
-            add_version(lake, version, epochs, seq, message, anchor, naming)
+            let committer = if is_last_alone {
+                Committer::of_version(bound_lake.clone(), version)
+                    .with_appends_since(opened.appends_since)
+            } else {
+                Committer::of_version(lake.clone(), version)
+            };
+            add_version(lake, committer, epochs, seq, message, anchor, naming)
         });
         let mut versions = versions.buffer_unordered(AT_ONCE);
 
@@ -160,10 +170,10 @@ fn start_checkpoint(
     tokio::spawn(async move { make_checkpoint(&lake, version, options).await })
 }
 
-/// Commits `version` with a data file from each of `epochs`. Returns the version and its log entry.
+/// Commits a data file from each of `epochs`. Returns the version and its log entry.
 fn add_version<'a>(
     lake: &'a Lake,
-    version: u64,
+    mut committer: Committer,
     epochs: &'a [ProducerEpoch],
     seq: u64,
     message: Vec<u8>,
@@ -181,7 +191,7 @@ fn add_version<'a>(
         }
         let commit_id = random::id();
         let entry = Bytes::from(commit_of_files(commit_id, anchor.now_us(), &files));
-        let mut committer = Committer::of_version(lake.clone(), version);
+        let version = committer.tip() + 1;
         if committer.commit(entry.clone(), commit_id).await?.version == version {
             return Ok((version, entry));
         }

@@ -99,6 +99,7 @@ impl Producer {
         };
         pipeline.checkpoints.opened(tip);
         let committer = Committer::after(lake.clone(), tip.version, tip.asked)
+            .with_appends_since(tip.appends_since)
             .with_access(access)
             .with_recent_entries(recent);
 

@@ -31,8 +31,22 @@ pub struct Appended {
 pub(crate) struct Tip {
     pub version: u64,
     pub asked: BootInstant,
+    /// All versions from this one to `version` are plain appends.
+    pub appends_since: u64,
     /// The version of the checkpoint that the table was opened from, or 0; `None` if it is unknown.
     pub checkpoint: Option<u64>,
+}
+
+impl Tip {
+    /// A tip about whose earlier versions nothing is known.
+    pub(crate) fn at(version: u64, asked: BootInstant) -> Self {
+        Self {
+            version,
+            asked,
+            appends_since: version + 1,
+            checkpoint: None,
+        }
+    }
 }
 
 impl From<&Opened> for Tip {
@@ -44,6 +58,7 @@ impl From<&Opened> for Tip {
         Self {
             version: opened.version,
             asked: opened.asked,
+            appends_since: opened.appends_since,
             checkpoint,
         }
     }

@@ -80,7 +80,7 @@ impl TransactionalProducer {
     async fn open_table(&mut self) -> Result<Table, CoreError> {
         let opened = self.options.open_table(&self.lake).await?;
         self.checkpoints.opened((&opened).into());
-        let committer = Committer::after(self.lake.clone(), opened.version, opened.asked)
+        let committer = Committer::of_table(&self.lake, &opened)
             .with_access(Access::to_write(self.options.schema.as_ref()));
         Ok(Table {
             by: ProducerEpoch {

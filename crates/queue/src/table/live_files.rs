@@ -2,7 +2,6 @@
 //! kernel reads the actions, from checkpoints of any kind.
 
 use std::collections::HashSet;
-use std::error::Error;
 use std::sync::Arc;
 
 use arrow_array::cast::AsArray;
@@ -16,12 +15,14 @@ use serde::Deserialize;
 use serde_json::{Deserializer, Value};
 
 use super::key_forms::is_data_file;
-use super::open::{Opened, snapshot};
+use super::open::Opened;
+use super::snapshot::{AnyError, with_snapshot};
 use crate::error::CoreError;
 use crate::log::action_columns::{ActionColumn, paths};
 use crate::log::entry::{Add, AddLine};
 use crate::log::kernel::engine;
 use crate::log::lake::Lake;
+use crate::log::segment_engine::SegmentEngine;
 use crate::storage::RequestFailed;
 
 /// A data file of a table, with its modification time.
@@ -107,19 +108,35 @@ pub(crate) async fn timed_live_files(
     lake: &Lake,
     version: u64,
 ) -> Result<Vec<TimedFile>, CoreError> {
+    let mut files = fold_live_files(lake, version, Vec::push).await?;
+    raise_times_within_epochs(&mut files);
+    files.sort_by(|a, b| a.sort_key().cmp(&b.sort_key()));
+    Ok(files)
+}
+
+/// Adds each file of a version to a value that begins as the default. The order is arbitrary.
+pub(crate) async fn fold_live_files<T: Default + Send + 'static>(
+    lake: &Lake,
+    version: u64,
+    add: fn(&mut T, TimedFile),
+) -> Result<T, CoreError> {
     let what = || format!("reading version {version} of {}", lake.describe());
     let task_lake = lake.clone();
-    let task = spawn_blocking(move || read_files(&task_lake, version));
+    let task = spawn_blocking(move || {
+        with_snapshot(&task_lake, Some(version), &|table| {
+            let mut folded = T::default();
+            read_files(&task_lake, &table.kernel, &mut |file| {
+                add(&mut folded, file)
+            })?;
+            Ok(folded)
+        })
+    });
     let joined = lake
         .store()
         .unless_stalled(what, task)
         .await
         .map_err(|outage| lake.stalled(what(), outage))?;
-    let mut files = joined?.map_err(|error| lake.failed(what(), &*error))?;
-
-    raise_times_within_epochs(&mut files);
-    files.sort_by(|a, b| a.sort_key().cmp(&b.sort_key()));
-    Ok(files)
+    joined?.map_err(|error| lake.failed(what(), &*error))
 }
 
 /// Raises each batch's timestamp to at least that of the previous batch of its producer epoch. The
@@ -162,32 +179,41 @@ impl FileId {
 }
 
 /// Reads the files of a version with the kernel. Blocks the thread.
-fn read_files(lake: &Lake, version: u64) -> Result<Vec<TimedFile>, Box<dyn Error + Send + Sync>> {
-    let snapshot = snapshot(lake, Some(version))?;
+fn read_files(
+    lake: &Lake,
+    snapshot: &Snapshot,
+    each: &mut dyn FnMut(TimedFile),
+) -> Result<(), AnyError> {
     let engine = engine(lake);
     let mut seen = HashSet::new();
-    let mut files = Vec::new();
     // The newest action of a file comes first, and decides whether the table has the file.
     let schema = Arc::new(action_schema());
     for batch in snapshot.log_segment().read_actions(&engine, schema)? {
+        let batch = batch?;
         // The actions are converted to JSON, so that the parser of log entries can read them.
         let mut lines = LineDelimitedWriter::new(Vec::new());
-        lines.write(&batch?.actions.try_into_record_batch()?)?;
+        lines.write(&batch.actions.try_into_record_batch()?)?;
         for line in Deserializer::from_slice(&lines.into_inner()).into_iter::<Value>() {
             let line = line?;
             let Some(file) = line.get("add").or(line.get("remove")) else {
                 continue;
             };
-            let is_newest = seen.insert(FileId::of(file));
+            // A checkpoint comes last and names each file once, so its files needn't be remembered.
+            let id = FileId::of(file);
+            let is_newest = if batch.is_log_batch {
+                seen.insert(id)
+            } else {
+                !seen.contains(&id)
+            };
             if is_newest && line.get("add").is_some() {
-                files.push(TimedFile {
+                each(TimedFile {
                     modified_ms: file["modificationTime"].as_i64().unwrap_or(0),
                     add: AddLine::deserialize(file)?.resolve()?,
                 });
             }
         }
     }
-    Ok(files)
+    Ok(())
 }
 
 /// A summary of the kinds of data files in a table.
@@ -226,9 +252,11 @@ pub(crate) async fn survey(lake: &Lake, table: &Opened) -> Result<Survey, CoreEr
 fn read_survey(lake: &Lake, snapshot: &Snapshot) -> delta_kernel::DeltaResult<Survey> {
     let mut survey = Survey::default();
     let mut removed = HashSet::new();
+    // Plain appends add nothing that the survey looks for.
+    let engine = SegmentEngine::new(lake, Some(snapshot.version()));
     // The newest actions come first.
     let schema = Arc::new(action_schema());
-    for batch in snapshot.log_segment().read_actions(&engine(lake), schema)? {
+    for batch in snapshot.log_segment().read_actions(&engine, schema)? {
         let batch = batch?;
         let actions = batch.actions.try_into_record_batch()?;
         // Only the removals in log entries matter: a checkpoint never removes a file that it adds.

@@ -38,6 +38,7 @@ pub(crate) mod proposal;
 pub(crate) mod reading;
 pub(crate) mod replay;
 pub(crate) mod schema;
+mod snapshot;
 pub(crate) mod totals;
 pub(crate) mod transaction;
 pub(crate) mod unsupported;

@@ -3,27 +3,28 @@
 
 use std::time::Duration;
 
-use delta_kernel::{DeltaResult, Engine, Snapshot, SnapshotRef};
+use delta_kernel::{Snapshot, SnapshotRef};
 use futures::future::BoxFuture;
 use s3mq_clock::BootInstant;
 use s3mq_seam::spawn_blocking;
 
 use super::access::creator_of;
-use super::last_checkpoint::{LAST_CHECKPOINT, last_checkpoint};
+use super::last_checkpoint::last_checkpoint;
 use super::marker::refuse_while_deleting;
+use super::snapshot::{is_store_error, with_snapshot};
 use super::unsupported::Unsupported;
 use crate::error::CoreError;
 use crate::log::entries::Entries;
 use crate::log::entry::{Entry, Metadata, Protocol, convert_via_json};
-use crate::log::kernel::engine;
 use crate::log::lake::Lake;
-use crate::log::segment_engine::SegmentEngine;
-use crate::storage::{RequestFailed, one_line};
+use crate::storage::one_line;
 
 /// The state of a table at its latest version when it was opened.
 #[derive(Debug)]
 pub(crate) struct Opened {
     pub version: u64,
+    /// All versions from this one to `version` are plain appends.
+    pub appends_since: u64,
     pub protocol: Protocol,
     pub metadata: Metadata,
     /// When the opening began. `version` was the latest at some moment after that.
@@ -74,6 +75,7 @@ async fn open_unboxed(lake: &Lake) -> Result<Opened, CoreError> {
 
     let State {
         version,
+        appends_since,
         protocol,
         metadata,
         snapshot,
@@ -82,6 +84,7 @@ async fn open_unboxed(lake: &Lake) -> Result<Opened, CoreError> {
     lake.found_metadata(version, &metadata);
     Ok(Opened {
         version,
+        appends_since,
         protocol,
         metadata,
         asked,
@@ -110,6 +113,7 @@ pub(crate) async fn protocol_and_metadata_at(
 /// What the log says of a table at one version.
 struct State {
     version: u64,
+    appends_since: u64,
     protocol: Protocol,
     metadata: Metadata,
     snapshot: Option<SnapshotRef>,
@@ -126,24 +130,25 @@ async fn latest_state(lake: &Lake) -> Result<State, CoreError> {
 /// The table's state at a version, or at the latest version, as the kernel reads it.
 async fn state_from_kernel(lake: &Lake, version: Option<u64>) -> Result<State, CoreError> {
     let task_lake = lake.clone();
-    let joined = spawn_blocking(move || snapshot(&task_lake, version)).await;
+    let joined = spawn_blocking(move || with_snapshot(&task_lake, version, &Ok)).await;
     let result = joined.map_err(|error| lake.cannot("open", error.to_string()))?;
     let snapshot = match result {
         Ok(snapshot) => snapshot,
-        Err(error) if is_store_error(&error) => {
+        Err(error) if is_store_error(&*error) => {
             let what = format!("opening the table at {}", lake.describe());
-            return Err(lake.failed(what, &error));
+            return Err(lake.failed(what, &*error));
         }
-        Err(error) => return Err(lake.cannot("open", one_line(&error))),
+        Err(error) => return Err(lake.cannot("open", one_line(&*error))),
     };
 
-    let (protocol, metadata) =
-        protocol_and_metadata(&snapshot).map_err(|error| lake.cannot("open", error.to_string()))?;
+    let (protocol, metadata) = protocol_and_metadata(&snapshot.kernel)
+        .map_err(|error| lake.cannot("open", error.to_string()))?;
     Ok(State {
-        version: snapshot.version(),
+        version: snapshot.kernel.version(),
+        appends_since: snapshot.appends_since,
         protocol,
         metadata,
-        snapshot: Some(snapshot),
+        snapshot: Some(snapshot.kernel),
     })
 }
 
@@ -153,9 +158,9 @@ pub(crate) async fn metadata_of_checkpoint(lake: &Lake) -> Result<Option<Metadat
         return Ok(None);
     };
     let task_lake = lake.clone();
-    let snapshot = spawn_blocking(move || snapshot(&task_lake, Some(version))).await?;
+    let snapshot = spawn_blocking(move || with_snapshot(&task_lake, Some(version), &Ok)).await?;
     if let Ok(snapshot) = snapshot
-        && let Ok((_, metadata)) = protocol_and_metadata(&snapshot)
+        && let Ok((_, metadata)) = protocol_and_metadata(&snapshot.kernel)
     {
         return Ok(Some(metadata));
     }
@@ -170,58 +175,6 @@ pub(crate) fn protocol_and_metadata(
         convert_via_json(configuration.protocol())?,
         convert_via_json(configuration.metadata())?,
     ))
-}
-
-/// The kernel's snapshot of the table at a version, or at the latest one. If `_last_checkpoint`
-/// names a checkpoint that is missing or incomplete, the log is listed for another one. Blocks the
-/// thread.
-pub(crate) fn snapshot(lake: &Lake, version: Option<u64>) -> DeltaResult<SnapshotRef> {
-    let problem = match snapshot_from_last_checkpoint(lake, version) {
-        Err(problem) if !is_store_error(&problem) => problem,
-        built => return built,
-    };
-    match build_snapshot(lake, version, &engine(&lake.hiding(LAST_CHECKPOINT))) {
-        Ok(snapshot) => {
-            let place = lake.describe();
-            let problem = one_line(&problem);
-            tracing::warn!(
-                "{place}: {problem}; the log was listed without `_last_checkpoint` instead"
-            );
-            Ok(snapshot)
-        }
-        Err(error) if is_store_error(&error) => Err(error),
-        Err(_) => Err(problem),
-    }
-}
-
-/// Whether the kernel failed because of a request, and not because of the table's contents.
-fn is_store_error(error: &delta_kernel::Error) -> bool {
-    RequestFailed::among_causes(error).is_some()
-}
-
-/// Builds a snapshot without a listing if the log is long. If that fails, as it does at a gap, the
-/// log is listed after all.
-fn snapshot_from_last_checkpoint(lake: &Lake, version: Option<u64>) -> DeltaResult<SnapshotRef> {
-    let segment_engine = SegmentEngine::new(lake, version);
-    match build_snapshot(lake, version, &segment_engine) {
-        Err(error) if segment_engine.has_skipped_listing() => {
-            tracing::debug!(%error, "the table doesn't open without a listing");
-            build_snapshot(lake, version, &engine(lake))
-        }
-        built => built,
-    }
-}
-
-fn build_snapshot(
-    lake: &Lake,
-    version: Option<u64>,
-    engine: &dyn Engine,
-) -> DeltaResult<SnapshotRef> {
-    let mut builder = Snapshot::builder_for(lake.log().root_url());
-    if let Some(version) = version {
-        builder = builder.at_version(version);
-    }
-    builder.build(engine)
 }
 
 /// Reads all log entries for the latest protocol and metadata. Fails if an entry is missing.
@@ -270,6 +223,7 @@ async fn state_from_entries(lake: &Lake, problem: String) -> Result<State, CoreE
     );
     Ok(State {
         version: last,
+        appends_since: last + 1,
         protocol,
         metadata,
         snapshot: None,

@@ -6,14 +6,14 @@ use std::collections::{HashMap, HashSet};
 
 use arrow_array::RecordBatch;
 use bytes::Bytes;
-use delta_kernel::DeltaResult;
+use delta_kernel::Snapshot;
 use delta_kernel::actions::LOG_TXN_SCHEMA;
 use delta_kernel::engine::arrow_data::EngineDataArrowExt;
 use s3mq_seam::spawn_blocking;
 use uuid::Uuid;
 
-use super::open::snapshot;
 use super::proposal::Proposal;
+use super::snapshot::{AnyError, with_snapshot};
 use crate::error::CoreError;
 use crate::log::action_columns::ActionColumn;
 use crate::log::entry::{Entry, StoredFile, Txn, push_transactions};
@@ -42,10 +42,14 @@ pub(crate) async fn find_transactions(
     is_wanted: impl Fn(&str) -> bool + Send + 'static,
 ) -> Result<HashMap<String, i64>, CoreError> {
     let task_lake = lake.clone();
-    let read = spawn_blocking(move || read_transactions(&task_lake, version, enough, is_wanted));
+    let read = spawn_blocking(move || {
+        with_snapshot(&task_lake, Some(version), &|table| {
+            read_transactions(&task_lake, &table.kernel, enough, &is_wanted)
+        })
+    });
     let mut last = read
         .await?
-        .map_err(|error| lake.cannot("open", one_line(&error)))?;
+        .map_err(|error| lake.cannot("open", one_line(&*error)))?;
     last.retain(|_, version| *version != Txn::UNSET);
     Ok(last)
 }
@@ -53,11 +57,10 @@ pub(crate) async fn find_transactions(
 /// Reads the latest version of each wanted application with the kernel. Blocks the thread.
 fn read_transactions(
     lake: &Lake,
-    version: u64,
+    table: &Snapshot,
     enough: usize,
     is_wanted: impl Fn(&str) -> bool,
-) -> DeltaResult<HashMap<String, i64>> {
-    let table = snapshot(lake, Some(version))?;
+) -> Result<HashMap<String, i64>, AnyError> {
     let engine = engine(lake);
     let schema = LOG_TXN_SCHEMA.clone();
     let mut last = HashMap::new();
@@ -85,14 +88,17 @@ pub(crate) async fn has_producer(
 ) -> Result<bool, CoreError> {
     let task_lake = lake.clone();
     let prefix = format!("{producer}/");
-    let read = spawn_blocking(move || has_app_id_with_prefix(&task_lake, version, &prefix));
+    let read = spawn_blocking(move || {
+        with_snapshot(&task_lake, version, &|table| {
+            has_app_id_with_prefix(&task_lake, &table.kernel, &prefix)
+        })
+    });
     read.await?
-        .map_err(|error| lake.failed(format!("reading the log of {}", lake.describe()), &error))
+        .map_err(|error| lake.failed(format!("reading the log of {}", lake.describe()), &*error))
 }
 
 /// Whether the id of any application in the log begins with `prefix`. Blocks the thread.
-fn has_app_id_with_prefix(lake: &Lake, version: Option<u64>, prefix: &str) -> DeltaResult<bool> {
-    let table = snapshot(lake, version)?;
+fn has_app_id_with_prefix(lake: &Lake, table: &Snapshot, prefix: &str) -> Result<bool, AnyError> {
     let engine = engine(lake);
     let schema = LOG_TXN_SCHEMA.clone();
     for batch in table.log_segment().read_actions(&engine, schema)? {

@@ -160,6 +160,9 @@ pub(crate) struct Entry {
     pub commit_id: Option<Uuid>,
     /// The id of the table that the entry's writer had opened.
     pub table_id: Option<String>,
+    /// The entry's writer knew that the versions from this one on, up to its own, are
+    /// [plain appends](Entry::is_plain_append_to). Its own version isn't included.
+    pub appends_since: Option<u64>,
     pub commit_sent_us: Option<i64>,
     /// When the entry was committed, in Unix milliseconds of its writer's clock.
     pub committed_ms: Option<i64>,
@@ -303,6 +306,20 @@ impl Txn {
 }
 
 impl Entry {
+    /// Whether s3mq wrote the entry for this table, and neither removed files nor changed the
+    /// protocol or the metadata.
+    pub(crate) fn is_plain_append_to(&self, table_id: Option<&str>) -> bool {
+        self.is_for_table(table_id)
+            && self.removes.is_empty()
+            && self.protocol.is_none()
+            && self.metadata.is_none()
+    }
+
+    /// Whether the entry names this table.
+    pub(crate) fn is_for_table(&self, table_id: Option<&str>) -> bool {
+        table_id.is_some() && self.table_id.as_deref() == table_id
+    }
+
     /// Whether `skip_change_commits` passes over this version.
     pub(crate) fn is_change(&self) -> bool {
         self.removes_rows || self.is_restore

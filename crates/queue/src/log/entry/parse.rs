@@ -101,6 +101,8 @@ struct CommitInfoLine {
     commit_id: Option<Uuid>,
     #[serde(rename = "s3mq.tableId")]
     table_id: Option<String>,
+    #[serde(rename = "s3mq.appendsSince")]
+    appends_since: Option<u64>,
     #[serde(rename = "s3mq.commitSentUs")]
     commit_sent_us: Option<i64>,
     #[serde(rename = "s3mq.end")]
@@ -184,6 +186,7 @@ impl Entry {
         self.is_restore |= info.operation == "RESTORE";
         self.is_foreign = self.commit_id.is_none();
         self.table_id = self.table_id.take().or(info.table_id);
+        self.appends_since = self.appends_since.or(info.appends_since);
         self.commit_sent_us = self.commit_sent_us.or(info.commit_sent_us);
         let committed_ms = info
             .in_commit_timestamp

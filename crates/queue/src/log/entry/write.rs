@@ -247,9 +247,9 @@ pub(crate) fn commit_of_metadata(
     lines
 }
 
-/// Adds the table's id to a commit that this module built. All such commits begin with their
-/// `commitInfo`.
-pub(crate) fn naming_table(entry: Bytes, table_id: Option<&str>) -> Bytes {
+/// Adds the table's id and [`Entry::appends_since`](super::Entry::appends_since) to a commit that
+/// this module built. All such commits begin with their `commitInfo`.
+pub(crate) fn with_table_info(entry: Bytes, table_id: Option<&str>, appends_since: u64) -> Bytes {
     const START: &str = r#"{"commitInfo":{"#;
     let Some(id) = table_id else {
         return entry;
@@ -257,7 +257,8 @@ pub(crate) fn naming_table(entry: Bytes, table_id: Option<&str>) -> Bytes {
     let Some(rest) = entry.strip_prefix(START.as_bytes()) else {
         return entry;
     };
-    let start = format!(r#"{START}"s3mq.tableId":{},"#, json!(id));
+    let id = json!(id);
+    let start = format!(r#"{START}"s3mq.tableId":{id},"s3mq.appendsSince":{appends_since},"#);
     [start.as_bytes(), rest].concat().into()
 }
 

@@ -104,11 +104,7 @@ impl Reader {
         match log.with_access(Access::Maintain).find_tip().await {
             Ok(version) => {
                 tracing::debug!(version, took = ?began.elapsed(), "read the log for added columns");
-                self.tip = Tip {
-                    version,
-                    asked,
-                    checkpoint: None,
-                }
+                self.tip = Tip::at(version, asked);
             }
             // The error is only logged, since the next commit will report it if it persists.
             Err(error) => tracing::debug!("the log could not be read for added columns: {error}"),

@@ -231,7 +231,7 @@ impl Table {
             .keys()
             .filter_map(|app_id| names.position(app_id))
             .collect();
-        let committer = Committer::after(self.lake.clone(), table.version, table.asked);
+        let committer = Committer::of_table(&self.lake, &table);
         Ok(Opened {
             committer,
             names,

@@ -152,7 +152,7 @@ impl Committer {
         if let Some(recent) = &self.recent_entries {
             recent.note(version, bytes);
         }
-        self.next = version + 1;
+        self.advance(&entry);
         self.saw_entry(asked);
         self.rival_versions += 1;
         self.turns.passed(&entry);

@@ -13,7 +13,7 @@ use super::{
 };
 use crate::error::CoreError;
 use crate::log::data_files::{restrict_stats, store_again_if_old};
-use crate::log::entry::naming_table;
+use crate::log::entry::{Entry, with_table_info};
 use crate::log::requests::Written;
 use crate::storage::{Backoff, MAX_BACKOFF};
 use crate::table::proposal::Proposal;
@@ -116,7 +116,7 @@ impl Committer {
         if let Some(recent) = &self.recent_entries {
             recent.note(self.next, &entry);
         }
-        let committed = self.confirm_commit(start, attempts.retries).await?;
+        let committed = self.confirm_commit(&entry, start, attempts.retries).await?;
         self.last_own_entry = entry;
         self.turns.committed(start.elapsed());
         Ok(committed)
@@ -156,7 +156,7 @@ impl Committer {
             store_again_if_old(&self.lake, proposal.files_to_keep()).await?;
             restrict_stats(&self.lake, proposal.files_to_keep());
         }
-        let entry = naming_table(proposal.entry(), self.lake.table_id());
+        let entry = with_table_info(proposal.entry(), self.lake.table_id(), self.appends_since);
 
         let began = BootInstant::now();
         let (written, puts_sent) = self
@@ -265,6 +265,7 @@ impl Committer {
     /// Finishes a commit whose entry was written, after checking that readers can find it.
     pub(super) async fn confirm_commit(
         &mut self,
+        entry: &[u8],
         start: BootInstant,
         retries: u32,
     ) -> Result<Committed, CoreError> {
@@ -278,7 +279,7 @@ impl Committer {
             return Err(failed(version, start, retries + 1, detail));
         }
 
-        self.next += 1;
+        self.advance(&Entry::parse(entry).unwrap_or_default());
         self.was_paused = false;
         self.tip_seen = self.tip_seen.max(start);
         self.update_mean_rival_versions();

@@ -47,6 +47,7 @@ use super::open::Opened;
 use super::proposal::{Fixed, Proposal};
 use super::writing::check_file_schema;
 use crate::error::CoreError;
+use crate::log::entry::Entry;
 use crate::log::lake::Lake;
 
 pub(crate) use late::{LONG_PAUSE, is_cleaned, skip_if_late, take_back_if_late};
@@ -71,6 +72,8 @@ pub(crate) struct Committer {
     access: Access,
     /// The version that the next PUT is for.
     next: u64,
+    /// The versions from this one to the tip are known to be plain appends.
+    appends_since: u64,
     /// When we sent the last request that found the tip, which is the version before `next`. The
     /// time of the answer would be too late: the answer may have been delayed, or this process
     /// suspended before reading it.
@@ -119,6 +122,7 @@ impl Committer {
             lake,
             access: Access::Write,
             next: tip + 1,
+            appends_since: tip + 1,
             tip_seen,
             was_paused: false,
             stale_after: TIP_MAY_BE_STALE,
@@ -133,9 +137,23 @@ impl Committer {
         }
     }
 
+    /// A committer that continues an opened table.
+    pub(crate) fn of_table(lake: &Lake, table: &Opened) -> Self {
+        Self::after(lake.clone(), table.version, table.asked)
+            .with_appends_since(table.appends_since)
+    }
+
+    /// Tells the committer that the versions from this one to its tip are plain appends.
+    pub(crate) fn with_appends_since(self, appends_since: u64) -> Self {
+        Self {
+            appends_since,
+            ..self
+        }
+    }
+
     /// A committer for commits that add no messages to an opened table.
     pub(crate) fn for_maintenance(lake: &Lake, table: &Opened) -> Self {
-        Self::after(lake.clone(), table.version, table.asked).with_access(Access::Maintain)
+        Self::of_table(lake, table).with_access(Access::Maintain)
     }
 
     /// Sets the access that the commits need. The default is for writing bytes.
@@ -216,6 +234,16 @@ impl Committer {
     /// The latest version that the committer knows of.
     pub(crate) fn tip(&self) -> u64 {
         self.next - 1
+    }
+
+    /// Moves on to the next version, after the version `next` has got this entry.
+    fn advance(&mut self, entry: &Entry) {
+        self.next += 1;
+        if !entry.is_plain_append_to(self.lake.table_id()) {
+            self.appends_since = self.next;
+        } else if let Some(since) = entry.appends_since {
+            self.appends_since = self.appends_since.min(since);
+        }
     }
 
     /// Whether other writers usually commit between two of our commits.

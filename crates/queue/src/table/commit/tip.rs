@@ -94,6 +94,7 @@ impl Committer {
             self.access
                 .check(&self.lake, Some(&opened.protocol), Some(&opened.metadata))?;
             self.next = opened.version.max(latest) + 1;
+            self.appends_since = self.next;
         }
         self.tip_seen = asked;
         Ok(Ok(()))

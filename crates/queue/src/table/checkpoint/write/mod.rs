@@ -1,6 +1,5 @@
 //! Making one checkpoint.
 
-use std::error::Error;
 use std::io;
 use std::sync::Arc;
 
@@ -28,8 +27,9 @@ use crate::log::lake::Lake;
 use crate::storage::{ObservedReads, Requests};
 use crate::table::last_checkpoint::{LAST_CHECKPOINT, last_checkpoint};
 use crate::table::objects::delete;
-use crate::table::open::{protocol_and_metadata, snapshot};
+use crate::table::open::protocol_and_metadata;
 use crate::table::ownership::{IfForeign, check_writable};
+use crate::table::snapshot::{AnyError, with_snapshot};
 
 /// The nice value of a checkpoint's threads. Their priority is lower than that of the threads that
 /// commit, so that on a busy machine the checkpoint waits and the commits don't.
@@ -178,7 +178,9 @@ async fn write(
 
     let task_lake = lake.clone();
     let task = spawn_blocking(move || {
-        let written = write_with_kernel(&task_lake, &entries, job);
+        let written = with_snapshot(&task_lake, Some(version), &|table| {
+            write_with_kernel(&task_lake, table.kernel, &entries, &job)
+        });
         drop(kernel_guard);
         written
     });
@@ -254,21 +256,22 @@ async fn take_back_if_stray(
     )))
 }
 
-/// A [`CoreError`] or a kernel error. The kernel may wrap a failed request in its own error type.
-type AnyError = Box<dyn Error + Send + Sync>;
-
 /// Writes the checkpoint with delta-rs's kernel. Blocks the thread. Unlike delta-rs's
 /// `create_checkpoint`, it checks whether the table may be written to, counts the data files, and
 /// doesn't load the table to find out its version.
-fn write_with_kernel(lake: &Lake, entries: &Arc<EntriesRead>, job: Job) -> Result<(), AnyError> {
-    let snapshot = snapshot(lake, Some(job.version))?;
+fn write_with_kernel(
+    lake: &Lake,
+    snapshot: SnapshotRef,
+    entries: &Arc<EntriesRead>,
+    job: &Job,
+) -> Result<(), AnyError> {
     let (protocol, metadata) = protocol_and_metadata(&snapshot)?;
     let if_foreign = IfForeign::append_if(job.options.append_to_existing);
     block_on(check_writable(lake, &protocol, &metadata, if_foreign))?;
     if snapshot.log_segment().checkpoint_version == Some(job.version) {
         return Ok(());
     }
-    write_counted(lake, &engine(lake), snapshot, entries, job.is_deleted)
+    write_counted(lake, &engine(lake), snapshot, entries, &job.is_deleted)
 }
 
 /// Writes the checkpoint of a snapshot, unless it would have more or fewer data files than the
@@ -278,7 +281,7 @@ fn write_counted(
     engine: &dyn Engine,
     snapshot: SnapshotRef,
     entries: &Arc<EntriesRead>,
-    is_deleted: IsDeleted,
+    is_deleted: &IsDeleted,
 ) -> Result<(), AnyError> {
     let version = snapshot.version();
     let base = block_on(Base::read(entries, lake, snapshot.log_segment()))?;
@@ -288,7 +291,7 @@ fn write_counted(
     let mut file = None;
     let mut actions = 0;
     for batch in data {
-        let batch = leave_out(batch?.apply_selection_vector()?, &is_deleted)?;
+        let batch = leave_out(batch?.apply_selection_vector()?, is_deleted)?;
         actions += batch.num_rows() as i64;
         let parquet = match &mut file {
             Some(file) => file,

@@ -44,7 +44,7 @@ async fn table_with_a_sidecar() -> (Server, Lake) {
     let place = lake.clone();
     let checkpoint = spawn_blocking(move || {
         let engine = engine(&place);
-        let snapshot = snapshot(&place, Some(10)).unwrap();
+        let snapshot = with_snapshot(&place, Some(10), &Ok).unwrap().kernel;
         let sidecar = V2CheckpointConfig::WithSidecar {
             file_actions_per_sidecar_hint: None,
         };
@@ -193,8 +193,10 @@ async fn a_checkpoint_that_would_lack_files_does_not_appear() {
     let store = lake.store().connect_observed(reads).await.unwrap();
     let place = Lake::new(&store, lake.prefix().clone()).unwrap();
     let refused = spawn_blocking(move || {
-        let (engine, snapshot) = (engine(&place), snapshot(&place, Some(14)).unwrap());
-        write_counted(&place, &engine, snapshot, &entries, Box::new(|_, _| false))
+        let engine = engine(&place);
+        let snapshot = with_snapshot(&place, Some(14), &Ok).unwrap().kernel;
+        let nothing_is_deleted: IsDeleted = Box::new(|_, _| false);
+        write_counted(&place, &engine, snapshot, &entries, &nothing_is_deleted)
     });
     let error = refused
         .await

@@ -1,0 +1,93 @@
+//! Builds the kernel's snapshot of a table. The quickest way is tried first, and each failure leads
+//! to a way that assumes less. All functions block their thread.
+
+use std::error::Error;
+
+use delta_kernel::{DeltaResult, Engine, Snapshot, SnapshotRef};
+
+use super::last_checkpoint::LAST_CHECKPOINT;
+use crate::log::kernel::engine;
+use crate::log::lake::Lake;
+use crate::log::segment_engine::SegmentEngine;
+use crate::storage::{RequestFailed, one_line};
+
+/// A `CoreError` or a kernel error. The kernel may wrap a failed request in its own error type.
+pub(crate) type AnyError = Box<dyn Error + Send + Sync>;
+
+/// A table at one version.
+pub(crate) struct TableSnapshot {
+    pub kernel: SnapshotRef,
+    /// All versions from this one to the snapshot's are plain appends.
+    pub appends_since: u64,
+}
+
+/// Calls `read` with the table at a version, or at the latest one.
+pub(crate) fn with_snapshot<T>(
+    lake: &Lake,
+    version: Option<u64>,
+    read: &dyn Fn(TableSnapshot) -> Result<T, AnyError>,
+) -> Result<T, AnyError> {
+    read(snapshot(lake, version)?)
+}
+
+/// Builds a snapshot. If `_last_checkpoint` names a checkpoint that is missing or incomplete, the
+/// log is listed for another one.
+fn snapshot(lake: &Lake, version: Option<u64>) -> DeltaResult<TableSnapshot> {
+    let problem = match from_last_checkpoint(lake, version) {
+        Err(problem) if !is_store_error(&problem) => problem,
+        built => return built,
+    };
+    match build(lake, version, &engine(&lake.hiding(LAST_CHECKPOINT))) {
+        Ok(snapshot) => {
+            let place = lake.describe();
+            let problem = one_line(&problem);
+            tracing::warn!(
+                "{place}: {problem}; the log was listed without `_last_checkpoint` instead"
+            );
+            Ok(snapshot)
+        }
+        Err(error) if is_store_error(&error) => Err(error),
+        Err(_) => Err(problem),
+    }
+}
+
+/// Whether the kernel failed because of a request, and not because of the table's contents.
+pub(super) fn is_store_error(error: &(dyn Error + 'static)) -> bool {
+    RequestFailed::among_causes(error).is_some()
+}
+
+/// Builds a snapshot without a listing if the log is long. If that fails, as it does at a gap, the
+/// log is listed after all.
+fn from_last_checkpoint(lake: &Lake, version: Option<u64>) -> DeltaResult<TableSnapshot> {
+    let segment_engine = SegmentEngine::new(lake, version);
+    let mut snapshot = match build(lake, version, &segment_engine) {
+        Err(error) if segment_engine.has_skipped_listing() => {
+            tracing::debug!(%error, "the table doesn't open without a listing");
+            return build(lake, version, &engine(lake));
+        }
+        built => built?,
+    };
+
+    if let Some(scan) = segment_engine.scan()
+        && let Some(believed_id) = &scan.table_id
+    {
+        if believed_id != snapshot.kernel.table_configuration().metadata().id() {
+            tracing::debug!("entries of another table may have hidden a change");
+            return build(lake, version, &engine(lake));
+        }
+        snapshot.appends_since = scan.appends_since;
+    }
+    Ok(snapshot)
+}
+
+fn build(lake: &Lake, version: Option<u64>, engine: &dyn Engine) -> DeltaResult<TableSnapshot> {
+    let mut builder = Snapshot::builder_for(lake.log().root_url());
+    if let Some(version) = version {
+        builder = builder.at_version(version);
+    }
+    let kernel = builder.build(engine)?;
+    Ok(TableSnapshot {
+        appends_since: kernel.version() + 1,
+        kernel,
+    })
+}
