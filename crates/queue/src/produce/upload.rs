@@ -18,7 +18,7 @@ use crate::log::data_files::{name, predictable_name};
 use crate::log::entry::{Origin, ProducerEpoch, StoredFile, Upload, commit_of_files};
 use crate::log::lake::Lake;
 use crate::storage::{Hedge, RequestCopy};
-use crate::table::proposal::Proposal;
+use crate::table::proposal::{DependsOn, Proposal};
 use s3mq_clock::{Anchor, boottime_ns, thread_cpu_us};
 
 /// How a data file is named.
@@ -183,5 +183,9 @@ impl Proposal for Append {
 
     fn files_to_keep(&mut self) -> &mut [StoredFile] {
         &mut self.files
+    }
+
+    fn depends_on(&self) -> DependsOn {
+        DependsOn::NoCommit
     }
 }

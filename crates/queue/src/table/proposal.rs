@@ -1,5 +1,7 @@
 //! The contents of a commit, and how they react to the commits of other writers.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use uuid::Uuid;
 
@@ -36,6 +38,23 @@ pub(crate) trait Proposal {
     fn skipped(&mut self, _next: u64) -> Result<(), Self::Error> {
         Ok(())
     }
+
+    /// Which commits of other writers [`Self::passed`] has to get. By default, all of them.
+    fn depends_on(&self) -> DependsOn {
+        DependsOn::AllCommits
+    }
+
+    /// Called if versions before `next` weren't read, because the proposal doesn't depend on them.
+    fn fast_forwarded(&mut self, _next: u64) {}
+}
+
+/// The commits of other writers that can change a proposal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum DependsOn {
+    AllCommits,
+    /// The commits that are at most this old.
+    RecentCommits(Duration),
+    NoCommit,
 }
 
 /// An entry that doesn't depend on what others commit. The default is used to read the log without
@@ -55,5 +74,9 @@ impl Proposal for Fixed {
 
     fn entry(&self) -> Bytes {
         self.entry.clone()
+    }
+
+    fn depends_on(&self) -> DependsOn {
+        DependsOn::NoCommit
     }
 }

@@ -39,7 +39,7 @@ use crate::log::entry::{Entry, Origin, ProducerEpoch, StoredFile, commit_of_file
 use crate::log::hints::Hints;
 use crate::log::lake::Lake;
 use crate::table::commit::{Committed, Committer};
-use crate::table::proposal::Proposal;
+use crate::table::proposal::{DependsOn, Proposal};
 use s3mq_clock::Anchor;
 
 /// The leader looks only for files that were announced at most this many versions ago. Producers
@@ -454,12 +454,22 @@ impl Proposal for GroupCommit {
             }
             .into());
         }
+        self.fast_forwarded(next);
+        Ok(())
+    }
+
+    /// No leader can have committed our files before they existed.
+    fn depends_on(&self) -> DependsOn {
+        let age = Duration::from_micros(self.oldest_own_age_us().unsigned_abs());
+        DependsOn::RecentCommits(age)
+    }
+
+    fn fast_forwarded(&mut self, next: u64) {
         // The skipped versions may have committed any file of the other producers. So only files
         // that are announced after those versions are gathered from now on.
         self.read_after = next - 1;
         self.tip.version.store(next - 1, Relaxed);
         self.others.clear();
-        Ok(())
     }
 }
 

@@ -90,7 +90,18 @@ impl Committer {
         let mut at_once = first_at_once.min(MAX_READS_AT_ONCE);
         let mut next_at_once = 1;
         let mut backlog_begins_at = self.next + BACKLOG_VERSIONS;
+        // Reading some entries first shows that the version of our last PUT went to another writer.
+        let mut fast_forwards_at = Some(self.next + MAX_READS_AT_ONCE);
         loop {
+            if fast_forwards_at.is_some_and(|version| self.next >= version) {
+                fast_forwards_at = None;
+                if Box::pin(self.fast_forward(proposal.depends_on())).await? {
+                    proposal.fast_forwarded(self.next);
+                    backlog_begins_at = self.next + BACKLOG_VERSIONS;
+                    at_once = 1;
+                    next_at_once = 1;
+                }
+            }
             if self.next >= backlog_begins_at {
                 let mut backlog = Backlog::from(&self.lake, self.next);
                 while let Some((bytes, asked)) = backlog.next().await? {

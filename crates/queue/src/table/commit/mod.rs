@@ -5,10 +5,11 @@
 //! moves on to a later version in only two cases: it has read another writer's entry for this
 //! version, or none of its PUTs can have been applied and a listing shows later versions.
 //!
-//! The work of a [`Committer`] is divided among three submodules:
+//! The work of a [`Committer`] is divided among four submodules:
 //!
 //! - `compete` PUTs version after version until the commit succeeds.
 //! - `catch_up` reads the entries of other writers.
+//! - `fast_forward` skips those entries after a long pause.
 //! - `tip` checks that the end of the log hasn't been cleaned away.
 //!
 //! Four more submodules deal with writers that compete or are suspended:
@@ -25,6 +26,7 @@
 
 mod catch_up;
 mod compete;
+mod fast_forward;
 mod late;
 mod stray;
 mod tip;
@@ -202,7 +204,8 @@ impl Committer {
     }
 
     /// Commits the proposal at the next free version. All versions before it are read and given to
-    /// [`Proposal::passed`], unless [`Proposal::skipped`] says that some were not.
+    /// [`Proposal::passed`], unless [`Proposal::skipped`] or [`Proposal::fast_forwarded`] says that
+    /// some were not.
     ///
     /// # Errors
     /// [`CoreError::Commit`] when the store refuses, the deadline passes, or the log was cleaned

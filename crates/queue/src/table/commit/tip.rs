@@ -11,6 +11,9 @@ use crate::error::CoreError;
 use crate::table::identity::names_the_table;
 use crate::table::open::open;
 
+/// This many versions suffice to show that a log goes on. Opening the table then finds its end.
+const LISTED_VERSIONS: usize = 100;
+
 /// Whether the store may have applied an earlier PUT of the version `next` without our knowing.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum EarlierPut {
@@ -70,7 +73,7 @@ impl Committer {
         Ok(versions.last() > Some(&self.next) || checkpoints.last() >= Some(&self.next))
     }
 
-    /// LISTs the log to find its end. If the version `next` was cleaned away, moves `next` past the
+    /// LISTs the log from the tip on. If the version `next` was cleaned away, moves `next` past the
     /// end, after checking that the table may still be written to.
     pub(super) async fn look_up_tip(
         &mut self,
@@ -80,8 +83,11 @@ impl Committer {
         // List from the version before ours on. Its entry or its checkpoint exists, unless the log
         // was cleaned beyond it.
         let after = self.next.checked_sub(2);
-        let versions = self.lake.list_versions(after, usize::MAX).await?;
-        let checkpoints = self.lake.list_checkpoints(after).await?;
+        let versions = self.lake.list_versions(after, LISTED_VERSIONS).await?;
+        let mut checkpoints = Vec::new();
+        if versions.len() < LISTED_VERSIONS {
+            checkpoints = self.lake.list_checkpoints(after).await?;
+        }
         let Some(&latest) = versions.last().max(checkpoints.last()) else {
             return Err(self.lake.made_anew(self.tip()));
         };
