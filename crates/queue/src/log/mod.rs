@@ -49,6 +49,7 @@ pub(crate) mod appends;
 pub(crate) mod backlog;
 pub(crate) mod blocks;
 pub(crate) mod cleaned;
+pub(crate) mod damage;
 pub(crate) mod data_files;
 pub(crate) mod entries;
 pub(crate) mod entry;

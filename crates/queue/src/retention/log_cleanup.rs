@@ -1,7 +1,7 @@
 //! Deletes old files of the log (Delta protocol, "Metadata Cleanup").
 //!
-//! The log is cut at the newest checkpoint whose entry is old enough, and the files before that
-//! checkpoint are deleted, the oldest first. The remaining log begins with an entry that has a
+//! The log is cut at the newest intact checkpoint whose entry is old enough, and the files before
+//! that checkpoint are deleted, the oldest first. The remaining log begins with an entry that has a
 //! checkpoint, so the table can be opened at every remaining version, even after an interrupted
 //! cleanup.
 //!
@@ -20,6 +20,7 @@ use crate::error::CoreError;
 use crate::log::LONG_LOG;
 use crate::log::blocks::list_from_beginning;
 use crate::log::cleaned::note_before;
+use crate::log::damage::is_checkpoint_damaged;
 use crate::log::file_names::{checkpoint_name, version_of_entry, version_of_log_file};
 use crate::log::lake::Lake;
 use crate::table::objects::{KEYS_PER_DELETE, delete};
@@ -27,6 +28,9 @@ use crate::table::objects::{KEYS_PER_DELETE, delete};
 /// The most consecutive entries that a listing is assumed to have left out. A longer gap is a real
 /// gap in the log, such as the one after a late entry.
 const MAX_UNLISTED: u64 = 1_000;
+
+/// To bound the memory, the log is cut before the listing ends once this many files have expired.
+const MAX_PENDING_FILES: usize = 100_000;
 
 /// The result of cleaning a log.
 #[derive(Default)]
@@ -67,7 +71,7 @@ async fn if_too_young(
 }
 
 async fn clean_once(lake: &Lake, latest: u64, before_ms: i64) -> Result<CleanedLog, CoreError> {
-    let Some(mut oldest) = lake.oldest_version().await? else {
+    let Some(oldest) = lake.oldest_version().await? else {
         return Ok(CleanedLog::default());
     };
     if latest.saturating_sub(oldest) >= scaled(LONG_LOG)
@@ -78,10 +82,10 @@ async fn clean_once(lake: &Lake, latest: u64, before_ms: i64) -> Result<CleanedL
 
     let listing = list_from_beginning(lake, oldest..=latest).await;
     let mut listing = listing.map_err(|error| lake.failed_log_list(&error))?;
-    // Files that were found and not deleted, with the version at the start of their names.
-    let mut found: BTreeSet<(u64, Path)> = BTreeSet::new();
-    let mut deleted = 0;
-    let mut oldest_ms = None;
+    let mut cleanup = Cleanup {
+        oldest,
+        ..Cleanup::default()
+    };
     let mut checkpoint = None;
     let mut expected_version = oldest;
     let mut has_seen_young_entry = false;
@@ -96,12 +100,13 @@ async fn clean_once(lake: &Lake, latest: u64, before_ms: i64) -> Result<CleanedL
             checkpoint = Some(version);
         } else if version_of_entry(name).is_some() {
             let written_ms = object.last_modified.timestamp_millis();
+            let oldest_ms = &mut cleanup.result.oldest_entry_ms;
             if version <= oldest {
                 oldest_ms.get_or_insert(written_ms);
             }
             // The entry of a writer that was frozen may lie before the checkpoint with which the
             // log begins, and be younger than the rest.
-            oldest_ms = oldest_ms.map(|oldest_ms: i64| oldest_ms.min(written_ms));
+            *oldest_ms = oldest_ms.map(|oldest_ms| oldest_ms.min(written_ms));
             has_seen_young_entry |= written_ms >= before_ms;
             if has_seen_young_entry {
                 if checkpoint.is_some() {
@@ -113,27 +118,54 @@ async fn clean_once(lake: &Lake, latest: u64, before_ms: i64) -> Result<CleanedL
             // Entries that the listing lacks are deleted too. Otherwise they would stay, with a gap
             // after them.
             let unlisted = expected_version.max(version.saturating_sub(MAX_UNLISTED))..version;
-            found.extend(unlisted.map(|version| (version, lake.entry_key(version))));
+            cleanup
+                .files
+                .extend(unlisted.map(|version| (version, lake.entry_key(version))));
             expected_version = version + 1;
             // A checkpoint is listed before the entry of its version.
             if checkpoint == Some(version) {
-                // If the store has no room for the note, the log is cleaned without it.
-                lake.store()
-                    .unless_full(note_before(lake, oldest, version))
-                    .await
-                    .transpose()?;
-                let old_keys = take_keys_before(&mut found, version);
-                deleted += delete_before(lake, &object, old_keys).await?;
-                oldest = version;
-                oldest_ms = Some(written_ms);
+                cleanup.possible_cuts.push((version, object.clone()));
+                if cleanup.files.len() >= MAX_PENDING_FILES {
+                    cleanup.cut(lake).await?;
+                }
             }
         }
-        found.insert((version, object.location));
+        cleanup.files.insert((version, object.location));
     }
-    Ok(CleanedLog {
-        deleted_files: deleted,
-        oldest_entry_ms: oldest_ms,
-    })
+    cleanup.cut(lake).await?;
+    Ok(cleanup.result)
+}
+
+/// The expired part of a log, as far as it is listed.
+#[derive(Default)]
+struct Cleanup {
+    oldest: u64,
+    /// The files that aren't deleted yet, with the version at the start of their names.
+    files: BTreeSet<(u64, Path)>,
+    /// The versions that have a checkpoint, with their entries.
+    possible_cuts: Vec<(u64, ObjectMeta)>,
+    result: CleanedLog,
+}
+
+impl Cleanup {
+    /// Deletes the files before the newest intact checkpoint.
+    async fn cut(&mut self, lake: &Lake) -> Result<(), CoreError> {
+        for (version, entry) in std::mem::take(&mut self.possible_cuts).into_iter().rev() {
+            if version > self.oldest && is_checkpoint_damaged(lake, version).await? {
+                continue;
+            }
+            // If the store has no room for the note, the log is cleaned without it.
+            let note = note_before(lake, self.oldest, version);
+            lake.store().unless_full(note).await.transpose()?;
+
+            let old_keys = take_keys_before(&mut self.files, version);
+            self.result.deleted_files += delete_before(lake, &entry, old_keys).await?;
+            self.result.oldest_entry_ms = Some(entry.last_modified.timestamp_millis());
+            self.oldest = version;
+            break;
+        }
+        Ok(())
+    }
 }
 
 /// Deletes these files in order, for as long as the log has the entry `kept` that was listed after

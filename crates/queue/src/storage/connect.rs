@@ -57,7 +57,7 @@ impl Store {
             state: state.clone(),
             config: config.clone(),
             reads,
-            hidden: None,
+            hidden: Arc::default(),
             has_succeeded: Arc::default(),
         };
         Ok(Self {

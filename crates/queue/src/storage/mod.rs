@@ -107,10 +107,10 @@ impl Store {
         }
     }
 
-    /// The same store, except that objects with this file name are reported as not found.
-    pub(crate) fn hiding(&self, name: &'static str) -> Self {
+    /// The same store, except that objects with these file names are neither found nor listed.
+    pub(crate) fn hiding(&self, names: Vec<String>) -> Self {
         let objects = RetryingStore {
-            hidden: Some(name),
+            hidden: names.into(),
             ..self.retrying.clone()
         };
         Self {

@@ -4,12 +4,16 @@
 use std::error::Error;
 
 use delta_kernel::{DeltaResult, Engine, Snapshot, SnapshotRef};
+use s3mq_seam::block_on;
 
 use super::last_checkpoint::LAST_CHECKPOINT;
+use crate::error::CoreError;
+use crate::log::damage::newest_damaged_checkpoints;
+use crate::log::file_names::checkpoint_name;
 use crate::log::kernel::engine;
 use crate::log::lake::Lake;
 use crate::log::segment_engine::SegmentEngine;
-use crate::storage::{RequestFailed, one_line};
+use crate::storage::{Cause, RequestFailed, one_line};
 
 /// A `CoreError` or a kernel error. The kernel may wrap a failed request in its own error type.
 pub(crate) type AnyError = Box<dyn Error + Send + Sync>;
@@ -21,13 +25,64 @@ pub(crate) struct TableSnapshot {
     pub appends_since: u64,
 }
 
-/// Calls `read` with the table at a version, or at the latest one.
+/// Calls `read` with the table at a version, or at the latest one. If that fails because of a
+/// damaged checkpoint, calls it again with a snapshot that builds on an older checkpoint.
 pub(crate) fn with_snapshot<T>(
     lake: &Lake,
     version: Option<u64>,
     read: &dyn Fn(TableSnapshot) -> Result<T, AnyError>,
 ) -> Result<T, AnyError> {
-    read(snapshot(lake, version)?)
+    let first_try = snapshot(lake, version).map_err(AnyError::from);
+    match first_try.and_then(read) {
+        Err(problem) if may_be_damage(&problem) => {
+            read(without_damaged_checkpoints(lake, version, problem)?)
+        }
+        result => result,
+    }
+}
+
+fn may_be_damage(error: &AnyError) -> bool {
+    match error.downcast_ref::<CoreError>() {
+        Some(error) => matches!(
+            error,
+            CoreError::Request {
+                cause: Cause::Other,
+                ..
+            } | CoreError::Table { .. }
+        ),
+        None => !is_store_error(&**error),
+    }
+}
+
+/// Builds a snapshot from the last intact checkpoint. Fails with `problem` if none is damaged.
+fn without_damaged_checkpoints(
+    lake: &Lake,
+    version: Option<u64>,
+    problem: AnyError,
+) -> Result<TableSnapshot, AnyError> {
+    let damaged = block_on(newest_damaged_checkpoints(lake, version)).unwrap_or_default();
+    let Some(&newest) = damaged.first() else {
+        return Err(problem);
+    };
+    let file = lake.describe_key(&lake.checkpoint_key(newest));
+    match build(lake, version, &engine_without(lake, &damaged)) {
+        Ok(snapshot) => {
+            tracing::warn!(
+                "the checkpoint {file} is damaged, so older files of the log are read until the \
+                 next checkpoint"
+            );
+            Ok(snapshot)
+        }
+        Err(error) if is_store_error(&error) => Err(error.into()),
+        Err(_) => Err(format!("the checkpoint {file} is damaged; restore it from a backup").into()),
+    }
+}
+
+/// An engine that sees neither `_last_checkpoint` nor the checkpoints of these versions.
+fn engine_without(lake: &Lake, checkpoints: &[u64]) -> impl Engine {
+    let mut names = vec![LAST_CHECKPOINT.to_owned()];
+    names.extend(checkpoints.iter().copied().map(checkpoint_name));
+    engine(&lake.hiding(names))
 }
 
 /// Builds a snapshot. If `_last_checkpoint` names a checkpoint that is missing or incomplete, the
@@ -37,7 +92,7 @@ fn snapshot(lake: &Lake, version: Option<u64>) -> DeltaResult<TableSnapshot> {
         Err(problem) if !is_store_error(&problem) => problem,
         built => return built,
     };
-    match build(lake, version, &engine(&lake.hiding(LAST_CHECKPOINT))) {
+    match build(lake, version, &engine_without(lake, &[])) {
         Ok(snapshot) => {
             let place = lake.describe();
             let problem = one_line(&problem);

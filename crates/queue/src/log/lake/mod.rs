@@ -128,11 +128,11 @@ impl Lake {
         }
     }
 
-    /// The same table, with all objects of this name treated as missing.
-    pub(crate) fn hiding(&self, name: &'static str) -> Self {
+    /// The same table, with all objects of these names treated as missing.
+    pub(crate) fn hiding(&self, names: Vec<String>) -> Self {
         Self::at(
             self.log.root_url(),
-            self.store.hiding(name),
+            self.store.hiding(names),
             self.prefix.clone(),
         )
     }

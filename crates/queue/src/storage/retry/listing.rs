@@ -23,6 +23,7 @@ pub(super) fn listing(
     after: Option<&Path>,
 ) -> BoxStream<'static, Result<ObjectMeta>> {
     let after = after.cloned();
+    let store = store.clone();
     let listing = Listing {
         store: store.clone(),
         // With the closing slash, `queue/1000` doesn't match `queue/10000`.
@@ -35,7 +36,7 @@ pub(super) fn listing(
         .try_flatten()
         .try_filter(move |object| {
             let is_after = after.as_ref().is_none_or(|after| object.location > *after);
-            future::ready(is_after)
+            future::ready(is_after && !store.hides(&object.location))
         })
         .boxed()
 }

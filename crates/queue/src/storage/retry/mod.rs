@@ -64,20 +64,22 @@ pub(super) struct RetryingStore {
     pub(super) state: Arc<ConnectionState>,
     pub(super) config: Arc<Settings>,
     pub(super) reads: Option<ObservedReads>,
-    /// The file name of objects that are reported as not found, in any directory.
-    pub(super) hidden: Option<&'static str>,
+    /// The file names of objects that are neither found nor listed, in any directory.
+    pub(super) hidden: Arc<[String]>,
     /// Whether any request has succeeded. Until then, a 404 that isn't from the store more likely
     /// means a wrong endpoint than a gateway's temporary failure.
     pub(super) has_succeeded: Arc<AtomicBool>,
 }
 
 impl RetryingStore {
+    fn hides(&self, key: &Path) -> bool {
+        self.hidden.iter().any(|name| key.filename() == Some(name))
+    }
+
     /// Sends one GET or HEAD. The whole body is read here, so that the request can be retried if
     /// the body breaks off.
     async fn get_once(&self, location: Path, options: GetOptions) -> Result<GetResult> {
-        if let Some(hidden) = self.hidden
-            && location.filename() == Some(hidden)
-        {
+        if self.hides(&location) {
             return Err(Error::NotFound {
                 path: location.to_string(),
                 source: "it is hidden".into(),

@@ -21,6 +21,7 @@ use super::deleted_files::{IsDeleted, leave_out};
 use super::durations::respelled;
 use super::{CheckpointAnswer, CheckpointOptions};
 use crate::error::CoreError;
+use crate::log::damage::is_checkpoint_damaged;
 use crate::log::file_names::checkpoint_name;
 use crate::log::kernel::engine;
 use crate::log::lake::Lake;
@@ -59,7 +60,7 @@ pub(crate) fn make_checkpoint(
 }
 
 /// Makes a checkpoint that leaves out the `remove` actions of files that are already deleted. An
-/// existing checkpoint stays as it is.
+/// existing checkpoint stays as it is, unless it is damaged.
 pub(crate) async fn make_checkpoint_without(
     lake: &Lake,
     version: u64,
@@ -269,6 +270,9 @@ fn write_with_kernel(
     let if_foreign = IfForeign::append_if(job.options.append_to_existing);
     block_on(check_writable(lake, &protocol, &metadata, if_foreign))?;
     if snapshot.log_segment().checkpoint_version == Some(job.version) {
+        if block_on(is_checkpoint_damaged(lake, job.version))? {
+            return Err("the existing checkpoint is damaged".into());
+        }
         return Ok(());
     }
     write_counted(lake, &engine(lake), snapshot, entries, &job.is_deleted)
