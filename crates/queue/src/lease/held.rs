@@ -8,6 +8,7 @@ use futures::future::BoxFuture;
 use object_store::UpdateVersion;
 use object_store::path::Path;
 use s3mq_clock::boottime_ns;
+use serde_json::Value;
 use tokio::sync::{mpsc, oneshot, watch::Sender};
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -98,7 +99,10 @@ impl<T: LeaseState> Renewer<T> {
             let mut answers = Vec::new();
             let mut is_released = false;
             while let Some(Request { kind, answer }) = request {
-                is_released |= kind == WriteKind::Release;
+                is_released |= kind != WriteKind::Renewal;
+                if let WriteKind::ReleaseWith(report) = kind {
+                    self.record.report = report;
+                }
                 answers.push(answer);
                 request = requested.try_recv().ok();
             }
@@ -186,12 +190,14 @@ impl<T: LeaseState> Renewer<T> {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq)]
 enum WriteKind {
     /// Saves the state and keeps the lease.
     Renewal,
     /// Saves the state and releases the lease.
     Release,
+    /// Like `Release`, and replaces the report.
+    ReleaseWith(Value),
 }
 
 /// Asks the renewing task to write the object now.
@@ -436,5 +442,10 @@ impl Lease {
     pub async fn release(self) {
         // If the write fails, the renewing task logs the error, and the lease runs out.
         let _ = self.end().await;
+    }
+
+    /// Like [`Lease::release`], and leaves a report of the finished work in the lease's object.
+    pub(crate) async fn release_with(self, report: Value) {
+        let _ = self.write(WriteKind::ReleaseWith(report)).await;
     }
 }

@@ -31,6 +31,7 @@ use object_store::{Error, ObjectStoreExt, PutMode, PutPayload, UpdateVersion};
 use s3mq_seam::random;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use uuid::Uuid;
 
 use crate::error::CoreError;
@@ -81,6 +82,10 @@ pub(super) struct Record<T> {
     /// The state that the last holder saved.
     #[serde(default)]
     pub state: T,
+    /// What a holder has last [reported](Lease::release_with) of its finished work. It isn't part
+    /// of `state`, because earlier releases refuse a state where they expect none.
+    #[serde(default, skip_serializing_if = "Value::is_null")]
+    pub report: Value,
 }
 
 impl<T> Record<T> {
@@ -93,6 +98,7 @@ impl<T> Record<T> {
             renewal: 0,
             duration_ms: 0,
             state,
+            report: Value::Null,
         }
     }
 

@@ -6,6 +6,7 @@ use futures::future::BoxFuture;
 use object_store::{PutMode, UpdateVersion};
 use s3mq_clock::boottime_ns;
 use s3mq_seam::random;
+use serde_json::Value;
 use tokio::time::sleep;
 use uuid::Uuid;
 
@@ -80,6 +81,9 @@ impl<T: LeaseState> LeaseObject<T> {
                 renewal: 0,
                 duration_ms: duration.as_millis() as u64,
                 state: next(before.as_ref())?,
+                report: before
+                    .as_ref()
+                    .map_or(Value::Null, |before| before.report.clone()),
             };
             was_left = before.is_some_and(|before| before.holder.is_some());
             // Arm the guard, so that the lease is released if this call is cancelled. After a

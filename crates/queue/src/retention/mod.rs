@@ -47,6 +47,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 
 use self::age::ByAge;
 use self::append_only::open_for_removal;
@@ -65,6 +66,7 @@ use crate::table::checkpoint::{
 use crate::table::commit::Committer;
 use crate::table::key_forms::MAINTAINER;
 use crate::table::last_checkpoint::last_checkpoint;
+use crate::table::last_round::LastRound;
 use crate::table::open::{Opened, open};
 use crate::table::ownership::{IfForeign, check_writable};
 
@@ -153,19 +155,27 @@ pub(crate) fn maintain<'a>(
         };
 
         let round = round(lake, opened.version, options);
-        let maintained = tokio::select! {
+        let outcome = tokio::select! {
             biased;
-            maintained = lake.store().unless_full(round) => match maintained {
-                Some(maintained) => maintained,
+            outcome = lake.store().unless_full(round) => match outcome {
+                Some(outcome) => outcome,
                 None => make_room_and_fail(lake, &opened, options).await,
             },
             holder = lease.superseded() => {
                 Err(lake.cannot("maintain", format!("{holder} has taken over")))
             }
         };
-        lease.release().await;
-        maintained
+        match &outcome {
+            Ok(finished) => lease.release_with(json!(finished.record)).await,
+            Err(_) => lease.release().await,
+        }
+        Ok(outcome?.maintained)
     })
+}
+
+struct FinishedRound {
+    maintained: Maintained,
+    record: LastRound,
 }
 
 /// Makes a checkpoint, expires and compacts files, and deletes old objects. The caller holds the
@@ -174,7 +184,7 @@ async fn round(
     lake: &Lake,
     known_version: u64,
     options: &RetentionOptions,
-) -> Result<Maintained, CoreError> {
+) -> Result<FinishedRound, CoreError> {
     tracing::debug!(retention = ?options.retention, "a round of retention begins");
     let requests_before = lake.store().requests();
     // A listing comes first: it takes long, and a producer's checkpoint meanwhile would supersede
@@ -247,13 +257,19 @@ async fn round(
         deleted_data_files = deleted.data_files,
         "a round of retention is done"
     );
-    Ok(Maintained {
+    let maintained = Maintained {
         expired_files,
         compacted_files,
         deleted_log_files: deleted.log_files,
         deleted_data_files: deleted.data_files,
         requests,
-    })
+    };
+    let record = LastRound {
+        ended_ms: lake.store().now_ms(),
+        version: opened.version,
+        retention_seconds: options.retention.as_secs(),
+    };
+    Ok(FinishedRound { maintained, record })
 }
 
 /// The time before which messages have expired at `now_ms`, both of the store's clock.
@@ -306,11 +322,11 @@ async fn delete_old(
 
 /// Takes the place of a round on a full store, where nothing can be committed. Deletes what the
 /// last checkpoint shows to be unused, and then fails with an error that says so.
-async fn make_room_and_fail(
+async fn make_room_and_fail<T>(
     lake: &Lake,
     table: &Opened,
     options: &RetentionOptions,
-) -> Result<Maintained, CoreError> {
+) -> Result<T, CoreError> {
     let expires_ms = expires_ms(lake, table, options, lake.store().now_ms()).await?;
     let mut deleted = Deleted::default();
     if let Some(&version) = lake.list_checkpoints(None).await?.last()

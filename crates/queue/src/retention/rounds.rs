@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-use tokio::sync::oneshot;
+use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 
 use super::{RetentionOptions, maintain};
-use crate::lease::{LeaseObject, leases_released};
+use crate::lease::leases_released;
 use crate::log::lake::Lake;
 use crate::produce::patience::Patience;
-use crate::table::key_forms::MAINTAINER;
+use crate::table::last_round::MaintenanceState;
 use crate::table::open::Opened;
 
 /// The shortest pause between two rounds of retention.
@@ -51,11 +51,8 @@ fn pause(options: &RetentionOptions, interval: Duration, took: Duration) -> Dura
 pub(crate) struct Rounds {
     place: String,
     task: JoinSet<()>,
-    /// Tells the task that the producer closes, so that an overdue round begins at once.
-    closing: oneshot::Sender<()>,
-    /// The task closes this channel when it has run the round that was overdue at its start, or has
-    /// found that none was.
-    caught_up: oneshot::Receiver<()>,
+    /// Tells the task that the producer closes. It then ends after any overdue or running round.
+    closing: watch::Sender<bool>,
 }
 
 impl Rounds {
@@ -65,8 +62,8 @@ impl Rounds {
         options: RetentionOptions,
         interval: Duration,
     ) -> Self {
-        let (closing, closes) = oneshot::channel();
-        let (catching_up, caught_up) = oneshot::channel();
+        let closing = watch::Sender::new(false);
+        let mut closes = closing.subscribe();
         let place = lake.describe();
         let lake = lake.clone();
         let is_new = table.version == 0;
@@ -75,7 +72,7 @@ impl Rounds {
         task.spawn(async move {
             // The first round waits for a moment, or until the producer closes. A producer that
             // closes so soon after its table was created runs no round.
-            let is_closing = timeout(MIN_PAUSE, closes).await.is_ok();
+            let is_closing = timeout(MIN_PAUSE, closes.changed()).await.is_ok();
             if is_closing && is_new {
                 return;
             }
@@ -84,9 +81,10 @@ impl Rounds {
                 Some(left) => left,
                 None => run_round(&lake, &options, interval).await,
             };
-            drop(catching_up);
-            loop {
-                sleep(next_pause).await;
+            while timeout(next_pause, closes.wait_for(|closes| *closes))
+                .await
+                .is_err()
+            {
                 next_pause = run_round(&lake, &options, interval).await;
             }
         });
@@ -94,16 +92,15 @@ impl Rounds {
             place,
             task,
             closing,
-            caught_up,
         }
     }
 
-    /// Stops the task. With `patience`, first waits for an overdue round to finish, since a table
+    /// Stops the task. With `patience`, first waits for an overdue or running round, since a table
     /// with only short-lived producers would otherwise never be maintained.
     pub(crate) async fn end(mut self, patience: Option<&Patience>) {
         if let Some(patience) = patience {
-            let _ = self.closing.send(());
-            if patience.wait_for(self.caught_up).await.is_none() {
+            self.closing.send_replace(true);
+            if patience.wait_for(self.task.join_next()).await.is_none() {
                 tracing::warn!(
                     "the producer of {} closes before its round of retention is done; \
                      run `s3mq maintain`",
@@ -126,16 +123,13 @@ async fn until_next_round(
     pause(options, interval, Duration::ZERO).checked_sub(elapsed)
 }
 
-/// The time since any process last worked on a round. Returns `None` if that is unknown, if no
-/// round has run, or if the last round's process was killed.
+/// The time since a round last ran to its end, or zero while one runs. `None` if that is unknown.
 async fn since_last_round(lake: &Lake) -> Option<Duration> {
-    let lease = LeaseObject::<()>::new(lake.store(), lake.prefix().join(MAINTAINER));
-    let (record, version) = lease.read_once().await.ok()??;
-    let was_killed = record.holder.is_some() && version.age > record.duration();
-    if was_killed {
-        return None;
+    let state = MaintenanceState::read(lake).await.ok()?;
+    if state.is_running {
+        return Some(Duration::ZERO);
     }
-    Some(version.age)
+    Some(state.last_round?.age(lake))
 }
 
 /// Runs a round, and returns the pause after it. A failure is only logged, since the next round

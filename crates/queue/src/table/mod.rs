@@ -28,6 +28,7 @@ pub(crate) mod earlier_ids;
 pub(crate) mod identity;
 pub(crate) mod key_forms;
 pub(crate) mod last_checkpoint;
+pub(crate) mod last_round;
 pub(crate) mod live_files;
 pub(crate) mod marker;
 pub(crate) mod objects;

@@ -1,0 +1,47 @@
+//! The last round of retention that ran to its end. It is recorded in the maintainer's lease, which
+//! takes no further request. The record is a hint, and releases up to 0.1.7 drop it.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::key_forms::MAINTAINER;
+use crate::error::CoreError;
+use crate::lease::LeaseObject;
+use crate::log::lake::Lake;
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct LastRound {
+    /// When the round ended, in Unix milliseconds of the store's clock.
+    pub ended_ms: i64,
+    /// The version of the round's checkpoint.
+    pub version: u64,
+    pub retention_seconds: u64,
+}
+
+impl LastRound {
+    pub(crate) fn age(&self, lake: &Lake) -> Duration {
+        Duration::from_millis(lake.store().now_ms().abs_diff(self.ended_ms))
+    }
+}
+
+/// What the maintainer's lease says.
+#[derive(Debug, Default)]
+pub(crate) struct MaintenanceState {
+    pub is_running: bool,
+    pub last_round: Option<LastRound>,
+}
+
+impl MaintenanceState {
+    pub(crate) async fn read(lake: &Lake) -> Result<Self, CoreError> {
+        let lease = LeaseObject::<()>::new(lake.store(), lake.prefix().join(MAINTAINER));
+        let Some((record, version)) = lease.read_once().await? else {
+            return Ok(Self::default());
+        };
+        Ok(Self {
+            is_running: record.holder.is_some() && version.age <= record.duration(),
+            last_round: serde_json::from_value(record.report).ok(),
+        })
+    }
+}
