@@ -134,8 +134,7 @@ pub(crate) async fn note_before(lake: &Lake, oldest: u64, cut: u64) -> Result<()
     let mut entries = Entries::new(lake, (oldest..cut).rev());
     while let Some(read) = entries.next().await?
         && let Ok(Some(entry)) = read.parse()
-        && entry.adds.is_empty()
-        && !entry.removes_rows
+        && !entry.concerns_consumers()
     {
         first = read.version;
     }

@@ -6,7 +6,7 @@ use s3mq_seam::random;
 use uuid::Uuid;
 
 use crate::error::CoreError;
-use crate::log::entry::{Entry, LiveFile, commit_of_expired};
+use crate::log::entry::{Entry, LiveFile, commit_of_expired, commit_of_nothing};
 use crate::log::lake::Lake;
 use crate::table::commit::Committer;
 use crate::table::proposal::Proposal;
@@ -49,6 +49,17 @@ impl Proposal for Change<'_> {
     fn skipped(&mut self, _next: u64) -> Result<(), CoreError> {
         Err(self.conflict())
     }
+}
+
+/// Commits an entry that changes nothing.
+pub(super) async fn commit_nothing(
+    lake: &Lake,
+    committer: &mut Committer,
+) -> Result<(), CoreError> {
+    let commit_id = random::id();
+    let entry = commit_of_nothing(commit_id, lake.store().now_ms());
+    committer.commit(entry.into(), commit_id).await?;
+    Ok(())
 }
 
 /// Removes files whose messages are older than `expires_ms` from the table, the oldest first.

@@ -51,7 +51,7 @@ use serde_json::json;
 
 use self::age::ByAge;
 use self::append_only::open_for_removal;
-use self::change::expire;
+use self::change::{commit_nothing, expire};
 use self::compaction::compact;
 pub(crate) use self::rounds::Rounds;
 use self::table_files::TableFiles;
@@ -235,6 +235,13 @@ async fn round(
             options.files_a_commit,
         )
         .await?;
+    }
+
+    if committer.tip() == opened.version
+        && let Some(newest_entry_ms) = lake.written_ms(&lake.entry_key(opened.version)).await?
+        && vacuum.needs_newer_entry(&files, newest_entry_ms)
+    {
+        commit_nothing(lake, &mut committer).await?;
     }
 
     // Without a new checkpoint, each query would replay the addition and the removal of every

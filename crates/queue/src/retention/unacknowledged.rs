@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use crate::consume::position::Position;
 use crate::error::CoreError;
+use crate::log::cleaned::held_no_message;
 use crate::log::lake::Lake;
+use crate::log::subscription_keys::SubscriptionName;
 use crate::storage::remedy::Remedy;
 use crate::subscription::{mark_delete_positions, slowest_subscription};
 use crate::table::open::Opened;
@@ -20,22 +22,42 @@ pub(super) async fn since_ms(lake: &Lake, table: &Opened) -> Result<i64, CoreErr
     let Some((mark, name)) = slowest_subscription(lake, table).await? else {
         return Ok(i64::MAX);
     };
+    needed_since_ms(lake, table, &name, mark).await
+}
+
+/// Like [`since_ms`], for one subscription that has acknowledged everything before `mark`.
+pub(super) async fn needed_since_ms(
+    lake: &Lake,
+    table: &Opened,
+    name: &SubscriptionName,
+    mark: Position,
+) -> Result<i64, CoreError> {
     if mark.is_in_snapshot() {
         tracing::info!("the subscription {name} keeps the whole table");
         return Ok(0);
     }
-    if mark.version > table.version {
-        return Ok(i64::MAX);
+
+    // Versions without messages hold nothing back. Rounds commit such versions, and a subscription
+    // passes them only while it has a consumer.
+    let mut first = mark.version;
+    let oldest = lake.oldest_version().await?.unwrap_or(0);
+    if first < oldest && held_no_message(lake, &(first..=oldest - 1)).await? {
+        first = oldest;
     }
-    tracing::info!(
-        "the subscription {name} keeps what was committed from version {} on",
-        mark.version
-    );
-    let Some(written_ms) = lake.written_ms(&lake.entry_key(mark.version)).await? else {
-        // The version is gone, so the subscription has yet to acknowledge everything that is left.
-        return Ok(0);
-    };
-    Ok(written_ms - MAX_COMMIT_TIME.as_millis() as i64)
+    for version in first..=table.version {
+        let read = lake.read_backlog_entry(version).await?;
+        let Ok(Some(entry)) = read.parse() else {
+            // The version is gone, so the subscription may need everything that is left.
+            return Ok(0);
+        };
+        if entry.concerns_consumers() {
+            tracing::info!(
+                "the subscription {name} keeps what was committed from version {version} on"
+            );
+            return Ok(read.written_ms - MAX_COMMIT_TIME.as_millis() as i64);
+        }
+    }
+    Ok(i64::MAX)
 }
 
 /// Logs a warning for each subscription that has unacknowledged messages which were committed

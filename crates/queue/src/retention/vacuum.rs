@@ -25,6 +25,9 @@ use crate::table::objects::{delete_all, list};
 /// How often the data files of an old table are listed.
 pub(super) const LISTING_INTERVAL: Duration = Duration::from_secs(86_400);
 
+/// A queue counts as idle after this long without a commit.
+const IDLE_MS: i64 = 60_000;
+
 /// When each of our data files was stored, by its path within the table.
 pub(super) type StoredFiles = HashMap<String, i64>;
 
@@ -119,6 +122,27 @@ impl Vacuum {
 
     fn is_in_grace(&self, removal: Removal) -> bool {
         removal.removed_ms >= self.began_ms - self.grace_ms
+    }
+
+    /// Whether the log needs a newer entry than that of `newest_entry_ms`, so that a file can ever be
+    /// deleted. [`Self::delete_unused`] waits until the log's oldest entry is a grace period younger
+    /// than the file, and an idle queue gets no such entry by itself.
+    pub(super) fn needs_newer_entry(&self, files: &TableFiles, newest_entry_ms: i64) -> bool {
+        if self.began_ms - newest_entry_ms < IDLE_MS {
+            return false;
+        }
+        // An entry that is written now helps the files that were stored in this time.
+        let helped = newest_entry_ms - self.grace_ms..self.began_ms - self.grace_ms;
+        if let Some(listing) = &self.listing {
+            return listing.values().any(|stored_ms| helped.contains(stored_ms));
+        }
+        let live = files.live.iter().map(|file| file.committed_ms);
+        let removed = files
+            .removed
+            .iter()
+            .filter_map(|file| file.removal.stored_by_ms);
+        live.chain(removed)
+            .any(|stored_ms| helped.contains(&stored_ms))
     }
 
     /// Deletes the unused files, and returns their number. A file is unused if all of this holds:

@@ -320,6 +320,11 @@ impl Entry {
         table_id.is_some() && self.table_id.as_deref() == table_id
     }
 
+    /// Whether a consumer that misses this version has lost something.
+    pub(crate) fn concerns_consumers(&self) -> bool {
+        !self.adds.is_empty() || self.removes_rows
+    }
+
     /// Whether `skip_change_commits` passes over this version.
     pub(crate) fn is_change(&self) -> bool {
         self.removes_rows || self.is_restore

@@ -122,7 +122,7 @@ pub(crate) fn commit_of_end(commit_id: Uuid, end: EndOfStream, now_us: i64) -> V
 
 /// The bytes of a commit that only takes up its version.
 pub(crate) fn commit_of_nothing(commit_id: Uuid, now_ms: i64) -> Vec<u8> {
-    json!({ "commitInfo": commit_info("FILL GAP", commit_id, now_ms) })
+    json!({ "commitInfo": commit_info("EMPTY COMMIT", commit_id, now_ms) })
         .to_string()
         .into_bytes()
 }
