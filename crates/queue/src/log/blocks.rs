@@ -10,6 +10,7 @@ use std::ops::RangeInclusive;
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt, stream};
 use object_store::ObjectMeta;
+use object_store::path::Path;
 use s3mq_seam::scaled;
 
 use super::LONG_LOG;
@@ -20,9 +21,29 @@ const VERSIONS_PER_BLOCK: u64 = 10_000;
 
 type Listing = BoxStream<'static, object_store::Result<ObjectMeta>>;
 
-fn list_block(lake: &Lake, block: u64) -> Listing {
+/// Lists the files of a block, from `first_version` on.
+fn list_block(lake: &Lake, block: u64, first_version: u64) -> Listing {
     let start = lake.key(&format!("_delta_log/{block:016}"));
-    lake.store().list_keys_starting_with(start)
+    let after = key_before(lake, first_version);
+    let begins_within = first_version > block * VERSIONS_PER_BLOCK;
+    lake.store()
+        .list_keys_starting_with(start, begins_within.then_some(&after))
+}
+
+/// A key that sorts just before the files of a version.
+fn key_before(lake: &Lake, version: u64) -> Path {
+    lake.prefix().join(&format!("_delta_log/{version:020}"))
+}
+
+/// Lists the files of these versions in order, and later ones of the last block. The store must be
+/// able to list from an offset.
+pub(crate) fn list_range(lake: &Lake, versions: RangeInclusive<u64>) -> Listing {
+    let (first, last) = versions.into_inner();
+    let lake = lake.clone();
+    let blocks = stream::iter(first / VERSIONS_PER_BLOCK..=last / VERSIONS_PER_BLOCK);
+    blocks
+        .flat_map(move |block| list_block(&lake, block, first))
+        .boxed()
 }
 
 /// Lists a log with these versions in order, for a caller that stops early. Files of earlier
@@ -39,14 +60,12 @@ pub(crate) async fn list_from_beginning(
     }
 
     // A frozen writer may have left an entry or a checkpoint in an earlier block.
-    let blocks = oldest / VERSIONS_PER_BLOCK..=latest / VERSIONS_PER_BLOCK;
+    let first_block = oldest / VERSIONS_PER_BLOCK;
     if let Some(first_key) = store.first_key(&log).await?
         && let Some(version) = first_key.filename().and_then(version_of_log_file)
-        && version / VERSIONS_PER_BLOCK == *blocks.start()
+        && version / VERSIONS_PER_BLOCK == first_block
     {
-        let lake = lake.clone();
-        let listing = stream::iter(blocks).flat_map(move |block| list_block(&lake, block));
-        return Ok(listing.boxed());
+        return Ok(list_range(lake, first_block * VERSIONS_PER_BLOCK..=latest));
     }
     Ok(store.objects().list(Some(log.path())))
 }
@@ -61,7 +80,7 @@ pub(super) async fn checkpoint_up_to(
         return Ok(None);
     }
     for block in (0..=version / VERSIONS_PER_BLOCK).rev() {
-        let files: Vec<_> = list_block(lake, block).try_collect().await?;
+        let files: Vec<_> = list_block(lake, block, 0).try_collect().await?;
         let latest = files
             .iter()
             .filter_map(|file| version_of_checkpoint(file.location.filename()?))

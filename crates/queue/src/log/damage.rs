@@ -1,8 +1,15 @@
-//! Finds damage in a log.
+//! Finds damage in a log: checkpoints that can't be decoded, and missing entries.
+
+use std::ops::RangeInclusive;
 
 use bytes::Bytes;
+use futures::StreamExt;
+use rangemap::RangeInclusiveSet;
 
 use super::action_columns::read_checkpoint;
+use super::blocks::list_range;
+use super::entries::Entries;
+use super::file_names::version_of_entry;
 use super::lake::Lake;
 use crate::blocking::offload;
 use crate::error::CoreError;
@@ -40,4 +47,49 @@ pub(crate) async fn newest_damaged_checkpoints(
         damaged.push(checkpoint);
     }
     Ok(damaged)
+}
+
+/// Fails with [`CoreError::Gap`] if one of these versions has no entry, although the log begins
+/// before it. The version after them must exist.
+pub(crate) async fn refuse_gap(
+    lake: &Lake,
+    versions: RangeInclusive<u64>,
+) -> Result<(), CoreError> {
+    if versions.is_empty() {
+        return Ok(());
+    }
+    let mut listed = RangeInclusiveSet::new();
+    if lake.store().lists_from_an_offset() {
+        let mut listing = list_range(lake, versions.clone());
+        while let Some(object) = listing.next().await {
+            let object = object.map_err(|error| lake.failed_log_list(&error))?;
+            if let Some(version) = object.location.filename().and_then(version_of_entry) {
+                listed.insert(version..=version);
+            }
+        }
+    }
+
+    // A listing may lack keys, so GETs decide.
+    let unlisted: Vec<u64> = listed.gaps(&versions).flatten().collect();
+    let mut entries = Entries::new(lake, unlisted);
+    let mut missing = RangeInclusiveSet::new();
+    while let Some(read) = entries.next().await? {
+        if read.bytes.is_none() {
+            missing.insert(read.version..=read.version);
+        }
+    }
+    let Some(last_gap) = missing.last() else {
+        return Ok(());
+    };
+    if lake
+        .oldest_version()
+        .await?
+        .is_none_or(|oldest| oldest > *last_gap.end())
+    {
+        return Ok(());
+    }
+    Err(CoreError::Gap {
+        missing: last_gap.clone(),
+        next: last_gap.end() + 1,
+    })
 }

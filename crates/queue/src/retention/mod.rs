@@ -42,10 +42,12 @@ mod table_files;
 mod unacknowledged;
 mod vacuum;
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use s3mq_seam::scaled;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -58,6 +60,8 @@ use self::table_files::TableFiles;
 use self::vacuum::Vacuum;
 use crate::error::CoreError;
 use crate::lease::Lease;
+use crate::log::LONG_LOG;
+use crate::log::damage::refuse_gap;
 use crate::log::lake::Lake;
 use crate::storage::Requests;
 use crate::table::checkpoint::{
@@ -66,7 +70,7 @@ use crate::table::checkpoint::{
 use crate::table::commit::Committer;
 use crate::table::key_forms::MAINTAINER;
 use crate::table::last_checkpoint::last_checkpoint;
-use crate::table::last_round::LastRound;
+use crate::table::last_round::{LastRound, MaintenanceState};
 use crate::table::open::{Opened, open};
 use crate::table::ownership::{IfForeign, check_writable};
 
@@ -109,7 +113,7 @@ impl RetentionOptions {
 
     /// From this many versions on, a round avoids listings.
     #[doc(hidden)]
-    pub const LONG_LOG: u64 = crate::log::LONG_LOG;
+    pub const LONG_LOG: u64 = LONG_LOG;
 }
 
 /// What a round of retention did.
@@ -187,6 +191,7 @@ async fn round(
 ) -> Result<FinishedRound, CoreError> {
     tracing::debug!(retention = ?options.retention, "a round of retention begins");
     let requests_before = lake.store().requests();
+    let previous = MaintenanceState::read(lake).await?.last_round;
     // A listing comes first: it takes long, and a producer's checkpoint meanwhile would supersede
     // this round's.
     let grace = options.deleted_file_retention;
@@ -210,6 +215,13 @@ async fn round(
     let (mut checkpoint_requests, made) =
         make_checkpoint_without(lake, opened.version, checkpoint_options.clone(), is_deleted).await;
     made?;
+    if let Some(previous) = previous {
+        warn_of_gap(
+            lake,
+            previous.version + 1..=checkpoint_version.min(opened.version),
+        )
+        .await;
+    }
     let files = TableFiles::read(lake, opened.version).await?;
 
     let expires_ms = expires_ms(lake, &opened, options, now_ms).await?;
@@ -277,6 +289,17 @@ async fn round(
         retention_seconds: options.retention.as_secs(),
     };
     Ok(FinishedRound { maintained, record })
+}
+
+/// Warns of a gap in versions that the producers' checkpoints cover. Those checkpoints are made
+/// from cached entries, and opening skips appends, so only a slow consumer would meet the gap.
+async fn warn_of_gap(lake: &Lake, versions: RangeInclusive<u64>) {
+    // Each checkpoint of a short log lists its entries.
+    if *versions.end() >= scaled(LONG_LOG)
+        && let Err(error) = refuse_gap(lake, versions).await
+    {
+        tracing::warn!("{}: {error}", lake.describe());
+    }
 }
 
 /// The time before which messages have expired at `now_ms`, both of the store's clock.

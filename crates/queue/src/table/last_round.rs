@@ -10,6 +10,9 @@ use crate::error::CoreError;
 use crate::lease::LeaseObject;
 use crate::log::lake::Lake;
 
+/// A table counts as maintained for this long after a round, which allows for a daily schedule.
+const MAINTAINED_FOR: Duration = Duration::from_secs(2 * 86_400);
+
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct LastRound {
@@ -21,6 +24,12 @@ pub(crate) struct LastRound {
 }
 
 impl LastRound {
+    /// The last round, if it is so recent that further rounds are to be expected.
+    pub(crate) async fn if_recent(lake: &Lake) -> Option<Self> {
+        let round = MaintenanceState::read(lake).await.ok()?.last_round?;
+        (round.age(lake) < MAINTAINED_FOR).then_some(round)
+    }
+
     pub(crate) fn age(&self, lake: &Lake) -> Duration {
         Duration::from_millis(lake.store().now_ms().abs_diff(self.ended_ms))
     }

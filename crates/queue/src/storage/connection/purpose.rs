@@ -69,6 +69,8 @@ impl Purpose {
             "GET" | "PUT" if in_log => Self::Checkpoint,
             // Each opening asks for this note, which must not look like one more data file.
             "GET" if path.ends_with("/_s3mq/cleaned.json") => Self::Other,
+            // Checkpoints ask for this lease, to learn whether the table has rounds.
+            "GET" if path.ends_with("/_s3mq/maintainer.json") => Self::Checkpoint,
             "GET" => Self::DataGet,
             "PUT" if query.is_empty() || query.starts_with("x-id=") => Self::DataPut,
             "DELETE" => Self::Delete,

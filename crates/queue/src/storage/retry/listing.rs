@@ -43,15 +43,16 @@ pub(super) fn listing(
 
 impl Store {
     /// The objects whose keys begin with `start`, sorted by key. A directory bucket refuses this
-    /// unless `start` names a directory.
+    /// unless `start` names a directory. Keys up to `after` are left out, if the store can do that.
     pub(crate) fn list_keys_starting_with(
         &self,
         start: String,
+        after: Option<&Path>,
     ) -> BoxStream<'static, Result<ObjectMeta>> {
         let listing = Listing {
             store: self.retrying.clone(),
             prefix: Some(start),
-            after: None,
+            after: after.map(ToString::to_string),
         };
         stream::once(listing.sorted_objects()).try_flatten().boxed()
     }

@@ -12,7 +12,7 @@ use object_store::ObjectMeta;
 use parquet::arrow::arrow_writer::{ArrowWriter, ArrowWriterOptions};
 use parquet::basic::Compression;
 use parquet::file::properties::WriterProperties;
-use s3mq_seam::{block_on, spawn_blocking};
+use s3mq_seam::{block_on, scaled, spawn_blocking};
 use serde_json::json;
 use tokio::sync::{mpsc, oneshot};
 
@@ -21,12 +21,14 @@ use super::deleted_files::{IsDeleted, leave_out};
 use super::durations::respelled;
 use super::{CheckpointAnswer, CheckpointOptions};
 use crate::error::CoreError;
-use crate::log::damage::is_checkpoint_damaged;
+use crate::log::LONG_LOG;
+use crate::log::damage::{is_checkpoint_damaged, refuse_gap};
 use crate::log::file_names::checkpoint_name;
 use crate::log::kernel::engine;
 use crate::log::lake::Lake;
 use crate::storage::{ObservedReads, Requests};
 use crate::table::last_checkpoint::{LAST_CHECKPOINT, last_checkpoint};
+use crate::table::last_round::LastRound;
 use crate::table::objects::delete;
 use crate::table::open::protocol_and_metadata;
 use crate::table::ownership::{IfForeign, check_writable};
@@ -174,6 +176,7 @@ async fn write(
     kernel_guard: mpsc::Sender<()>,
 ) -> Result<(), CoreError> {
     let version = job.version;
+    let first_cached = job.options.entries.keys().next().copied();
     prefill_known_entries(&lake, &reads, &job.options).await?;
     let entry_before = lake.head(&lake.entry_key(version)).await?;
 
@@ -192,10 +195,20 @@ async fn write(
         .await
         .map_err(|outage| lake.stalled(what(), outage))?;
 
-    match joined? {
-        Ok(()) => take_back_if_stray(&lake, version, entry_before).await,
-        Err(error) => Err(explain_failure(&lake, version, what(), error).await),
+    if let Err(error) = joined? {
+        return Err(explain_failure(&lake, version, what(), error).await);
     }
+    take_back_if_stray(&lake, version, entry_before).await?;
+
+    // The cache would hide a gap in a long log, which isn't listed. If the table has rounds, the
+    // next one looks for gaps, and the store is spared a listing for each checkpoint.
+    if let Some(first) = first_cached
+        && version >= scaled(LONG_LOG)
+        && LastRound::if_recent(&lake).await.is_none()
+    {
+        refuse_gap(&lake, first..=version - 1).await?;
+    }
+    Ok(())
 }
 
 /// Hands the entries that the producer already knows to `reads`, so that they aren't fetched.
@@ -363,15 +376,21 @@ fn new_file(actions: &RecordBatch) -> parquet::errors::Result<ArrowWriter<Vec<u8
     ArrowWriter::try_new_with_options(Vec::new(), actions.schema(), options)
 }
 
-/// Returns a clear explanation if the table or `version` doesn't exist. The kernel's own error
-/// doesn't make that clear.
+/// Returns a clear explanation if the table, `version` or an entry before it doesn't exist. The
+/// kernel's own error doesn't make that clear.
 async fn why_absent(lake: &Lake, version: u64) -> Option<String> {
     match lake.list_versions(None, usize::MAX).await.ok()?.last() {
         None => Some("there is no table".to_owned()),
         Some(&latest) if latest < version => {
             Some(format!("the table's latest version is {latest}"))
         }
-        Some(_) => None,
+        Some(_) => {
+            let checkpoint = last_checkpoint(lake).await.ok()?.unwrap_or(0);
+            match refuse_gap(lake, checkpoint..=version).await {
+                Err(gap @ CoreError::Gap { .. }) => Some(gap.to_string()),
+                _ => None,
+            }
+        }
     }
 }
 
