@@ -9,6 +9,7 @@ use clap::{Args, ValueEnum};
 use super::failure::Failure;
 use super::given_file::{self, cannot_use};
 use crate::model::config::{DeadlineArgs, value_name};
+use crate::output::advice::quoted;
 use crate::output::console::eprint_warning;
 use crate::transport::delta::{connect_offering_creation, connect_store};
 use s3mq_queue::command::{check_store, ensure_bucket};
@@ -293,18 +294,27 @@ pub async fn connect_for(
     }
     let is_versioned = check_store(needs, &preflight_store, prefix, report).await?;
     if is_versioned {
-        eprint_warning(
-            "the bucket is versioned: what s3mq deletes stays as old versions behind delete \
-             markers, and is paid for until it is removed, and writes of a subscription's cursor \
-             slow down as its versions pile up; add the lifecycle rule \
-             NoncurrentVersionExpiration (MinIO: mc ilm rule add --noncurrent-expire-newer 1 \
-             --prefix TABLE/_s3mq/ ALIAS/BUCKET)",
-        );
+        eprint_warning(&lifecycle_advice(&config.bucket, prefix));
     }
 
     let store = connect_store(config).await?;
     store.learn_from(&preflight_store);
     Ok(store)
+}
+
+/// Says which lifecycle rules free the space below `prefix` in a versioned bucket. A cursor gets a
+/// rule of its own, since it is overwritten every second.
+fn lifecycle_advice(bucket: &str, prefix: &Prefix) -> String {
+    let table = quoted(&format!("{prefix}/")).into_owned();
+    let state = quoted(&format!("{prefix}/_s3mq/")).into_owned();
+    format!(
+        "the bucket is versioned, so what s3mq deletes or overwrites stays, is paid for, and slows \
+         the store down; add lifecycle rules with NoncurrentVersionExpiration and \
+         ExpiredObjectDeleteMarker, after which a deleted message or queue can be recovered for \
+         only 7 days (MinIO: mc ilm rule add --prefix {table} --noncurrent-expire-days 7 \
+         --expire-delete-marker ALIAS/{bucket}; mc ilm rule add --prefix {state} \
+         --noncurrent-expire-newer 1 ALIAS/{bucket})"
+    )
 }
 
 /// The value of an environment variable; `None` if it is unset or empty.

@@ -18,11 +18,12 @@ use s3mq_seam::scaled;
 
 use crate::error::CoreError;
 use crate::log::LONG_LOG;
-use crate::log::blocks::list_from_beginning;
+use crate::log::blocks::{list_from_beginning, list_range};
 use crate::log::cleaned::note_before;
 use crate::log::damage::is_checkpoint_damaged;
 use crate::log::file_names::{checkpoint_name, version_of_entry, version_of_log_file};
 use crate::log::lake::Lake;
+use crate::table::last_round::LastRound;
 use crate::table::objects::{KEYS_PER_DELETE, delete};
 
 /// The most consecutive entries that a listing is assumed to have left out. A longer gap is a real
@@ -46,9 +47,10 @@ pub(super) async fn clean(
     lake: &Lake,
     latest: u64,
     before_ms: i64,
+    previous: Option<LastRound>,
 ) -> Result<CleanedLog, CoreError> {
     lake.store()
-        .again_if_unsorted(|| clean_once(lake, latest, before_ms))
+        .again_if_unsorted(|| clean_once(lake, latest, before_ms, previous))
         .await
 }
 
@@ -70,7 +72,31 @@ async fn if_too_young(
     Ok(Some(cleaned))
 }
 
-async fn clean_once(lake: &Lake, latest: u64, before_ms: i64) -> Result<CleanedLog, CoreError> {
+/// Whether to leave the cleaned part of the log unlisted. In a versioned bucket, that part has a
+/// delete marker for each entry, which a listing must pass. So only the first round of each day
+/// looks there for the files of frozen writers.
+async fn avoids_delete_markers(
+    lake: &Lake,
+    oldest: u64,
+    previous: Option<LastRound>,
+) -> Result<bool, CoreError> {
+    const DAY_MS: i64 = 86_400_000;
+    let store = lake.store();
+    let had_round_today =
+        previous.is_some_and(|round| round.ended_ms / DAY_MS == store.now_ms() / DAY_MS);
+    if oldest == 0 || !had_round_today || !store.lists_from_an_offset() {
+        return Ok(false);
+    }
+    let entry = lake.head(&lake.entry_key(oldest)).await?;
+    Ok(entry.is_some_and(|entry| entry.version.is_some()))
+}
+
+async fn clean_once(
+    lake: &Lake,
+    latest: u64,
+    before_ms: i64,
+    previous: Option<LastRound>,
+) -> Result<CleanedLog, CoreError> {
     let Some(oldest) = lake.oldest_version().await? else {
         return Ok(CleanedLog::default());
     };
@@ -80,8 +106,12 @@ async fn clean_once(lake: &Lake, latest: u64, before_ms: i64) -> Result<CleanedL
         return Ok(cleaned);
     }
 
-    let listing = list_from_beginning(lake, oldest..=latest).await;
-    let mut listing = listing.map_err(|error| lake.failed_log_list(&error))?;
+    let mut listing = if avoids_delete_markers(lake, oldest, previous).await? {
+        list_range(lake, oldest..=latest)
+    } else {
+        let listing = list_from_beginning(lake, oldest..=latest).await;
+        listing.map_err(|error| lake.failed_log_list(&error))?
+    };
     let mut cleanup = Cleanup {
         oldest,
         ..Cleanup::default()

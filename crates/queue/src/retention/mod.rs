@@ -261,7 +261,7 @@ async fn round(
     // worth one.
     let named_files = (files.live.len() + files.removed.len()) as u64;
     let is_worth_a_checkpoint = compacted_files > named_files / 20;
-    let deleted = delete_old(lake, &opened, files, &vacuum, now_ms, expires_ms).await?;
+    let deleted = delete_old(lake, &opened, files, &vacuum, now_ms, expires_ms, previous).await?;
     if is_worth_a_checkpoint {
         let (checkpoint, made) = make_checkpoint(lake, committer.tip(), checkpoint_options).await;
         made?;
@@ -337,8 +337,9 @@ async fn delete_old(
     vacuum: &Vacuum,
     known_ms: i64,
     expires_ms: i64,
+    previous: Option<LastRound>,
 ) -> Result<Deleted, CoreError> {
-    let cleaned = log_cleanup::clean(lake, table.version, expires_ms).await?;
+    let cleaned = log_cleanup::clean(lake, table.version, expires_ms, previous).await?;
     let mut data_files = 0;
     if let Some(oldest_ms) = cleaned.oldest_entry_ms {
         let before_ms = oldest_ms.min(known_ms);
@@ -364,7 +365,7 @@ async fn make_room_and_fail<T>(
     {
         let vacuum = Vacuum::with_listing(lake, options.deleted_file_retention).await?;
         let files = TableFiles::read(lake, version).await?;
-        deleted = delete_old(lake, table, files, &vacuum, known_ms, expires_ms).await?;
+        deleted = delete_old(lake, table, files, &vacuum, known_ms, expires_ms, None).await?;
     }
     let problem = format!(
         "the store is full, and expiring messages takes a commit; \
