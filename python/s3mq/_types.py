@@ -63,7 +63,8 @@ class ProducerOptions(TypedDict, total=False):
     max_batch_bytes: the size at which a batch is committed before its interval is over (default: 8 MiB).
     compression: the compression of data files (default: "none").
     encoding: the encoding of the messages in data files (default: "plain").
-    checkpoint_interval: the least number of versions between two checkpoints (default: 1,000). With 0, none are made.
+    checkpoint_interval: the least number of versions between two checkpoints. With 0, none are made. By default it is
+        1,000, and a queue with retention gets further checkpoints where they are cheap.
     id: the value of the column `producer` (default: -1).
     append_to_existing: also write to a table that s3mq didn't create (default: False).
     """

@@ -205,7 +205,7 @@ impl Role {
             table: TableSettings {
                 append_to_existing: false,
                 uses_notifications: info.notifications,
-                checkpoint_interval: run.checkpoint_interval,
+                checkpoint_interval: run.given_checkpoint_interval(),
                 retention,
                 keep_unacknowledged: false,
             },

@@ -51,8 +51,8 @@ pub(crate) struct ProducerSettings {
 pub(crate) struct TableSettings {
     pub(crate) append_to_existing: bool,
     pub(crate) uses_notifications: bool,
-    /// The number of versions between two checkpoints; 0 for no checkpoints.
-    pub(crate) checkpoint_interval: u64,
+    /// The number of versions between two checkpoints; 0 for none, and `None` if the queue decides.
+    pub(crate) checkpoint_interval: Option<u64>,
     /// How long messages are kept, if this producer maintains the table.
     pub(crate) retention: Option<Seconds>,
     pub(crate) keep_unacknowledged: bool,

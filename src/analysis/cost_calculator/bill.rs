@@ -10,6 +10,7 @@ use crate::model::cost::bill::{Bill, Charges, Loads};
 use crate::model::cost::{GIGABYTE, Load};
 use crate::model::result::StepReport;
 use crate::model::units::{Rate, Seconds};
+use s3mq_queue::command::CheckpointCost;
 use s3mq_queue::{IDLE_LIST_INTERVAL, RetentionOptions};
 
 /// The approximate bytes that one data file takes in a checkpoint.
@@ -63,12 +64,20 @@ const CUT_OF_A_LONG_LOG: Load = Load {
     bytes_sent: 0.0,
     bytes_received: 0.0,
 };
-/// How many times a retention round reads each log entry written since the previous round.
-const ENTRY_READS: f64 = 3.0;
+/// The requests of an extra checkpoint, with those that decide on it. Its entries are cached.
+const EXTRA_CHECKPOINT: Load = Load {
+    puts: 2.0,
+    gets: 25.0,
+    lists: 0.0,
+    bytes_sent: 0.0,
+    bytes_received: 0.0,
+};
 /// How many times a retention round lists each new log entry, if the log is short.
 const ENTRY_LISTINGS: f64 = 4.0;
 /// How many times a retention round reads a checkpoint.
-const CHECKPOINT_READS: f64 = 3.0;
+const CHECKPOINT_READS: f64 = 4.0;
+/// How many times an extra checkpoint reads the previous one.
+const EXTRA_CHECKPOINT_READS: f64 = 2.0;
 
 impl Deployment {
     /// Calculates the monthly bill from a measured run. Returns `None` if the result doesn't break
@@ -246,13 +255,35 @@ impl Deployment {
         }
     }
 
-    /// Counts one checkpoint for each round of retention. The producers' checkpoints are left out,
-    /// because they are rare on a table of this age.
+    /// Counts the checkpoint of each round of retention, and the extra ones between rounds. The
+    /// producers' regular checkpoints are left out, because they are rare on a table of this age.
     fn checkpoints_at_retention(&self, traffic: &Traffic, retention: Seconds) -> Stored {
         let rounds = retention.as_f64() / seconds_between_rounds(retention);
+        let count = rounds * (1.0 + self.extra_checkpoints(traffic, retention).count);
         Stored {
-            bytes: rounds * self.checkpoint_bytes(traffic, retention),
-            objects: rounds * f64::from(self.tables),
+            bytes: count * self.checkpoint_bytes(traffic, retention),
+            objects: count * f64::from(self.tables),
+        }
+    }
+
+    /// The extra checkpoints of one table between two rounds.
+    fn extra_checkpoints(&self, traffic: &Traffic, retention: Seconds) -> ExtraCheckpoints {
+        if !self.makes_extra_checkpoints {
+            return ExtraCheckpoints::default();
+        }
+        let tables = f64::from(self.tables);
+        let stored_files = traffic.files.objects * (retention.as_f64() + REMOVED_FILE_SECONDS);
+        let cost = CheckpointCost {
+            actions: (stored_files / tables) as u64,
+            bytes: (self.checkpoint_bytes(traffic, retention) / tables) as u64,
+            retention: retention.as_duration(),
+        };
+        let commits_per_second = traffic.entries.objects / tables;
+        let distance = cost.steady_distance(commits_per_second) as f64;
+        let count = (commits_per_second * seconds_between_rounds(retention) / distance).floor();
+        ExtraCheckpoints {
+            count,
+            covered_entries: count * distance,
         }
     }
 
@@ -316,6 +347,7 @@ impl Deployment {
         let round = Round {
             is_log_long: entries_per_second * retention.as_f64() >= long_log,
             new_entries: entries_per_second * pause_seconds,
+            extra: self.extra_checkpoints(traffic, retention),
             expired_entries: entries_per_second * pause_seconds,
             expired_files: traffic.files.objects * pause_seconds / tables,
             listed_files,
@@ -330,10 +362,19 @@ fn seconds_between_rounds(retention: Seconds) -> f64 {
     RetentionOptions::pause_for(retention.as_duration()).as_secs_f64()
 }
 
+/// The checkpoints that producers make between two rounds.
+#[derive(Default)]
+struct ExtraCheckpoints {
+    count: f64,
+    /// The new entries up to the last of these checkpoints. The round only lists them.
+    covered_entries: f64,
+}
+
 /// The amount of work for one retention round on one table.
 struct Round {
     is_log_long: bool,
     new_entries: f64,
+    extra: ExtraCheckpoints,
     expired_entries: f64,
     expired_files: f64,
     /// The data files that the average round lists.
@@ -346,19 +387,25 @@ impl Round {
     /// entries for its checkpoint, and lists files to find those to delete. DELETEs are free.
     fn requests(&self) -> Load {
         let listed_entries = if self.is_log_long {
-            self.expired_entries
+            self.expired_entries + self.extra.covered_entries
         } else {
             self.new_entries * ENTRY_LISTINGS
         };
         let listed_keys = listed_entries + self.listed_files;
         let work = Load {
             puts: (self.expired_files / RetentionOptions::FILES_A_COMMIT as f64).ceil(),
-            gets: self.new_entries * ENTRY_READS,
+            gets: self.new_entries - self.extra.covered_entries,
             lists: listed_keys / KEYS_PER_LIST,
             bytes_sent: self.checkpoint_bytes,
             bytes_received: self.checkpoint_bytes * CHECKPOINT_READS,
         };
-        self.fixed_requests() + work
+        let extra_checkpoint = Load {
+            lists: if self.is_log_long { 0.0 } else { 1.0 },
+            bytes_sent: self.checkpoint_bytes,
+            bytes_received: self.checkpoint_bytes * EXTRA_CHECKPOINT_READS,
+            ..EXTRA_CHECKPOINT
+        };
+        self.fixed_requests() + work + extra_checkpoint * self.extra.count
     }
 
     /// The requests that don't grow with the traffic.
@@ -435,12 +482,17 @@ mod tests {
         );
         let hourly =
             168.0 * 2.0 * 86_400.0 * (7.0 * FILE_BYTES.live + FILE_BYTES.removed) / GIGABYTE;
-        assert!((gib("--retention 7d") - entries * 168.0 / 730.0 - hourly).abs() < 1e-6);
+        let of_checkpoints = |flags| gib(flags) - entries * 168.0 / 730.0;
+        assert!(
+            (of_checkpoints("--retention 7d --checkpoint-interval 1000") - hourly).abs() < 1e-6
+        );
+        // An hour has 7,200 commits, and an extra checkpoint follows each 2,000.
+        assert!((of_checkpoints("--retention 7d") - 4.0 * hourly).abs() < 1e-6);
     }
 
     #[test]
     fn each_checkpoint_has_the_statistics_of_rows() {
-        let bytes = Deployment::new(&info_of("--retention 1d"));
+        let bytes = Deployment::new(&info_of("--retention 1d --checkpoint-interval 1000"));
         let rows = Deployment {
             rows: Some(rows_of("id", KeyColumn::Omitted)),
             ..bytes.clone()
@@ -527,6 +579,7 @@ mod tests {
             let checkpoint_bytes = stored_files * FILE_BYTES.live;
             let round = Round {
                 new_entries: versions as f64,
+                extra: ExtraCheckpoints::default(),
                 is_log_long,
                 expired_entries: 0.0,
                 expired_files: 0.0,

@@ -95,6 +95,8 @@ pub(crate) struct Deployment {
     pub(in crate::analysis) idle_pause: Duration,
     pub(in crate::analysis) polls_at_fixed_times: bool,
     pub(in crate::analysis) checkpoint_interval: u64,
+    /// Whether producers make extra checkpoints if the tables have retention.
+    pub(in crate::analysis) makes_extra_checkpoints: bool,
     pub(in crate::analysis) retention: Option<Seconds>,
     pub(in crate::analysis) average_rate: Option<Rate>,
     pub(in crate::analysis) prices: Prices,
@@ -135,6 +137,7 @@ impl Deployment {
             idle_pause: info.idle_pause(),
             polls_at_fixed_times: info.polls_at_fixed_times(),
             checkpoint_interval: run.checkpoint_interval,
+            makes_extra_checkpoints: run.given_checkpoint_interval().is_none(),
             retention: run.retention,
             average_rate: info.average_rate,
             prices: info.prices.clone(),

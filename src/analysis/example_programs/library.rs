@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::{Message, ROW_FILE, SCHEMA_FILE, Subscription, TABLE};
 use crate::model::config::{CommitInterval, value_name};
 use crate::model::result::RunInfo;
-use s3mq_queue::command::{ProducerSettings, SubscriptionSettings};
+use s3mq_queue::command::SubscriptionSettings;
 use s3mq_queue::{DataCompression, DataEncoding};
 
 /// The types of `s3mq_queue` that the Rust program may have to import.
@@ -292,8 +292,7 @@ fn producer_options(info: &RunInfo, message: &Message) -> Vec<Code> {
         options.push(option("encoding", value));
     }
 
-    let checkpoint_interval = run.checkpoint_interval;
-    if checkpoint_interval != ProducerSettings::default().checkpoint_interval {
+    if let Some(checkpoint_interval) = run.given_checkpoint_interval() {
         options.push(option(
             "checkpoint_interval",
             Code::same(checkpoint_interval),

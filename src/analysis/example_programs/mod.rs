@@ -7,7 +7,7 @@ mod shell;
 use crate::model::result::RunInfo;
 use crate::model::workload::RowsInfo;
 use s3mq_queue::DataEncoding;
-use s3mq_queue::command::{ConsumerSettings, ProducerSettings, SubscriptionSettings};
+use s3mq_queue::command::{ConsumerSettings, SubscriptionSettings};
 
 /// The path of the programs' table, within the bucket that the environment names.
 const TABLE: &str = "orders";
@@ -98,7 +98,7 @@ impl ExamplePrograms {
             || info.polls_at_fixed_times()
             || !info.notifications
             || info.message.data_encoding != DataEncoding::Plain
-            || info.run.checkpoint_interval != ProducerSettings::default().checkpoint_interval;
+            || info.run.given_checkpoint_interval().is_some();
 
         Self {
             shell: shell::commands(info, &message, &subscriptions),

@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use clap::Args as ClapArgs;
 
+use crate::cli::flags::checkpoints::CheckpointFlags;
 use crate::cli::flags::role::{Location, RoleArgs};
 use crate::cli::flags::schema::SchemaArgs;
 use crate::cli::flags::stored_payload;
 use crate::cli::flags::transport::TransportArgs;
 use crate::cli::given_file::TextFiles;
 use crate::cli::storage::StorageArgs;
-use crate::compat::flags::{ArrivalArgs, CheckpointArgs, KeyArgs, RetentionArgs, TimelineArgs};
+use crate::compat::flags::{ArrivalArgs, KeyArgs, RetentionArgs, TimelineArgs};
 use crate::exit::{Exit, Failure};
 use crate::model::config::{
     CommitArgs, CompressibilityArgs, GroupCommitArgs, MessageArgs, PayloadFileArgs, PollPolicy,
@@ -139,7 +140,7 @@ struct ProducerArgs {
     poll: PollPolicy,
 
     #[command(flatten)]
-    checkpoint: CheckpointArgs,
+    checkpoint: CheckpointFlags,
 
     #[command(flatten)]
     expiry: RetentionArgs,

@@ -47,6 +47,10 @@ pub(crate) struct RunSettings {
     pub(crate) has_group_commit: bool,
     /// The least number of versions between two checkpoints; 0 for no checkpoints.
     pub(crate) checkpoint_interval: u64,
+    /// Whether `checkpoint_interval` was given although it has its default value. Any given
+    /// interval turns extra checkpoints off.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) names_default_checkpoint_interval: bool,
     /// The age at which messages expire; `None` if they never do.
     #[serde(rename = "retention_seconds")]
     pub(crate) retention: Option<Seconds>,
@@ -89,6 +93,14 @@ where
 }
 
 impl RunSettings {
+    /// The checkpoint interval that the user has chosen; `None` if the queue decides.
+    pub(crate) fn given_checkpoint_interval(&self) -> Option<u64> {
+        let default = s3mq_queue::command::ProducerSettings::default().checkpoint_interval;
+        let is_given =
+            self.checkpoint_interval != default || self.names_default_checkpoint_interval;
+        is_given.then_some(self.checkpoint_interval)
+    }
+
     /// The generator of message keys, seeded with the run's seed; `None` if messages have no keys.
     pub(crate) fn keys(&self) -> Option<Keys> {
         Some(Keys::new(self.key_count?, self.key_distribution, self.seed))

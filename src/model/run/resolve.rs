@@ -61,6 +61,7 @@ impl RunSettings {
         self.commit_interval = CommitInterval::Auto;
         self.has_group_commit = false;
         self.checkpoint_interval = 0;
+        self.names_default_checkpoint_interval = false;
         self.preload_versions = 0;
         self.retention = None;
         self.subscription = self.subscription.as_group();

@@ -81,7 +81,10 @@ fn producer_options(settings: &ProducerSettings) -> command::ProducerSettings {
     let mut options = command::ProducerSettings::default();
     options.producer_id = settings.producer_id;
     options.data_format = settings.message.data_format();
-    options.checkpoint_interval = settings.table.checkpoint_interval;
+    if let Some(interval) = settings.table.checkpoint_interval {
+        options.checkpoint_interval = interval;
+        options.makes_extra_checkpoints = false;
+    }
     options.append_to_existing = settings.table.append_to_existing;
     options.anchor = settings.anchor.clone();
     if settings.keys.is_some() {

@@ -78,7 +78,8 @@ impl From<ProducerOptions> for options::ProducerOptions {
             options =>
             producer_id, data_format, columns, max_inflight_batches, anchor, checkpoint_interval,
             group_commit, append_to_existing, notices;
-            checkpoint_hook: options.checkpoint_by.into_hook(), widens: false, ..Self::default()
+            checkpoint_hook: options.checkpoint_by.into_hook(), widens: false,
+            makes_extra_checkpoints: false, ..Self::default()
         }
     }
 }

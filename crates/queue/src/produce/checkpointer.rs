@@ -7,7 +7,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
-use tokio::task::JoinHandle;
+use parking_lot::Mutex;
+use tokio::task::{JoinHandle, JoinSet};
 
 use super::notice::{Checkpoint, CheckpointOutcome};
 use super::notice::{Notice, notify};
@@ -18,7 +19,7 @@ use super::progress::Tip;
 use crate::log::lake::Lake;
 use crate::storage::Requests;
 use crate::table::checkpoint::{
-    CheckpointOptions, RecentEntries, make_checkpoint, next_due, requests_for,
+    CheckpointOptions, ExtraCheckpoint, RecentEntries, make_checkpoint, next_due, requests_for,
 };
 use s3mq_clock::monotonic_ns;
 
@@ -33,42 +34,52 @@ struct Running {
     task: JoinHandle<()>,
 }
 
-/// Makes the checkpoints of one producer.
+/// Decides when one producer makes a checkpoint.
 #[derive(Debug)]
 pub(crate) struct Checkpointer {
-    lake: Lake,
-    options: ProducerOptions,
-    entries: RecentEntries,
-    running: Option<Running>,
-    /// Whether a checkpoint is being made. The task clears this flag before it sends its notice.
-    is_busy: Arc<AtomicBool>,
-    /// The number of entries between the table's last checkpoint and the opening of this producer.
-    /// The next checkpoint has to fetch them.
-    earlier_entries: u64,
+    writer: CheckpointWriter,
+    /// The task that asks the store whether an extra checkpoint is due, and starts it.
+    deciding: JoinSet<()>,
     /// Whether a checkpoint was due when the table was opened, as after a producer that was killed.
     is_overdue: bool,
 }
 
+/// Makes one checkpoint at a time, in the background. Clones share that limit.
+#[derive(Clone, Debug)]
+struct CheckpointWriter {
+    lake: Lake,
+    options: ProducerOptions,
+    entries: RecentEntries,
+    running: Arc<Mutex<Option<Running>>>,
+    /// Whether a checkpoint is being made. The task clears this flag before it sends its notice.
+    is_busy: Arc<AtomicBool>,
+}
+
 impl Checkpointer {
     pub(crate) fn new(lake: Lake, options: &ProducerOptions, entries: RecentEntries) -> Self {
-        Self {
+        let writer = CheckpointWriter {
             lake,
             options: options.clone(),
             entries,
-            running: None,
-            earlier_entries: 0,
-            is_overdue: false,
+            running: Arc::default(),
             is_busy: Arc::default(),
+        };
+        Self {
+            writer,
+            deciding: JoinSet::new(),
+            is_overdue: false,
         }
     }
 
     /// Notes how far the table's last checkpoint lies back.
     pub(crate) fn opened(&mut self, tip: Tip) {
         let last = tip.checkpoint.unwrap_or(tip.version);
-        self.earlier_entries = tip.version.saturating_sub(last);
+        self.writer
+            .entries
+            .note_unread(tip.version.saturating_sub(last));
         // A checkpoint counts as overdue only a tenth of an interval after it was due. Until then,
         // another producer is probably still making it.
-        let interval = self.options.checkpoint_interval;
+        let interval = self.writer.options.checkpoint_interval;
         self.is_overdue = next_due(last, interval)
             .is_some_and(|due| due.saturating_add(interval / 10) <= tip.version);
     }
@@ -76,13 +87,49 @@ impl Checkpointer {
     /// Starts the checkpoint of `version`, which was just committed, if one is due. Returns at
     /// once.
     pub(crate) fn committed(&mut self, version: u64) {
+        let options = &self.writer.options;
         let due = version
             .checked_sub(1)
-            .and_then(|before| next_due(before, self.options.checkpoint_interval));
+            .and_then(|before| next_due(before, options.checkpoint_interval));
         let was_overdue = std::mem::take(&mut self.is_overdue);
-        if !was_overdue && due != Some(version) {
-            return;
+        if was_overdue || due == Some(version) {
+            self.writer.start_unless_busy(version);
+        } else if due.is_some()
+            && options.makes_extra_checkpoints
+            && ExtraCheckpoint::is_candidate(version)
+        {
+            self.deciding = JoinSet::new();
+            self.deciding
+                .spawn(self.writer.clone().start_extra_if_due(version));
         }
+    }
+
+    /// Ends the checkpointer once the producer has finished: waits for a checkpoint that is still
+    /// being made.
+    pub(crate) async fn finish(&mut self) {
+        let patience = self.writer.options.patience.clone();
+        let patience = patience.unwrap_or_else(|| Patience::new(FINISH_TIMEOUT));
+        if !self.deciding.is_empty() {
+            patience.wait_for(self.deciding.join_next()).await;
+            self.deciding.shutdown().await;
+        }
+        self.writer.finish(&patience).await;
+    }
+}
+
+impl CheckpointWriter {
+    async fn start_extra_if_due(self, version: u64) {
+        let Some(extra) = ExtraCheckpoint::decide(&self.lake, version).await else {
+            return;
+        };
+        // Another process may have made that checkpoint, so the cache can still have its entries.
+        self.entries.take_up_to(extra.previous);
+        if extra.is_due && !self.is_busy.load(Relaxed) {
+            self.start_unless_busy(version);
+        }
+    }
+
+    fn start_unless_busy(&self, version: u64) {
         let begun = Checkpoint {
             version,
             started_us: self.options.anchor.now_us(),
@@ -99,15 +146,15 @@ impl Checkpointer {
     }
 
     /// Makes a checkpoint in a task, which reports the outcome.
-    fn start(&mut self, begun: Checkpoint) {
+    fn start(&self, begun: Checkpoint) {
         let version = begun.version;
         let lake = self.lake.clone();
         let notices = self.options.notices.clone();
         let hook = self.options.checkpoint_hook.clone();
         let options = CheckpointOptions {
             append_to_existing: self.options.append_to_existing,
-            entries: self.entries.take(),
-            requests_at_once: requests_for(std::mem::take(&mut self.earlier_entries)),
+            entries: self.entries.take_up_to(version),
+            requests_at_once: requests_for(self.entries.take_unread()),
         };
         let started_ns = monotonic_ns();
         let started_us = begun.started_us;
@@ -140,20 +187,14 @@ impl Checkpointer {
             is_busy.store(false, Relaxed);
             notify(&notices, Notice::Checkpoint(checkpoint));
         });
-        self.running = Some(Running { begun, task });
+        *self.running.lock() = Some(Running { begun, task });
     }
 
-    /// Ends the checkpointer once the producer has finished: waits for a checkpoint that is still
-    /// being made.
-    pub(crate) async fn finish(&mut self) {
-        let Some(Running { begun, mut task }) = self.running.take() else {
+    /// Waits for the running checkpoint, and abandons it if that takes too long.
+    async fn finish(&self, patience: &Patience) {
+        let Some(Running { begun, mut task }) = self.running.lock().take() else {
             return;
         };
-        let patience = self
-            .options
-            .patience
-            .clone()
-            .unwrap_or_else(|| Patience::new(FINISH_TIMEOUT));
         if patience.wait_for(&mut task).await.is_some() {
             return;
         }

@@ -36,6 +36,8 @@ pub struct ProducerOptions {
     pub(crate) widens: bool,
     pub anchor: Anchor,
     pub checkpoint_interval: u64,
+    /// Whether a maintained table gets checkpoints between those of `checkpoint_interval`.
+    pub makes_extra_checkpoints: bool,
     pub(crate) checkpoint_hook: Option<CheckpointHook>,
     pub group_commit: Option<Duration>,
     pub append_to_existing: bool,
@@ -72,6 +74,7 @@ impl Default for ProducerOptions {
             widens: true,
             anchor: Anchor::now().following_sleep(),
             checkpoint_interval: 1000,
+            makes_extra_checkpoints: true,
             checkpoint_hook: None,
             group_commit: None,
             append_to_existing: false,

@@ -5,8 +5,9 @@ use std::str::FromStr;
 use clap::Args;
 
 use super::CommitIntervals;
+use crate::cli::flags::checkpoints::CheckpointFlags;
 use crate::compat::flags::{
-    ArrivalArgs, CheckpointArgs, KeyArgs, PercentileArgs, ProcessArgs, RetentionArgs, TimelineArgs,
+    ArrivalArgs, KeyArgs, PercentileArgs, ProcessArgs, RetentionArgs, TimelineArgs,
 };
 use crate::model::config::{
     FlagConflict, GroupCommitArgs, MAX_PRELOADED_VERSIONS, MAX_UNTIL_DECIDED, SubscriptionArgs,
@@ -54,7 +55,7 @@ pub(crate) struct RunFlags {
     group_commit: GroupCommitArgs,
 
     #[command(flatten)]
-    checkpoint: CheckpointArgs,
+    checkpoint: CheckpointFlags,
 
     #[command(flatten)]
     retention: RetentionArgs,
@@ -106,7 +107,8 @@ impl RunFlags {
             partition_by: self.keys.partition_by,
             commit_interval: self.commit_intervals.longest(),
             has_group_commit: self.group_commit.is_on(),
-            checkpoint_interval: self.checkpoint.checkpoint_interval,
+            checkpoint_interval: self.checkpoint.interval_or_default(),
+            names_default_checkpoint_interval: self.checkpoint.names_default(),
             retention: self.retention(),
             preload_versions: self.preload_versions,
             consumer_pause: self.consumer_pause,

@@ -22,6 +22,7 @@ pub use crate::produce::batcher::Batcher;
 pub use crate::produce::options::ProducerOptions as ProducerSettings;
 pub use crate::storage::allow_wide_windows;
 pub use crate::subscription::SubscriptionOptions as SubscriptionSettings;
+pub use crate::table::checkpoint::CheckpointCost;
 
 /// The page and the metrics with which the roles of a bench answer Prometheus.
 pub mod prometheus {

@@ -238,10 +238,11 @@ impl ProducerBuilder {
         self
     }
 
-    /// The least number of versions between two checkpoints; 1,000 by default. With 0, none are
-    /// made.
+    /// The least number of versions between two checkpoints. With 0, none are made. By default it
+    /// is 1,000, and a queue with retention gets further checkpoints where they are cheap.
     pub fn checkpoint_interval(mut self, versions: u64) -> Self {
         self.options.checkpoint_interval = versions;
+        self.options.makes_extra_checkpoints = false;
         self
     }
 

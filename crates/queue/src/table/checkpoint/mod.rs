@@ -13,6 +13,7 @@
 mod data_files;
 mod deleted_files;
 mod durations;
+mod extra;
 mod recent_entries;
 mod write;
 
@@ -23,6 +24,8 @@ use bytes::Bytes;
 use crate::error::CoreError;
 use crate::storage::Requests;
 
+pub use extra::CheckpointCost;
+pub(crate) use extra::ExtraCheckpoint;
 pub(crate) use recent_entries::RecentEntries;
 pub(crate) use write::{make_checkpoint, make_checkpoint_without};
 
@@ -58,8 +61,8 @@ pub(crate) fn requests_for(entries: u64) -> usize {
     (entries / 64).clamp(1, 128) as usize
 }
 
-/// The first version after `version` that gets a checkpoint; `None` if `interval` is 0. All
-/// producers of a table calculate the same versions.
+/// The first version after `version` that gets a regular checkpoint; `None` if `interval` is 0.
+/// All producers of a table calculate the same versions.
 ///
 /// The distance between two checkpoints is at least `interval`, and at least a twentieth of the
 /// earlier checkpoint's version. Each checkpoint lists every live file, so at a fixed distance the

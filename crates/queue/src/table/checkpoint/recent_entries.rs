@@ -24,6 +24,7 @@ pub(crate) struct RecentEntries {
 struct EntryBuffer {
     entries: BTreeMap<u64, Bytes>,
     bytes: usize,
+    unread: u64,
     /// Whether a checkpoint is due at the last noted version. If so, the next entry begins a new
     /// buffer.
     is_checkpoint_due: bool,
@@ -61,8 +62,22 @@ impl RecentEntries {
         self.noted.lock().is_checkpoint_due = false;
     }
 
-    pub(crate) fn take(&self) -> BTreeMap<u64, Bytes> {
-        std::mem::take(&mut *self.noted.lock()).entries
+    /// Removes the entries up to `version`, and returns them.
+    pub(crate) fn take_up_to(&self, version: u64) -> BTreeMap<u64, Bytes> {
+        let mut noted = self.noted.lock();
+        let later = noted.entries.split_off(&(version + 1));
+        noted.bytes = later.values().map(Bytes::len).sum();
+        std::mem::replace(&mut noted.entries, later)
+    }
+
+    /// Notes that the producer hasn't read this many entries, which the next checkpoint may need.
+    pub(crate) fn note_unread(&self, count: u64) {
+        self.noted.lock().unread += count;
+    }
+
+    /// The sum of [`Self::note_unread`] since the last call.
+    pub(crate) fn take_unread(&self) -> u64 {
+        std::mem::take(&mut self.noted.lock().unread)
     }
 }
 
@@ -82,13 +97,13 @@ mod tests {
         note(7..=13, 1);
         note(14..=20, MAX_BYTES / 4);
         assert_eq!(
-            recent.take().into_keys().collect::<Vec<_>>(),
+            recent.take_up_to(99).into_keys().collect::<Vec<_>>(),
             [11, 12, 13, 14, 15, 16]
         );
-        assert!(recent.take().is_empty());
+        assert!(recent.take_up_to(99).is_empty());
         note(21..=30, 1);
         recent.keep();
         note(31..=31, 1);
-        assert_eq!(recent.take().len(), 11);
+        assert_eq!(recent.take_up_to(99).len(), 11);
     }
 }

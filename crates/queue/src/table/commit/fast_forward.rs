@@ -56,6 +56,9 @@ impl Committer {
         }
 
         tracing::debug!(from = self.next, next, "skipping other writers' commits");
+        if let Some(recent) = &self.recent_entries {
+            recent.note_unread(next - self.next);
+        }
         self.next = next;
         self.appends_since = table.appends_since.min(next);
         self.saw_entry(table.asked);

@@ -1,0 +1,27 @@
+//! The flag for a producer's checkpoints.
+
+use clap::Args;
+
+use crate::model::units::count;
+use s3mq_queue::command::ProducerSettings;
+
+#[derive(Clone, Debug, Args)]
+pub(crate) struct CheckpointFlags {
+    /// Write a checkpoint after this many versions, or after 5 % of the table's versions if that is
+    /// more. 0 disables checkpoints. They are written in the background [default: 1000, and further
+    /// checkpoints if the table has retention]
+    #[arg(long, value_name = "VERSIONS", value_parser = count::<u64>(0..))]
+    pub(crate) checkpoint_interval: Option<u64>,
+}
+
+impl CheckpointFlags {
+    pub(crate) fn interval_or_default(&self) -> u64 {
+        self.checkpoint_interval
+            .unwrap_or(ProducerSettings::default().checkpoint_interval)
+    }
+
+    /// Whether the flag was given with the value that it has by default.
+    pub(crate) fn names_default(&self) -> bool {
+        self.checkpoint_interval == Some(ProducerSettings::default().checkpoint_interval)
+    }
+}
