@@ -37,7 +37,11 @@ pub(crate) struct Selection {
     /// Whether `wants` is true for every new file, so that files can be fetched before their
     /// position is known.
     pub wants_all: bool,
+    /// Called with each version and its entry, before any of its files is fetched.
+    pub on_entry: Box<OnEntry>,
 }
+
+type OnEntry = dyn Fn(u64, &Entry) + Send + Sync;
 
 /// The next item in the log, as a subscription receives it.
 #[derive(Debug)]
@@ -195,6 +199,9 @@ impl Follower {
 
     /// Queues all that a version holds: its files, the losses that it shows, and its end of stream.
     async fn dispatch(&mut self, version: u64, mut entry: Entry) -> Sent {
+        if let Some(selection) = &self.selection {
+            (selection.on_entry)(version, &entry);
+        }
         if let Some(replay) = &mut self.replay {
             replay.pass(version, entry.protocol.as_ref(), entry.metadata.as_ref());
         }

@@ -19,8 +19,8 @@ use crate::table::open::{Opened, open_if_there};
 /// Binds `lake` to its table, and deletes the subscription if it belongs to an earlier table.
 /// Returns the table, if there is one.
 ///
-/// Fails if the subscription's position is beyond the end of the log, since the messages up to that
-/// position would be skipped. The position of a new subscription is `start`.
+/// Fails if the subscription's position is beyond the end of the log, or follows a commit that the
+/// log doesn't have, since messages would be skipped. The position of a new subscription is `start`.
 pub(super) async fn bind(
     lake: &Lake,
     name: &SubscriptionName,
@@ -54,6 +54,11 @@ pub(super) async fn bind(
             }
             (Some((Record { state, .. }, _)), _) if !state.slots.is_empty() => {
                 refuse_unknown_id(lake, name, &state)?;
+                if let Some(table) = &table
+                    && let Some(commit) = state.undone_commit(&keeping, table.version).await?
+                {
+                    return Err(lake.cannot("consume", commit.describe_undone(name)));
+                }
                 (state.read_until().version, false)
             }
             (_, Start::Version(version)) => (version, true),

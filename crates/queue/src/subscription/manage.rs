@@ -9,6 +9,7 @@ use uuid::Uuid;
 
 use super::SubscriptionOptions;
 use super::directory::{cursor_object, member_ids, member_object, read};
+use super::known_commit::KnownCommit;
 use super::state::State;
 use crate::consume::consumer::Consumer;
 use crate::consume::options::{ConsumerOptions, Start};
@@ -118,6 +119,7 @@ async fn seek(
     for slot in state.slots.values_mut() {
         slot.generation = generation;
     }
+    state.last_commit = KnownCommit::of_position(lake, first).await?;
     state.skips_change_commits = before.skips_change_commits;
     replace(lake, name, &before, state).await?;
     Ok(first)

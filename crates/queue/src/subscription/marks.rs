@@ -70,10 +70,11 @@ pub(crate) async fn slowest_subscription(
         take_from_members(lake, &name, &mut cursor.state)
             .await
             .map_err(failed)?;
-        // Keep everything for a subscription that is being created or belongs to an earlier table,
-        // since it may start at version 0.
+        // Keep everything for a subscription that is being created, or that belongs to an earlier
+        // table or history, since it may start at version 0.
         let is_stale = is_stale(lake, &name, &cursor.state, Some(table)).await?;
-        let mark = if is_stale {
+        let undone = cursor.state.undone_commit(lake, table.version).await?;
+        let mark = if is_stale || undone.is_some() {
             Position::default()
         } else {
             cursor.state.mark_delete()

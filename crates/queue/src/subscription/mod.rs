@@ -43,6 +43,7 @@ mod cursor;
 mod dead_letters;
 mod delivery;
 mod directory;
+mod known_commit;
 mod manage;
 mod marks;
 mod messages;

@@ -8,6 +8,7 @@ use uuid::Uuid;
 use super::SubscriptionOptions;
 use super::SubscriptionType;
 use super::cursor::{Cursor, SavedCursor};
+use super::known_commit::KnownCommit;
 use super::slot::Slot;
 use crate::consume::position::Position;
 use crate::error::CoreError;
@@ -26,6 +27,10 @@ pub(super) struct State {
     /// 1 of the state.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub table: Option<String>,
+    /// The latest commit that was read. No position lies beyond its end. Releases up to 0.1.7 drop
+    /// this field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_commit: Option<KnownCommit>,
     /// Whether the subscription was deleted. The object is marked instead of being removed, since
     /// on some stores a frozen consumer could write a removed object again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -374,6 +379,18 @@ impl State {
         })
     }
 
+    /// The last known commit, if the log that ends at `latest` has been set back to before it.
+    pub(super) async fn undone_commit(
+        &self,
+        lake: &Lake,
+        latest: u64,
+    ) -> Result<Option<KnownCommit>, CoreError> {
+        match self.last_commit {
+            Some(commit) if commit.is_undone(lake, latest).await? => Ok(Some(commit)),
+            _ => Ok(None),
+        }
+    }
+
     /// Whether this member owns any slot.
     pub(super) fn is_owner(&self, id: Uuid) -> bool {
         self.slots.values().any(|slot| slot.owner == Some(id))
@@ -398,6 +415,7 @@ impl State {
                 && newer.generation == record.generation
             {
                 record.cursor = newer.cursor.clone();
+                self.last_commit = self.last_commit.max(owner.last_commit);
                 // The assignment has no table id if it was saved before the table was created.
                 if self.table.is_none() {
                     self.table = owner.table.clone();

@@ -10,6 +10,7 @@ use super::backlog::Backlog;
 use super::binding::is_stale;
 use super::cursor::Cursor;
 use super::directory::{SavedSubscription, count_unassigned, read};
+use super::known_commit::KnownCommit;
 use super::state::State;
 use crate::consume::position::Position;
 use crate::error::CoreError;
@@ -101,6 +102,10 @@ impl SubscriptionMonitor {
             let opened = open_if_there(lake).await?;
             if is_stale(lake, name, &state, opened.as_ref()).await? {
                 state = State::beginning_at(state.subscription_type, Position::default());
+            } else if let Some(opened) = &opened
+                && let Some(commit) = state.undone_commit(lake, opened.version).await?
+            {
+                tracing::warn!("{}", commit.describe_undone(name));
             }
             table = opened.map(|opened| opened.metadata.id);
         }
@@ -166,9 +171,17 @@ async fn is_of_this_log(lake: &Lake, state: &State) -> Result<bool, CoreError> {
     if lake.table_id() == Some(table) {
         return Ok(true);
     }
-    let entry = lake
-        .read_entry(state.read_until().version.saturating_sub(1))
-        .await?;
-    let id = entry.and_then(|entry| Entry::parse(&entry).ok()?.table_id);
-    Ok(id.as_deref() == Some(table))
+    let version = match state.last_commit {
+        Some(commit) => commit.version,
+        None => state.read_until().version.saturating_sub(1),
+    };
+    let Some(Ok(entry)) = lake
+        .read_entry(version)
+        .await?
+        .map(|bytes| Entry::parse(&bytes))
+    else {
+        return Ok(false);
+    };
+    let found = KnownCommit::new(version, &entry);
+    Ok(entry.is_for_table(Some(table)) && state.last_commit.is_none_or(|commit| commit == found))
 }

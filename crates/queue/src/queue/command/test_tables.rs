@@ -94,6 +94,7 @@ async fn has_only_due_times(
         ..ConsumerOptions::default()
     };
     let snapshot = Selection {
+        on_entry: Box::new(|_, _| {}),
         wants: Box::new(|_| true),
         wants_all: false,
     };

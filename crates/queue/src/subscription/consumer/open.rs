@@ -23,6 +23,7 @@ use crate::subscription::binding::bind;
 use crate::subscription::dead_letters::DeadLetters;
 use crate::subscription::delivery::Schedule;
 use crate::subscription::directory::{cursor_object, holder, member_object, register};
+use crate::subscription::known_commit::KnownCommit;
 use crate::subscription::ownership::{Membership, Owner};
 use crate::subscription::state::State;
 use crate::subscription::{SubscriptionOptions, SubscriptionType};
@@ -102,6 +103,7 @@ impl Subscription {
         let mut schedule = Schedule::new(&options, lake.store().now_ms());
         schedule.take(&before.slots);
         schedule.seeks = before.seeks;
+        schedule.last_commit = before.last_commit;
         // A standby keeps its predecessor's count of ended streams, even if the predecessor has
         // finished. The standby then finishes too, instead of waiting for more streams.
         schedule.ended = if has_waited {
@@ -202,6 +204,9 @@ impl Subscription {
             for slot in state.slots.values_mut() {
                 slot.generation = shared.lease.generation();
             }
+            if let Some(commit) = KnownCommit::of_position(&shared.lake, first).await? {
+                shared.schedule.lock().note_commit(commit);
+            }
             shared.schedule.lock().take(&state.slots);
             shared.lease.flush().await?;
         }
@@ -226,6 +231,7 @@ fn state_to_save(
         let state = State {
             subscription_type,
             seeks: schedule.seeks,
+            last_commit: schedule.last_commit,
             has_rows: schedule.has_rows,
             skips_change_commits,
             ended: schedule.ended,

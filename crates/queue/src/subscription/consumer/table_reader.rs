@@ -15,6 +15,7 @@ use crate::consume::position::Position;
 use crate::error::CoreError;
 use crate::log::lake::Lake;
 use crate::subscription::delivery::Schedule;
+use crate::subscription::known_commit::KnownCommit;
 use crate::subscription::{SubscriptionOptions, SubscriptionType};
 use crate::table::reading::Content;
 
@@ -87,7 +88,13 @@ impl TableReader {
             let is_new = !subscription_type.has_members() && !schedule.has(0);
             is_new || schedule.needs_file(subscription_type.slot_of_file(file), file)
         };
+        let schedule = self.schedule.clone();
         Selection {
+            on_entry: Box::new(move |version, entry| {
+                schedule
+                    .lock()
+                    .note_commit(KnownCommit::new(version, entry));
+            }),
             wants: Box::new(wants),
             wants_all: subscription_type != SubscriptionType::Shared,
         }

@@ -55,6 +55,8 @@ fn free_slots(assignment: &mut State, members: &BTreeMap<Uuid, MemberState>) {
                 }
             };
             if let Some(newer) = of_owner {
+                let last_commit = members[&owner].state.last_commit;
+                assignment.last_commit = assignment.last_commit.max(last_commit);
                 record.cursor = newer.cursor.clone();
                 record.suspected_until = newer.suspected_until;
             }

@@ -19,6 +19,7 @@ use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
 use crate::subscription::SubscriptionType;
 use crate::subscription::directory::{member_ids, member_object};
+use crate::subscription::known_commit::KnownCommit;
 use crate::subscription::state::{AgeAndIdle, State};
 use crate::table::open::open_if_there;
 
@@ -280,8 +281,10 @@ async fn next_assignment(
     if assignment.slots.is_empty() {
         // The subscription is new, so create its slots at the start position.
         let consumer = Consumer::open(lake, options.consumer.clone()).await?;
-        let initial = State::beginning_at(options.subscription_type, consumer.first_position());
-        assignment.slots = initial.slots;
+        let first = consumer.first_position();
+        drop(consumer);
+        assignment.slots = State::beginning_at(options.subscription_type, first).slots;
+        assignment.last_commit = KnownCommit::of_position(lake, first).await?;
     }
     if lake.table_id().is_none() && members.values().any(|member| member.state.table.is_some()) {
         // Open the table to learn its id, since positions must not be saved without that id.

@@ -23,6 +23,7 @@ use crate::consume::received::ReceivedBatch;
 use crate::error::CoreError;
 use crate::subscription::SubscriptionOptions;
 use crate::subscription::cursor::Failure;
+use crate::subscription::known_commit::KnownCommit;
 use crate::subscription::messages::Messages;
 use crate::subscription::slot::Slot;
 use crate::subscription::state::{Ended, SlotRecord, State};
@@ -94,6 +95,8 @@ pub(in crate::subscription) struct Schedule {
     pub counts: Counts,
     /// The latest version in which a data file was found, even if the file is for other members.
     pub last_version_with_data: u64,
+    /// See [`State::last_commit`].
+    pub last_commit: Option<KnownCommit>,
     /// See [`State::seeks`]. It doesn't change while a consumer has slots.
     pub seeks: u64,
     /// Whether the table has turned out to hold rows. A subscription that was opened before its
@@ -133,6 +136,7 @@ impl Schedule {
             commit_times: CommitTimes::default(),
             counts: Counts::default(),
             last_version_with_data: 0,
+            last_commit: None,
             seeks: 0,
             has_rows: false,
             ended: Ended::default(),
@@ -188,6 +192,10 @@ impl Schedule {
     /// crashed an earlier owner.
     pub(crate) fn opened(&mut self, latest: Option<u64>) {
         self.slots.opened(latest);
+    }
+
+    pub(crate) fn note_commit(&mut self, commit: KnownCommit) {
+        self.last_commit = self.last_commit.max(Some(commit));
     }
 
     pub(crate) fn read_batch(
