@@ -16,6 +16,7 @@ pub(crate) mod page;
 mod partial;
 mod plan;
 mod process_table;
+pub(crate) mod queue_text;
 mod rate_csv;
 mod rate_json;
 mod rate_table;

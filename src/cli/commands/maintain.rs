@@ -9,7 +9,10 @@ use crate::exit::{Exit, Failure};
 use crate::model::config::{DELETED_FILE_RETENTION, parse_deleted_file_retention, parse_retention};
 use crate::model::events::{Event, MaintenanceRound};
 use crate::model::units::{Seconds, grouped};
-use crate::output::console::{eprint_warning, eprint_wrapped, is_terminal, print_json};
+use crate::output::console::{
+    eprint_warning, eprint_wrapped, is_terminal, print_json, print_wrapped,
+};
+use crate::output::queue_text::preview_lines;
 use crate::roles::process::report_failure;
 use crate::system::signals;
 use crate::transport::delta::connect_store;
@@ -55,6 +58,11 @@ pub(crate) struct Args {
     #[arg(long)]
     keep_unacknowledged: bool,
 
+    /// Only say what one round would expire, and which subscriptions haven't acknowledged it. Writes
+    /// nothing to the store, and prints text instead of JSON
+    #[arg(long)]
+    dry_run: bool,
+
     /// Keep running until interrupted, with this pause between rounds
     #[arg(long, value_name = "SECONDS")]
     every: Option<Seconds>,
@@ -73,16 +81,43 @@ pub(crate) struct Args {
     storage: StorageArgs,
 }
 
+impl Args {
+    fn options(&self) -> RetentionOptions {
+        RetentionOptions {
+            retention: self.retention.as_duration(),
+            deleted_file_retention: self.deleted_file_retention.as_duration(),
+            compact: self.compact,
+            files_a_commit: RetentionOptions::FILES_A_COMMIT,
+            keep_unacknowledged: self.keep_unacknowledged,
+            clear_append_only: self.clear_append_only,
+        }
+    }
+}
+
 pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     let store = args.storage.resolve_lake(&args.lake_path)?;
     let stop = signals::watch(args.exit_on_stdin_eof)?;
     let work = async {
         let queue = Queue::at(&connect_store(store).await?, args.lake_path.prefix.clone())?;
+        if args.dry_run {
+            return print_preview(&queue, &args.options()).await;
+        }
         run_rounds(&queue, &args).await
     };
     unless_interrupted(&stop, work)
         .await
         .map_err(report_failure)
+}
+
+async fn print_preview(queue: &Queue, options: &RetentionOptions) -> Result<Exit, Failure> {
+    let preview = match queue.preview_round(options).await {
+        Ok(preview) => preview,
+        Err(error) => return Err(explain_failure(queue, error).await),
+    };
+    for line in preview_lines(&preview, options) {
+        print_wrapped(&line);
+    }
+    Ok(Exit::Ok)
 }
 
 /// Summarizes a round of maintenance in human-readable lines.
@@ -114,15 +149,7 @@ fn summary(round: &Maintained, seconds: f64, args: &Args) -> Vec<String> {
 
 /// Runs one round of maintenance or, with `--every`, repeats it indefinitely.
 async fn run_rounds(queue: &Queue, args: &Args) -> Result<Exit, Failure> {
-    let options = RetentionOptions {
-        retention: args.retention.as_duration(),
-        deleted_file_retention: args.deleted_file_retention.as_duration(),
-        compact: args.compact,
-        files_a_commit: RetentionOptions::FILES_A_COMMIT,
-        keep_unacknowledged: args.keep_unacknowledged,
-        clear_append_only: args.clear_append_only,
-    };
-
+    let options = args.options();
     let mut has_succeeded = false;
     loop {
         let started_us = wall_us();

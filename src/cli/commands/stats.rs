@@ -9,16 +9,19 @@ use crate::cli::interrupt::unless_interrupted;
 use crate::cli::storage::StorageArgs;
 use crate::exit::{Exit, Failure};
 use crate::model::units::grouped;
-use crate::output::console::{print_json, print_verbatim};
+use crate::output::console::{eprint_warning, print_json, print_verbatim};
+use crate::output::queue_text::summary_lines;
 use crate::output::text_table_pointing_to;
 use crate::system::signals;
 use crate::transport::delta::connect_store;
 use s3mq_queue::storage::LakePath;
-use s3mq_queue::{Position, Queue, SubscriptionName, SubscriptionStats};
+use s3mq_queue::{ErrorKind, Position, Queue, SubscriptionName, SubscriptionStats};
 
 /// Show the backlog and the consumers of each subscription of a table
 ///
 /// The counts are exact. They are read from the store, so no consumer has to be running.
+/// Without --json, --watch and --subscription, it also describes the whole queue, for which it
+/// reads the last checkpoint and the log entries after it.
 #[derive(Debug, ClapArgs)]
 pub(crate) struct Args {
     /// The table: s3://BUCKET/PATH, or a PATH within the configured bucket
@@ -75,9 +78,27 @@ async fn show(args: Args) -> Result<Exit, Failure> {
         }
 
         if !args.watch {
+            if !args.json && args.subscription.is_none() {
+                print_summary(&queue).await;
+            }
             return Ok(Exit::Ok);
         }
         tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+}
+
+/// Describes the queue. A failure is only a warning, since the subscriptions are shown already.
+async fn print_summary(queue: &Queue) {
+    match queue.summarize().await {
+        Ok(summary) => {
+            print_verbatim("");
+            for line in summary_lines(&summary) {
+                print_verbatim(&line);
+            }
+        }
+        // A subscription may be waiting for its table.
+        Err(error) if error.kind() == ErrorKind::NotFound => {}
+        Err(error) => eprint_warning(&format!("cannot describe the queue: {error}")),
     }
 }
 

@@ -37,6 +37,7 @@ mod change;
 mod commit_order;
 mod compaction;
 mod log_cleanup;
+pub(crate) mod preview;
 mod rounds;
 mod table_files;
 mod unacknowledged;

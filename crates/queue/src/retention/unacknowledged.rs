@@ -67,9 +67,28 @@ pub(super) async fn warn_if_older(
     table: &Opened,
     before_ms: i64,
 ) -> Result<(), CoreError> {
+    for (name, version) in subscriptions_behind(lake, table, before_ms).await? {
+        tracing::warn!(
+            "{}: messages expire that the subscription `{name}` has not acknowledged, \
+             from version {version} on; {}",
+            lake.describe(),
+            lake.store().words(Remedy::KeepUnacknowledged)
+        );
+    }
+    Ok(())
+}
+
+/// The subscriptions with unacknowledged messages from before `before_ms`, each with the version of
+/// the first such message.
+pub(super) async fn subscriptions_behind(
+    lake: &Lake,
+    table: &Opened,
+    before_ms: i64,
+) -> Result<Vec<(SubscriptionName, u64)>, CoreError> {
+    let mut behind = Vec::new();
     let marks = mark_delete_positions(lake).await?;
     if marks.is_empty() {
-        return Ok(());
+        return Ok(behind);
     }
 
     let oldest = lake.oldest_version().await?.unwrap_or(0);
@@ -82,15 +101,10 @@ pub(super) async fn warn_if_older(
         };
         let mark = mark.max(Position::of_version(oldest));
         if let Some(version) = first_older(lake, mark, table.version, before_ms).await? {
-            tracing::warn!(
-                "{}: messages expire that the subscription `{name}` has not acknowledged, \
-                 from version {version} on; {}",
-                lake.describe(),
-                lake.store().words(Remedy::KeepUnacknowledged)
-            );
+            behind.push((name, version));
         }
     }
-    Ok(())
+    Ok(behind)
 }
 
 /// The version of the first message at or after the position `mark`, if that version was committed

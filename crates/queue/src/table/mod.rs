@@ -40,6 +40,7 @@ pub(crate) mod reading;
 pub(crate) mod replay;
 pub(crate) mod schema;
 mod snapshot;
+pub(crate) mod summary;
 pub(crate) mod totals;
 pub(crate) mod transaction;
 pub(crate) mod unsupported;

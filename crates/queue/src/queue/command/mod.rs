@@ -20,9 +20,11 @@ pub use crate::consume::options::ConsumerOptions as ConsumerSettings;
 pub use crate::log::ranges::{RANGE_BYTES, ranges_of};
 pub use crate::produce::batcher::Batcher;
 pub use crate::produce::options::ProducerOptions as ProducerSettings;
+pub use crate::retention::preview::RoundPreview;
 pub use crate::storage::allow_wide_windows;
 pub use crate::subscription::SubscriptionOptions as SubscriptionSettings;
 pub use crate::table::checkpoint::CheckpointCost;
+pub use crate::table::summary::{CommitSummary, FileTotals, QueueSummary, RoundSummary};
 
 /// The page and the metrics with which the roles of a bench answer Prometheus.
 pub mod prometheus {

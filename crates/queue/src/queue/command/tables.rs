@@ -1,15 +1,19 @@
 //! Administering a queue's table. The functions of the same names in
 //! [`low_level`](crate::low_level) describe the calls.
 
+use futures::future::BoxFuture;
+
 use crate::consume::start_at::{ResolvedStart, StartAt};
 use crate::error::Foreign;
 use crate::lease::Lease;
 use crate::log::lake::{Discovery, Lake};
 use crate::produce::preload::{PreloadOptions, Preloaded, Writers, preload};
 use crate::queue::{Error, Queue};
+use crate::retention::preview::{RoundPreview, preview};
 use crate::retention::{self, Maintained, RetentionOptions};
 use crate::storage::{self, Prefix, Requests, Store};
 use crate::table::checkpoint::{self, CheckpointOptions};
+use crate::table::summary::{QueueSummary, summarize};
 use crate::table::{bench_lock, clean, ownership};
 
 #[doc(hidden)]
@@ -84,6 +88,18 @@ impl Queue {
 
     pub async fn maintain(&self, options: &RetentionOptions) -> Result<Maintained, Error> {
         Ok(retention::maintain(&self.lake, options).await?)
+    }
+
+    /// What [`Self::maintain`] would expire. Writes nothing.
+    pub fn preview_round<'a>(
+        &'a self,
+        options: &'a RetentionOptions,
+    ) -> BoxFuture<'a, Result<RoundPreview, Error>> {
+        Box::pin(async move { Ok(preview(&self.lake, options).await?) })
+    }
+
+    pub fn summarize(&self) -> BoxFuture<'_, Result<QueueSummary, Error>> {
+        Box::pin(async move { Ok(summarize(&self.lake).await?) })
     }
 
     pub async fn empty_directory(&self) -> Result<Option<Foreign>, Error> {
