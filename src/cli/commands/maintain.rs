@@ -1,9 +1,13 @@
 //! `s3mq maintain`.
 
+use std::time::Duration;
+
 use clap::Args as ClapArgs;
 use s3mq_queue::Maintained;
 
 use crate::cli::interrupt::unless_interrupted;
+use crate::cli::parsing::given_options::GivenOptions;
+use crate::cli::parsing::mistakes::short_retention_without_unit;
 use crate::cli::storage::StorageArgs;
 use crate::exit::{Exit, Failure};
 use crate::model::config::{DELETED_FILE_RETENTION, parse_deleted_file_retention, parse_retention};
@@ -19,6 +23,9 @@ use crate::transport::delta::connect_store;
 use s3mq_clock::{monotonic_ns, wall_us};
 use s3mq_queue::storage::LakePath;
 use s3mq_queue::{ErrorKind, Queue, RetentionOptions};
+
+/// The pause after the warning about a retention that lacks its unit.
+const TIME_TO_INTERRUPT: Duration = Duration::from_secs(5);
 
 /// Delete messages that are older than the retention from a table, its log and the store
 ///
@@ -94,13 +101,21 @@ impl Args {
     }
 }
 
-pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
+pub(super) async fn run(args: Args, given: &GivenOptions) -> Result<Exit, Failure> {
     let store = args.storage.resolve_lake(&args.lake_path)?;
     let stop = signals::watch(args.exit_on_stdin_eof)?;
+    let may_be_mistaken = short_retention_without_unit(&given.matches).is_some();
     let work = async {
         let queue = Queue::at(&connect_store(store).await?, args.lake_path.prefix.clone())?;
         if args.dry_run {
             return print_preview(&queue, &args.options()).await;
+        }
+        if may_be_mistaken && is_terminal(&std::io::stderr()) {
+            let seconds = TIME_TO_INTERRUPT.as_secs();
+            eprint_wrapped(&format!(
+                "The round begins in {seconds} s. Press Ctrl-C to stop it."
+            ));
+            tokio::time::sleep(TIME_TO_INTERRUPT).await;
         }
         run_rounds(&queue, &args).await
     };

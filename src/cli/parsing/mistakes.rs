@@ -217,6 +217,23 @@ pub(crate) fn warn_of_missing_unit(name: &str, value: &str) {
     }
 }
 
+/// The seconds of a `--retention` that has no unit and is under an hour. The user may have meant
+/// days or hours.
+pub(crate) fn short_retention_without_unit(matches: &ArgMatches) -> Option<f64> {
+    let mut values = matches.try_get_raw("retention").ok()??;
+    let seconds = parse_number(values.next()?.to_str()?.trim())?;
+    (seconds < 3_600.0).then_some(seconds)
+}
+
+pub(super) fn warn_of_short_retention(matches: &ArgMatches) {
+    if let Some(number) = short_retention_without_unit(matches) {
+        eprint_warning(&format!(
+            "--retention {number} has no unit, so messages expire after {number} seconds; write \
+             {number}s, {number}h or {number}d"
+        ));
+    }
+}
+
 /// Whether `text` is a bare number that is small enough for a commit interval in seconds.
 fn may_be_seconds(text: &str) -> bool {
     const MAX_LIKELY_SECONDS: f64 = 60.0;

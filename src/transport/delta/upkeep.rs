@@ -104,7 +104,7 @@ fn failed(problem: String) -> Checkpointed {
 /// is a new child process.
 pub(super) async fn retain(flags: Vec<String>, retention: Seconds, keep_unacknowledged: bool) {
     let mut arguments = command_line("maintain", &flags);
-    arguments.push(format!("--retention={retention}"));
+    arguments.push(format!("--retention={retention}s"));
     if keep_unacknowledged {
         arguments.push("--keep-unacknowledged".to_owned());
     }
