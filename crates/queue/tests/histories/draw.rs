@@ -25,11 +25,15 @@ enum Feature {
     ChangingOptions,
     Outage,
     LostFile,
+    DamagedCheckpoint,
+    Backup,
+    LowThresholds,
+    Weeks,
 }
 
 /// The share of the histories that have each feature. A feature is rare if it is slow to simulate,
 /// or if it excuses the queue from many promises.
-const FEATURES: [(Feature, f64); 12] = [
+const FEATURES: [(Feature, f64); 16] = [
     (Feature::GroupCommit, 0.4),
     (Feature::BusyProducers, 0.06),
     (Feature::Distance, 0.5),
@@ -42,6 +46,10 @@ const FEATURES: [(Feature, f64); 12] = [
     (Feature::ChangingOptions, 0.3),
     (Feature::Outage, 0.1),
     (Feature::LostFile, 0.1),
+    (Feature::DamagedCheckpoint, 0.2),
+    (Feature::Backup, 0.2),
+    (Feature::LowThresholds, 0.5),
+    (Feature::Weeks, 0.25),
 ];
 
 pub(crate) fn history(seed: u64) -> History {
@@ -52,7 +60,8 @@ pub(crate) fn history(seed: u64) -> History {
         start: draw.one_of(&[StartAt::Earliest, StartAt::Snapshot]),
         ignores_removes: draw.random.random_bool(0.3),
         keeps_unacknowledged: draw.random.random_bool(0.3),
-        checkpoint_interval: draw.one_of(&[8, 100]),
+        checkpoint_interval: draw.one_of(&[Some(8), Some(100), None]),
+        has_low_thresholds: draw.has(Feature::LowThresholds),
         processes: draw.processes(),
         ..History::default()
     };
@@ -60,7 +69,9 @@ pub(crate) fn history(seed: u64) -> History {
         history.retention = 10 * SECOND;
     }
     if draw.has(Feature::BusyProducers) {
-        history.checkpoint_interval = 100;
+        history.checkpoint_interval = Some(100);
+    } else if draw.has(Feature::Weeks) {
+        draw.stretch_over_weeks(&mut history);
     }
     history
 }
@@ -158,10 +169,55 @@ impl Draw {
         if self.has(Feature::LostFile) {
             roles.push(Role::LostFile);
         }
+        if self.has(Feature::DamagedCheckpoint) {
+            roles.push(Role::DamagedCheckpoint);
+        }
+        if self.has(Feature::Backup) {
+            roles.push(Role::Backup(Backup {
+                pause: self.time(1..500),
+                follows_the_manual: self.random.random_bool(0.3),
+            }));
+        }
 
         let mut processes: Vec<_> = roles.into_iter().map(|role| self.process(role)).collect();
         processes.sort_by_key(|process| process.starts_at);
         processes
+    }
+
+    /// Spreads the processes over three busy minutes, with idle hours or days between them. Rounds
+    /// go on until all messages must have left the store.
+    fn stretch_over_weeks(&mut self, history: &mut History) {
+        history.retention = self.one_of(&[6 * HOUR, 2 * DAY, 7 * DAY]);
+        history.deleted_file_retention = self.one_of(&[HOUR, DAY, DAY]);
+        history.has_low_thresholds = true;
+        let pause = (history.retention / 7).max(6 * HOUR);
+        let idle = self.one_of(&[HOUR, pause, 2 * pause, history.retention + pause]);
+
+        let steady = Producer {
+            interval: 50 * MILLISECOND,
+            bursts: Bursts::Count(self.one_of(&[10, 60, 60, 60, 400])),
+            ..Producer::default()
+        };
+        history.processes.push(self.process(Role::Producer(steady)));
+        for process in &mut history.processes {
+            process.starts_at += idle * self.random.random_range(0..3);
+        }
+
+        for _ in 0..self.random.random_range(0..3) {
+            let quiet = Producer {
+                group_commit: self.has(Feature::GroupCommit),
+                silence: idle,
+                bursts: Bursts::Count(3),
+                ..Producer::default()
+            };
+            history.processes.push(self.process(Role::Producer(quiet)));
+        }
+
+        let length = 2 * idle + history.retention + history.deleted_file_retention + DAY;
+        let rounds = length.div_duration_f64(pause) as u32 + 6;
+        history
+            .processes
+            .push(self.process(Role::Cron(Cron { pause, rounds })));
     }
 
     fn process(&mut self, role: Role) -> Process {
@@ -172,7 +228,9 @@ impl Draw {
             20_000
         };
         let starts_at = match role {
-            Role::Maintainer(_) | Role::Reader(_) => self.time(0..2 * length_ms),
+            Role::Maintainer(_) | Role::Reader(_) | Role::DamagedCheckpoint => {
+                self.time(0..2 * length_ms)
+            }
             _ => self.time(0..length_ms),
         };
         let mut round_trip = self.time(1..10);
@@ -204,6 +262,7 @@ impl Draw {
             group_commit: self.has(Feature::GroupCommit) && self.random.random_bool(0.8),
             runs_retention: self.has(Feature::Expiry) && self.random.random(),
             interval: self.one_of(&[100, 500, 2_000]) * MILLISECOND,
+            silence: Duration::ZERO,
             bursts: Bursts::Count(bursts),
             messages_per_burst,
             keys: self.one_of(&[0, 1, 3, 7]),

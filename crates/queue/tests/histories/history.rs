@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use s3mq_queue::{CloseReason, StartAt, SubscriptionType};
 
+pub(crate) const DAY: Duration = Duration::from_secs(86_400);
+pub(crate) const HOUR: Duration = Duration::from_secs(3_600);
 pub(crate) const SECOND: Duration = Duration::from_secs(1);
 pub(crate) const MILLISECOND: Duration = Duration::from_millis(1);
 
@@ -22,8 +24,12 @@ pub(crate) struct History {
     /// Whether consumers set `ignore_removes`. Otherwise they set `skip_change_commits`.
     pub ignores_removes: bool,
     pub retention: Duration,
+    pub deleted_file_retention: Duration,
     pub keeps_unacknowledged: bool,
-    pub checkpoint_interval: u64,
+    /// `None` leaves the checkpoints to the queue.
+    pub checkpoint_interval: Option<u64>,
+    /// Whether a few dozen versions make a long log.
+    pub has_low_thresholds: bool,
     pub processes: Vec<Process>,
 }
 
@@ -43,19 +49,41 @@ pub(crate) enum Role {
     Reader(StartAt),
     /// One round of `maintain`.
     Maintainer(Maintainer),
+    /// Rounds of `maintain` on a schedule.
+    Cron(Cron),
+    /// A copy of the running queue, which is restored and used after the history.
+    Backup(Backup),
     OtherClient(Operation),
     /// The store answers 503 for this long.
     Outage(Duration),
     /// The store loses the newest data file.
     LostFile,
+    /// The store damages the newest checkpoint, if the table can be read without it.
+    DamagedCheckpoint,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Cron {
+    pub pause: Duration,
+    pub rounds: u32,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Backup {
+    /// The time between the copies of two keys.
+    pub pause: Duration,
+    /// Whether the subscriptions are copied before the log. Otherwise the keys are copied in order.
+    pub follows_the_manual: bool,
 }
 
 #[derive(Clone, Debug)]
 pub(crate) struct Producer {
     pub group_commit: bool,
     pub runs_retention: bool,
-    /// The commit interval, which is also the time between two bursts.
+    /// The commit interval.
     pub interval: Duration,
+    /// The time between two bursts, beyond the commit interval.
+    pub silence: Duration,
     pub bursts: Bursts,
     pub messages_per_burst: usize,
     /// How many keys the messages take turns with. With 0, they have no key.
@@ -146,6 +174,11 @@ impl History {
         self.retention < Self::default().retention
     }
 
+    pub(crate) fn has_foreign_cleanup(&self) -> bool {
+        let mut roles = self.processes.iter().map(|process| &process.role);
+        roles.any(|role| matches!(role, Role::OtherClient(Operation::CleanLog)))
+    }
+
     pub(crate) fn has_busy_producer(&self) -> bool {
         self.processes.iter().any(|process| match &process.role {
             Role::Producer(producer) => producer.bursts == Bursts::WhileOthersWrite,
@@ -155,6 +188,20 @@ impl History {
 }
 
 impl Process {
+    /// When the process has had its start and its long pauses.
+    pub(crate) fn last_wakes_at(&self) -> Duration {
+        let pauses = match self.role {
+            Role::Cron(cron) => cron.pause * cron.rounds,
+            Role::Producer(Producer {
+                silence,
+                bursts: Bursts::Count(bursts),
+                ..
+            }) => silence * bursts as u32,
+            _ => Duration::ZERO,
+        };
+        self.starts_at + pauses
+    }
+
     /// Whether the process may hold the lease of retention for seconds: because it is far from the
     /// store, or because it is killed in a round.
     pub(crate) fn may_hold_up_rounds(&self) -> bool {
@@ -209,9 +256,11 @@ impl Default for History {
             subscription_type: SubscriptionType::Exclusive,
             start: StartAt::Earliest,
             ignores_removes: false,
-            retention: 86_400 * SECOND,
+            retention: 300 * DAY,
+            deleted_file_retention: DAY,
             keeps_unacknowledged: false,
-            checkpoint_interval: 100,
+            checkpoint_interval: Some(100),
+            has_low_thresholds: false,
             processes: Vec::new(),
         }
     }
@@ -223,6 +272,7 @@ impl Default for Producer {
             group_commit: false,
             runs_retention: false,
             interval: SECOND,
+            silence: Duration::ZERO,
             bursts: Bursts::Count(1),
             messages_per_burst: 1,
             keys: 1,

@@ -240,3 +240,87 @@ fn another_client_appends_after_a_compaction_that_met_a_lost_file() {
     ]));
     assert_eq!(merged_messages(&record), 2);
 }
+
+fn commits(count: usize) -> Role {
+    Role::Producer(Producer {
+        interval: 50 * MILLISECOND,
+        bursts: Bursts::Count(count),
+        ..Producer::default()
+    })
+}
+
+#[test]
+fn an_idle_queue_is_emptied_and_then_left_alone() {
+    for (retention, keeps_unacknowledged) in [(6 * HOUR, false), (7 * DAY, false), (DAY, true)] {
+        let cron = Cron {
+            pause: 6 * HOUR,
+            rounds: 60,
+        };
+        let record = assert_promises_hold(&History {
+            retention,
+            keeps_unacknowledged,
+            ..history([
+                at(0, one_message()),
+                at(5, Role::Workers(vec![Worker::default()])),
+                at(60, Role::Cron(cron)),
+            ])
+        });
+        assert!(record.stored_files.is_empty(), "{retention:?}");
+        assert!(record.latest_version <= 6, "{}", record.latest_version);
+    }
+}
+
+#[test]
+fn a_cursor_that_was_copied_after_its_log_skips_nothing() {
+    for subscription_type in [SubscriptionType::Exclusive, SubscriptionType::KeyShared] {
+        let backup = Backup {
+            pause: 5 * SECOND,
+            follows_the_manual: false,
+        };
+        assert_promises_hold(&History {
+            subscription_type,
+            ..history([
+                at(0, Role::Backup(backup)),
+                at(1, commits(5)),
+                at(1, Role::Workers(vec![Worker::default()])),
+            ])
+        });
+    }
+}
+
+#[test]
+fn a_cleaned_queue_outlives_its_newest_checkpoint() {
+    let round = || Role::Maintainer(Maintainer::default());
+    assert_promises_hold(&History {
+        retention: 10 * SECOND,
+        ..history([
+            at(0, one_message()),
+            at(20, round()),
+            at(22, one_message()),
+            at(25, round()),
+            at(26, Role::DamagedCheckpoint),
+            at(27, one_message()),
+            at(36, round()),
+        ])
+    });
+}
+
+#[test]
+fn neither_a_quiet_nor_a_new_producer_reads_what_others_have_committed() {
+    for group_commit in [false, true] {
+        let quiet = Producer {
+            group_commit,
+            silence: HOUR,
+            bursts: Bursts::Count(2),
+            ..Producer::default()
+        };
+        assert_promises_hold(&History {
+            checkpoint_interval: None,
+            ..history([
+                at(0, Role::Producer(quiet)),
+                at(5, commits(500)),
+                at(60, one_message()),
+            ])
+        });
+    }
+}

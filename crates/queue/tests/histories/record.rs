@@ -58,6 +58,11 @@ pub(crate) struct Record {
     pub sought_at: Option<Moment>,
     /// How many log entries followed the last checkpoint, each time a sole writer had closed.
     pub entries_to_open: Vec<usize>,
+    pub costs: Vec<Cost>,
+    /// The data files of s3mq that the store has, by their keys, and when each was stored.
+    pub stored_files: BTreeMap<String, Moment>,
+    /// For how long the store has kept each data file that is now deleted.
+    pub file_lifetimes: Vec<Duration>,
     /// Errors that no fault of the history explains, and calls that never returned.
     pub errors: Vec<String>,
     /// How many producers have been started and haven't ended.
@@ -162,6 +167,14 @@ pub(crate) struct Round {
     pub span: Range<Moment>,
     /// How long before its start the last round may have begun.
     pub slack: Duration,
+}
+
+/// The requests of one operation.
+#[derive(Debug)]
+pub(crate) struct Cost {
+    pub operation: &'static str,
+    pub span: Range<Moment>,
+    pub requests: usize,
 }
 
 #[derive(Debug)]

@@ -11,6 +11,7 @@ macro_rules! require {
     }};
 }
 
+mod age;
 mod attempts;
 mod loss;
 mod order;
@@ -33,6 +34,8 @@ const PROMISES: &[(&str, Check)] = &[
     ("a message is committed once", table::commits),
     ("messages expire on time", table::expiry),
     ("a table stays cheap to open", table::checkpoints),
+    ("expired data leaves the store", age::deletion),
+    ("requests don't grow with the log", age::requests),
     ("readers get every message", loss::readers),
     ("the subscription gets every message", loss::subscription),
     ("a reported loss is real", loss::reports),

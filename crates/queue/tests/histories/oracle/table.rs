@@ -84,10 +84,13 @@ pub(super) fn expiry(oracle: &Oracle<'_>) -> Checked {
 
 /// However short its life, a producer that closes leaves a recent checkpoint.
 pub(super) fn checkpoints(oracle: &Oracle<'_>) -> Checked {
-    let interval = oracle.history.checkpoint_interval as usize;
+    let interval = oracle.history.checkpoint_interval.unwrap_or(1_000) as usize;
+    // In a long log, the distance grows to a twentieth of the versions, in whole intervals.
+    let twentieth = (oracle.record.latest_version as usize).div_ceil(20);
+    let distance = twentieth.next_multiple_of(interval);
     for &entries in &oracle.record.entries_to_open {
         require!(
-            entries <= interval + 2,
+            entries <= distance + 2,
             "opening reads {entries} entries, with an interval of {interval}"
         );
     }

@@ -1,5 +1,6 @@
 //! Runs the processes of a history, and records what they and the store see.
 
+mod backup;
 mod other_client;
 mod reader;
 mod store;
@@ -7,7 +8,7 @@ mod warnings;
 mod worker;
 mod writers;
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::fmt::Display;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -15,18 +16,18 @@ use std::time::Duration;
 
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use s3mq_queue::{Error, Queue, StartAt};
-use s3mq_testkit::bucket::{Bucket, Connection, Frozen, Of};
+use s3mq_testkit::bucket::{Bucket, Connection, Frozen, Ledger, Of};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use crate::history::{Ending, History, MILLISECOND, Role, SECOND};
-use crate::record::{Id, Record};
+use crate::history::{Ending, History, MILLISECOND, Process, Role, SECOND};
+use crate::record::{Cost, Id, Record};
 
 pub(crate) use reader::READER_WINDOW_BYTES;
 pub(crate) use worker::NACK_DELAY;
 
-/// A process that takes longer hangs.
-const DEADLINE: Duration = Duration::from_secs(400);
+/// A history hangs if it takes this much longer than its pauses.
+const DEADLINE: Duration = Duration::from_secs(600);
 /// Requests take most of a simulation's time, so consumers poll rarely.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -35,6 +36,7 @@ struct World {
     bucket: Arc<Mutex<Bucket<Record>>>,
     /// How many producers and maintainers have yet to end, not counting the busy producers.
     writers_left: Cell<usize>,
+    backups: RefCell<Vec<backup::QueueCopy>>,
 }
 
 /// One process's way to the queue. Dropping it ends the process.
@@ -49,11 +51,17 @@ pub(crate) fn run(history: &History) -> Record {
     let world = Rc::new(World {
         history: history.clone(),
         bucket: Arc::default(),
+        backups: RefCell::default(),
         writers_left: Cell::new(roles.filter(|role| role.is_brief_writer()).count()),
     });
     s3mq_testkit::run_seeded(history.seed, async {
         let _recording = warnings::record_in(&world.bucket);
-        if timeout(DEADLINE, run_all(&world)).await.is_err() {
+        if history.has_low_thresholds {
+            s3mq_testkit::lower_thresholds();
+        }
+        let pauses = history.processes.iter().map(Process::last_wakes_at).max();
+        let deadline = pauses.unwrap_or_default() + DEADLINE;
+        if timeout(deadline, run_all(&world)).await.is_err() {
             world.fail("the history never ends");
         }
         std::mem::take(&mut *world.record())
@@ -76,6 +84,15 @@ async fn run_all(world: &Rc<World>) {
     for start in [StartAt::Earliest, StartAt::Snapshot] {
         reader::read(world, MILLISECOND, start).await;
     }
+
+    // The warnings of a restored queue say nothing about the original.
+    let warnings = std::mem::take(&mut world.record().warnings);
+    for copy in world.backups.take() {
+        if let Err(problem) = copy.restore_and_use(&world.history).await {
+            world.fail(format!("a restored queue fails: {problem}"));
+        }
+    }
+    world.record().warnings = warnings;
 }
 
 async fn run_process(world: Rc<World>, number: usize) {
@@ -85,6 +102,8 @@ async fn run_process(world: Rc<World>, number: usize) {
     match &process.role {
         Role::Producer(producer) => writers::produce(&world, round_trip, number, producer).await,
         Role::Maintainer(maintainer) => writers::maintain(&world, round_trip, maintainer).await,
+        Role::Cron(cron) => writers::maintain_on_schedule(&world, round_trip, *cron).await,
+        Role::Backup(plan) => backup::take(&world, *plan).await,
         Role::Workers(workers) => {
             for worker in workers {
                 worker::work(&world, round_trip, *worker).await;
@@ -94,10 +113,21 @@ async fn run_process(world: Rc<World>, number: usize) {
         Role::OtherClient(operation) => other_client::operate(&world, number, *operation).await,
         Role::Outage(length) => world.refuse_requests(*length).await,
         Role::LostFile => world.lose_newest_file(),
+        Role::DamagedCheckpoint => world.damage_newest_checkpoint(),
     }
     if process.role.is_brief_writer() {
         world.writers_left.update(|left| left - 1);
     }
+}
+
+async fn open_queue(connection: &Arc<Connection<impl Ledger>>) -> Queue {
+    let builder = Queue::builder("s3://s3mq/t")
+        .option("endpoint_url", connection.serve())
+        .option("access_key_id", "key")
+        .option("secret_access_key", "secret")
+        .option("region", "us-east-1")
+        .notifications(false);
+    builder.open().await.unwrap()
 }
 
 impl World {
@@ -116,13 +146,7 @@ impl World {
         let connection = Connection::open(&self.bucket);
         // The simulated network adds a millisecond of its own.
         connection.set_round_trip(round_trip - MILLISECOND);
-        let builder = Queue::builder("s3://s3mq/t")
-            .option("endpoint_url", connection.serve())
-            .option("access_key_id", "key")
-            .option("secret_access_key", "secret")
-            .option("region", "us-east-1")
-            .notifications(false);
-        let queue = builder.open().await.unwrap();
+        let queue = open_queue(&connection).await;
         Client { connection, queue }
     }
 
@@ -142,10 +166,49 @@ impl World {
         };
         self.bucket.lock().objects.remove(&format!("t/{path}"));
         let mut record = self.record();
+        record.stored_files.remove(&format!("t/{path}"));
         record.note(format!("the store loses {:?}", file.messages));
         for id in file.messages {
             record.message(id).is_in_lost_file = true;
         }
+    }
+
+    fn damage_newest_checkpoint(&self) {
+        // The other client may clean the log up to any checkpoint.
+        if self.history.has_foreign_cleanup() {
+            return;
+        }
+        let bucket = &mut *self.bucket.lock();
+        let mut checkpoints = bucket
+            .objects
+            .iter_mut()
+            .filter(|(key, _)| key.starts_with("t/") && key.contains(".checkpoint."));
+        let Some((key, newest)) = checkpoints.next_back() else {
+            return;
+        };
+        if checkpoints.next().is_some() {
+            newest.body = vec![0; newest.body.len()].into();
+            bucket.ledger.note(format!("the store damages {key}"));
+        }
+    }
+
+    /// Runs an operation of a client, and records its requests.
+    async fn count_requests<T>(
+        &self,
+        client: &Client,
+        operation: &'static str,
+        work: impl Future<Output = T>,
+    ) -> T {
+        let began = self.record().now();
+        let before = client.connection.requests_sent();
+        let result = work.await;
+        let cost = Cost {
+            operation,
+            span: began..self.record().now(),
+            requests: client.connection.requests_sent() - before,
+        };
+        self.record().costs.push(cost);
+        result
     }
 
     /// Names a received message, and checks that it is whole.

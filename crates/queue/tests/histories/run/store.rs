@@ -19,12 +19,18 @@ impl Ledger for Record {
             }
         } else if version_of("t-dead-letter", key).is_some() {
             self.add_dead_letters(objects, body);
+        } else if key.starts_with("t/part-") || key.starts_with("t/batches/") {
+            let now = self.now();
+            self.stored_files.insert(key.to_owned(), now);
         }
     }
 
     fn deleted(&mut self, key: &str, _age_ms: i64) {
         if let Some(version) = version_of("t", key) {
             self.clean_entry(version);
+        } else if let Some(stored_at) = self.stored_files.remove(key) {
+            let now = self.note(format!("{key} is deleted"));
+            self.file_lifetimes.push(now - stored_at);
         }
     }
 }

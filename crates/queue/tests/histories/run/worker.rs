@@ -14,7 +14,7 @@ use crate::history::{Answer, Ending, MILLISECOND, SECOND, Worker};
 use crate::record::{Delivery, Id, Life, Moment, NEVER};
 
 pub(crate) const NACK_DELAY: Duration = Duration::from_millis(500);
-const NAME: &str = "s";
+pub(super) const NAME: &str = "s";
 /// How long a worker waits to open the subscription, as a standby has to.
 const OPENING_PATIENCE: Duration = Duration::from_secs(15);
 /// A wait of this length is recorded as a silence.

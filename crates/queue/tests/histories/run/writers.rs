@@ -8,7 +8,7 @@ use tokio::time::{sleep, timeout};
 
 use super::World;
 use super::store::version_of;
-use crate::history::{Bursts, LARGE_BYTES, Maintainer, Producer};
+use crate::history::{Bursts, Cron, LARGE_BYTES, Maintainer, Producer};
 use crate::record::{Id, Message, Moment, Round};
 
 /// A writer is starved if it takes this much longer than its own pauses.
@@ -17,7 +17,7 @@ const LARGE_MESSAGES: usize = 12;
 
 pub(super) async fn produce(world: &World, round_trip: Duration, process: usize, plan: &Producer) {
     let patience = match plan.bursts {
-        Bursts::Count(bursts) => plan.interval * bursts as u32 + PATIENCE,
+        Bursts::Count(bursts) => (plan.interval + plan.silence) * bursts as u32 + PATIENCE,
         Bursts::WhileOthersWrite => Duration::MAX,
     };
     world.record().running_producers += 1;
@@ -55,14 +55,18 @@ async fn run_producer(
         .queue
         .producer()
         .commit_interval(plan.interval)
-        .group_commit(plan.group_commit)
-        .checkpoint_interval(world.history.checkpoint_interval);
+        .group_commit(plan.group_commit);
+    if let Some(interval) = world.history.checkpoint_interval {
+        builder = builder.checkpoint_interval(interval);
+    }
     if plan.runs_retention {
         builder = builder
             .retention(world.history.retention)
             .keep_unacknowledged(world.history.keeps_unacknowledged);
     }
-    let producer = builder.open().await?;
+    let producer = world
+        .count_requests(&client, "opening a producer", builder.open())
+        .await?;
 
     let mut confirmations = Vec::new();
     while has_more_to_send(world, plan, confirmations.len()) {
@@ -70,7 +74,12 @@ async fn run_producer(
             let number = confirmations.len();
             confirmations.push(send(world, &producer, plan, Id { process, number }).await?);
         }
-        sleep(plan.interval).await;
+        if !plan.silence.is_zero() {
+            world
+                .count_requests(&client, "a quiet producer's commit", producer.flush())
+                .await?;
+        }
+        sleep(plan.interval + plan.silence).await;
     }
 
     let close = async move { producer.close().await };
@@ -146,12 +155,20 @@ fn record_upkeep(world: &World, process: usize, plan: &Producer, began: Moment) 
     }
 }
 
+pub(super) async fn maintain_on_schedule(world: &World, round_trip: Duration, cron: Cron) {
+    let mut schedule = tokio::time::interval(cron.pause);
+    for _ in 0..cron.rounds {
+        schedule.tick().await;
+        maintain(world, round_trip, &Maintainer::default()).await;
+    }
+}
+
 pub(super) async fn maintain(world: &World, round_trip: Duration, plan: &Maintainer) {
     let client = world.connect(round_trip).await;
     let is_beside_busy_producer = world.history.has_busy_producer();
     let options = RetentionOptions {
         retention: world.history.retention,
-        deleted_file_retention: RetentionOptions::MIN_DELETED_FILE_RETENTION,
+        deleted_file_retention: world.history.deleted_file_retention,
         compact: plan.merges.is_some(),
         // Beside a busy producer, small groups would need dozens of turns.
         files_a_commit: match plan.merges {
