@@ -309,6 +309,7 @@ impl Consumer {
                 layout,
                 download,
                 rest,
+                _decoded_ahead,
             } = task.await.map_err(CoreError::from).flatten()?;
             if let Some(download) = download {
                 self.read_ahead.delivered(download, since.elapsed());

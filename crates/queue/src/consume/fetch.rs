@@ -12,6 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::OptionFuture;
 use object_store::path::Path;
+use tokio::sync::OwnedSemaphorePermit;
 
 use super::discovery::Prefetched;
 use super::inflight::{Download, Room};
@@ -73,6 +74,8 @@ pub(crate) struct Fetched {
     /// The size and duration of the file's download. Only the file's first part has them.
     pub download: Option<Download>,
     pub rest: Option<Box<Fetch>>,
+    /// The last part keeps the file's room for decoding ahead, until it is delivered.
+    pub _decoded_ahead: Option<OwnedSemaphorePermit>,
 }
 
 impl fmt::Debug for Fetched {
@@ -196,6 +199,7 @@ impl Fetch {
                 received: self.lost(reason),
                 download: None,
                 rest: None,
+                _decoded_ahead: None,
             }),
         }
     }
@@ -402,18 +406,20 @@ impl Fetch {
             committed_ms: self.committed_ms,
             chunks: decoded.chunks.into_iter().collect(),
             numbers: None,
-            _in_flight: self.room.in_flight(),
+            permits: self.room.in_flight(),
         };
         self.rows_delivered += decoded.rows;
         self.next = self.next.skip(batch.len() as u64);
         let layout = self.layout.clone();
         let download = self.download.take();
+        let decoded_ahead = self.room.ahead_permit.take_if(|_| decoded.is_last);
         let rest = (!decoded.is_last).then(|| Box::new(self));
         Fetched {
             received: Received::Batch(batch),
             layout,
             download,
             rest,
+            _decoded_ahead: decoded_ahead,
         }
     }
 

@@ -9,25 +9,33 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 use crate::storage::Window;
 
-/// The permits of a file, held until all its messages are dropped.
-pub(crate) type InFlight = Arc<Permits>;
+/// The permits of a file. They are held until all its messages are dropped, unless they are
+/// released sooner.
+#[derive(Debug, Default)]
+pub(crate) struct SharedPermits(Mutex<Permits>);
 
 /// A file's share of each bound. The semaphores are never closed, so a permit is `None` only if it
-/// wasn't requested.
+/// wasn't requested or is released.
 #[derive(Debug, Default)]
-pub(crate) struct Permits {
+struct Permits {
     _messages: Option<OwnedSemaphorePermit>,
     _bytes: Option<OwnedSemaphorePermit>,
     decoded_bytes: Option<OwnedSemaphorePermit>,
+    decoded_ahead: Option<OwnedSemaphorePermit>,
 }
 
-impl Permits {
+impl SharedPermits {
     /// The permits of messages that count only towards a limit on bytes.
     pub(super) fn for_bytes(permit: OwnedSemaphorePermit) -> Self {
-        Self {
+        Self(Mutex::new(Permits {
             _bytes: Some(permit),
-            ..Self::default()
-        }
+            ..Permits::default()
+        }))
+    }
+
+    /// Notes that the whole file is delivered, so that another can be decoded ahead.
+    pub(super) fn note_delivered(&self) {
+        self.0.lock().decoded_ahead = None;
     }
 }
 
@@ -35,9 +43,10 @@ impl Permits {
 /// margin covers the spare capacity of buffers, so that the file is decoded as one part.
 const SPARE_BYTES: usize = 1 << 20;
 
-/// The room for decoded files grows with the window only up to this size. A wider window is for
-/// transfers, and its further files wait as they were fetched.
-const MAX_WIDENED_DECODED_BYTES: usize = 64 << 20;
+/// At most this much is decoded ahead of delivery, unless the window began larger. A wider window
+/// is for transfers and for messages that the program holds. Its further files wait as they were
+/// fetched.
+const MAX_DECODED_AHEAD_BYTES: usize = 64 << 20;
 
 /// Limits on the messages in flight, on the bytes of their data files, and on their decoded bytes.
 #[derive(Debug)]
@@ -45,6 +54,8 @@ pub(crate) struct Bounds {
     messages: Pool,
     bytes: Pool,
     decoded_bytes: Pool,
+    /// The decoded bytes that aren't delivered yet.
+    decoded_ahead: Pool,
     /// Completes when the latest file has its room for decoding. The next file waits for this.
     last: oneshot::Receiver<()>,
 }
@@ -57,10 +68,10 @@ impl Bounds {
             messages: Pool::new(messages),
             bytes: Pool::new(window.bytes()),
             decoded_bytes: Pool::new(window.bytes()),
+            decoded_ahead: Pool::new(window.bytes().max(MAX_DECODED_AHEAD_BYTES)),
             last,
         };
         let read_ahead = ReadAhead {
-            max_decoded_bytes: window.bytes().max(MAX_WIDENED_DECODED_BYTES),
             window,
             bytes: bounds.bytes.clone(),
             decoded_bytes: bounds.decoded_bytes.clone(),
@@ -74,15 +85,15 @@ impl Bounds {
         let permits = Permits {
             _messages: self.messages.take(messages).await,
             _bytes: self.bytes.take(bytes).await,
-            decoded_bytes: None,
+            ..Permits::default()
         };
         let (next, last) = oneshot::channel();
         let before = std::mem::replace(&mut self.last, last);
-        let pool = self.decoded_bytes.clone();
         Room {
             permits,
             part_bytes: 0,
-            pool,
+            decoded_bytes: self.decoded_bytes.clone(),
+            decoded_ahead: self.decoded_ahead.clone(),
             in_flight: None,
             before,
             next: Some(next),
@@ -105,7 +116,6 @@ pub(crate) struct ReadAhead {
     window: Window,
     bytes: Pool,
     decoded_bytes: Pool,
-    max_decoded_bytes: usize,
 }
 
 impl ReadAhead {
@@ -122,7 +132,7 @@ impl ReadAhead {
     fn resize(&self) {
         let bytes = self.window.bytes();
         self.bytes.resize(bytes);
-        self.decoded_bytes.resize(bytes.min(self.max_decoded_bytes));
+        self.decoded_bytes.resize(bytes);
     }
 }
 
@@ -134,8 +144,9 @@ pub(crate) struct Room {
     /// The permits, until they move to `in_flight`.
     permits: Permits,
     part_bytes: usize,
-    pool: Pool,
-    in_flight: Option<InFlight>,
+    decoded_bytes: Pool,
+    decoded_ahead: Pool,
+    in_flight: Option<Arc<SharedPermits>>,
     /// Completes when the previous file has its room for decoding.
     before: oneshot::Receiver<()>,
     /// Dropping this sender gives the next file its turn.
@@ -155,10 +166,13 @@ impl Room {
         if let Some(_passed_on) = self.next.take() {
             let _ = (&mut self.before).await;
             self.is_waiting.store(true, Relaxed);
-            self.permits.decoded_bytes = self.pool.take(bytes.unwrap_or(u64::MAX)).await;
+            let wanted = bytes.unwrap_or(u64::MAX);
+            self.permits.decoded_ahead = self.decoded_ahead.take(wanted).await;
+            self.permits.decoded_bytes = self.decoded_bytes.take(wanted).await;
             self.is_waiting.store(false, Relaxed);
-            let permit = self.permits.decoded_bytes.as_ref();
-            let room = permit.map_or(0, OwnedSemaphorePermit::num_permits);
+            let size =
+                |permit: &Option<_>| permit.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
+            let room = size(&self.permits.decoded_ahead).min(size(&self.permits.decoded_bytes));
             self.part_bytes = match bytes {
                 Some(bytes) if bytes <= room as u64 => 2 * bytes as usize + SPARE_BYTES,
                 _ => (room / 2).max(1),
@@ -168,9 +182,11 @@ impl Room {
     }
 
     /// The file's permits, which its messages hold until they are dropped.
-    pub(crate) fn in_flight(&mut self) -> InFlight {
+    pub(crate) fn in_flight(&mut self) -> Arc<SharedPermits> {
         self.in_flight
-            .get_or_insert_with(|| Arc::new(std::mem::take(&mut self.permits)))
+            .get_or_insert_with(|| {
+                Arc::new(SharedPermits(std::mem::take(&mut self.permits).into()))
+            })
             .clone()
     }
 }

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::ops::Range;
+use std::sync::Arc;
 use std::time::SystemTime;
 
 use arrow_array::{Array, RecordBatch};
@@ -9,7 +10,7 @@ use arrow_schema::ArrowError;
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::dead_letter::DeadLetter;
-use super::inflight::{InFlight, Permits};
+use super::inflight::SharedPermits;
 use super::position::Position;
 use super::start_at::system_time;
 use crate::data::parquet_file::{Chunk, Data};
@@ -50,7 +51,7 @@ pub struct ReceivedBatch {
     pub(crate) chunks: Chunks,
     /// The index of each message in the original batch; `None` if no messages were left out.
     pub(crate) numbers: Option<Vec<u32>>,
-    pub(crate) _in_flight: InFlight,
+    pub(crate) permits: Arc<SharedPermits>,
 }
 
 impl ReceivedBatch {
@@ -88,7 +89,7 @@ impl ReceivedBatch {
             committed_ms: None,
             chunks: chunks.into_iter().collect(),
             numbers: None,
-            _in_flight: InFlight::default(),
+            permits: Arc::default(),
         }
     }
 
@@ -280,7 +281,7 @@ impl<'a> BatchPart<'a> {
                 ..stamps
             }),
             committed_ms: self.batch.committed_ms,
-            _in_flight: InFlight::new(Permits::for_bytes(permit)),
+            permits: Arc::new(SharedPermits::for_bytes(permit)),
             ..ReceivedBatch::of_chunks(position, chunks)
         })
     }

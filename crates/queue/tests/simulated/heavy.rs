@@ -89,11 +89,11 @@ async fn windows_widen_unless_the_handler_is_slow_or_a_limit_is_given() {
 
 #[s3mq_testkit::test]
 #[ignore = "slow"]
-async fn a_wide_window_decodes_only_a_few_files_for_a_handler_that_stops_acknowledging() {
+async fn a_handler_can_hold_a_widened_window_of_unacknowledged_messages() {
     let server = S3::default().model("s3-standard").start().await;
     let store = TestStore::of_server(server).await;
     let queue = queue_at(&store.store, "heavy");
-    send(&queue, 300).await;
+    send(&queue, 500).await;
     let mut subscription = queue.subscription("billing").open().await.unwrap();
     for _ in 0..96 {
         subscription.receive().await.unwrap().ack();
@@ -103,8 +103,7 @@ async fn a_wide_window_decodes_only_a_few_files_for_a_handler_that_stops_acknowl
     while let Ok(message) = timeout(Duration::from_secs(5), subscription.receive()).await {
         held.push(message.unwrap());
     }
-    assert_eq!(downloaded_megabytes(&store), 300);
-    assert!((56..68).contains(&held.len()), "{} MB", held.len());
+    assert!((250..340).contains(&held.len()), "{} MB", held.len());
     let waited = subscription.metrics().waited;
     assert!(waited[&WaitReason::Acknowledgements] > Duration::from_secs(4));
 }

@@ -99,7 +99,9 @@ impl Blocker {
                 "there are more than {} gaps between acknowledged messages",
                 subscription.options.max_ack_holes
             ),
-            Self::InFlight => "unacknowledged ones take all of the in-flight limit".to_owned(),
+            Self::InFlight => {
+                "unacknowledged ones fill the window, which `max_inflight_bytes` raises".to_owned()
+            }
             Self::HandOver => {
                 "a hand-over to another consumer is waiting for acknowledgements".to_owned()
             }
