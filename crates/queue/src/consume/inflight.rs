@@ -21,7 +21,6 @@ struct Permits {
     _messages: Option<OwnedSemaphorePermit>,
     _bytes: Option<OwnedSemaphorePermit>,
     decoded_bytes: Option<OwnedSemaphorePermit>,
-    decoded_ahead: Option<OwnedSemaphorePermit>,
 }
 
 impl SharedPermits {
@@ -33,9 +32,9 @@ impl SharedPermits {
         }))
     }
 
-    /// Notes that the whole file is delivered, so that another can be decoded ahead.
-    pub(super) fn note_delivered(&self) {
-        self.0.lock().decoded_ahead = None;
+    /// Takes the file out of the window, although the program may still hold its messages.
+    pub(crate) fn release(&self) {
+        *self.0.lock() = Permits::default();
     }
 }
 
@@ -94,6 +93,7 @@ impl Bounds {
             part_bytes: 0,
             decoded_bytes: self.decoded_bytes.clone(),
             decoded_ahead: self.decoded_ahead.clone(),
+            ahead_permit: None,
             in_flight: None,
             before,
             next: Some(next),
@@ -146,6 +146,8 @@ pub(crate) struct Room {
     part_bytes: usize,
     decoded_bytes: Pool,
     decoded_ahead: Pool,
+    /// The file's share of `decoded_ahead`, which it holds until its last part is delivered.
+    pub ahead_permit: Option<OwnedSemaphorePermit>,
     in_flight: Option<Arc<SharedPermits>>,
     /// Completes when the previous file has its room for decoding.
     before: oneshot::Receiver<()>,
@@ -167,12 +169,12 @@ impl Room {
             let _ = (&mut self.before).await;
             self.is_waiting.store(true, Relaxed);
             let wanted = bytes.unwrap_or(u64::MAX);
-            self.permits.decoded_ahead = self.decoded_ahead.take(wanted).await;
+            self.ahead_permit = self.decoded_ahead.take(wanted).await;
             self.permits.decoded_bytes = self.decoded_bytes.take(wanted).await;
             self.is_waiting.store(false, Relaxed);
             let size =
                 |permit: &Option<_>| permit.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
-            let room = size(&self.permits.decoded_ahead).min(size(&self.permits.decoded_bytes));
+            let room = size(&self.ahead_permit).min(size(&self.permits.decoded_bytes));
             self.part_bytes = match bytes {
                 Some(bytes) if bytes <= room as u64 => 2 * bytes as usize + SPARE_BYTES,
                 _ => (room / 2).max(1),

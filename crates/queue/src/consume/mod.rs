@@ -32,7 +32,7 @@ pub(crate) mod discovery;
 mod fetch;
 pub(crate) mod follower;
 mod history;
-mod inflight;
+pub(crate) mod inflight;
 mod left_out;
 pub(crate) mod options;
 pub(crate) mod position;

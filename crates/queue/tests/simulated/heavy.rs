@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use s3mq_queue::command::check_store;
 use s3mq_queue::storage::{Needs, Purpose};
-use s3mq_queue::{ConsumerBuilder, Queue, WaitReason};
+use s3mq_queue::{ConsumerBuilder, Queue, SubscriptionType, WaitReason};
 use s3mq_testkit::{S3, elapsed};
 use tokio::time::timeout;
 
@@ -140,4 +140,46 @@ async fn the_preflight_checks_different_keys_at_once() {
         .unwrap();
     // Four PUTs of one object and two races have to follow each other.
     assert_eq!(elapsed().as_secs(), 6);
+}
+
+#[s3mq_testkit::test]
+async fn only_unanswered_messages_hold_a_window() {
+    const FILES: usize = 12;
+    let store = TestStore::of_server(S3::default().start().await).await;
+    let queue = queue_at(&store.store, "heavy");
+    let producer = queue.producer().open().await.unwrap();
+    for number in 0..FILES {
+        producer.send("hangs").await.unwrap();
+        producer.send(message(number)).await.unwrap();
+        producer.flush().await.unwrap();
+    }
+
+    let hour = Duration::from_secs(3_600);
+    for kind in [SubscriptionType::Exclusive, SubscriptionType::KeyShared] {
+        for (name, ack_timeout, expected) in [
+            ("timed", Duration::from_secs(1), FILES),
+            ("patient", hour, 3),
+        ] {
+            let builder = queue
+                .subscription(&format!("{name}-{kind}"))
+                .subscription_type(kind)
+                .max_inflight_bytes(3 * MB + MB / 2)
+                .ack_timeout(ack_timeout);
+            let mut subscription = builder.open().await.unwrap();
+            let mut hung = Vec::new();
+            while let Ok(message) = timeout(Duration::from_secs(20), subscription.receive()).await {
+                let message = message.unwrap();
+                if message.data() != b"hangs" {
+                    message.ack();
+                } else if message.redeliveries() == 0 {
+                    hung.push(message);
+                } else if hung.len() < FILES / 2 {
+                    message.ack();
+                } else {
+                    message.nack_after(hour);
+                }
+            }
+            assert_eq!(hung.len(), expected, "{name}, {kind}");
+        }
+    }
 }

@@ -191,6 +191,7 @@ impl Subscription {
     /// Gives the schedule any messages that are already fetched, so that redeliveries don't starve
     /// them. Never waits.
     fn look_for_new_messages(&mut self) -> Result<(), CoreError> {
+        self.make_room();
         while self.owner.schedule.lock().wants_messages() {
             let Some(read) = self.table.next().now_or_never() else {
                 break;
@@ -203,6 +204,12 @@ impl Subscription {
             self.note_blocker(Some(Blocker::Redeliveries));
         }
         Ok(())
+    }
+
+    fn make_room(&self) {
+        if self.table.is_full() {
+            self.owner.schedule.lock().release_answered_files();
+        }
     }
 
     /// The reason why the table's next messages can't be read now, if any.
@@ -231,6 +238,7 @@ impl Subscription {
     /// Waits until there may be something to deliver, and records the reason for the wait.
     async fn wait(&mut self) -> Result<(), CoreError> {
         let shared = self.shared.clone();
+        self.make_room();
         let since = Instant::now();
         let next_redelivery = shared.owner.schedule.lock().next_redelivery();
         let idle = if shared.owner.schedule.lock().has_held_messages() {

@@ -29,6 +29,7 @@ mod suspicion;
 #[cfg(test)]
 mod tests;
 mod unsent;
+mod window_files;
 
 pub use attempts::CloseReason;
 pub(super) use schedule::{MAX_DEAD_LETTERS, Schedule, Step};

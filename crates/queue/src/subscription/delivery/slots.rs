@@ -612,6 +612,22 @@ impl Slots {
         open.map(|held| held.cursor.mark_delete().offset()).min()
     }
 
+    /// Whether `holds` is true for any run of dispatched and unacknowledged messages at these
+    /// offsets.
+    pub(super) fn has_unacknowledged_where(
+        &self,
+        offsets: &Range<Offset>,
+        holds: impl Fn(Slot, Range<Offset>) -> bool,
+    ) -> bool {
+        for (slot, held) in self.held.iter() {
+            let dispatched = offsets.start..offsets.end.min(held.sent);
+            if !dispatched.is_empty() && held.cursor.gaps(&dispatched).any(|run| holds(slot, run)) {
+                return true;
+            }
+        }
+        false
+    }
+
     /// Whether no slot has an unacknowledged message at these offsets.
     pub(super) fn are_acknowledged(&self, offsets: &Range<Offset>) -> bool {
         self.held

@@ -18,6 +18,7 @@ use super::redelivery::{Cause, Copies, Due, DueTimes, RedeliveryQueue, Turns};
 use super::slots::Slots;
 use super::suspicion::Suspicion;
 use super::unsent::{Delivery, Unsent};
+use super::window_files::WindowFiles;
 use crate::consume::position::Position;
 use crate::consume::received::ReceivedBatch;
 use crate::error::CoreError;
@@ -91,6 +92,7 @@ pub(in crate::subscription) struct Schedule {
     /// queue may then have messages that must wait, so `deliver` checks their keys again.
     has_held_keys: bool,
     copies: Copies,
+    window_files: WindowFiles,
     commit_times: CommitTimes,
     pub counts: Counts,
     /// The latest version in which a data file was found, even if the file is for other members.
@@ -133,6 +135,7 @@ impl Schedule {
             key_order: KeyOrder::default(),
             has_held_keys: false,
             copies: Copies::new(options.consumer.max_inflight_bytes),
+            window_files: WindowFiles::default(),
             commit_times: CommitTimes::default(),
             counts: Counts::default(),
             last_version_with_data: 0,
@@ -192,6 +195,8 @@ impl Schedule {
     /// crashed an earlier owner.
     pub(crate) fn opened(&mut self, latest: Option<u64>) {
         self.slots.opened(latest);
+        // Each opening has a new window.
+        self.window_files = WindowFiles::default();
     }
 
     pub(crate) fn note_commit(&mut self, commit: KnownCommit) {
@@ -208,9 +213,26 @@ impl Schedule {
             committed,
             &self.slots,
         );
+        self.window_files.insert(&batch);
         self.has_rows |= batch.part(0..0).rows().is_some();
         self.unsent
             .push_batch(batch, &mut self.slots, self.options.subscription_type)
+    }
+
+    /// Makes room in a full window, if it has files whose messages are all answered.
+    pub(crate) fn release_answered_files(&mut self) {
+        if !self.unsent.has_messages() {
+            self.window_files.release_answered(&self.slots);
+        }
+    }
+
+    /// Copies messages that have to wait, if there is room, so that they don't hold the window.
+    fn detach_from_file(&mut self, messages: Messages) -> Messages {
+        let messages = self.copies.detach(messages);
+        if messages.is_copy {
+            self.window_files.note_copied(&messages);
+        }
+        messages
     }
 
     /// Queues a report of lost messages, or of a stream's end, for delivery.
@@ -451,7 +473,7 @@ impl Schedule {
     pub(super) fn take_due(&mut self, max: usize) -> Option<Messages> {
         let due = self.redelivery.take(max, |slot| self.slots.has(slot))?;
         self.slots.release(&due);
-        Some(self.copies.detach(due).redelivered())
+        Some(self.detach_from_file(due).redelivered())
     }
 
     /// Takes the due messages that have used up their attempts, so that they share one commit to
@@ -495,7 +517,7 @@ impl Schedule {
                 self.take_back(&first);
             }
             let parked = if turn == Turn::AfterRefused {
-                self.copies.detach(first)
+                self.detach_from_file(first)
             } else {
                 first
             };

@@ -94,7 +94,7 @@ impl Schedule {
         let at = Instant::now() + wait;
         // Copy the messages before splitting them into runs, so that they can be redelivered as one
         // batch.
-        let messages = self.copies.detach(messages);
+        let messages = self.detach_from_file(messages);
         // Skip the messages that another handler has acknowledged after an ack timeout.
         for run in messages.runs() {
             for part in self.slots.unacknowledged_parts(&run) {
