@@ -324,3 +324,32 @@ fn neither_a_quiet_nor_a_new_producer_reads_what_others_have_committed() {
         });
     }
 }
+
+#[test]
+fn a_dropped_message_holds_up_no_other_key_after_a_restart() {
+    let once = |answer| Trouble { answer, times: 1 };
+    let producer = Producer {
+        messages_per_burst: 2,
+        keys: 2,
+        troubles: [
+            (0, once(Answer::Drop)),
+            (1, once(Answer::SlowAck(20 * SECOND))),
+        ]
+        .into(),
+        ..Producer::default()
+    };
+    let second = Worker {
+        lifetime: 30 * SECOND,
+        max_redeliveries: Some(4),
+        max_backoff: Some(4 * SECOND),
+        ..Worker::default()
+    };
+    let first = Worker {
+        ends_on_failure: true,
+        ..second
+    };
+    assert_promises_hold(&history([
+        at(0, Role::Producer(producer)),
+        at(3, Role::Workers(vec![first, second])),
+    ]));
+}

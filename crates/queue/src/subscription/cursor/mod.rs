@@ -66,8 +66,8 @@ pub(super) struct Cursor {
     deliveries: Ranges<u32>,
     /// The times at which the backoffs of messages end, in Unix seconds.
     due: Ranges<u32>,
-    /// The messages that have failed alone and not as part of a batch. The value is [`TRIED_ALONE`]
-    /// or [`REFUSED_ALONE`].
+    /// The messages that have failed alone and not as part of a batch. The value is [`TRIED_ALONE`],
+    /// [`REFUSED_ALONE`] or [`DROPPED_ALONE`].
     alone: Ranges<u32>,
 }
 
@@ -86,6 +86,9 @@ pub(crate) enum Failure {
 
 const TRIED_ALONE: u32 = 1;
 const REFUSED_ALONE: u32 = 2;
+/// A single message was dropped before its last attempt, while the handler may have had others.
+/// Releases up to 0.1.7 read this value as a failure of a batch.
+const DROPPED_ALONE: u32 = 3;
 
 /// The serialized form of a cursor.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -239,12 +242,24 @@ impl Cursor {
         }
     }
 
+    /// Records that a single message was dropped, unless more is known of it.
+    pub(super) fn note_dropped(&mut self, offsets: Range<Offset>) {
+        if self.is_open(&offsets) && !self.alone.overlaps(&offsets) {
+            self.alone.insert(offsets, DROPPED_ALONE);
+        }
+    }
+
+    pub(super) fn was_dropped(&self, offset: Offset) -> bool {
+        matches!(self.alone.get(offset), Some((_, &DROPPED_ALONE)))
+    }
+
     /// Treats the refused messages as dropped, after the previous owner has crashed. That owner may
     /// have delivered such a message again, and the message may have caused the crash.
     pub(super) fn suspect_refused(&mut self) {
         let failed: Vec<_> = self
             .alone
             .iter()
+            .filter(|(_, value)| **value != DROPPED_ALONE)
             .map(|(offsets, _)| offsets.clone())
             .collect();
         for offsets in failed {
@@ -273,7 +288,8 @@ impl Cursor {
     pub(super) fn take_back(&mut self, offsets: &Range<Offset>) {
         for (offsets, times) in self.gaps_by_deliveries(offsets) {
             self.due.remove(offsets.clone());
-            if self.failure(offsets.start) == Failure::Dropped {
+            let is_drop_undone = times <= 1 && self.was_dropped(offsets.start);
+            if is_drop_undone || self.failure(offsets.start) == Failure::Dropped {
                 self.alone.remove(offsets.clone());
             }
             match times {

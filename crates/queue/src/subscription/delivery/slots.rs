@@ -26,6 +26,8 @@ const UNTIL_OPENED: Position = Position {
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(super) struct History {
     pub failure: Failure,
+    /// Whether the message was dropped by itself, before its last attempt.
+    pub was_dropped: bool,
     /// The Unix second until which the message backs off.
     pub due_seconds: Option<u32>,
 }
@@ -482,6 +484,15 @@ impl Slots {
         });
     }
 
+    /// Records how a delivery has just failed. A drop doesn't prove that the message is bad.
+    pub(super) fn note_failed(&mut self, messages: &Messages) {
+        if messages.failure != Failure::Dropped {
+            self.set_failure(messages, messages.failure);
+        } else if let Some(held) = self.held.get_mut(messages.slot()) {
+            held.cursor.note_dropped(messages.offsets());
+        }
+    }
+
     /// Returns the history of the first message, and how many messages from the front can be
     /// redelivered as one batch.
     pub(super) fn history(&self, messages: &Messages) -> (History, usize) {
@@ -490,7 +501,7 @@ impl Slots {
         }
         let mut histories = messages.singles().map(|message| self.history_of(&message));
         let first = histories.next().unwrap_or_default();
-        if first.failure != Failure::Together {
+        if first.failure != Failure::Together || first.was_dropped {
             return (first, 1);
         }
         let followers = histories.take_while(|next| *next == first).count();
@@ -505,6 +516,7 @@ impl Slots {
         let offset = message.offsets().start;
         History {
             failure: held.cursor.failure(offset),
+            was_dropped: held.cursor.was_dropped(offset),
             due_seconds: held.cursor.due_seconds(offset),
         }
     }

@@ -63,7 +63,7 @@ impl Oracle<'_> {
     }
 
     /// Whether the handler has dropped the message, which its worker's interruption may have caused.
-    fn may_be_undone(&self, delivery: &Delivery) -> bool {
+    pub(super) fn may_be_undone(&self, delivery: &Delivery) -> bool {
         let life = self.life_of(delivery);
         delivery.answer == Answer::Drop && life.closed == Some(CloseReason::Interrupted)
     }

@@ -6,8 +6,8 @@ use std::time::Duration;
 use s3mq_queue::SubscriptionType;
 
 use super::{Checked, Oracle};
-use crate::history::{MILLISECOND, SECOND};
-use crate::record::{Life, Message, Moment, overlap};
+use crate::history::{Answer, MILLISECOND, SECOND};
+use crate::record::{Delivery, Life, Message, Moment, overlap};
 use crate::run::NACK_DELAY;
 
 /// A backoff is handed over in whole seconds of the store's clock, which is known to a second.
@@ -145,12 +145,22 @@ impl Oracle<'_> {
         });
         let has_suspect = deliveries.iter().any(|delivery| {
             let has_limit = self.life_of(delivery).worker.max_redeliveries.is_some();
-            let is_known = has_limit && delivery.is_alone() && delivery.answer.is_nack();
+            let is_known = has_limit && delivery.is_alone() && self.counts_as_nack(delivery);
             let is_clear =
                 self.is_answered_in_time(delivery) && (is_known || delivery.answer.settles());
             self.end_of(delivery) < span.end && !is_clear
         });
         is_handler_busy && (has_suspect || self.has_crash_in(&(Duration::ZERO..span.end)))
+    }
+
+    /// Whether a failure leads to no trial alone. After a drop, only the last attempt is one.
+    fn counts_as_nack(&self, delivery: &Delivery) -> bool {
+        if delivery.answer != Answer::Drop {
+            return delivery.answer.is_nack();
+        }
+        let lives = self.record.lives.iter();
+        let mut limits = lives.filter_map(|life| life.worker.max_redeliveries);
+        limits.all(|limit| delivery.redeliveries + 1 < limit) && !self.may_be_undone(delivery)
     }
 
     /// Whether a message is with a handler, backs off, or is behind a backoff of its key.

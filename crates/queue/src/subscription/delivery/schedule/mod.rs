@@ -266,6 +266,7 @@ impl Schedule {
                     self.take_back(messages);
                 }
             }
+            self.release_timed_out();
             if reason != CloseReason::Failed {
                 self.take_back_unanswered();
             }
@@ -283,14 +284,15 @@ impl Schedule {
         if self.options.ack_timeout.is_some() {
             for run in self.redelivery.timed_out() {
                 self.slots.release(run);
+                if self.options.max_redeliveries.is_some() {
+                    self.slots.note_failed(run);
+                }
             }
         }
     }
 
-    /// Decrements the delivery count of the messages that handlers still hold, unless their ack
-    /// timeout has passed.
+    /// Decrements the delivery count of the messages that handlers still hold.
     fn take_back_unanswered(&mut self) {
-        self.release_timed_out();
         let pending: Vec<_> = self.slots.pending().collect();
         for (slot, offsets) in pending {
             self.redelivery.remove(slot, &offsets);
@@ -368,6 +370,10 @@ impl Schedule {
             rest = later;
 
             first.failure = history.failure;
+            // Beyond the limit, a dropped message counts as part of a batch, and gets a trial alone.
+            if history.was_dropped && Some(first.redeliveries) <= self.options.max_redeliveries {
+                first.failure = Failure::Dropped;
+            }
             match history
                 .due_seconds
                 .and_then(|due| self.due_times.wait_until(due))
@@ -473,6 +479,9 @@ impl Schedule {
     pub(super) fn take_due(&mut self, max: usize) -> Option<Messages> {
         let due = self.redelivery.take(max, |slot| self.slots.has(slot))?;
         self.slots.release(&due);
+        if self.options.max_redeliveries.is_some() && due.failure == Failure::Dropped {
+            self.slots.note_failed(&due);
+        }
         Some(self.detach_from_file(due).redelivered())
     }
 

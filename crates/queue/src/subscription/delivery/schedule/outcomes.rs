@@ -59,10 +59,9 @@ impl Schedule {
             return;
         }
 
-        let failure = messages.failure;
         let backoff = messages.backoff(delay, &self.options);
-        if self.options.max_redeliveries.is_some() && failure != Failure::Dropped {
-            self.slots.set_failure(&messages, failure);
+        if self.options.max_redeliveries.is_some() {
+            self.slots.note_failed(&messages);
         }
         self.slots.release(&messages);
 
