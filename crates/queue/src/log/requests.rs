@@ -357,6 +357,7 @@ impl Lake {
         let count = ranges_of(size, range_bytes);
         let tries_ranges = count > 1 && self.store().serves_ranges();
         if tries_ranges {
+            let _transfer = self.store().begin_transfer(hedge, size);
             let objects = self.store().objects().as_ref();
             if let Some(file) = Box::pin(read_ranges(objects, key, size, count)).await? {
                 return Ok(Some(file));

@@ -2,8 +2,8 @@
 //! first answer counts. This cuts the tail of S3's response times, and overtakes a GET that MinIO
 //! has put to sleep on a locked key.
 //!
-//! Hedges have a budget, and none is sent while the store fails or throttles. They are counted
-//! separately, as `HedgedGet` and `HedgedPut`.
+//! Hedges have a budget, and none is sent while the store fails or throttles, or while our own
+//! traffic may be the cause. They are counted separately, as `HedgedGet` and `HedgedPut`.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -15,6 +15,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
 
+use super::own_traffic::{OwnTraffic, RunningTransfer};
 use crate::storage::Store;
 
 /// The largest body of each size class. Latency percentiles are kept for each class. Larger bodies
@@ -110,6 +111,8 @@ pub(in crate::storage) struct Hedging {
     /// Recent response times, by [`Hedge`] and size class.
     recent: [[Mutex<Recent>; SIZE_CLASSES.len()]; 3],
     failed_at: Mutex<Option<Instant>>,
+    uploads: OwnTraffic,
+    downloads: OwnTraffic,
     /// Tracks the PUTs that are still running after another copy was answered. Each holds a
     /// receiver of this channel.
     losing_puts: watch::Sender<()>,
@@ -208,6 +211,7 @@ impl Store {
     {
         let hedging = &self.state.hedging;
         let sent = Instant::now();
+        let transfer = self.begin_transfer(hedge, bytes);
         // Trait objects keep `FuturesUnordered` and the spawned task from being compiled again for
         // each caller.
         let mut first = send(RequestCopy::Original).boxed();
@@ -226,10 +230,13 @@ impl Store {
 
         let mut hedges = FuturesUnordered::new();
         let mut turn = 0;
+        let mut postponed = Duration::ZERO;
         let (answer, winner) = loop {
             // The first hedge is due after the delay, and the second after three times the delay.
             let due = match delay {
-                Some(delay) if turn < hedge.max_hedges() => Some(sent + delay * 3_u32.pow(turn)),
+                Some(delay) if turn < hedge.max_hedges() => {
+                    Some(sent + postponed + delay * 3_u32.pow(turn))
+                }
                 _ => None,
             };
             tokio::select! {
@@ -239,6 +246,10 @@ impl Store {
                     break (answer, RequestCopy::Hedge);
                 },
                 () = sleep_until(due.unwrap_or(sent)), if due.is_some() => {
+                    if transfer.as_ref().is_some_and(RunningTransfer::may_lack_bandwidth) {
+                        postponed += sent.elapsed() / 4;
+                        continue;
+                    }
                     turn += 1;
                     if !hedging.is_paused() && recent.lock().spend() {
                         log_hedge(hedge, bytes, sent);
@@ -259,6 +270,14 @@ impl Store {
             answer: answer?,
             winner,
         })
+    }
+
+    /// Counts a transfer as our own traffic while the result is held. [`Self::hedged`] calls this.
+    pub(crate) fn begin_transfer(&self, kind: Hedge, bytes: u64) -> Option<RunningTransfer<'_>> {
+        match kind {
+            Hedge::Put => self.state.hedging.uploads.begin(bytes),
+            Hedge::Get | Hedge::BacklogGet => self.state.hedging.downloads.begin(bytes),
+        }
     }
 
     /// Waits for the slower copies of hedged PUTs, so that no object appears after the caller has
@@ -342,6 +361,30 @@ mod tests {
             )
             .await
         );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_file_is_hedged_unless_our_own_traffic_explains_its_time() {
+        for kind in [Hedge::Get, Hedge::Put] {
+            let store = warmed_up(kind, 100_000).await;
+            let file = |takes_ms| request(&store, kind, 100_000, takes_ms);
+            assert!(file(900).await);
+
+            file(10).await;
+            let sharing_the_network = futures::future::join_all([300; 30].map(file)).await;
+            assert_eq!(sharing_the_network, [false; 30]);
+
+            file(10).await;
+            assert_eq!(tokio::join!(file(900), file(900)), (true, true));
+
+            let quick_ones = async {
+                for _ in 0..90 {
+                    file(10).await;
+                }
+            };
+            let (was_hedged, ()) = tokio::join!(file(900), quick_ones);
+            assert!(was_hedged);
+        }
     }
 
     #[tokio::test(start_paused = true)]

@@ -7,6 +7,7 @@
 
 pub(super) mod bandwidth;
 pub(super) mod hedge;
+mod own_traffic;
 pub(super) mod throttle;
 pub(super) mod throughput;
 pub(super) mod upload_speeds;

@@ -1,12 +1,16 @@
-//! Transfers that take longer than the timeouts, which have their defaults here.
+//! Transfers that take longer than the timeouts, which have their defaults here, and hedges on a
+//! network with little room.
 
 use std::time::Duration;
 
 use futures::future::try_join_all;
 use object_store::ObjectStoreExt;
+use rand::prelude::*;
+use s3mq_queue::StartAt;
 use s3mq_testkit::{S3, elapsed};
 
 use crate::common::TestStore;
+use crate::support::{queue_at, unhedged};
 
 const FILE_BYTES: usize = 2_000_000;
 
@@ -101,4 +105,60 @@ async fn an_upload_has_time_to_leave_the_buffers() {
         .await
         .unwrap();
     assert_eq!(elapsed().as_secs(), 400);
+}
+
+/// Sends a file each second over a drawn line, while the consumer pauses once. Returns the sum of
+/// the seconds from sending to receiving.
+async fn summed_latency(seed: u64, has_hedges: bool) -> f64 {
+    const FILES: usize = 60;
+    let mut random = SmallRng::seed_from_u64(seed);
+    let file_bytes = *[30_000, 100_000, 500_000].choose(&mut random).unwrap();
+    let line = file_bytes as f64 * random.random_range(1.3..3.0);
+    let pause = Duration::from_secs(random.random_range(3..12));
+
+    let store = connect(S3::default().line(line as u64)).await;
+    let mut queue = queue_at(&store.store, "thin");
+    if !has_hedges {
+        queue = unhedged(&queue);
+    }
+    let builder = queue.producer().commit_interval(Duration::from_millis(100));
+    let producer = builder.open().await.unwrap();
+    let mut consumer = queue.consumer().open().await.unwrap();
+    let began = elapsed();
+
+    let sending = async {
+        for _ in 0..FILES {
+            producer.send(vec![0; file_bytes]).await.unwrap();
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+    };
+    let receiving = async {
+        let mut seconds = 0.0;
+        for number in 0..FILES {
+            let version = consumer.receive().await.unwrap().position().version;
+            seconds += (elapsed() - began).as_secs_f64() - number as f64;
+            if number == FILES / 3 {
+                drop(consumer);
+                tokio::time::sleep(pause).await;
+                let builder = queue.consumer().start(StartAt::Version(version + 1));
+                consumer = builder.open().await.unwrap();
+            }
+        }
+        seconds
+    };
+    let ((), seconds) = tokio::join!(sending, receiving);
+    seconds
+}
+
+#[test]
+fn hedges_make_no_drawn_line_slower() {
+    for seed in 0..8 {
+        let hedged = s3mq_testkit::run_seeded(seed, summed_latency(seed, true));
+        let plain = s3mq_testkit::run_seeded(seed, summed_latency(seed, false));
+        // Hedges of log entries shift the polls a little, either way.
+        assert!(
+            hedged <= 1.05 * plain,
+            "seed {seed}: {hedged} s and {plain} s"
+        );
+    }
 }
