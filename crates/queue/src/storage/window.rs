@@ -261,7 +261,7 @@ impl Window {
         let is_narrow = in_transfer > BUSY * self.bytes() as f64
             && round.waited > length.mul_f64(MIN_WAIT)
             && self.resting_rounds == 0
-            && (mean_transfer < QUICK_TRANSFER || self.has_slow_connections());
+            && self.may_risk_slower_transfers(mean_transfer);
         if !is_narrow {
             return;
         }
@@ -271,6 +271,17 @@ impl Window {
         } else if self.saturated_at.is_none() {
             self.leap(speed, mean_transfer);
         }
+    }
+
+    /// Whether the window may double, although each transfer might then take twice as long.
+    fn may_risk_slower_transfers(&self, mean_transfer: Duration) -> bool {
+        if mean_transfer < QUICK_TRANSFER || self.has_slow_connections() {
+            return true;
+        }
+        // Only another number of transfers shows whether the connections or the network are slow.
+        // So one doubling is tried, unless the transfers are slow enough to risk a timeout.
+        let is_first_try = !self.is_widened() && self.saturated_at.is_none();
+        is_first_try && mean_transfer <= SLOW_TRANSFER
     }
 
     /// Undoes the first widening that has only made each transfer slower, and all later widenings.
@@ -402,10 +413,23 @@ mod tests {
 
     #[s3mq_testkit::test]
     async fn the_first_round_widens_as_far_as_is_safe_on_a_saturated_line() {
-        for (millis, size) in [(250, 256), (1_000, 128), (2_000, 64), (3_000, 32)] {
+        for (millis, size) in [
+            (250, 256),
+            (1_000, 128),
+            (2_000, 64),
+            (3_000, 64),
+            (11_000, 32),
+        ] {
             let mut window = window(Some(budget()));
             assert_eq!(after_a_round(&mut window, millis).await, size);
         }
+    }
+
+    #[s3mq_testkit::test]
+    async fn slow_transfers_on_a_saturated_line_get_a_single_try() {
+        let mut window = window(Some(budget()));
+        assert_eq!(settle(&mut window, 8e6, ANY).await, [32, 32]);
+        assert!(window.saturated_at.is_some());
     }
 
     #[s3mq_testkit::test]

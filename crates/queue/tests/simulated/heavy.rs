@@ -183,3 +183,16 @@ async fn only_unanswered_messages_hold_a_window() {
         }
     }
 }
+
+#[s3mq_testkit::test]
+#[ignore = "slow"]
+async fn slow_connections_get_more_uploads() {
+    for seconds in [4, 8] {
+        let slow =
+            format!("method = 'PUT'\nkey = '*.parquet'\naction = 'delay'\ndelay_ms = {seconds}000");
+        let store = TestStore::of_server(S3::default().rule(&slow).start().await).await;
+        let speed = send(&queue_at(&store.store, "heavy"), 400).await;
+        // Four uploads carry 32 MB in that time.
+        assert!(speed > 1.5 * 32.0 / f64::from(seconds), "{speed} MB/s");
+    }
+}
