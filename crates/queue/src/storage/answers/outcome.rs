@@ -296,9 +296,12 @@ pub(in crate::storage) fn describe_refusal(
 
 /// The advice to append to a refusal; empty if there is none.
 fn advice_on_refusal(method: &str, answer: &Outcome, authorization: Authorization) -> &'static str {
+    // These causes have no error code of their own, so the text has to show them.
+    let said = answer.code_and_message().to_lowercase();
+    if method != "PUT" && (answer.is_kms_failure() || said.contains("kms:")) {
+        return "; the object's KMS key must be enabled, and the policies must allow kms:Decrypt";
+    }
     if method == "PUT" {
-        // These causes have no error code of their own, so the text has to show them.
-        let said = answer.code_and_message().to_lowercase();
         if said.contains("content-md5") || said.contains("checksum") {
             return "; if the bucket requires checksums, set AWS_CHECKSUM_ALGORITHM=SHA256";
         }
@@ -360,6 +363,19 @@ fn with_causes(error: &(dyn Error + 'static)) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_denial_by_kms_gets_advice_about_the_key() {
+        let advice = |message: &str| {
+            let body =
+                format!("<Error><Code>AccessDenied</Code><Message>{message}</Message></Error>");
+            let answer = Outcome::of(403, |_| None, body.as_bytes());
+            advice_on_refusal("GET", &answer, Authorization::PerRequest)
+        };
+        let role = "arn:aws:sts::123456789012:assumed-role/orders-consumer/i-0123456789abcdef0";
+        assert!(advice(&format!("User: {role} may not perform: kms:Decrypt")).contains("KMS key"));
+        assert!(advice("no access to the bucket kms-logs").contains("s3:GetObject"));
+    }
 
     #[derive(Debug, thiserror::Error)]
     #[error("outer: {0}")]

@@ -37,9 +37,15 @@ pub(crate) async fn check_conditions(
 ) -> Result<Option<Conditions>, StoreError> {
     let directory = scratch_directory(prefix);
     let if_match_key = directory.join("object");
-    let if_match = test_if_match(store, &if_match_key)
-        .await
-        .map_err(|error| store.request_error("PUT", &error))?;
+    let if_match = match test_if_match(store, &if_match_key).await {
+        Ok(if_match) => if_match,
+        Err(error) => {
+            if !is_temporary(&error) {
+                let _ = store.objects().delete(&if_match_key).await;
+            }
+            return Err(store.request_error("PUT", &error));
+        }
+    };
 
     let mut keys = numbered_keys(&directory, "race", MANY_RACES);
     let objects = store.objects().as_ref();
@@ -77,7 +83,7 @@ async fn test_if_match(store: &Store, key: &Path) -> Result<IfMatch, Error> {
         let mode = PutMode::Update(first.clone());
         let put = objects.put_opts(key, body.into(), mode.into()).await;
         if let Err(error) = put
-            && is_temporary(&error)
+            && is_unrelated_to_condition(&error)
         {
             return Err(error);
         }
@@ -96,6 +102,19 @@ async fn test_if_match(store: &Store, key: &Path) -> Result<IfMatch, Error> {
 /// the store checks the request's precondition.
 pub(super) fn is_temporary(error: &Error) -> bool {
     RequestFailed::among_causes(error).is_some_and(|failed| failed.is_retryable)
+}
+
+/// Whether a PUT has failed for a reason that says nothing about its precondition.
+pub(super) fn is_unrelated_to_condition(error: &Error) -> bool {
+    let Some(failed) = RequestFailed::among_causes(error) else {
+        return false;
+    };
+    // A store that lacks a condition calls the request invalid, unsupported or conflicting.
+    let may_be_about_condition = matches!(
+        failed.outcome.status,
+        Some(400 | 404 | 405 | 409 | 412 | 501)
+    );
+    failed.is_retryable || failed.outcome.is_kms_failure() || !may_be_about_condition
 }
 
 /// Whether a PUT with `If-Match` creates an object that isn't there, as on MinIO before
@@ -118,7 +137,7 @@ pub(crate) fn if_match_creates_objects<'a>(
         let deleted = store.objects().delete(&key).await;
         check_cleanup(store, &directory, deleted).await?;
         match put {
-            Err(error) if is_temporary(&error) => {
+            Err(error) if is_unrelated_to_condition(&error) => {
                 Err(store.request_error("PUT with If-Match", &error))
             }
             put => Ok(put.is_ok()),

@@ -10,6 +10,7 @@ use object_store::path::Path;
 use object_store::{Error, ObjectStoreExt, PutMode, Result, UpdateVersion};
 use s3mq_seam::random;
 
+use super::conditions::is_unrelated_to_condition;
 use crate::storage::{PREFLIGHT, Store, one_line};
 
 pub(in crate::storage) fn unquote(version: &mut UpdateVersion) {
@@ -59,8 +60,10 @@ impl Store {
         if !matches!(with_quotes, Err(Error::Precondition { .. })) {
             return Ok(false);
         }
-        if self.replace_version(key, bare.clone()).await.is_err() {
-            return Ok(false);
+        match self.replace_version(key, bare.clone()).await {
+            Ok(()) => {}
+            Err(error) if is_unrelated_to_condition(&error) => return Err(error),
+            Err(_) => return Ok(false),
         }
         // The last PUT has made the ETag stale, so the store has to refuse it now.
         let when_stale = self.replace_version(key, bare).await;

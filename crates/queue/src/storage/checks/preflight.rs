@@ -10,7 +10,7 @@ use object_store::path::Path;
 use object_store::{Error, ObjectStoreExt, PutMode, PutPayload, UpdateVersion};
 use s3mq_clock::monotonic_ns;
 
-use super::conditions::is_temporary;
+use super::conditions::{is_temporary, is_unrelated_to_condition};
 use super::races::{IfMatch, RaceOutcome, check_atomic, races_on};
 use super::scratch::{
     check_cleanup, create, create_own, delete_all, numbered_keys, scratch_directory,
@@ -276,7 +276,12 @@ async fn replace_twice(
         // only the content shows whether the object was replaced.
         let content = objects.get(key).await?.bytes().await?;
         if content != "third" {
-            report("PUT with If-Match is refused: only one bench can ever lock a prefix");
+            if is_unrelated_to_condition(&error) {
+                // This is no failure, since a producer needs no permission to replace objects.
+                report("If-Match is untested: the store didn't permit replacing an object");
+            } else {
+                report("PUT with If-Match is refused: only one bench can ever lock a prefix");
+            }
             return Ok(IfMatch::Unusable);
         }
     }

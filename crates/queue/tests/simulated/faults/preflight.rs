@@ -56,3 +56,15 @@ async fn a_refusal_of_the_current_etag_is_reported() {
     let said = verdict(CURRENT_ETAG..=LAST_RETRY, "status", 412).await;
     assert!(said.starts_with("PUT with If-Match is refused"), "{said}");
 }
+
+#[s3mq_testkit::test]
+async fn a_denied_put_says_nothing_about_if_match() {
+    let rule = "method = 'PUT'\nkey = '*/object'\nnth = [2]\naction = 'status'\nstatus = 403";
+    let server = s3mq_testkit::S3::default().rule(rule).start().await;
+    let store = crate::common::TestStore::of_server(server).await;
+    let prefix = "denied".parse().unwrap();
+    let never = Box::pin(std::future::pending());
+    let checked = s3mq_queue::command::check_conditions(&store.store, &prefix, never).await;
+    let error = checked.unwrap_err().to_string();
+    assert!(error.contains("403"), "{error}");
+}
