@@ -161,7 +161,7 @@ impl Store {
                         backoff = Backoff(FIRST_PAUSE);
                         let _ = events.try_send(created);
                     };
-                    read_events(stream, forward).await
+                    read_events(stream, directory, forward).await
                 }
                 // This refusal may be temporary: a token may have expired, or a proxy may answer
                 // for a store that restarts.
@@ -229,7 +229,11 @@ impl Store {
 }
 
 /// Calls `forward` with each event until the stream ends.
-async fn read_events(stream: HttpResponse, mut forward: impl FnMut(Created)) -> Ended {
+async fn read_events(
+    stream: HttpResponse,
+    directory: &str,
+    mut forward: impl FnMut(Created),
+) -> Ended {
     let mut chunks = stream.into_body().bytes_stream();
     let mut unread = Vec::new();
     while unread.len() <= MAX_LINE_BYTES {
@@ -242,7 +246,7 @@ async fn read_events(stream: HttpResponse, mut forward: impl FnMut(Created)) -> 
             continue;
         };
         for line in unread[..=last_newline].split_inclusive(|byte| *byte == b'\n') {
-            for created in parse(line) {
+            for created in parse(line, directory) {
                 forward(created);
             }
         }
@@ -252,7 +256,7 @@ async fn read_events(stream: HttpResponse, mut forward: impl FnMut(Created)) -> 
 }
 
 /// The events of a line; none for a ping or anything unknown.
-fn parse(line: &[u8]) -> impl Iterator<Item = Created> + use<> {
+fn parse(line: &[u8], directory: &str) -> impl Iterator<Item = Created> {
     #[derive(Default, Deserialize)]
     #[serde(rename_all = "PascalCase")]
     struct Line {
@@ -276,15 +280,32 @@ fn parse(line: &[u8]) -> impl Iterator<Item = Created> + use<> {
     let objects = records.into_iter().map(|record| record.s3.object);
     objects.filter_map(|Object { key, size }| {
         Some(Created {
-            key: Path::parse(key).ok()?,
+            key: decode_key(&key, directory)?,
             size,
         })
     })
 }
 
+/// The key of an event below `directory`. MinIO sends it as it is, and RustFS encodes it like a
+/// value in a URL's query. A plain key isn't decoded, since its directory may contain `%` or `+`.
+fn decode_key(key: &str, directory: &str) -> Option<Path> {
+    if key.contains('/') && key.starts_with(directory) {
+        return Path::parse(key).ok();
+    }
+    Path::from_url_path(key.replace('+', " ")).ok()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_key_is_decoded_only_if_it_is_encoded() {
+        for key in ["a b+%41/x", "a+b%2B%2541%2Fx", "a%20b%2B%2541/x"] {
+            assert_eq!(decode_key(key, "a b+%41/").unwrap().as_ref(), "a b+%41/x");
+        }
+        assert_eq!(decode_key("log%2Fx", "").unwrap().as_ref(), "log/x");
+    }
 
     #[test]
     fn events_are_read_and_anything_else_is_passed_over() {
@@ -294,7 +315,7 @@ mod tests {
             key: Path::parse("a b/%41.json").unwrap(),
             size: 7,
         };
-        assert_eq!(parse(event).collect::<Vec<_>>(), [created]);
+        assert_eq!(parse(event, "a b/").collect::<Vec<_>>(), [created]);
         for other in [
             &br#"{"Records":null}"#[..],
             b" \n",
@@ -302,7 +323,7 @@ mod tests {
             b"\xff",
             &event[..40],
         ] {
-            assert_eq!(parse(other).count(), 0);
+            assert_eq!(parse(other, "").count(), 0);
         }
     }
 }
