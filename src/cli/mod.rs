@@ -9,6 +9,7 @@ mod flags;
 pub(crate) mod fuzz;
 pub mod given_file;
 mod interrupt;
+mod log_filter;
 mod parsing;
 pub mod storage;
 
@@ -201,8 +202,7 @@ fn run_on_new_runtime(command: Work) -> Result<Exit, Failure> {
 
 /// Logs go to standard error. `RUST_LOG` chooses what is logged, by default the warnings of s3mq.
 fn start_logging() {
-    let filter = tracing_subscriber::EnvFilter::try_from_default_env()
-        .unwrap_or_else(|_| tracing_subscriber::EnvFilter::new("s3mq=warn"));
+    let filter = log_filter::from_environment();
     // Colours are used if standard error is a terminal that shows them and the user wants them
     // (NO_COLOR, TERM=dumb, CLICOLOR).
     let has_colours =

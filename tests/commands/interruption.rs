@@ -2,6 +2,7 @@
 
 use rustix::process::Signal;
 
+use crate::support::TRACE_EVERYTHING;
 use crate::support::harness::s3mq;
 use crate::support::processes::wait_for;
 
@@ -22,7 +23,7 @@ fn trace_logging_does_not_block() {
     // The requests of a preload are as many on every machine.
     let bench =
         "bench --rate 200 --seconds-to-stream 1 --preload-versions 10 --checkpoint-interval 0";
-    let finished = s3mq(bench).env("RUST_LOG", "trace").run();
+    let finished = s3mq(bench).env("RUST_LOG", TRACE_EVERYTHING).run();
     finished.exits(0);
     for role in ["[consumer]", "[producer]"] {
         let logged = finished.stderr.lines().any(|line| line.starts_with(role));

@@ -3,6 +3,7 @@
 use std::fs;
 use std::sync::{Arc, OnceLock};
 
+use crate::support::TRACE_EVERYTHING;
 use crate::support::closed_port::{closed_address, closed_endpoint};
 use crate::support::gateway::{Gateway, refusal};
 use crate::support::processes::{children, wait_for};
@@ -26,7 +27,7 @@ fn a_bench_keeps_its_secret() {
     // The loudest log, of every library too.
     let bench = store
         .s3mq(command)
-        .env("RUST_LOG", "trace")
+        .env("RUST_LOG", TRACE_EVERYTHING)
         .env("MINIO_S3_ENDPOINT", &gateway.endpoint())
         .spawn();
     let children = wait_for("both children", || {
@@ -100,7 +101,7 @@ fn errors_do_not_leak_secrets() {
                 .s3mq(&format!(
                     "{command} {deadlines} --s3-backend s3 --bucket s3mq --endpoint {endpoint}"
                 ))
-                .env("RUST_LOG", "trace")
+                .env("RUST_LOG", TRACE_EVERYTHING)
                 .env("RUST_BACKTRACE", "1");
             // Give the keys where AWS's default chain finds them.
             command

@@ -24,3 +24,8 @@ pub(crate) mod stalls;
 pub(crate) mod store;
 pub(crate) mod tables;
 pub(crate) mod vanishing;
+
+/// A `RUST_LOG` for all that s3mq and its dependencies log. A name also stands for the crates whose
+/// names begin with it.
+pub(crate) const TRACE_EVERYTHING: &str =
+    "trace,aws,buoyant,delta,h2,hyper,librdkafka,mio,object_store,rdkafka,reqwest,rustls,s3s";

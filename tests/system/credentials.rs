@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
+use crate::support::TRACE_EVERYTHING;
 use crate::support::excerpts::lines_with;
 use crate::support::harness::S3mq;
 use crate::support::snapshots::masked;
@@ -41,7 +42,7 @@ fn credentials_are_renewed_while_a_run_goes_on() {
          --autocommit-duration-ms 100 --quiet --endpoint",
     );
     let bench = with_process(bench.arg(store.endpoint()), 3)
-        .env("RUST_LOG", "trace")
+        .env("RUST_LOG", TRACE_EVERYTHING)
         .spawn();
     bench.wait_for_rows("benchmark-results/100.csv");
     let before = calls(&bench.path("calls"));

@@ -7,6 +7,7 @@ use rdkafka::producer::{
 use rustix::process::Signal;
 
 use super::broker::{Broker, TIMEOUT, account, as_user, config, kafka};
+use crate::support::TRACE_EVERYTHING;
 use crate::support::processes::{children, wait_for};
 
 #[test]
@@ -147,7 +148,7 @@ fn results_have_the_settings_and_nothing_has_the_password() {
         "--kafka-config",
         "debug=conf,security",
     ]);
-    let bench = bench.env("RUST_LOG", "trace").spawn();
+    let bench = bench.env("RUST_LOG", TRACE_EVERYTHING).spawn();
     broker.wait_for_messages();
     let mut texts: Vec<_> = children(bench.pid())
         .into_iter()
