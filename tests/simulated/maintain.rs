@@ -7,6 +7,7 @@ use s3mq_testkit::S3;
 use crate::support::contents::queue;
 use crate::support::harness::s3mq;
 use crate::support::snapshots::masked;
+use crate::support::tables::objects;
 use crate::world;
 
 #[s3mq_testkit::test]
@@ -120,4 +121,36 @@ fn a_bench_maintains_its_tables_and_counts_what_that_costs() {
         .lines()
         .filter(|line| line.contains("retention") && line.contains("rate 600: "));
     snapshot!(lines.map(|line| masked(line, r"([ $])[\d.,]*\d([^:\d]|$)", "$1[N]$2")));
+}
+
+#[s3mq_testkit::test]
+async fn an_operator_sees_what_a_round_will_expire() {
+    let store = world::start(S3::default()).await;
+    let produce = "producer --lake-path kept --rate max --messages";
+    store.run(&format!("{produce} 5")).await.exits(0);
+    let subscription = queue(&store, "kept").subscription("billing").open().await;
+    subscription.unwrap().close().await.unwrap();
+    tokio::time::sleep(Duration::from_secs(60)).await;
+    store.run(&format!("{produce} 1")).await.exits(0);
+
+    let mut texts = Vec::new();
+    let before = objects(&store, "kept").await;
+    for command in [
+        "stats",
+        "maintain --retention 14 --dry-run",
+        "maintain --retention 14s --dry-run --keep-unacknowledged",
+    ] {
+        let finished = store.run(&format!("{command} --lake-path kept")).await;
+        texts.push(finished.exits(0).transcript());
+    }
+    assert_eq!(objects(&store, "kept").await, before);
+
+    store
+        .run("maintain --lake-path kept --retention 14s")
+        .await
+        .exits(0);
+    texts.push(store.run("stats --lake-path kept").await.transcript());
+    let json = store.run("stats --lake-path kept --json").await;
+    assert_eq!(json.stdout.lines().count(), 1);
+    snapshot!([masked(&texts.join("\n"), r"[\d.]+ (Ki)?B in", "[SIZE] in")]);
 }

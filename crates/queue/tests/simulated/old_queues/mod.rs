@@ -1,5 +1,8 @@
 //! Queues with long logs: what opening and retention request, and the doubts that make them list.
 
+mod opening;
+mod upkeep;
+
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,7 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use s3mq_queue::low_level::{CheckpointOptions, Maintained, RetentionOptions};
-use s3mq_queue::{Queue, Schema, StartAt, SubscriptionType};
+use s3mq_queue::{ProducerBuilder, Queue, QueueProducer, Schema, StartAt, SubscriptionType};
 use s3mq_testkit::bucket::{Bucket, Connection, Counts, Frozen, Of};
 use serde_json::{Value, json};
 use tokio::time::{Instant, advance, sleep};
@@ -124,6 +127,17 @@ impl Table {
         let add = str::from_utf8(&commit).unwrap().lines().last().unwrap();
         let add: Value = serde_json::from_str(add).unwrap();
         format!("t/{}", add["add"]["path"].as_str().unwrap())
+    }
+
+    /// Commits this many messages, one at a time.
+    async fn commit_each(&self, builder: ProducerBuilder, count: usize) -> QueueProducer {
+        let producer = builder.open().await.unwrap();
+        for _ in 0..count {
+            producer.send("one").await.unwrap();
+            producer.flush().await.unwrap();
+            sleep(SECOND / 10).await;
+        }
+        producer
     }
 
     async fn round(&self) -> Maintained {

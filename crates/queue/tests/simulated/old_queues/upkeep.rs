@@ -1,0 +1,103 @@
+//! The checkpoints and rounds that keep an old queue in shape.
+
+use super::*;
+
+#[s3mq_testkit::test]
+async fn only_a_maintained_queue_without_a_given_interval_gets_extra_checkpoints() {
+    for (has_round, interval, expected) in [
+        (true, None, &[400, 800][..]),
+        (true, Some(1_000), &[]),
+        (false, None, &[]),
+    ] {
+        let table = Table::with_versions(LONG).await;
+        if has_round {
+            table.round().await;
+        }
+        table.take_sent();
+        let mut builder = table.queue().await.producer();
+        if let Some(interval) = interval {
+            builder = builder.checkpoint_interval(interval);
+        }
+        table.commit_each(builder, 900).await.close().await.unwrap();
+        let made: Vec<u64> = (1..=900)
+            .filter(|after| table.has(&checkpoint(LONG + after)))
+            .collect();
+        assert_eq!(made, expected);
+        let sent = table.take_sent();
+        println!("{sent:?}");
+        sent.assert_at_most_end_listings();
+    }
+}
+
+#[s3mq_testkit::test]
+async fn a_round_that_is_cut_off_is_made_up_for_by_the_next_producer() {
+    let table = Table::default();
+    table.send("old").await;
+    table.round().await;
+    advance(2 * HOUR).await;
+
+    let queue = table.queue().await;
+    let options = an_hour();
+    let lease = "t/_s3mq/maintainer.json";
+    let released = table.get(lease);
+    let is_taken = async {
+        while table.get(lease) == released {
+            sleep(SECOND / 1_000).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        () = is_taken => {}
+        _ = queue.maintain(&options) => panic!("the round wasn't cut off"),
+    }
+    sleep(SECOND).await;
+
+    let producer = queue.producer().retention(HOUR).open().await.unwrap();
+    producer.close().await.unwrap();
+    assert_eq!(queue.summarize().await.unwrap().contents.messages, 0);
+}
+
+#[s3mq_testkit::test]
+async fn the_cleaned_part_of_a_versioned_log_is_listed_once_a_day() {
+    let table = Table::cleaned().await;
+    table.bucket.lock().is_versioned = true;
+    table.put(&entry(7), EMPTY_COMMIT);
+    assert!(table.later_round().await.deleted_log_files >= LONG);
+    let sent = table.take_sent();
+    assert!(
+        !sent
+            .listings
+            .iter()
+            .any(|prefix| prefix.ends_with(WHOLE_LOG)),
+        "{sent:?}"
+    );
+
+    advance(24 * HOUR).await;
+    table.later_round().await;
+    assert!(!table.has(&entry(7)));
+}
+
+#[s3mq_testkit::test]
+async fn a_round_replaces_a_checkpoint_that_is_damaged_where_opening_does_not_read() {
+    let table = Table::with_versions(100).await;
+    table.send("second").await;
+    table.round().await;
+    let key = checkpoint(table.latest());
+    let mut damaged = table.get(&key).to_vec();
+    damaged[4..60].fill(0xff);
+    table.put(&key, damaged.clone());
+
+    assert_eq!(
+        table
+            .queue()
+            .await
+            .summarize()
+            .await
+            .unwrap()
+            .contents
+            .messages,
+        2
+    );
+    table.round().await;
+    assert_ne!(table.get(&key), damaged);
+}
