@@ -39,6 +39,7 @@ from . import (
     pathway,
     plain_deltalake,
     python,
+    queries,
     rows,
     small,
     subscriptions,
@@ -131,6 +132,9 @@ PARTS = {
         {"versions": 864_000, "seconds": P99_SECONDS, "runs": 3},
         {"versions": 12_000},
         servers=(MINIO,),
+    ),
+    "queries": Part(
+        queries.measure, {MEASUREMENTS: queries.render}, {"versions": 86_400, "runs": 3}, {"versions": 1_100}
     ),
     "python": Part(
         python.measure,
