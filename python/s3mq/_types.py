@@ -64,7 +64,7 @@ class ProducerOptions(TypedDict, total=False):
     compression: the compression of data files (default: "none").
     encoding: the encoding of the messages in data files (default: "plain").
     checkpoint_interval: the least number of versions between two checkpoints. With 0, none are made. By default it is
-        1,000, and a queue with retention gets further checkpoints where they are cheap.
+        1,000, and a queue with retention gets extra checkpoints where they are cheap.
     id: the value of the column `producer` (default: -1).
     append_to_existing: also write to a table that s3mq didn't create (default: False).
     """

@@ -8,7 +8,7 @@ use s3mq_queue::command::ProducerSettings;
 #[derive(Clone, Debug, Args)]
 pub(crate) struct CheckpointFlags {
     /// Write a checkpoint after this many versions, or after 5 % of the table's versions if that is
-    /// more. 0 disables checkpoints. They are written in the background [default: 1000, and further
+    /// more. 0 disables checkpoints. They are written in the background [default: 1000, and extra
     /// checkpoints if the table has retention]
     #[arg(long, value_name = "VERSIONS", value_parser = count::<u64>(0..))]
     pub(crate) checkpoint_interval: Option<u64>,

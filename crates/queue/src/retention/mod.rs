@@ -43,7 +43,6 @@ mod table_files;
 mod unacknowledged;
 mod vacuum;
 
-use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -216,13 +215,7 @@ async fn round(
     let (mut checkpoint_requests, made) =
         make_checkpoint_without(lake, opened.version, checkpoint_options.clone(), is_deleted).await;
     made?;
-    if let Some(previous) = previous {
-        warn_of_gap(
-            lake,
-            previous.version + 1..=checkpoint_version.min(opened.version),
-        )
-        .await;
-    }
+    let checked_version = check_for_gaps(lake, previous, checkpoint_version, opened.version).await;
     let files = TableFiles::read(lake, opened.version).await?;
 
     let expires_ms = expires_ms(lake, &opened, options, now_ms).await?;
@@ -286,20 +279,39 @@ async fn round(
     };
     let record = LastRound {
         ended_ms: lake.store().now_ms(),
-        version: opened.version,
+        checked_version,
         retention_seconds: options.retention.as_secs(),
+        kept_seconds: now_ms.abs_diff(expires_ms) / 1_000,
     };
     Ok(FinishedRound { maintained, record })
 }
 
 /// Warns of a gap in versions that the producers' checkpoints cover. Those checkpoints are made
 /// from cached entries, and opening skips appends, so only a slow consumer would meet the gap.
-async fn warn_of_gap(lake: &Lake, versions: RangeInclusive<u64>) {
-    // Each checkpoint of a short log lists its entries.
-    if *versions.end() >= scaled(LONG_LOG)
-        && let Err(error) = refuse_gap(lake, versions).await
-    {
-        tracing::warn!("{}: {error}", lake.describe());
+/// Returns the version up to which the log is checked, given that this round's checkpoint has read
+/// the versions from `base_checkpoint` to `latest`.
+async fn check_for_gaps(
+    lake: &Lake,
+    previous: Option<LastRound>,
+    base_checkpoint: u64,
+    latest: u64,
+) -> u64 {
+    // Without rounds, and in a short log, each checkpoint lists its own entries.
+    let Some(previous) = previous else {
+        return latest;
+    };
+    if base_checkpoint < scaled(LONG_LOG) {
+        return latest;
+    }
+
+    let unchecked = previous.checked_version + 1..=base_checkpoint.min(latest);
+    let Err(error) = refuse_gap(lake, unchecked).await else {
+        return latest;
+    };
+    tracing::warn!("{}: {error}", lake.describe());
+    match error {
+        CoreError::Gap { .. } => latest,
+        _ => previous.checked_version,
     }
 }
 

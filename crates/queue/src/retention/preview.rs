@@ -44,7 +44,7 @@ pub(crate) async fn preview(
         ..RoundPreview::default()
     };
     if options.keep_unacknowledged {
-        for (name, mark) in mark_delete_positions(lake).await? {
+        for (name, mark) in mark_delete_positions(lake, &table).await? {
             expires_ms = expires_ms.min(needed_since_ms(lake, &table, &name, mark).await?);
         }
     }

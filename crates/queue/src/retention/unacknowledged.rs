@@ -37,8 +37,8 @@ pub(super) async fn needed_since_ms(
         return Ok(0);
     }
 
-    // Versions without messages hold nothing back. Rounds commit such versions, and a subscription
-    // passes them only while it has a consumer.
+    // The rounds' own commits hold nothing back, since a subscription passes them only while it has
+    // a consumer.
     let mut first = mark.version;
     let oldest = lake.oldest_version().await?.unwrap_or(0);
     if first < oldest && held_no_message(lake, &(first..=oldest - 1)).await? {
@@ -50,7 +50,7 @@ pub(super) async fn needed_since_ms(
             // The version is gone, so the subscription may need everything that is left.
             return Ok(0);
         };
-        if entry.concerns_consumers() {
+        if entry.concerns_consumers() || entry.end.is_some() {
             tracing::info!(
                 "the subscription {name} keeps what was committed from version {version} on"
             );
@@ -86,7 +86,7 @@ pub(super) async fn subscriptions_behind(
     before_ms: i64,
 ) -> Result<Vec<(SubscriptionName, u64)>, CoreError> {
     let mut behind = Vec::new();
-    let marks = mark_delete_positions(lake).await?;
+    let marks = mark_delete_positions(lake, table).await?;
     if marks.is_empty() {
         return Ok(behind);
     }

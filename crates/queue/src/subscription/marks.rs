@@ -70,15 +70,7 @@ pub(crate) async fn slowest_subscription(
         take_from_members(lake, &name, &mut cursor.state)
             .await
             .map_err(failed)?;
-        // Keep everything for a subscription that is being created, or that belongs to an earlier
-        // table or history, since it may start at version 0.
-        let is_stale = is_stale(lake, &name, &cursor.state, Some(table)).await?;
-        let undone = cursor.state.undone_commit(lake, table.version).await?;
-        let mark = if is_stale || undone.is_some() {
-            Position::default()
-        } else {
-            cursor.state.mark_delete()
-        };
+        let mark = mark_in_table(lake, &name, &cursor.state, table).await?;
         marks.push((mark, name));
     }
 
@@ -93,16 +85,36 @@ pub(crate) async fn slowest_subscription(
 /// [`slowest_subscription`], it writes nothing.
 pub(crate) async fn mark_delete_positions(
     lake: &Lake,
+    table: &Opened,
 ) -> Result<Vec<(SubscriptionName, Position)>, CoreError> {
     let mut marks = Vec::new();
     for name in listed_names(lake).await?.into_keys() {
         match read(lake, &name).await {
             Ok(saved) if !saved.state.slots.is_empty() => {
-                marks.push((name, saved.state.mark_delete()))
+                let mark = mark_in_table(lake, &name, &saved.state, table).await?;
+                marks.push((name, mark));
             }
             Ok(_) | Err(CoreError::Missing { .. }) => {}
             Err(error) => return Err(error),
         }
     }
     Ok(marks)
+}
+
+/// The position before which a subscription needs nothing. One that is being created, or that
+/// belongs to an earlier table or history, may start at version 0.
+async fn mark_in_table(
+    lake: &Lake,
+    name: &SubscriptionName,
+    state: &State,
+    table: &Opened,
+) -> Result<Position, CoreError> {
+    if is_stale(lake, name, state, Some(table)).await? {
+        return Ok(Position::default());
+    }
+    // The table may have grown since it was opened, but then the log has the commit.
+    match state.undone_commit(lake, table.version).await? {
+        Some(_) => Ok(Position::default()),
+        None => Ok(state.mark_delete()),
+    }
 }

@@ -18,9 +18,11 @@ const MAINTAINED_FOR: Duration = Duration::from_secs(2 * 86_400);
 pub(crate) struct LastRound {
     /// When the round ended, in Unix milliseconds of the store's clock.
     pub ended_ms: i64,
-    /// The version of the round's checkpoint.
-    pub version: u64,
+    /// The log was checked for gaps up to this version.
+    pub checked_version: u64,
     pub retention_seconds: u64,
+    /// How much of the log the round has kept. It exceeds the retention if a subscription is behind.
+    pub kept_seconds: u64,
 }
 
 impl LastRound {

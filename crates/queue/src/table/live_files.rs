@@ -16,14 +16,13 @@ use serde_json::{Deserializer, Value};
 
 use super::key_forms::is_data_file;
 use super::open::Opened;
-use super::snapshot::{AnyError, with_snapshot};
+use super::snapshot::{AnyError, is_store_error, with_snapshot};
 use crate::error::CoreError;
 use crate::log::action_columns::{ActionColumn, paths};
 use crate::log::entry::{Add, AddLine};
 use crate::log::kernel::engine;
 use crate::log::lake::Lake;
 use crate::log::segment_engine::SegmentEngine;
-use crate::storage::RequestFailed;
 
 /// A data file of a table, with its modification time.
 #[derive(Debug)]
@@ -233,7 +232,15 @@ pub(crate) async fn survey(lake: &Lake, table: &Opened) -> Result<Survey, CoreEr
     };
     let what = || format!("reading version {} of {}", table.version, lake.describe());
     let task_lake = lake.clone();
-    let task = spawn_blocking(move || read_survey(&task_lake, &snapshot));
+    let task = spawn_blocking(move || match read_survey(&task_lake, &snapshot) {
+        // The checkpoint may be damaged in a column that opening doesn't read.
+        Err(error) if !is_store_error(&*error) => {
+            with_snapshot(&task_lake, Some(snapshot.version()), &|table| {
+                read_survey(&task_lake, &table.kernel)
+            })
+        }
+        surveyed => surveyed,
+    });
     let joined = lake
         .store()
         .unless_stalled(what, task)
@@ -241,15 +248,13 @@ pub(crate) async fn survey(lake: &Lake, table: &Opened) -> Result<Survey, CoreEr
         .map_err(|outage| lake.stalled(what(), outage))?;
     match joined? {
         Ok(survey) => Ok(survey),
-        Err(error) if RequestFailed::among_causes(&error).is_some() => {
-            Err(lake.failed(what(), &error))
-        }
+        Err(error) if is_store_error(&*error) => Err(lake.failed(what(), &*error)),
         Err(_) => Ok(Survey::default()),
     }
 }
 
 /// Surveys the data files with the kernel. Blocks the thread.
-fn read_survey(lake: &Lake, snapshot: &Snapshot) -> delta_kernel::DeltaResult<Survey> {
+fn read_survey(lake: &Lake, snapshot: &Snapshot) -> Result<Survey, AnyError> {
     let mut survey = Survey::default();
     let mut removed = HashSet::new();
     // Plain appends add nothing that the survey looks for.

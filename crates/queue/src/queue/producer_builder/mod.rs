@@ -239,7 +239,7 @@ impl ProducerBuilder {
     }
 
     /// The least number of versions between two checkpoints. With 0, none are made. By default it
-    /// is 1,000, and a queue with retention gets further checkpoints where they are cheap.
+    /// is 1,000, and a queue with retention gets extra checkpoints where they are cheap.
     pub fn checkpoint_interval(mut self, versions: u64) -> Self {
         self.options.checkpoint_interval = versions;
         self.options.makes_extra_checkpoints = false;

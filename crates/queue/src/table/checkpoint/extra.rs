@@ -102,7 +102,7 @@ impl ExtraCheckpoint {
         let cost = CheckpointCost {
             actions: last.size,
             bytes: last.size_in_bytes.unwrap_or(0),
-            retention: Duration::from_secs(round.retention_seconds),
+            retention: Duration::from_secs(round.kept_seconds),
         };
         Some(Self {
             is_due: cost.is_due(version.saturating_sub(last.version), age),

@@ -9,6 +9,7 @@ use super::waiting::Asking;
 use super::{Committer, Found, MAX_READS_AT_ONCE};
 use crate::error::CoreError;
 use crate::log::backlog::Backlog;
+use crate::log::damage::refuse_gap;
 use crate::log::entries::Entries;
 use crate::log::entry::Entry;
 use crate::table::identity::check_entry;
@@ -121,6 +122,9 @@ impl Committer {
                 // The entry may be missing even after a PUT was answered with "exists", because a
                 // store may answer 409 without having an object.
                 let Some(bytes) = polled.bytes else {
+                    if self.next < self.seen_ahead {
+                        Box::pin(refuse_gap(&lake, self.next..=self.next)).await?;
+                    }
                     return Ok(Found::Nothing);
                 };
                 if let Some(found) = self.pass(&bytes, asked, proposal).await? {

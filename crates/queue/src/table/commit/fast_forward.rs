@@ -42,6 +42,7 @@ impl Committer {
         self.access
             .check(&self.lake, Some(&table.protocol), Some(&table.metadata))?;
 
+        self.seen_ahead = table.version;
         let mut next = table.version + 1;
         if let Some(since_ms) = needed_since_ms {
             // An entry that is missing or has no date counts as recent.

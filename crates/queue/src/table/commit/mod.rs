@@ -3,7 +3,7 @@
 //!
 //! After any response except success, the log is read to find out what happened. The committer
 //! moves on to a later version in only two cases: it has read another writer's entry for this
-//! version, or none of its PUTs can have been applied and a listing shows later versions.
+//! version, or none of its PUTs can have been applied and the log is seen to have later versions.
 //!
 //! The work of a [`Committer`] is divided among four submodules:
 //!
@@ -74,6 +74,8 @@ pub(crate) struct Committer {
     access: Access,
     /// The version that the next PUT is for.
     next: u64,
+    /// The latest version that a fast-forward has seen. A free version before it is a gap.
+    seen_ahead: u64,
     /// The versions from this one to the tip are known to be plain appends.
     appends_since: u64,
     /// When we sent the last request that found the tip, which is the version before `next`. The
@@ -124,6 +126,7 @@ impl Committer {
             lake,
             access: Access::Write,
             next: tip + 1,
+            seen_ahead: 0,
             appends_since: tip + 1,
             tip_seen,
             was_paused: false,

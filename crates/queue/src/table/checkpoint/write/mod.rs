@@ -205,8 +205,9 @@ async fn write(
     if let Some(first) = first_cached
         && version >= scaled(LONG_LOG)
         && LastRound::if_recent(&lake).await.is_none()
+        && let Err(gap @ CoreError::Gap { .. }) = refuse_gap(&lake, first..=version - 1).await
     {
-        refuse_gap(&lake, first..=version - 1).await?;
+        return Err(CoreError::Checkpoint(format!("it was written, but {gap}")));
     }
     Ok(())
 }
