@@ -2,8 +2,8 @@
 
 use std::ops::RangeInclusive;
 
-use super::follower::Snapshot;
-use super::history::History;
+use super::follower::SnapshotFiles;
+use super::history::LogHistory;
 use super::options::{ConsumerOptions, Start};
 use super::position::Position;
 use crate::error::{CoreError, ErrorKind};
@@ -12,14 +12,14 @@ use crate::log::lake::Lake;
 use crate::table::access::Access;
 use crate::table::commit::{TIP_MAY_BE_STALE, skip_if_late};
 use crate::table::live_files::{Order, timed_live_files};
-use crate::table::open::{Opened, open};
+use crate::table::open::{OpenedTable, open};
 
 /// A table that the caller has opened, so that its consumer needn't read the log again.
 #[derive(Debug)]
 pub(crate) struct KnownTable {
     /// The handle that has opened the table, with its cache of log entries.
     pub keeping: Lake,
-    pub opened: Opened,
+    pub opened: OpenedTable,
 }
 
 impl KnownTable {
@@ -45,19 +45,19 @@ fn starts_beyond(options: &ConsumerOptions, latest: u64) -> bool {
     }
 }
 
-pub(super) struct Beginning {
+pub(super) struct StartingPoint {
     /// A handle on the table that has cached the log entries which were read to open it.
     pub keeping: Lake,
     /// `None` if there is no table yet.
-    pub opened: Option<Opened>,
+    pub opened: Option<OpenedTable>,
     pub first: Position,
-    pub snapshot: Option<Snapshot>,
+    pub snapshot: Option<SnapshotFiles>,
     /// The versions that were already cleaned from the log, if the consumer replays the log from
     /// its earliest version.
     pub missing_history: Option<RangeInclusive<u64>>,
 }
 
-impl Beginning {
+impl StartingPoint {
     /// Opens the table, and finds the first position. A cleanup of the log may delete entries while
     /// they are being read. So a failed search is repeated if the oldest version has advanced.
     pub(super) async fn find(
@@ -136,7 +136,7 @@ impl Beginning {
                 .resumed_order
                 .unwrap_or_else(|| Order::for_new(&files));
             beginning.first = Position::of_snapshot(version, order);
-            beginning.snapshot = Some(Snapshot {
+            beginning.snapshot = Some(SnapshotFiles {
                 files: order.sort(files),
                 ends: history.ends,
             });
@@ -188,7 +188,8 @@ impl Beginning {
         // the table and must not be skipped.
         if options.resumed_order.is_some()
             && let Some(table) = &self.opened
-            && let Some(history) = History::unless_replayable(&self.keeping, oldest, table).await?
+            && let Some(history) =
+                LogHistory::unless_replayable(&self.keeping, oldest, table).await?
             && history.is_cut
         {
             let reason = format!(
@@ -211,12 +212,12 @@ impl Beginning {
         &self,
         options: &ConsumerOptions,
         oldest: u64,
-    ) -> Result<Option<(u64, History)>, CoreError> {
+    ) -> Result<Option<(u64, LogHistory)>, CoreError> {
         let Some(table) = &self.opened else {
             return Ok(None);
         };
         if options.start == Start::Earliest {
-            let history = History::unless_replayable(&self.keeping, oldest, table).await?;
+            let history = LogHistory::unless_replayable(&self.keeping, oldest, table).await?;
             return Ok(history.map(|history| (table.version, history)));
         }
         if !options.from_snapshot {
@@ -224,9 +225,9 @@ impl Beginning {
         }
         let version = self.first.version;
         let history = if options.with_earlier_ends {
-            History::read(&self.keeping, oldest..=version).await?
+            LogHistory::read(&self.keeping, oldest..=version).await?
         } else {
-            History::default()
+            LogHistory::default()
         };
         Ok(Some((version, history)))
     }

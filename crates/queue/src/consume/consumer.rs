@@ -17,16 +17,16 @@ use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::beginning::{Beginning, KnownTable};
-use super::fetch::Fetched;
-use super::follower::{FetchTask, Followed, Follower, Next, Selection};
-use super::inflight::{Bounds, ReadAhead};
+use super::beginning::{KnownTable, StartingPoint};
+use super::fetch::FetchedPart;
+use super::follower::{FetchTask, FileSelection, LogEvent, LogFollower, PendingEvent};
+use super::inflight::{InFlightLimits, ReadAhead};
 use super::left_out::{LeftOutWarning, warn_of_skipped};
 use super::options::ConsumerOptions;
 use super::position::Position;
 use super::received::Received;
-use super::sequences::Sequences;
-use super::tail::Tail;
+use super::sequences::SequenceTracker;
+use super::tail::LogTail;
 use crate::error::CoreError;
 use crate::log::lake::Lake;
 use crate::storage::Direction;
@@ -50,13 +50,13 @@ pub(crate) struct Consumer {
     read_ahead: ReadAhead,
     is_at_end: watch::Receiver<bool>,
     /// The next item to deliver, while it is being fetched.
-    head: Option<Next>,
+    head: Option<PendingEvent>,
     /// When the wait for the fetch in `head` began.
     fetch_awaited_since: Option<Instant>,
     /// How long the previous wait for a fetch took.
     fetch_took: Duration,
     /// The items after `head`, in the order of delivery.
-    coming: mpsc::Receiver<Next>,
+    coming: mpsc::Receiver<PendingEvent>,
     /// Passes [`Consumer::ask`] on to the follower.
     asked: Arc<Notify>,
     /// The task that follows the log. Dropping the consumer aborts it.
@@ -64,7 +64,7 @@ pub(crate) struct Consumer {
     failed: bool,
 }
 
-/// The most items that are queued for delivery. [`Bounds`] limits their messages and bytes. This
+/// The most items that are queued for delivery. [`InFlightLimits`] limits their messages and bytes. This
 /// limit is far above the number of GETs in flight, so that one slow answer doesn't hold up the
 /// rest.
 const MOST_AHEAD: usize = 1024;
@@ -82,7 +82,7 @@ impl Consumer {
     pub(crate) async fn open_for(
         lake: &Lake,
         options: ConsumerOptions,
-        selection: Selection,
+        selection: FileSelection,
         known: Option<KnownTable>,
     ) -> Result<Self, CoreError> {
         Self::open_with(lake, options, Some(selection), known).await
@@ -91,13 +91,13 @@ impl Consumer {
     async fn open_with(
         lake: &Lake,
         options: ConsumerOptions,
-        selection: Option<Selection>,
+        selection: Option<FileSelection>,
         known: Option<KnownTable>,
     ) -> Result<Self, CoreError> {
         let lake = &lake.bound();
-        let beginning = Beginning::find(lake, &options, known).await?;
+        let beginning = StartingPoint::find(lake, &options, known).await?;
         let next_entry = beginning.next_entry();
-        let Beginning {
+        let StartingPoint {
             keeping,
             opened,
             first,
@@ -120,9 +120,9 @@ impl Consumer {
         if options.widens {
             window.allow_widening();
         }
-        let (bounds, read_ahead) = Bounds::new(options.max_inflight_messages, window);
-        let mut follower = Follower {
-            tail: Tail::new(
+        let (bounds, read_ahead) = InFlightLimits::new(options.max_inflight_messages, window);
+        let mut follower = LogFollower {
+            tail: LogTail::new(
                 lake.clone(),
                 latest,
                 next_entry,
@@ -136,7 +136,7 @@ impl Consumer {
             is_full: is_full.clone(),
             selection,
             skip_change_commits: options.skip_change_commits,
-            sequences: Sequences::default(),
+            sequences: SequenceTracker::default(),
             replay: None,
             coming: sender,
         };
@@ -192,14 +192,14 @@ impl Consumer {
 
     /// Whether the next messages are being fetched.
     pub(crate) fn is_fetching(&self) -> bool {
-        matches!(self.head, Some(Next::Fetching(_)))
+        matches!(self.head, Some(PendingEvent::Fetching(_)))
     }
 
     /// Whether delivered messages use up the in-flight limits, so that no further message comes
     /// until they are dropped.
     pub(crate) fn is_full(&self) -> bool {
         match &self.head {
-            Some(Next::Fetching(fetch)) => fetch.waits_for_room.load(Relaxed),
+            Some(PendingEvent::Fetching(fetch)) => fetch.waits_for_room.load(Relaxed),
             _ => self.is_full.load(Relaxed),
         }
     }
@@ -255,15 +255,15 @@ impl Consumer {
     pub(crate) async fn next_or_nothing(&mut self) -> Result<Option<Received>, CoreError> {
         loop {
             match self.follow().await? {
-                Followed::Received(received) => return Ok(Some(received)),
-                Followed::Nothing => return Ok(None),
-                Followed::Version(_) | Followed::Skipped { .. } => {}
+                LogEvent::Received(received) => return Ok(Some(received)),
+                LogEvent::Nothing => return Ok(None),
+                LogEvent::Version(_) | LogEvent::Skipped { .. } => {}
             }
         }
     }
 
     /// Like [`Consumer::next_or_nothing`], but also returns the versions.
-    pub(crate) async fn follow(&mut self) -> Result<Followed, CoreError> {
+    pub(crate) async fn follow(&mut self) -> Result<LogEvent, CoreError> {
         if self.failed {
             return Err(stopped());
         }
@@ -285,7 +285,7 @@ impl Consumer {
                 () = self.read_ahead.narrow_when_idle() => continue,
             };
             let Some(next) = next else { return };
-            if let Next::Ready(Ok(Followed::Skipped { version, files })) = &next {
+            if let PendingEvent::Ready(Ok(LogEvent::Skipped { version, files })) = &next {
                 // Warn on delivery, because the follower may read far ahead of what is ever
                 // delivered.
                 warn_of_skipped(&self.lake, *version, *files);
@@ -298,13 +298,13 @@ impl Consumer {
     }
 
     /// Waits for the next item and for its fetch. Cancel safe.
-    async fn take_next(&mut self) -> Result<Followed, CoreError> {
+    async fn take_next(&mut self) -> Result<LogEvent, CoreError> {
         self.find_next().await;
         // A fetch stays in `head` until it is complete, so that it isn't lost if this call is
         // dropped.
-        if let Some(Next::Fetching(FetchTask { task, .. })) = &mut self.head {
+        if let Some(PendingEvent::Fetching(FetchTask { task, .. })) = &mut self.head {
             let since = *self.fetch_awaited_since.get_or_insert_with(Instant::now);
-            let Fetched {
+            let FetchedPart {
                 received,
                 layout,
                 download,
@@ -319,11 +319,11 @@ impl Consumer {
             }
             self.fetch_awaited_since = None;
             self.fetch_took = since.elapsed();
-            self.head = rest.map(|rest| Next::Fetching(FetchTask::spawn(*rest)));
-            return Ok(Followed::Received(received));
+            self.head = rest.map(|rest| PendingEvent::Fetching(FetchTask::spawn(*rest)));
+            return Ok(LogEvent::Received(received));
         }
         match self.head.take() {
-            Some(Next::Ready(followed)) => followed,
+            Some(PendingEvent::Ready(followed)) => followed,
             _ => Err(stopped()),
         }
     }

@@ -14,8 +14,8 @@ use futures::future::OptionFuture;
 use object_store::path::Path;
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::discovery::Prefetched;
-use super::inflight::{Download, Room};
+use super::discovery::PrefetchedBytes;
+use super::inflight::{FileReservation, FinishedDownload};
 use super::position::Position;
 use super::received::{LostFile, Received, ReceivedBatch};
 use crate::blocking::offload;
@@ -43,7 +43,7 @@ const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(2);
 const MAX_ROWS: u64 = 1 << 40;
 
 /// A data file that is to be fetched and decoded.
-pub(crate) struct Fetch {
+pub(crate) struct FileFetch {
     pub lake: Lake,
     pub anchor: Anchor,
     /// The position of the message that is delivered next.
@@ -54,31 +54,31 @@ pub(crate) struct Fetch {
     /// Whether the file is one of many that are fetched at once.
     pub is_backlog: bool,
     pub add: Add,
-    pub prefetched: Option<Prefetched>,
+    pub prefetched: Option<PrefetchedBytes>,
     /// The columns to read.
     pub layout: Arc<Layout>,
-    pub room: Room,
+    pub room: FileReservation,
     /// How many of the file's rows were delivered.
     pub rows_delivered: u64,
     /// The size of the file as the last GET returned it; `None` if the file wasn't there.
     pub fetched_bytes: Option<u64>,
-    pub download: Option<Download>,
-    pub decoding: Option<Decoding>,
+    pub download: Option<FinishedDownload>,
+    pub decoding: Option<FileDecoding>,
 }
 
 /// The next part of a data file to deliver. If the file has more parts, `rest` produces them.
-pub(crate) struct Fetched {
+pub(crate) struct FetchedPart {
     pub received: Received,
     /// The columns that were read.
     pub layout: Arc<Layout>,
     /// The size and duration of the file's download. Only the file's first part has them.
-    pub download: Option<Download>,
-    pub rest: Option<Box<Fetch>>,
+    pub download: Option<FinishedDownload>,
+    pub rest: Option<Box<FileFetch>>,
     /// The last part keeps the file's room for decoding ahead, until it is delivered.
     pub _decoded_ahead: Option<OwnedSemaphorePermit>,
 }
 
-impl fmt::Debug for Fetched {
+impl fmt::Debug for FetchedPart {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Fetched")
             .field("received", &self.received)
@@ -87,7 +87,7 @@ impl fmt::Debug for Fetched {
 }
 
 /// A data file that was fetched and is being decoded.
-pub(crate) struct Decoding {
+pub(crate) struct FileDecoding {
     decoder: Decoder,
     /// About how many bytes are processed to decode a part.
     part_bytes: usize,
@@ -98,7 +98,7 @@ pub(crate) struct Decoding {
 }
 
 /// A decoded part of a data file. Its times are Unix microseconds.
-struct Part {
+struct DecodedPart {
     decoded: Decoded,
     fetched_us: i64,
     decoded_us: i64,
@@ -130,7 +130,7 @@ fn timed<T>(work: impl FnOnce() -> T) -> (T, i64) {
 
 /// The result of an attempt to read a file. The outer error ends the consumer. The inner error says
 /// what is wrong with the file, which is then requested again or reported as lost.
-type Attempt<T> = Result<Result<T, String>, CoreError>;
+type FetchAttempt<T> = Result<Result<T, String>, CoreError>;
 
 /// Reads an entry again, and fails if it has changed. This is done before messages are reported as
 /// lost, since an entry has no checksum and the first answer may have been damaged.
@@ -152,10 +152,10 @@ pub(super) async fn confirm_entry(
     })
 }
 
-impl Fetch {
+impl FileFetch {
     /// Fetches and decodes the file. If its messages exceed the in-flight limits, returns the next
     /// part that fits.
-    pub(crate) async fn run(mut self) -> Result<Fetched, CoreError> {
+    pub(crate) async fn run(mut self) -> Result<FetchedPart, CoreError> {
         let key = self
             .lake
             .data_key(&self.add.path)
@@ -194,7 +194,7 @@ impl Fetch {
         self.room.decode(Some(0)).await;
         match part {
             Ok(part) => Ok(self.received(part)),
-            Err(reason) => Ok(Fetched {
+            Err(reason) => Ok(FetchedPart {
                 layout: self.layout.clone(),
                 received: self.lost(reason),
                 download: None,
@@ -232,7 +232,7 @@ impl Fetch {
 
     /// Decodes the next part, after fetching the file if need be. If `size` is given, the file must
     /// have that size.
-    async fn part(&mut self, key: &Path, size: Option<u64>) -> Attempt<Part> {
+    async fn part(&mut self, key: &Path, size: Option<u64>) -> FetchAttempt<DecodedPart> {
         let mut decoding = match self.decoding.take() {
             Some(decoding) => decoding,
             None => match self.fetch(key, size).await? {
@@ -269,7 +269,7 @@ impl Fetch {
         {
             return Ok(Err(problem));
         }
-        Ok(Ok(Part {
+        Ok(Ok(DecodedPart {
             decoded,
             fetched_us,
             decoded_us,
@@ -277,7 +277,7 @@ impl Fetch {
     }
 
     /// Fetches the file, and waits until the in-flight limits allow it to be decoded.
-    async fn fetch(&mut self, key: &Path, size: Option<u64>) -> Attempt<Decoding> {
+    async fn fetch(&mut self, key: &Path, size: Option<u64>) -> FetchAttempt<FileDecoding> {
         let asked = tokio::time::Instant::now();
         // A GET that was sent before the commit may have found nothing, or a part of the file.
         let file = match OptionFuture::from(self.prefetched.take()).await.flatten() {
@@ -316,14 +316,14 @@ impl Fetch {
         let decoded_bytes = opened.decoded_bytes();
         let capped_decoded_bytes = decoded_bytes.unwrap_or(0).min(u32::MAX.into());
         let bytes = file_bytes.max(capped_decoded_bytes as usize);
-        self.download = Some(Download { bytes, took });
+        self.download = Some(FinishedDownload { bytes, took });
         let max_part_bytes = self.room.decode(decoded_bytes).await;
         let part_bytes =
             decoded_bytes.map_or(max_part_bytes, |bytes| max_part_bytes.min(bytes as usize));
         let decoder = opened
             .decoder(self.rows_delivered, max_part_bytes)
             .without(deleted);
-        Ok(Ok(Decoding {
+        Ok(Ok(FileDecoding {
             decoder,
             part_bytes: part_bytes.max(file_bytes),
             fetched_us,
@@ -372,8 +372,8 @@ impl Fetch {
     }
 
     /// Turns a part into a batch, and moves on to the rest of the file.
-    fn received(mut self, part: Part) -> Fetched {
-        let Part {
+    fn received(mut self, part: DecodedPart) -> FetchedPart {
+        let DecodedPart {
             decoded,
             fetched_us,
             decoded_us,
@@ -414,7 +414,7 @@ impl Fetch {
         let download = self.download.take();
         let decoded_ahead = self.room.ahead_permit.take_if(|_| decoded.is_last);
         let rest = (!decoded.is_last).then(|| Box::new(self));
-        Fetched {
+        FetchedPart {
             received: Received::Batch(batch),
             layout,
             download,

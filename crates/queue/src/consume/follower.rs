@@ -10,12 +10,12 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use super::fetch::{Fetch, Fetched, confirm_entry};
-use super::inflight::Bounds;
+use super::fetch::{FetchedPart, FileFetch, confirm_entry};
+use super::inflight::InFlightLimits;
 use super::position::Position;
 use super::received::{LostFile, Received};
-use super::sequences::Sequences;
-use super::tail::Tail;
+use super::sequences::SequenceTracker;
+use super::tail::LogTail;
 use crate::error::CoreError;
 use crate::log::entry::{Add, EndOfStream, Entry};
 use crate::log::lake::Lake;
@@ -31,7 +31,7 @@ const MANY_FILES: u32 = 64;
 const LOGGED_WAIT: Duration = Duration::from_millis(100);
 
 /// What a subscription reads from a table.
-pub(crate) struct Selection {
+pub(crate) struct FileSelection {
     /// Whether to fetch the data file at this position.
     pub wants: Box<dyn Fn(Position) -> bool + Send + Sync>,
     /// Whether `wants` is true for every new file, so that files can be fetched before their
@@ -49,7 +49,7 @@ type OnEntry = dyn Fn(u64, &Entry) + Send + Sync;
     clippy::large_enum_variant,
     reason = "there is one for each data file, and it is moved once or twice"
 )]
-pub(crate) enum Followed {
+pub(crate) enum LogEvent {
     Received(Received),
     /// Everything in this version was received. Only subscriptions get this.
     Version(u64),
@@ -69,15 +69,15 @@ pub(crate) enum Followed {
     clippy::large_enum_variant,
     reason = "there is one for each data file, and it is moved once or twice"
 )]
-pub(super) enum Next {
-    Ready(Result<Followed, CoreError>),
+pub(super) enum PendingEvent {
+    Ready(Result<LogEvent, CoreError>),
     Fetching(FetchTask),
 }
 
 /// A fetch that is aborted when it is dropped, so that a closed consumer uses no more bandwidth.
 #[derive(Debug)]
 pub(super) struct FetchTask {
-    pub task: JoinHandle<Result<Fetched, CoreError>>,
+    pub task: JoinHandle<Result<FetchedPart, CoreError>>,
     /// Whether the file is fetched, and there is no room to decode it.
     pub waits_for_room: Arc<AtomicBool>,
 }
@@ -85,7 +85,7 @@ pub(super) struct FetchTask {
 impl FetchTask {
     /// Starts the fetch. This is a plain `fn`, because a spawn inside an `async fn` would be
     /// compiled again in each crate that uses a consumer.
-    pub(super) fn spawn(fetch: Fetch) -> Self {
+    pub(super) fn spawn(fetch: FileFetch) -> Self {
         Self {
             waits_for_room: fetch.room.is_waiting.clone(),
             task: tokio::spawn(fetch.run()),
@@ -99,24 +99,24 @@ impl Drop for FetchTask {
     }
 }
 
-pub(super) struct Follower {
+pub(super) struct LogFollower {
     pub lake: Lake,
     pub anchor: Anchor,
-    pub tail: Tail,
-    pub bounds: Bounds,
+    pub tail: LogTail,
+    pub bounds: InFlightLimits,
     pub is_full: Arc<AtomicBool>,
     /// What the subscription reads; `None` for a consumer without a subscription.
-    pub selection: Option<Selection>,
+    pub selection: Option<FileSelection>,
     pub skip_change_commits: bool,
-    pub sequences: Sequences,
+    pub sequences: SequenceTracker,
     /// Tracks the schemas of earlier versions. Set if the table's messages were rows when it was
     /// opened.
     pub replay: Option<Replay>,
-    pub coming: mpsc::Sender<Next>,
+    pub coming: mpsc::Sender<PendingEvent>,
 }
 
 /// The data files of a snapshot with their times, and the streams that ended before it.
-pub(super) struct Snapshot {
+pub(super) struct SnapshotFiles {
     pub files: Vec<TimedFile>,
     pub ends: Vec<EndOfStream>,
 }
@@ -128,19 +128,24 @@ struct CommittedFile {
 }
 
 /// The result of queueing an item, which fails once the consumer is dropped.
-type Sent = Result<(), mpsc::error::SendError<Next>>;
+type SendResult = Result<(), mpsc::error::SendError<PendingEvent>>;
 
-impl Follower {
+impl LogFollower {
     /// Follows the log from `first` until an error occurs or the consumer is dropped. `keeping` has
     /// cached the entries that were read to open the table.
-    pub(super) async fn run(mut self, keeping: Lake, first: Position, snapshot: Option<Snapshot>) {
+    pub(super) async fn run(
+        mut self,
+        keeping: Lake,
+        first: Position,
+        snapshot: Option<SnapshotFiles>,
+    ) {
         // A replay has to look up the schema of its first version, unless it begins at version 0,
         // whose entry has the schema.
         if let Some(replay) = &mut self.replay
             && first != Position::of_version(0)
             && let Err(error) = Box::pin(replay.begin(&keeping, first.version)).await
         {
-            let _ = self.coming.send(Next::Ready(Err(error))).await;
+            let _ = self.coming.send(PendingEvent::Ready(Err(error))).await;
             return;
         }
         drop(keeping);
@@ -151,9 +156,9 @@ impl Follower {
         loop {
             let sent = match self.tail.next().await {
                 Ok(Some((version, entry))) => self.dispatch(version, entry).await,
-                Ok(None) => self.send(Followed::Nothing).await,
+                Ok(None) => self.send(LogEvent::Nothing).await,
                 Err(error) => {
-                    let _ = self.coming.send(Next::Ready(Err(error))).await;
+                    let _ = self.coming.send(PendingEvent::Ready(Err(error))).await;
                     return;
                 }
             };
@@ -169,15 +174,15 @@ impl Follower {
             .is_none_or(|selection| (selection.wants)(file))
     }
 
-    async fn send(&self, followed: Followed) -> Sent {
-        self.coming.send(Next::Ready(Ok(followed))).await
+    async fn send(&self, followed: LogEvent) -> SendResult {
+        self.coming.send(PendingEvent::Ready(Ok(followed))).await
     }
 
     async fn dispatch_snapshot(
         &mut self,
         first: Position,
-        Snapshot { files, ends }: Snapshot,
-    ) -> Sent {
+        SnapshotFiles { files, ends }: SnapshotFiles,
+    ) -> SendResult {
         let version = first.version;
         tracing::info!(
             "{}: beginning with the {} data files of version {version}",
@@ -198,7 +203,7 @@ impl Follower {
     }
 
     /// Queues all that a version holds: its files, the losses that it shows, and its end of stream.
-    async fn dispatch(&mut self, version: u64, mut entry: Entry) -> Sent {
+    async fn dispatch(&mut self, version: u64, mut entry: Entry) -> SendResult {
         if let Some(selection) = &self.selection {
             (selection.on_entry)(version, &entry);
         }
@@ -207,7 +212,7 @@ impl Follower {
         }
         if entry.is_change() && self.skip_change_commits {
             let files = entry.adds.len();
-            return self.send(Followed::Skipped { version, files }).await;
+            return self.send(LogEvent::Skipped { version, files }).await;
         }
         if entry.is_restore && !entry.adds.is_empty() {
             tracing::warn!(
@@ -227,7 +232,7 @@ impl Follower {
         if !holes.is_empty() {
             let has_same_files = |again: &Entry| again.adds == entry.adds;
             if let Err(error) = Box::pin(confirm_entry(&self.lake, version, has_same_files)).await {
-                return self.coming.send(Next::Ready(Err(error))).await;
+                return self.coming.send(PendingEvent::Ready(Err(error))).await;
             }
         }
 
@@ -249,7 +254,7 @@ impl Follower {
             };
             if self.wants(position) {
                 let lost = LostFile::missing_from_log(position, origin);
-                self.send(Followed::Received(Received::Lost(lost))).await?;
+                self.send(LogEvent::Received(Received::Lost(lost))).await?;
             }
         }
         self.finish(version, entry.end.map(|end| EndOfStream { version, ..end }))
@@ -262,7 +267,7 @@ impl Follower {
         first: Position,
         files: Vec<CommittedFile>,
         commit_sent_us: Option<i64>,
-    ) -> Sent {
+    ) -> SendResult {
         let discovered_us = self.anchor.now_us();
         for (file, CommittedFile { add, committed_ms }) in (first.file..).zip(files) {
             let next = Position { file, ..first };
@@ -285,7 +290,7 @@ impl Follower {
 
             let earlier_layout = self.replay.as_ref().and_then(Replay::own_layout);
             let layout = earlier_layout.unwrap_or(&self.tail.layout).clone();
-            let fetch = Fetch {
+            let fetch = FileFetch {
                 lake: self.lake.clone(),
                 anchor: self.anchor.clone(),
                 next,
@@ -306,19 +311,23 @@ impl Follower {
                 decoding: None,
             };
             self.coming
-                .send(Next::Fetching(FetchTask::spawn(fetch)))
+                .send(PendingEvent::Fetching(FetchTask::spawn(fetch)))
                 .await?;
         }
         Ok(())
     }
 
     /// Queues the ends of streams, and tells a subscription that `version` is complete.
-    async fn finish(&self, version: u64, ends: impl IntoIterator<Item = EndOfStream>) -> Sent {
+    async fn finish(
+        &self,
+        version: u64,
+        ends: impl IntoIterator<Item = EndOfStream>,
+    ) -> SendResult {
         for end in ends {
-            self.send(Followed::Received(Received::End(end))).await?;
+            self.send(LogEvent::Received(Received::End(end))).await?;
         }
         match self.selection {
-            Some(_) => self.send(Followed::Version(version)).await,
+            Some(_) => self.send(LogEvent::Version(version)).await,
             None => Ok(()),
         }
     }

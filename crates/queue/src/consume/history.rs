@@ -18,7 +18,7 @@ use crate::log::entry::EndOfStream;
 use crate::log::lake::Lake;
 use crate::table::access::is_created_by_s3mq;
 use crate::table::live_files::{Survey, survey, timed_live_files};
-use crate::table::open::Opened;
+use crate::table::open::OpenedTable;
 
 const HEADS_AT_ONCE: usize = 32;
 /// The most versions that `is_first_file_gone` reads. If a later version has lost a file, the
@@ -29,7 +29,7 @@ const MAX_COMPACTED_BYTES: u64 = 4 << 20;
 
 /// A summary of a range of log entries, for choosing between a replay and a snapshot.
 #[derive(Debug, Default)]
-pub(super) struct History {
+pub(super) struct LogHistory {
     /// The end-of-stream markers in these entries. A snapshot doesn't contain them.
     pub ends: Vec<EndOfStream>,
     /// Whether the table may have rows that are older than its log.
@@ -44,7 +44,7 @@ pub(super) struct History {
     has_rewritten_older: bool,
 }
 
-impl History {
+impl LogHistory {
     /// Summarizes the entries of `versions`, and stops at the first missing or unparsable entry.
     pub(super) async fn read(
         lake: &Lake,
@@ -82,7 +82,7 @@ impl History {
     pub(super) async fn unless_replayable(
         lake: &Lake,
         oldest: u64,
-        table: &Opened,
+        table: &OpenedTable,
     ) -> Result<Option<Self>, CoreError> {
         let is_ours = is_created_by_s3mq(&table.metadata);
         // Retention deletes an entry only when its messages have expired. Other clients clean the

@@ -12,12 +12,12 @@ use crate::storage::Window;
 /// The permits of a file. They are held until all its messages are dropped, unless they are
 /// released sooner.
 #[derive(Debug, Default)]
-pub(crate) struct SharedPermits(Mutex<Permits>);
+pub(crate) struct SharedPermits(Mutex<FilePermits>);
 
 /// A file's share of each bound. The semaphores are never closed, so a permit is `None` only if it
 /// wasn't requested or is released.
 #[derive(Debug, Default)]
-struct Permits {
+struct FilePermits {
     _messages: Option<OwnedSemaphorePermit>,
     _bytes: Option<OwnedSemaphorePermit>,
     decoded_bytes: Option<OwnedSemaphorePermit>,
@@ -26,15 +26,15 @@ struct Permits {
 impl SharedPermits {
     /// The permits of messages that count only towards a limit on bytes.
     pub(super) fn for_bytes(permit: OwnedSemaphorePermit) -> Self {
-        Self(Mutex::new(Permits {
+        Self(Mutex::new(FilePermits {
             _bytes: Some(permit),
-            ..Permits::default()
+            ..FilePermits::default()
         }))
     }
 
     /// Takes the file out of the window, although the program may still hold its messages.
     pub(crate) fn release(&self) {
-        *self.0.lock() = Permits::default();
+        *self.0.lock() = FilePermits::default();
     }
 }
 
@@ -49,25 +49,25 @@ const MAX_DECODED_AHEAD_BYTES: usize = 64 << 20;
 
 /// Limits on the messages in flight, on the bytes of their data files, and on their decoded bytes.
 #[derive(Debug)]
-pub(crate) struct Bounds {
-    messages: Pool,
-    bytes: Pool,
-    decoded_bytes: Pool,
+pub(crate) struct InFlightLimits {
+    messages: PermitPool,
+    bytes: PermitPool,
+    decoded_bytes: PermitPool,
     /// The decoded bytes that aren't delivered yet.
-    decoded_ahead: Pool,
+    decoded_ahead: PermitPool,
     /// Completes when the latest file has its room for decoding. The next file waits for this.
     last: oneshot::Receiver<()>,
 }
 
-impl Bounds {
+impl InFlightLimits {
     pub(crate) fn new(messages: usize, window: Window) -> (Self, ReadAhead) {
         // The first file has no predecessor to wait for, so the sender is dropped at once.
         let (_, last) = oneshot::channel();
         let bounds = Self {
-            messages: Pool::new(messages),
-            bytes: Pool::new(window.bytes()),
-            decoded_bytes: Pool::new(window.bytes()),
-            decoded_ahead: Pool::new(window.bytes().max(MAX_DECODED_AHEAD_BYTES)),
+            messages: PermitPool::new(messages),
+            bytes: PermitPool::new(window.bytes()),
+            decoded_bytes: PermitPool::new(window.bytes()),
+            decoded_ahead: PermitPool::new(window.bytes().max(MAX_DECODED_AHEAD_BYTES)),
             last,
         };
         let read_ahead = ReadAhead {
@@ -80,15 +80,15 @@ impl Bounds {
 
     /// Waits until there is room to fetch a file. A file that exceeds a limit takes all permits of
     /// that limit, so it is the only file in flight.
-    pub(crate) async fn take(&mut self, messages: u64, bytes: u64) -> Room {
-        let permits = Permits {
+    pub(crate) async fn take(&mut self, messages: u64, bytes: u64) -> FileReservation {
+        let permits = FilePermits {
             _messages: self.messages.take(messages).await,
             _bytes: self.bytes.take(bytes).await,
-            ..Permits::default()
+            ..FilePermits::default()
         };
         let (next, last) = oneshot::channel();
         let before = std::mem::replace(&mut self.last, last);
-        Room {
+        FileReservation {
             permits,
             part_bytes: 0,
             decoded_bytes: self.decoded_bytes.clone(),
@@ -105,7 +105,7 @@ impl Bounds {
 /// The size of a fetched file, and how long the fetch took. The size is the larger of the stored
 /// and the decoded size.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Download {
+pub(crate) struct FinishedDownload {
     pub bytes: usize,
     pub took: Duration,
 }
@@ -114,12 +114,16 @@ pub(crate) struct Download {
 #[derive(Debug)]
 pub(crate) struct ReadAhead {
     window: Window,
-    bytes: Pool,
-    decoded_bytes: Pool,
+    bytes: PermitPool,
+    decoded_bytes: PermitPool,
 }
 
 impl ReadAhead {
-    pub(crate) fn delivered(&mut self, Download { bytes, took }: Download, waited: Duration) {
+    pub(crate) fn delivered(
+        &mut self,
+        FinishedDownload { bytes, took }: FinishedDownload,
+        waited: Duration,
+    ) {
         self.window.passed(bytes, took, waited);
         self.resize();
     }
@@ -140,12 +144,12 @@ impl ReadAhead {
 /// room in the order of delivery: a later file could otherwise hold room that an earlier one needs
 /// before anything can be delivered.
 #[derive(Debug)]
-pub(crate) struct Room {
+pub(crate) struct FileReservation {
     /// The permits, until they move to `in_flight`.
-    permits: Permits,
+    permits: FilePermits,
     part_bytes: usize,
-    decoded_bytes: Pool,
-    decoded_ahead: Pool,
+    decoded_bytes: PermitPool,
+    decoded_ahead: PermitPool,
     /// The file's share of `decoded_ahead`, which it holds until its last part is delivered.
     pub ahead_permit: Option<OwnedSemaphorePermit>,
     in_flight: Option<Arc<SharedPermits>>,
@@ -157,7 +161,7 @@ pub(crate) struct Room {
     pub is_waiting: Arc<AtomicBool>,
 }
 
-impl Room {
+impl FileReservation {
     /// Waits for the file's turn, and then for room for `bytes` decoded bytes. If the size is
     /// unknown, the file takes all room.
     ///
@@ -195,20 +199,20 @@ impl Room {
 
 /// A semaphore that can shrink while its permits are taken.
 #[derive(Clone, Debug)]
-struct Pool {
+struct PermitPool {
     semaphore: Arc<Semaphore>,
-    size: Arc<Mutex<Size>>,
+    size: Arc<Mutex<PoolSize>>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-struct Size {
+struct PoolSize {
     wanted: usize,
     /// The number of permits that exist, whether taken or free. If it exceeds `wanted`, the next
     /// call of `take` removes the surplus.
     issued: usize,
 }
 
-impl Pool {
+impl PermitPool {
     fn new(size: usize) -> Self {
         let pool = Self {
             semaphore: Arc::new(Semaphore::new(0)),
@@ -223,7 +227,7 @@ impl Pool {
         let wanted = wanted.clamp(1, u32::MAX as usize);
         self.semaphore
             .add_permits(wanted.saturating_sub(size.issued));
-        *size = Size {
+        *size = PoolSize {
             wanted,
             issued: size.issued.max(wanted),
         };
@@ -233,7 +237,7 @@ impl Pool {
     /// shrink, the call also takes the surplus permits and destroys them. Only one call may wait at
     /// a time.
     async fn take(&self, amount: u64) -> Option<OwnedSemaphorePermit> {
-        let Size { wanted, issued } = *self.size.lock();
+        let PoolSize { wanted, issued } = *self.size.lock();
         let amount = amount.min(wanted as u64) as usize;
         let mut taken = self
             .semaphore
@@ -258,7 +262,7 @@ mod tests {
 
     #[test]
     fn a_pool_shrinks_as_its_permits_come_back() {
-        let pool = Pool::new(2);
+        let pool = PermitPool::new(2);
         let take = |amount| pool.take(amount).now_or_never().flatten();
         pool.resize(8);
         let held = take(6).unwrap();

@@ -11,9 +11,9 @@ use crate::log::entry::{Entry, Origin, ProducerEpoch, Txn};
 
 /// The next sequence number of each producer epoch that hasn't ended.
 #[derive(Debug, Default)]
-pub(super) struct Sequences(HashMap<ProducerEpoch, u64>);
+pub(super) struct SequenceTracker(HashMap<ProducerEpoch, u64>);
 
-impl Sequences {
+impl SequenceTracker {
     /// Notes the next entry of the log, and returns the holes that it reveals. A hole is `None` if
     /// its messages are unknown.
     pub(super) fn holes(&mut self, entry: &Entry) -> Vec<Option<Origin>> {
@@ -159,7 +159,7 @@ mod tests {
                 vec![],
             ),
         ] {
-            let mut sequences = Sequences::default();
+            let mut sequences = SequenceTracker::default();
             let holes = log
                 .iter()
                 .flat_map(|entry| sequences.holes(&Entry::parse(entry.as_bytes()).unwrap()));

@@ -21,7 +21,7 @@ use s3mq_clock::BootInstant;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
-use super::discovery::{Prefetched, RequestTimes, Schedule};
+use super::discovery::{PollSchedule, PrefetchedBytes, RequestTimes};
 use super::options::ConsumerOptions;
 use crate::data::columns::Layout;
 use crate::error::CoreError;
@@ -37,7 +37,7 @@ use crate::table::reading::Reading;
 use s3mq_clock::monotonic_ns;
 
 #[derive(Debug)]
-pub(crate) struct Tail {
+pub(crate) struct LogTail {
     lake: Lake,
     /// The latest version when the table was opened; `None` if it didn't exist yet.
     opened: Option<u64>,
@@ -60,7 +60,7 @@ pub(crate) struct Tail {
     /// Whether the consumer has paused since its last entry, for so long that retention may have
     /// deleted the awaited version.
     was_paused: bool,
-    schedule: Schedule,
+    schedule: PollSchedule,
     /// The prefetched entries while the consumer catches up; `None` at the end of the log.
     backlog: Option<Backlog>,
     /// When a GET last confirmed that an entry of the backlog is still in the log.
@@ -114,7 +114,7 @@ enum LogProbe {
     Late,
 }
 
-impl Tail {
+impl LogTail {
     pub(crate) fn new(
         lake: Lake,
         opened: Option<u64>,
@@ -136,7 +136,7 @@ impl Tail {
             0
         };
         Self {
-            schedule: Schedule::new(&lake, poll, prefetch_bytes, &options.anchor),
+            schedule: PollSchedule::new(&lake, poll, prefetch_bytes, &options.anchor),
             lake,
             opened,
             protocol: Access::Read.widest_protocol(),
@@ -288,7 +288,7 @@ impl Tail {
     }
 
     /// Takes the prefetch of the data file at `path`, if one was started.
-    pub(crate) fn prefetched(&mut self, path: &str) -> Option<Prefetched> {
+    pub(crate) fn prefetched(&mut self, path: &str) -> Option<PrefetchedBytes> {
         self.schedule.prefetched(path)
     }
 

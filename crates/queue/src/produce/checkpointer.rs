@@ -14,8 +14,8 @@ use super::notice::{Checkpoint, CheckpointOutcome};
 use super::notice::{Notice, notify};
 use super::options::CheckpointHook;
 use super::options::ProducerOptions;
-use super::patience::Patience;
-use super::progress::Tip;
+use super::patience::CloseDeadline;
+use super::progress::LogTip;
 use crate::log::lake::Lake;
 use crate::storage::Requests;
 use crate::table::checkpoint::{
@@ -28,7 +28,7 @@ const FINISH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The checkpoint that was started last.
 #[derive(Debug)]
-struct Running {
+struct RunningCheckpoint {
     /// The checkpoint's version and start time, which are reported if it is abandoned.
     begun: Checkpoint,
     task: JoinHandle<()>,
@@ -50,7 +50,7 @@ struct CheckpointWriter {
     lake: Lake,
     options: ProducerOptions,
     entries: RecentEntries,
-    running: Arc<Mutex<Option<Running>>>,
+    running: Arc<Mutex<Option<RunningCheckpoint>>>,
     /// Whether a checkpoint is being made. The task clears this flag before it sends its notice.
     is_busy: Arc<AtomicBool>,
 }
@@ -72,7 +72,7 @@ impl Checkpointer {
     }
 
     /// Notes how far the table's last checkpoint lies back.
-    pub(crate) fn opened(&mut self, tip: Tip) {
+    pub(crate) fn opened(&mut self, tip: LogTip) {
         let last = tip.checkpoint.unwrap_or(tip.version);
         self.writer
             .entries
@@ -108,7 +108,7 @@ impl Checkpointer {
     /// being made.
     pub(crate) async fn finish(&mut self) {
         let patience = self.writer.options.patience.clone();
-        let patience = patience.unwrap_or_else(|| Patience::new(FINISH_TIMEOUT));
+        let patience = patience.unwrap_or_else(|| CloseDeadline::new(FINISH_TIMEOUT));
         if !self.deciding.is_empty() {
             patience.wait_for(self.deciding.join_next()).await;
             self.deciding.shutdown().await;
@@ -187,12 +187,12 @@ impl CheckpointWriter {
             is_busy.store(false, Relaxed);
             notify(&notices, Notice::Checkpoint(checkpoint));
         });
-        *self.running.lock() = Some(Running { begun, task });
+        *self.running.lock() = Some(RunningCheckpoint { begun, task });
     }
 
     /// Waits for the running checkpoint, and abandons it if that takes too long.
-    async fn finish(&self, patience: &Patience) {
-        let Some(Running { begun, mut task }) = self.running.lock().take() else {
+    async fn finish(&self, patience: &CloseDeadline) {
+        let Some(RunningCheckpoint { begun, mut task }) = self.running.lock().take() else {
             return;
         };
         if patience.wait_for(&mut task).await.is_some() {

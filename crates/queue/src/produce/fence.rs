@@ -13,7 +13,7 @@ use s3mq_clock::BootInstant;
 use s3mq_seam::random;
 use uuid::Uuid;
 
-use super::progress::{Progress, Tip};
+use super::progress::{EpochProgress, LogTip};
 use crate::error::CoreError;
 use crate::log::entry::{EndOfStream, Entry, ProducerEpoch, commit_of_end};
 use crate::log::lake::Lake;
@@ -22,19 +22,19 @@ use crate::table::commit::Committer;
 use crate::table::proposal::Proposal;
 
 #[derive(Debug)]
-pub(crate) struct Fence {
+pub(crate) struct EpochFence {
     committer: Committer,
     anchor: Anchor,
-    end: End,
+    end: EndOfStreamProposal,
 }
 
 /// The result of fencing an epoch, which can now commit nothing more.
 #[derive(Debug)]
-pub(crate) struct Fenced {
+pub(crate) struct FencedEpoch {
     /// The version of the epoch's end of stream.
-    pub tip: Tip,
+    pub tip: LogTip,
     /// Commits of the epoch that its producer didn't know had succeeded.
-    pub found: Vec<Progress>,
+    pub found: Vec<EpochProgress>,
     /// Whether some versions couldn't be read because they were cleaned away. If so, `found` may be
     /// incomplete.
     pub has_unread_versions: bool,
@@ -43,18 +43,18 @@ pub(crate) struct Fenced {
 /// The proposal that commits the end-of-stream marker. It counts the epoch's messages in the
 /// entries that the committer reads on its way to the first free version.
 #[derive(Debug)]
-struct End {
+struct EndOfStreamProposal {
     by: ProducerEpoch,
     commit_id: Uuid,
     sent_us: i64,
     messages: u64,
     /// The first version that wasn't read.
     next: u64,
-    found: Vec<Progress>,
+    found: Vec<EpochProgress>,
     has_unread_versions: bool,
 }
 
-impl Fence {
+impl EpochFence {
     /// Creates the fence for an epoch whose pipeline has ended. `known` is the epoch's last known
     /// commit, or else the version after which the epoch began. That version must have been the
     /// latest in the log at the time `seen`, or later.
@@ -62,11 +62,11 @@ impl Fence {
         lake: &Lake,
         anchor: Anchor,
         by: ProducerEpoch,
-        known: Progress,
+        known: EpochProgress,
         seen: BootInstant,
     ) -> Self {
-        let Progress { messages, version } = known;
-        let end = End {
+        let EpochProgress { messages, version } = known;
+        let end = EndOfStreamProposal {
             by,
             commit_id: random::id(),
             sent_us: 0,
@@ -92,7 +92,7 @@ impl Fence {
     }
 
     /// Commits the end of stream. It may be called again after an error.
-    pub(crate) async fn commit(&mut self) -> Result<Fenced, CoreError> {
+    pub(crate) async fn commit(&mut self) -> Result<FencedEpoch, CoreError> {
         let asked = BootInstant::now();
         self.end.sent_us = self.anchor.now_us();
         let version = self.committer.commit_proposal(&mut self.end).await?.version;
@@ -102,15 +102,15 @@ impl Fence {
             messages = self.end.messages,
             "ended a failed epoch"
         );
-        Ok(Fenced {
-            tip: Tip::at(version, asked),
+        Ok(FencedEpoch {
+            tip: LogTip::at(version, asked),
             found: std::mem::take(&mut self.end.found),
             has_unread_versions: self.end.has_unread_versions || self.end.next < version,
         })
     }
 }
 
-impl Proposal for End {
+impl Proposal for EndOfStreamProposal {
     type Error = CoreError;
 
     fn commit_id(&self) -> Uuid {
@@ -132,7 +132,7 @@ impl Proposal for End {
         // versions and before it reports that.
         self.has_unread_versions |= version > self.next || entry.missing_adds > 0;
         self.next = version + 1;
-        if let Some(progress) = Progress::in_entry(self.by, version, entry) {
+        if let Some(progress) = EpochProgress::in_entry(self.by, version, entry) {
             self.messages = progress.messages;
             // After unread versions, this commit must not confirm any batch. Earlier batches may be
             // in those versions, and would be confirmed with the wrong version.

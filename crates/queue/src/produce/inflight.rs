@@ -24,7 +24,7 @@ const MIN_BATCH_BYTES: usize = 4 << 20;
 /// because the bandwidth is only an estimate.
 const MAX_UPLOAD_SECONDS: f64 = 0.4 * MIN_DELETED_FILE_RETENTION.as_secs_f64();
 
-pub(super) struct InFlight {
+pub(super) struct InFlightBatches {
     /// The bytes of each batch, in their order.
     batches: VecDeque<usize>,
     /// This many batches may be in flight whatever their size. A widened window allows more.
@@ -41,7 +41,7 @@ pub(super) struct InFlight {
     halved_us: i64,
 }
 
-impl InFlight {
+impl InFlightBatches {
     pub(super) fn new(store: &Store, options: &ProducerOptions) -> Self {
         let usual_batches = options
             .max_inflight_batches

@@ -10,13 +10,13 @@ use s3mq_rows::Schema;
 use tokio::sync::mpsc;
 
 use super::notice::Notice;
-use super::patience::Patience;
+use super::patience::CloseDeadline;
 use crate::data::columns::OptionalColumn;
 use crate::data::parquet_file::DataFormat;
 use crate::error::CoreError;
 use crate::log::lake::Lake;
 use crate::table::checkpoint::{CheckpointAnswer, CheckpointOptions};
-use crate::table::open::Opened;
+use crate::table::open::OpenedTable;
 use crate::table::open_to_append::{open_for_bytes, open_for_rows};
 use crate::table::ownership::IfForeign;
 
@@ -42,10 +42,10 @@ pub struct ProducerOptions {
     pub group_commit: Option<Duration>,
     pub append_to_existing: bool,
     pub notices: Option<mpsc::UnboundedSender<Notice>>,
-    /// Whether a [`Fence`](super::fence::Fence) and another epoch may follow a failure.
+    /// Whether a [`EpochFence`](super::fence::EpochFence) and another epoch may follow a failure.
     pub(crate) may_be_fenced: bool,
     /// How long closing waits for a checkpoint; `None` for two seconds.
-    pub(crate) patience: Option<Patience>,
+    pub(crate) patience: Option<CloseDeadline>,
 }
 
 impl ProducerOptions {
@@ -53,7 +53,7 @@ impl ProducerOptions {
     pub(crate) fn open_table<'a>(
         &'a self,
         lake: &'a Lake,
-    ) -> BoxFuture<'a, Result<Opened, CoreError>> {
+    ) -> BoxFuture<'a, Result<OpenedTable, CoreError>> {
         let if_foreign = IfForeign::append_if(self.append_to_existing);
         match &self.schema {
             Some(schema) => open_for_rows(lake, schema, self.key.as_deref(), if_foreign),

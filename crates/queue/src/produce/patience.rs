@@ -9,12 +9,12 @@ use tokio::time::{Instant, timeout_at};
 /// A deadline for the waits of a closing producer. The deadline is `limit` after the first wait
 /// begins, unless an earlier deadline is set. Clones share the deadline.
 #[derive(Clone, Debug)]
-pub(crate) struct Patience {
+pub(crate) struct CloseDeadline {
     limit: Duration,
     deadline: watch::Sender<Option<Instant>>,
 }
 
-impl Patience {
+impl CloseDeadline {
     pub(crate) fn new(limit: Duration) -> Self {
         Self {
             limit,

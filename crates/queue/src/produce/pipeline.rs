@@ -19,11 +19,11 @@ use uuid::Uuid;
 use super::checkpointer::Checkpointer;
 use super::first_commit::FirstCommit;
 use super::group_commit::{CommittedBy, GroupCommit, KnownTip};
-use super::inflight::InFlight;
+use super::inflight::InFlightBatches;
 use super::notice::{Notice, notify};
 use super::options::ProducerOptions;
-use super::progress::{Appended, Progress};
-use super::upload::{Append, Naming, encode_batch, store_file};
+use super::progress::{Appended, EpochProgress};
+use super::upload::{AppendProposal, FileNaming, encode_batch, store_file};
 use crate::data::batch::Batch;
 use crate::error::CoreError;
 use crate::log::entry::{EndOfStream, ProducerEpoch, StoredFile, commit_of_end};
@@ -44,7 +44,7 @@ pub(super) struct Pipeline {
     pub committing: watch::Sender<u64>,
     pub committed: watch::Sender<u64>,
     pub totals: watch::Sender<Appended>,
-    pub on_commit: Box<dyn Fn(Progress) + Send + Sync>,
+    pub on_commit: Box<dyn Fn(EpochProgress) + Send + Sync>,
     pub has_collided: Arc<AtomicBool>,
     /// The version that data files are announced after; `None` without group commit.
     pub announced_after: Option<KnownTip>,
@@ -54,17 +54,17 @@ pub(super) struct Pipeline {
 }
 
 /// A commit in flight, or a read of what others have committed, whose result is `None`. The future
-/// owns the [`Commits`], and hands them back when it ends.
-type Commit = BoxFuture<'static, (Commits, Result<Option<CommittedBy>, CoreError>)>;
+/// owns the [`FileCommitter`], and hands them back when it ends.
+type RunningCommit = BoxFuture<'static, (FileCommitter, Result<Option<CommittedBy>, CoreError>)>;
 
 /// Commits the files of a producer.
-pub(super) struct Commits {
+pub(super) struct FileCommitter {
     pub committer: Committer,
     /// `None` without group commit.
     pub group: Option<GroupCommit>,
 }
 
-impl Commits {
+impl FileCommitter {
     /// Commits stored files. With group commit, another producer may do it.
     async fn commit(
         &mut self,
@@ -75,7 +75,7 @@ impl Commits {
             return group.commit(&mut self.committer, files).await;
         }
         self.committer.give_way().await;
-        let mut append = Append {
+        let mut append = AppendProposal {
             commit_id: random::id(),
             sent_us: anchor.now_us(),
             files,
@@ -98,14 +98,14 @@ impl Pipeline {
     /// Commits all batches of `incoming`, and then the end of the stream.
     pub(super) async fn run(
         mut self,
-        commits: Commits,
+        commits: FileCommitter,
         mut incoming: mpsc::Receiver<NumberedBatch>,
     ) -> Result<Appended, CoreError> {
-        let mut in_flight = InFlight::new(self.lake.store(), &self.options);
+        let mut in_flight = InFlightBatches::new(self.lake.store(), &self.options);
         let encoders = in_flight.encoders.clone();
-        // `Commits` is either in `idle` or owned by `commit`, so one commit runs at a time.
+        // `FileCommitter` is either in `idle` or owned by `commit`, so one commit runs at a time.
         let mut idle = Some(commits);
-        let mut commit: Option<Commit> = None;
+        let mut commit: Option<RunningCommit> = None;
         // A file moves from `uploads` to `stored`, and then to `committing`.
         let mut committing: Vec<StoredFile> = Vec::new();
         let mut stored: Vec<StoredFile> = Vec::new();
@@ -210,8 +210,8 @@ impl Pipeline {
         let format = self.options.data_format;
         let anchor = self.options.anchor.clone();
         let naming = match &self.announced_after {
-            Some(tip) => Naming::Announced(tip.get()),
-            None => Naming::Predictable,
+            Some(tip) => FileNaming::Announced(tip.get()),
+            None => FileNaming::Predictable,
         };
         async move {
             let encoded =
@@ -222,7 +222,7 @@ impl Pipeline {
     }
 
     /// Reports the versions in which a group's leader has committed our files.
-    fn report_commits_by_others(&self, commits: &mut Commits) {
+    fn report_commits_by_others(&self, commits: &mut FileCommitter) {
         if let Some(group) = &mut commits.group {
             for progress in group.take_progress() {
                 (self.on_commit)(progress);
@@ -231,7 +231,7 @@ impl Pipeline {
     }
 
     /// Commits the end of the stream.
-    async fn commit_end(&mut self, commits: &mut Commits) -> Result<(), CoreError> {
+    async fn commit_end(&mut self, commits: &mut FileCommitter) -> Result<(), CoreError> {
         let commit_id = random::id();
         let end = EndOfStream {
             by: self.by,
@@ -271,7 +271,7 @@ impl Pipeline {
         };
         appended.last_version = Some(version);
 
-        (self.on_commit)(Progress {
+        (self.on_commit)(EpochProgress {
             messages: appended.messages,
             version,
         });
@@ -309,7 +309,7 @@ async fn next_to_encode(
 }
 
 /// Reads what other producers have committed.
-fn catch_up(mut commits: Commits) -> Commit {
+fn catch_up(mut commits: FileCommitter) -> RunningCommit {
     Box::pin(async move {
         // An error is only logged, since the commit will report it if it persists.
         if let Err(error) = commits.committer.catch_up().await {

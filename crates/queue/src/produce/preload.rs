@@ -13,7 +13,7 @@ use futures::{StreamExt, TryStreamExt};
 use s3mq_seam::random;
 use tokio::task::JoinHandle;
 
-use super::upload::{Naming, store_batch};
+use super::upload::{FileNaming, store_batch};
 use crate::data::batch::Batch;
 use crate::data::columns::OptionalColumn;
 use crate::data::parquet_file::DataFormat;
@@ -116,9 +116,9 @@ pub(crate) async fn preload(
             let epochs = turns[number as usize % turns.len()];
             let seq = number / turns.len() as u64;
             let naming = if writers.group_commit {
-                Naming::Announced(After::new(&opened.metadata.id, version - 1))
+                FileNaming::Announced(After::new(&opened.metadata.id, version - 1))
             } else {
-                Naming::Predictable
+                FileNaming::Predictable
             };
             let committer = if is_last_alone {
                 Committer::of_version(bound_lake.clone(), version)
@@ -178,7 +178,7 @@ fn add_version<'a>(
     seq: u64,
     message: Vec<u8>,
     anchor: Anchor,
-    naming: Naming,
+    naming: FileNaming,
 ) -> BoxFuture<'a, Result<(u64, Bytes), CoreError>> {
     Box::pin(async move {
         let mut files = Vec::new();

@@ -13,9 +13,9 @@ use super::cadence::Cadence;
 use super::checkpointer::Checkpointer;
 use super::group_commit::GroupCommit;
 use super::options::ProducerOptions;
-use super::pipeline::{Commits, NumberedBatch, Pipeline};
+use super::pipeline::{FileCommitter, NumberedBatch, Pipeline};
 use super::progress::Appended;
-use super::progress::{Progress, Tip};
+use super::progress::{EpochProgress, LogTip};
 use crate::data::batch::Batch;
 use crate::data::columns::OptionalColumn;
 use crate::error::CoreError;
@@ -52,7 +52,7 @@ impl Producer {
         let opened = options.open_table(lake).await?;
         Ok(Self {
             cold_open: opened.took,
-            ..Self::start(lake, options, Tip::from(&opened), drop)
+            ..Self::start(lake, options, LogTip::from(&opened), drop)
         })
     }
 
@@ -62,8 +62,8 @@ impl Producer {
     pub(crate) fn start(
         lake: &Lake,
         options: ProducerOptions,
-        tip: Tip,
-        on_commit: impl Fn(Progress) + Send + Sync + 'static,
+        tip: LogTip,
+        on_commit: impl Fn(EpochProgress) + Send + Sync + 'static,
     ) -> Self {
         let by = ProducerEpoch::begin(options.producer_id, options.anchor.now_us());
         let (batches, incoming) = mpsc::channel(1);
@@ -106,7 +106,7 @@ impl Producer {
         let committed = pipeline.committed.subscribe();
         let has_collided = pipeline.has_collided.clone();
         let totals = pipeline.totals.subscribe();
-        let pipeline = tokio::spawn(pipeline.run(Commits { committer, group }, incoming));
+        let pipeline = tokio::spawn(pipeline.run(FileCommitter { committer, group }, incoming));
         Self {
             by,
             columns,

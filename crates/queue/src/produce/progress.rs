@@ -3,7 +3,7 @@
 use s3mq_clock::BootInstant;
 
 use crate::log::entry::{Entry, ProducerEpoch};
-use crate::table::open::Opened;
+use crate::table::open::OpenedTable;
 
 /// The totals of a producer's commits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -28,7 +28,7 @@ pub struct Appended {
 
 /// The latest version of a table, according to a request that was sent at `asked`.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Tip {
+pub(crate) struct LogTip {
     pub version: u64,
     pub asked: BootInstant,
     /// All versions from this one to `version` are plain appends.
@@ -37,7 +37,7 @@ pub(crate) struct Tip {
     pub checkpoint: Option<u64>,
 }
 
-impl Tip {
+impl LogTip {
     /// A tip about whose earlier versions nothing is known.
     pub(crate) fn at(version: u64, asked: BootInstant) -> Self {
         Self {
@@ -49,8 +49,8 @@ impl Tip {
     }
 }
 
-impl From<&Opened> for Tip {
-    fn from(opened: &Opened) -> Self {
+impl From<&OpenedTable> for LogTip {
+    fn from(opened: &OpenedTable) -> Self {
         let checkpoint = opened
             .snapshot
             .as_ref()
@@ -66,12 +66,12 @@ impl From<&Opened> for Tip {
 
 /// The total number of messages that an epoch has committed as of a version.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Progress {
+pub(crate) struct EpochProgress {
     pub messages: u64,
     pub version: u64,
 }
 
-impl Progress {
+impl EpochProgress {
     /// The epoch's progress according to an entry; `None` if the entry adds no file of this epoch.
     pub(super) fn in_entry(by: ProducerEpoch, version: u64, entry: &Entry) -> Option<Self> {
         let files = entry

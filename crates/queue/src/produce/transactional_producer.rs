@@ -11,7 +11,7 @@ use s3mq_seam::random;
 use super::checkpointer::Checkpointer;
 use super::options::ProducerOptions;
 use super::producer::check_batch;
-use super::upload::{Append, Naming, store_batch};
+use super::upload::{AppendProposal, FileNaming, store_batch};
 use crate::data::batch::Batch;
 use crate::error::CoreError;
 use crate::log::entry::{EndOfStream, Entry, ProducerEpoch, Txn, commit_of_end};
@@ -47,11 +47,11 @@ pub(crate) struct TransactionalProducer {
     recent: RecentEntries,
     /// The open table. It is `None` after an error, and is then opened again, since a failed commit
     /// may have succeeded after all.
-    table: Option<Table>,
+    table: Option<OpenTable>,
 }
 
 #[derive(Debug)]
-struct Table {
+struct OpenTable {
     by: ProducerEpoch,
     appended: u64,
     committer: Committer,
@@ -77,12 +77,12 @@ impl TransactionalProducer {
         Ok(producer)
     }
 
-    async fn open_table(&mut self) -> Result<Table, CoreError> {
+    async fn open_table(&mut self) -> Result<OpenTable, CoreError> {
         let opened = self.options.open_table(&self.lake).await?;
         self.checkpoints.opened((&opened).into());
         let committer = Committer::of_table(&self.lake, &opened)
             .with_access(Access::to_write(self.options.schema.as_ref()));
-        Ok(Table {
+        Ok(OpenTable {
             by: ProducerEpoch {
                 producer: self.options.producer_id,
                 epoch: random::id(),
@@ -96,7 +96,7 @@ impl TransactionalProducer {
 
     /// Moves the open table out of `self`, or opens it again if an error has dropped it. The caller
     /// puts the table back on success.
-    async fn take_table(&mut self) -> Result<Table, CoreError> {
+    async fn take_table(&mut self) -> Result<OpenTable, CoreError> {
         match self.table.take() {
             Some(table) => Ok(table),
             None => self.open_table().await,
@@ -152,7 +152,7 @@ impl TransactionalProducer {
                     anchor.clone(),
                     table.appended,
                     batch,
-                    Naming::Random,
+                    FileNaming::Random,
                 );
                 files.push(stored.await?);
             }
@@ -165,7 +165,7 @@ impl TransactionalProducer {
                     version: txn.next,
                 })
                 .collect();
-            let inner = Append {
+            let inner = AppendProposal {
                 commit_id,
                 sent_us: anchor.now_us(),
                 files,
@@ -211,7 +211,7 @@ impl TransactionalProducer {
     }
 }
 
-impl Table {
+impl OpenTable {
     /// The identifiers among `app_ids` whose versions have not been looked up.
     fn unknown(&self, app_ids: &[&str]) -> Vec<String> {
         app_ids

@@ -23,7 +23,7 @@ use s3mq_clock::{Anchor, boottime_ns, thread_cpu_us};
 
 /// How a data file is named.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Naming {
+pub(crate) enum FileNaming {
     /// A random name, for a writer that may store other messages under the same sequence numbers
     /// after a failure.
     Random,
@@ -41,7 +41,7 @@ pub(crate) async fn store_batch(
     anchor: Anchor,
     first_seq: u64,
     batch: Batch,
-    naming: Naming,
+    naming: FileNaming,
 ) -> Result<StoredFile, CoreError> {
     let encoded = encode_batch(&lake, by, format, &anchor, first_seq, batch, naming).await?;
     store_file(&lake, &anchor, encoded).await
@@ -50,7 +50,7 @@ pub(crate) async fn store_batch(
 /// A data file that isn't stored yet.
 pub(super) struct EncodedBatch {
     file: Encoded,
-    naming: Naming,
+    naming: FileNaming,
     origin: Origin,
     data_bytes: u64,
     /// The stamps up to the end of the encoding.
@@ -64,14 +64,14 @@ pub(super) async fn encode_batch(
     anchor: &Anchor,
     first_seq: u64,
     mut batch: Batch,
-    naming: Naming,
+    naming: FileNaming,
 ) -> Result<EncodedBatch, CoreError> {
     let rows = batch.len() as u64;
     let bytes = batch.bytes();
     // The hand-over times usually go into the log entry. With group commit they stay in the batch
     // and are stored in the file, since the leader that writes the entry doesn't know them.
     let handed_over = match naming {
-        Naming::Announced(_) => Vec::new(),
+        FileNaming::Announced(_) => Vec::new(),
         _ => std::mem::take(&mut batch.handed_over),
     };
     let sealed_us = batch.sealed_us.unwrap_or_else(|| anchor.now_us());
@@ -123,7 +123,7 @@ pub(super) async fn store_file(
     let put = |copy: RequestCopy| {
         let is_hedge = copy.is_hedge();
         let path = match naming {
-            Naming::Announced(after) => {
+            FileNaming::Announced(after) => {
                 // The extra microsecond gives the hedge a name of its own.
                 let encoded_us = stamps.encoded_us + i64::from(is_hedge);
                 let stamps_us = [stamps.sealed_us, stamps.queued_us, encoded_us];
@@ -135,8 +135,8 @@ pub(super) async fn store_file(
                 }
                 .path()
             }
-            Naming::Predictable if !is_hedge => predictable_name(origin.by, origin.first_seq),
-            Naming::Predictable | Naming::Random => name(random::id()),
+            FileNaming::Predictable if !is_hedge => predictable_name(origin.by, origin.first_seq),
+            FileNaming::Predictable | FileNaming::Random => name(random::id()),
         };
         let lake = lake.clone();
         let body = body.clone();
@@ -160,13 +160,13 @@ pub(super) async fn store_file(
 }
 
 /// A commit that adds files of our own.
-pub(crate) struct Append {
+pub(crate) struct AppendProposal {
     pub commit_id: Uuid,
     pub sent_us: i64,
     pub files: Vec<StoredFile>,
 }
 
-impl Proposal for Append {
+impl Proposal for AppendProposal {
     type Error = CoreError;
 
     fn commit_id(&self) -> Uuid {

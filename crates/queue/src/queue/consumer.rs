@@ -20,7 +20,7 @@ use crate::consume::received::{Received, ReceivedBatch};
 use crate::consume::start_at::StartAt;
 use crate::error::CoreError;
 use crate::log::lake::Lake;
-use crate::subscription::{Deliveries, Progress, TimedWait, WaitReason};
+use crate::subscription::{ConsumerProgress, DeliveryStats, TimedWait, WaitReason};
 use crate::table::reading::Reading;
 
 /// The options of a [`QueueConsumer`].
@@ -164,7 +164,7 @@ impl Queue {
     ) -> Result<QueueConsumer, Error> {
         let consumer = Consumer::open(&lake, options).await?;
         let table = lake.describe();
-        let progress = Mutex::new(Progress::new());
+        let progress = Mutex::new(ConsumerProgress::new());
         let control = ConsumerControl(Arc::new(Counters {
             lake,
             progress,
@@ -394,7 +394,7 @@ pub struct ConsumerControl(Arc<Counters>);
 #[derive(Debug)]
 struct Counters {
     lake: Lake,
-    progress: Mutex<Progress>,
+    progress: Mutex<ConsumerProgress>,
     delivered: AtomicU64,
     /// How many messages the last call asked for.
     permits: AtomicUsize,
@@ -424,10 +424,10 @@ impl ConsumerControl {
         } else {
             0
         };
-        let deliveries = Deliveries {
+        let deliveries = DeliveryStats {
             delivered: delivered.load(Relaxed),
             permits,
-            ..Deliveries::default()
+            ..DeliveryStats::default()
         };
         ConsumerMetrics::new(&progress.activity, &deliveries, &progress, lake)
     }

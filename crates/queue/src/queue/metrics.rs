@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::producer::MessageCounts;
 use crate::log::lake::Lake;
 use crate::storage::{Requests, Store};
-use crate::subscription::{Activity, Deliveries, Progress, WaitReason};
+use crate::subscription::{Activity, ConsumerProgress, DeliveryStats, WaitReason};
 
 /// The metrics of a producer.
 ///
@@ -121,8 +121,8 @@ impl ProducerMetrics {
 impl ConsumerMetrics {
     pub(super) fn new(
         activity: &Activity,
-        deliveries: &Deliveries,
-        progress: &Progress,
+        deliveries: &DeliveryStats,
+        progress: &ConsumerProgress,
         lake: &Lake,
     ) -> Self {
         Self {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use super::{Error, MAX_DURATION};
-use crate::subscription::{Failure, Messages, SubscriptionHandle};
+use crate::subscription::{FailureKind, Messages, SubscriptionHandle};
 
 /// A handle that acknowledges or refuses received messages. Only the first `ack`, `nack` or `bury`
 /// of a message counts. Dropping the receipt refuses all remaining messages.
@@ -60,7 +60,7 @@ impl Open {
     }
 
     fn refuse(self, delay: Option<Duration>) {
-        let failure = Failure::Refused.of(&self.messages);
+        let failure = FailureKind::Refused.of(&self.messages);
         self.settle(|subscription, messages| subscription.fail(failure, messages, delay));
     }
 }
@@ -190,7 +190,7 @@ impl Drop for Receipt {
         if self.0.get_mut().is_some()
             && let Some(open) = self.take()
         {
-            let failure = Failure::Dropped.of(&open.messages);
+            let failure = FailureKind::Dropped.of(&open.messages);
             open.settle(|subscription, messages| subscription.fail_dropped(failure, messages));
         }
     }

@@ -4,17 +4,17 @@
 use s3mq_seam::random;
 use serde_json::json;
 
-use super::change::Change;
+use super::change::MaintenanceProposal;
 use crate::error::{CoreError, Obstacle};
 use crate::log::entry::{ENGINE_INFO, commit_of_metadata};
 use crate::log::lake::Lake;
 use crate::table::access::{APPEND_ONLY, CREATED_BY, is_append_only};
 use crate::table::commit::Committer;
-use crate::table::open::{Opened, open};
+use crate::table::open::{OpenedTable, open};
 
 /// Opens a table to remove rows from it. If it is append-only, removes that property if `clear` is
 /// set, and fails otherwise.
-pub(super) async fn open_for_removal(lake: &Lake, clear: bool) -> Result<Opened, CoreError> {
+pub(super) async fn open_for_removal(lake: &Lake, clear: bool) -> Result<OpenedTable, CoreError> {
     let opened = open(lake).await?;
     if !is_append_only(&opened.protocol, &opened.metadata) {
         return Ok(opened);
@@ -32,7 +32,7 @@ pub(super) async fn open_for_removal(lake: &Lake, clear: bool) -> Result<Opened,
     let commit_id = random::id();
     let now_ms = lake.store().now_ms();
     let entry = commit_of_metadata("SET TBLPROPERTIES", commit_id, now_ms, &metadata);
-    let mut change = Change {
+    let mut change = MaintenanceProposal {
         lake,
         commit_id,
         entry: entry.into(),

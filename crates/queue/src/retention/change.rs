@@ -13,13 +13,13 @@ use crate::table::proposal::Proposal;
 
 /// An entry to commit, unless another writer removes files from the table or changes its `metaData`
 /// first.
-pub(super) struct Change<'a> {
+pub(super) struct MaintenanceProposal<'a> {
     pub lake: &'a Lake,
     pub commit_id: Uuid,
     pub entry: Bytes,
 }
 
-impl Change<'_> {
+impl MaintenanceProposal<'_> {
     fn conflict(&self) -> CoreError {
         let detail =
             "another writer may have removed files or changed its metadata meanwhile; run it again";
@@ -27,7 +27,7 @@ impl Change<'_> {
     }
 }
 
-impl Proposal for Change<'_> {
+impl Proposal for MaintenanceProposal<'_> {
     type Error = CoreError;
 
     fn commit_id(&self) -> Uuid {
@@ -74,7 +74,7 @@ pub(super) async fn expire(
         let commit_id = random::id();
         let now_ms = lake.store().now_ms();
         let entry = Bytes::from(commit_of_expired(commit_id, now_ms, expires_ms, files));
-        let mut change = Change {
+        let mut change = MaintenanceProposal {
             lake,
             commit_id,
             entry,

@@ -14,7 +14,7 @@ use crate::log::lake::Lake;
 const ENTRIES_AT_ONCE: u64 = 128;
 
 /// The batches of each epoch whose commits haven't been found yet, in the order of their messages.
-type Unplaced<'a> = BTreeMap<ProducerEpoch, Vec<&'a LiveFile>>;
+type UnplacedFiles<'a> = BTreeMap<ProducerEpoch, Vec<&'a LiveFile>>;
 
 /// Sorts the table's batches at `version` into commit order. Batches whose log entries are gone
 /// come first, sorted by their timestamps.
@@ -23,7 +23,7 @@ pub(super) async fn sort<'a>(
     version: u64,
     batches: Vec<&'a LiveFile>,
 ) -> Result<Vec<&'a LiveFile>, CoreError> {
-    let mut unplaced = Unplaced::new();
+    let mut unplaced = UnplacedFiles::new();
     for files in streams(batches) {
         if let Some(origin) = files[0].origin {
             unplaced.insert(origin.by, files);
@@ -57,7 +57,7 @@ pub(super) async fn sort<'a>(
 /// Moves the batches that `entry` adds, and any later batches of their epochs, to `newest_first`.
 fn place_batches<'a>(
     entry: &Entry,
-    unplaced: &mut Unplaced<'a>,
+    unplaced: &mut UnplacedFiles<'a>,
     newest_first: &mut Vec<&'a LiveFile>,
 ) {
     for added in entry.adds.iter().rev().filter_map(|add| add.origin) {
@@ -76,7 +76,7 @@ fn place_batches<'a>(
 }
 
 /// Sorts the unplaced batches by their times.
-fn sort_by_time(unplaced: Unplaced<'_>) -> Vec<&LiveFile> {
+fn sort_by_time(unplaced: UnplacedFiles<'_>) -> Vec<&LiveFile> {
     let mut timed = Vec::new();
     for files in unplaced.into_values() {
         // With group commit, one producer's files may have timestamps from several leaders' clocks.

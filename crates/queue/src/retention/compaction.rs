@@ -21,7 +21,7 @@ use futures::{StreamExt, stream};
 use s3mq_seam::random;
 
 use super::age::youngest_ms;
-use super::change::Change;
+use super::change::MaintenanceProposal;
 use super::commit_order;
 use super::vacuum::{StoredFiles, list_files};
 use crate::blocking::offload;
@@ -35,7 +35,7 @@ use crate::storage::MAX_SKEW_MS;
 use crate::table::access::Access;
 use crate::table::commit::Committer;
 use crate::table::key_forms::is_data_file;
-use crate::table::open::Opened as Table;
+use crate::table::open::OpenedTable as Table;
 use crate::table::reading::schema_for_reading;
 use crate::table::schema::has_rows;
 
@@ -149,7 +149,7 @@ struct Compaction<'a> {
 }
 
 /// The result of fetching a batch.
-enum Fetched {
+enum FetchOutcome {
     Intact(Box<Opened>),
     /// A file that is too large to merge, with its statistics.
     Large(Option<String>),
@@ -157,7 +157,7 @@ enum Fetched {
     Refused(CoreError),
 }
 
-impl Fetched {
+impl FetchOutcome {
     fn is_unreadable(&self) -> bool {
         matches!(self, Self::Damaged(_) | Self::Refused(_))
     }
@@ -185,7 +185,7 @@ impl Compaction<'_> {
 
         let commit_id = random::id();
         let entry = commit_of_compaction(commit_id, lake.store().now_ms(), &removed, &added);
-        let mut change = Change {
+        let mut change = MaintenanceProposal {
             lake,
             commit_id,
             entry: Bytes::from(entry),
@@ -219,11 +219,11 @@ impl Compaction<'_> {
     async fn merge_stretch<'f>(
         &mut self,
         batches: &[&'f LiveFile],
-        fetched: Vec<Fetched>,
+        fetched: Vec<FetchOutcome>,
         removed: &mut Vec<&'f LiveFile>,
     ) -> Result<Vec<CompactedFile>, CoreError> {
         let lake = self.lake;
-        if self.listing.is_none() && fetched.iter().any(Fetched::is_unreadable) {
+        if self.listing.is_none() && fetched.iter().any(FetchOutcome::is_unreadable) {
             self.listing = Some(Cow::Owned(list_files(lake).await?));
         }
         let listing = self.listing.as_deref();
@@ -232,16 +232,16 @@ impl Compaction<'_> {
         let mut run = Vec::new();
         for (&file, fetched) in batches.iter().zip(fetched) {
             let stats = match fetched {
-                Fetched::Intact(opened) => {
+                FetchOutcome::Intact(opened) => {
                     run.push((file, *opened));
                     continue;
                 }
-                Fetched::Large(stats) => stats,
-                Fetched::Damaged(problem) => {
+                FetchOutcome::Large(stats) => stats,
+                FetchOutcome::Damaged(problem) => {
                     warn_unmerged(lake, file, &problem);
                     None
                 }
-                Fetched::Refused(error) => {
+                FetchOutcome::Refused(error) => {
                     warn_unmerged(lake, file, &error.to_string());
                     None
                 }
@@ -263,12 +263,12 @@ impl Compaction<'_> {
 ///
 /// A store may refuse a corrupt file for ever, which must not stop compaction. If it refuses many
 /// files, the store itself is at fault, and a later round merges them.
-fn fail_if_many_refused(batches: &[&LiveFile], fetched: &[Fetched]) -> Result<(), CoreError> {
+fn fail_if_many_refused(batches: &[&LiveFile], fetched: &[FetchOutcome]) -> Result<(), CoreError> {
     let small_files = batches.iter().filter(|file| is_small(file)).count();
     let tolerated = (small_files / 20).max(1);
     let mut refusals = 0;
     for result in fetched {
-        if let Fetched::Refused(error) = result {
+        if let FetchOutcome::Refused(error) = result {
             refusals += 1;
             if refusals > tolerated {
                 return Err(error.clone());
@@ -284,21 +284,21 @@ async fn youngest_fetched_ms(
     lake: &Lake,
     listing: Option<&StoredFiles>,
     batches: &[&LiveFile],
-    fetched: &[Fetched],
+    fetched: &[FetchOutcome],
 ) -> Result<i64, CoreError> {
     let mut served = Vec::new();
     let mut unread_ms = 0;
     for (&file, fetched) in batches.iter().zip(fetched) {
         let listed_ms = listing.and_then(|listing| listing.get(&file.path).copied());
         let written_ms = match (fetched, listed_ms) {
-            (Fetched::Intact(_) | Fetched::Large(_), _) => {
+            (FetchOutcome::Intact(_) | FetchOutcome::Large(_), _) => {
                 served.push(file);
                 continue;
             }
             (_, Some(listed_ms)) => listed_ms.max(file.committed_ms),
             // The listing agrees with the GETs that the file is lost, so it can't expire too early.
-            (Fetched::Damaged(_), None) => file.committed_ms,
-            (Fetched::Refused(_), None) => file.committed_ms + MAX_SKEW_MS,
+            (FetchOutcome::Damaged(_), None) => file.committed_ms,
+            (FetchOutcome::Refused(_), None) => file.committed_ms + MAX_SKEW_MS,
         };
         unread_ms = unread_ms.max(written_ms);
     }
@@ -371,18 +371,18 @@ fn warn_unmerged(lake: &Lake, file: &LiveFile, problem: &str) {
 }
 
 /// Fetches a small batch, or only the statistics of a large one.
-async fn fetch(lake: &Lake, file: &LiveFile, layout: &Layout) -> Fetched {
+async fn fetch(lake: &Lake, file: &LiveFile, layout: &Layout) -> FetchOutcome {
     if !is_small(file) {
         let stats = if layout.rows().is_some() {
             read_stats(lake, &file.path, file.size).await
         } else {
             None
         };
-        return Fetched::Large(stats.and_then(|stats| lake.stats_columns().restrict(&stats)));
+        return FetchOutcome::Large(stats.and_then(|stats| lake.stats_columns().restrict(&stats)));
     }
     match fetch_and_verify(lake, file, layout.clone()).await {
         Ok(fetched) => fetched,
-        Err(error) => Fetched::Refused(error),
+        Err(error) => FetchOutcome::Refused(error),
     }
 }
 
@@ -392,17 +392,17 @@ async fn fetch_and_verify(
     lake: &Lake,
     file: &LiveFile,
     layout: Layout,
-) -> Result<Fetched, CoreError> {
+) -> Result<FetchOutcome, CoreError> {
     let key = lake.prefix().join(&file.path);
     let rows = file.origin.map(|origin| origin.rows);
     let Some(body) = lake.read_file_twice(&key).await? else {
-        return Ok(Fetched::Damaged("it is no longer there".to_owned()));
+        return Ok(FetchOutcome::Damaged("it is no longer there".to_owned()));
     };
 
     let bytes = parquet_file::opening_bytes(&body);
     let verify = move || parquet_file::open(body, rows, &layout)?.with_readable_pages();
     match offload(bytes, verify).await? {
-        Ok(opened) => Ok(Fetched::Intact(Box::new(opened))),
-        Err(error) => Ok(Fetched::Damaged(error.to_string())),
+        Ok(opened) => Ok(FetchOutcome::Intact(Box::new(opened))),
+        Err(error) => Ok(FetchOutcome::Damaged(error.to_string())),
     }
 }

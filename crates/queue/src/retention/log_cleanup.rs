@@ -112,9 +112,9 @@ async fn clean_once(
         let listing = list_from_beginning(lake, oldest..=latest).await;
         listing.map_err(|error| lake.failed_log_list(&error))?
     };
-    let mut cleanup = Cleanup {
+    let mut cleanup = ExpiredLog {
         oldest,
-        ..Cleanup::default()
+        ..ExpiredLog::default()
     };
     let mut checkpoint = None;
     let mut expected_version = oldest;
@@ -168,7 +168,7 @@ async fn clean_once(
 
 /// The expired part of a log, as far as it is listed.
 #[derive(Default)]
-struct Cleanup {
+struct ExpiredLog {
     oldest: u64,
     /// The files that aren't deleted yet, with the version at the start of their names.
     files: BTreeSet<(u64, Path)>,
@@ -177,7 +177,7 @@ struct Cleanup {
     result: CleanedLog,
 }
 
-impl Cleanup {
+impl ExpiredLog {
     /// Deletes the files before the newest intact checkpoint.
     async fn cut(&mut self, lake: &Lake) -> Result<(), CoreError> {
         for (version, entry) in std::mem::take(&mut self.possible_cuts).into_iter().rev() {

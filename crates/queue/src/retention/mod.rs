@@ -55,7 +55,7 @@ use self::age::ByAge;
 use self::append_only::open_for_removal;
 use self::change::{commit_nothing, expire};
 use self::compaction::compact;
-pub(crate) use self::rounds::Rounds;
+pub(crate) use self::rounds::RetentionTask;
 use self::table_files::TableFiles;
 use self::vacuum::Vacuum;
 use crate::error::CoreError;
@@ -71,7 +71,7 @@ use crate::table::commit::Committer;
 use crate::table::key_forms::MAINTAINER;
 use crate::table::last_checkpoint::last_checkpoint;
 use crate::table::last_round::{LastRound, MaintenanceState};
-use crate::table::open::{Opened, open};
+use crate::table::open::{OpenedTable, open};
 use crate::table::ownership::{IfForeign, check_writable};
 
 /// What is kept, and for how long.
@@ -318,7 +318,7 @@ async fn check_for_gaps(
 /// The time before which messages have expired at `now_ms`, both of the store's clock.
 async fn expires_ms(
     lake: &Lake,
-    table: &Opened,
+    table: &OpenedTable,
     options: &RetentionOptions,
     now_ms: i64,
 ) -> Result<i64, CoreError> {
@@ -337,7 +337,7 @@ async fn expires_ms(
 
 /// How many objects were deleted.
 #[derive(Default)]
-struct Deleted {
+struct DeletedCounts {
     log_files: u64,
     data_files: u64,
 }
@@ -345,20 +345,20 @@ struct Deleted {
 /// Cleans the log and deletes unused data files, given the files that the table had at `known_ms`.
 async fn delete_old(
     lake: &Lake,
-    table: &Opened,
+    table: &OpenedTable,
     files: TableFiles,
     vacuum: &Vacuum,
     known_ms: i64,
     expires_ms: i64,
     previous: Option<LastRound>,
-) -> Result<Deleted, CoreError> {
+) -> Result<DeletedCounts, CoreError> {
     let cleaned = log_cleanup::clean(lake, table.version, expires_ms, previous).await?;
     let mut data_files = 0;
     if let Some(oldest_ms) = cleaned.oldest_entry_ms {
         let before_ms = oldest_ms.min(known_ms);
         data_files = vacuum.delete_unused(lake, files, before_ms).await?;
     }
-    Ok(Deleted {
+    Ok(DeletedCounts {
         log_files: cleaned.deleted_files,
         data_files,
     })
@@ -368,11 +368,11 @@ async fn delete_old(
 /// last checkpoint shows to be unused, and then fails with an error that says so.
 async fn make_room_and_fail<T>(
     lake: &Lake,
-    table: &Opened,
+    table: &OpenedTable,
     options: &RetentionOptions,
 ) -> Result<T, CoreError> {
     let expires_ms = expires_ms(lake, table, options, lake.store().now_ms()).await?;
-    let mut deleted = Deleted::default();
+    let mut deleted = DeletedCounts::default();
     if let Some(&version) = lake.list_checkpoints(None).await?.last()
         && let Some(known_ms) = lake.written_ms(&lake.entry_key(version)).await?
     {

@@ -9,9 +9,9 @@ use tokio::time::{Instant, timeout};
 use super::{RetentionOptions, maintain};
 use crate::lease::leases_released;
 use crate::log::lake::Lake;
-use crate::produce::patience::Patience;
+use crate::produce::patience::CloseDeadline;
 use crate::table::last_round::MaintenanceState;
-use crate::table::open::Opened;
+use crate::table::open::OpenedTable;
 
 /// The shortest pause between two rounds of retention.
 const MIN_PAUSE: Duration = Duration::from_secs(5);
@@ -48,17 +48,17 @@ fn pause(options: &RetentionOptions, interval: Duration, took: Duration) -> Dura
 }
 
 /// A background task that runs rounds of retention until this handle is ended or dropped.
-pub(crate) struct Rounds {
+pub(crate) struct RetentionTask {
     place: String,
     task: JoinSet<()>,
     /// Tells the task that the producer closes. It then ends after any overdue or running round.
     closing: watch::Sender<bool>,
 }
 
-impl Rounds {
+impl RetentionTask {
     pub(crate) fn start(
         lake: &Lake,
-        table: &Opened,
+        table: &OpenedTable,
         options: RetentionOptions,
         interval: Duration,
     ) -> Self {
@@ -97,7 +97,7 @@ impl Rounds {
 
     /// Stops the task. With `patience`, first waits for an overdue or running round, since a table
     /// with only short-lived producers would otherwise never be maintained.
-    pub(crate) async fn end(mut self, patience: Option<&Patience>) {
+    pub(crate) async fn end(mut self, patience: Option<&CloseDeadline>) {
         if let Some(patience) = patience {
             self.closing.send_replace(true);
             if patience.wait_for(self.task.join_next()).await.is_none() {

@@ -10,7 +10,7 @@ use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
 use crate::storage::remedy::Remedy;
 use crate::subscription::{mark_delete_positions, slowest_subscription};
-use crate::table::open::Opened;
+use crate::table::open::OpenedTable;
 
 /// The longest assumed delay between a data file's `modificationTime` and the arrival of its commit
 /// at the store.
@@ -18,7 +18,7 @@ const MAX_COMMIT_TIME: Duration = Duration::from_secs(600);
 
 /// The earliest `modificationTime` of data files with messages that a subscription hasn't
 /// acknowledged, in Unix milliseconds; `i64::MAX` if there are none.
-pub(super) async fn since_ms(lake: &Lake, table: &Opened) -> Result<i64, CoreError> {
+pub(super) async fn since_ms(lake: &Lake, table: &OpenedTable) -> Result<i64, CoreError> {
     let Some((mark, name)) = slowest_subscription(lake, table).await? else {
         return Ok(i64::MAX);
     };
@@ -28,7 +28,7 @@ pub(super) async fn since_ms(lake: &Lake, table: &Opened) -> Result<i64, CoreErr
 /// Like [`since_ms`], for one subscription that has acknowledged everything before `mark`.
 pub(super) async fn needed_since_ms(
     lake: &Lake,
-    table: &Opened,
+    table: &OpenedTable,
     name: &SubscriptionName,
     mark: Position,
 ) -> Result<i64, CoreError> {
@@ -64,7 +64,7 @@ pub(super) async fn needed_since_ms(
 /// before `before_ms`. That time is by the store's clock.
 pub(super) async fn warn_if_older(
     lake: &Lake,
-    table: &Opened,
+    table: &OpenedTable,
     before_ms: i64,
 ) -> Result<(), CoreError> {
     for (name, version) in subscriptions_behind(lake, table, before_ms).await? {
@@ -82,7 +82,7 @@ pub(super) async fn warn_if_older(
 /// the first such message.
 pub(super) async fn subscriptions_behind(
     lake: &Lake,
-    table: &Opened,
+    table: &OpenedTable,
     before_ms: i64,
 ) -> Result<Vec<(SubscriptionName, u64)>, CoreError> {
     let mut behind = Vec::new();

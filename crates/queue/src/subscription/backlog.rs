@@ -16,7 +16,7 @@ use tokio::sync::{OnceCell, Semaphore};
 use super::SubscriptionType;
 use super::cursor::{Cursor, Offset};
 use super::slot::{SLOTS, Slot, slots_by_key};
-use super::state::State;
+use super::state::SubscriptionState;
 use crate::blocking::offload;
 use crate::consume::position::Position;
 use crate::consume::received::ReceivedBatch;
@@ -44,7 +44,7 @@ const PART_BYTES: usize = 16 << 20;
 const RECOUNT_THRESHOLD: u64 = 20_000;
 
 #[derive(Debug, Default)]
-pub(super) struct Counted {
+pub(super) struct BacklogCount {
     pub backlog: u64,
     /// Messages of the backlog that were dispatched.
     pub dispatched: u64,
@@ -56,10 +56,10 @@ pub(super) struct Counted {
 
 /// Counts a subscription's backlog in one table, and caches what it has read for the next count.
 #[derive(Debug, Default)]
-pub(super) struct Backlog {
+pub(super) struct BacklogCounter {
     /// The files of each version that isn't fully acknowledged, up to the last version from which a
     /// message was dispatched.
-    files: BTreeMap<u64, Vec<File>>,
+    files: BTreeMap<u64, Vec<CountedFile>>,
     /// The versions after those in `files`.
     unread_versions: Range<u64>,
     /// The number of messages in `unread_versions`.
@@ -71,7 +71,7 @@ pub(super) struct Backlog {
 }
 
 #[derive(Debug)]
-struct File {
+struct CountedFile {
     first: Position,
     messages: u64,
     /// The slots of the messages, if the file's keys were read for `key_shared`.
@@ -100,19 +100,19 @@ impl FileSlots {
 }
 
 /// The number of messages in some versions.
-struct Sum {
+struct MessageSum {
     messages: u64,
     /// Whether the log still has each of the versions.
     is_complete: bool,
 }
 
-impl Backlog {
+impl BacklogCounter {
     pub(super) async fn count(
         &mut self,
         lake: &Lake,
-        state: &State,
+        state: &SubscriptionState,
         cursors: &BTreeMap<Slot, Cursor>,
-    ) -> Result<Counted, CoreError> {
+    ) -> Result<BacklogCount, CoreError> {
         let subscription_type = state.subscription_type;
         self.invalidate_cache(state.skips_change_commits);
 
@@ -122,13 +122,13 @@ impl Backlog {
             .min()
             .unwrap_or_default();
         let Some(versions) = self.versions_from(lake, mark.version).await? else {
-            return Ok(Counted::default());
+            return Ok(BacklogCount::default());
         };
         let Range { start: first, end } = versions;
-        let mut counted = Counted {
+        let mut counted = BacklogCount {
             next_version: end,
             first_version: first,
-            ..Counted::default()
+            ..BacklogCount::default()
         };
         let Some(read) = cursors.values().map(Cursor::read).max() else {
             return Ok(counted);
@@ -164,8 +164,8 @@ impl Backlog {
             .flatten()
             .filter(|version| !self.files.contains_key(version))
             .collect();
-        let counter = Reader::new(lake, state, self.layout.clone());
-        let reader = Reader {
+        let counter = VersionCounter::new(lake, state, self.layout.clone());
+        let reader = VersionCounter {
             keyed,
             snapshot,
             ..counter.clone()
@@ -226,7 +226,7 @@ impl Backlog {
     /// Counts the messages of versions from which nothing was dispatched.
     async fn count_unread(
         &mut self,
-        reader: &Reader,
+        reader: &VersionCounter,
         versions: Range<u64>,
     ) -> Result<u64, CoreError> {
         let messages = match self.adjust_last_count(reader, &versions).await? {
@@ -242,7 +242,7 @@ impl Backlog {
     /// is impossible, or slower than counting anew.
     async fn adjust_last_count(
         &self,
-        reader: &Reader,
+        reader: &VersionCounter,
         versions: &Range<u64>,
     ) -> Result<Option<u64>, CoreError> {
         let before = &self.unread_versions;
@@ -276,7 +276,7 @@ fn version_after(offset: Offset) -> u64 {
         .map_or(0, |last| Position::of(last).version + 1)
 }
 
-impl File {
+impl CountedFile {
     /// Whether this cached file is still valid. It must have been read in the given snapshot
     /// `order`. If it overlaps the `keyed` offsets, the slots of its messages must be known.
     fn is_reusable(&self, keyed: &Range<Offset>, order: Option<Order>) -> bool {
@@ -332,7 +332,7 @@ impl File {
         &self,
         subscription_type: SubscriptionType,
         cursors: &BTreeMap<Slot, Cursor>,
-        counted: &mut Counted,
+        counted: &mut BacklogCount,
     ) {
         let all = self.first.offset()..self.first.skip(self.messages).offset();
         // If the keys were not read, all cursors agree on this file, so only slot 0 is counted.
@@ -371,7 +371,7 @@ impl File {
 /// Counts the messages of versions. It reads a data file only if the log lacks the file's count, or
 /// if the messages' keys are needed.
 #[derive(Clone)]
-struct Reader {
+struct VersionCounter {
     lake: Lake,
     /// The keys of the files that overlap these offsets are read, to find each message's slot.
     keyed: Range<Offset>,
@@ -384,8 +384,8 @@ struct Reader {
     room: Arc<Semaphore>,
 }
 
-impl Reader {
-    fn new(lake: &Lake, state: &State, layout: Arc<OnceCell<Layout>>) -> Self {
+impl VersionCounter {
+    fn new(lake: &Lake, state: &SubscriptionState, layout: Arc<OnceCell<Layout>>) -> Self {
         let room = Arc::new(Semaphore::new(BYTES_AT_ONCE as usize));
         Self {
             lake: lake.clone(),
@@ -420,7 +420,7 @@ impl Reader {
     }
 
     /// Counts the messages in these versions by reading each log entry.
-    async fn sum(&self, versions: Range<u64>) -> Result<Sum, CoreError> {
+    async fn sum(&self, versions: Range<u64>) -> Result<MessageSum, CoreError> {
         let mut messages = 0;
         let mut missing = versions.end.saturating_sub(versions.start);
         self.read(versions.collect(), |_, files| {
@@ -428,7 +428,7 @@ impl Reader {
             missing -= 1;
         })
         .await?;
-        Ok(Sum {
+        Ok(MessageSum {
             messages,
             is_complete: missing == 0,
         })
@@ -438,7 +438,7 @@ impl Reader {
     async fn read(
         &self,
         versions: Vec<u64>,
-        mut each: impl FnMut(u64, Vec<File>),
+        mut each: impl FnMut(u64, Vec<CountedFile>),
     ) -> Result<(), CoreError> {
         let entries = stream::try_unfold(
             Entries::new(&self.lake, versions),
@@ -473,7 +473,7 @@ impl Reader {
         Ok(())
     }
 
-    async fn files(self, version: u64, adds: Vec<Add>) -> Result<Vec<File>, CoreError> {
+    async fn files(self, version: u64, adds: Vec<Add>) -> Result<Vec<CountedFile>, CoreError> {
         let (start, adds) = match self.snapshot {
             Some((of, order)) if of == version => (
                 Position::of_snapshot(version, order),
@@ -489,11 +489,11 @@ impl Reader {
         files.buffered(FILES_AT_ONCE).boxed().try_collect().await
     }
 
-    async fn file(self, first: Position, add: Add) -> Result<File, CoreError> {
+    async fn file(self, first: Position, add: Add) -> Result<CountedFile, CoreError> {
         let with_slots = overlaps(first, &self.keyed);
         // In a file that s3mq wrote, each row is a message.
         if !with_slots && let Some(origin) = add.whole_origin() {
-            return Ok(File {
+            return Ok(CountedFile {
                 first,
                 messages: origin.rows,
                 slots: None,
@@ -517,7 +517,7 @@ impl Reader {
             && layout.rows().is_some()
             && let Some(messages) = add.live_rows()
         {
-            return Ok(File {
+            return Ok(CountedFile {
                 first,
                 messages,
                 slots: None,
@@ -529,7 +529,7 @@ impl Reader {
             .acquire_many(add.size.min(BYTES_AT_ONCE.into()) as u32)
             .await;
         // The messages of a deleted or corrupt file don't count as backlog.
-        let nothing = File {
+        let nothing = CountedFile {
             first,
             messages: 0,
             slots: None,
@@ -544,11 +544,11 @@ impl Reader {
             let add = add.clone();
             let deleted = deleted.clone();
             offload(bytes.len(), move || {
-                File::decode(first, bytes, &add, deleted, &layout, with_slots)
+                CountedFile::decode(first, bytes, &add, deleted, &layout, with_slots)
             })
         };
         let mut file = decode(layout).await?;
-        if guesses && matches!(file, Ok(Some(File { messages: 0, .. }))) {
+        if guesses && matches!(file, Ok(Some(CountedFile { messages: 0, .. }))) {
             file = decode(self.layout().await?).await?;
         }
         if matches!(file, Ok(None)) {

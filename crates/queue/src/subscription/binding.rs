@@ -5,7 +5,7 @@
 //! A position is only valid together with its table's id, since a new table may reuse the path.
 
 use super::directory::{cursor_object, take_from_members};
-use super::state::State;
+use super::state::SubscriptionState;
 use crate::consume::beginning::KnownTable;
 use crate::consume::options::Start;
 use crate::error::CoreError;
@@ -14,7 +14,7 @@ use crate::log::lake::Lake;
 use crate::log::subscription_keys::{CURSOR, SubscriptionName};
 use crate::storage::MAX_SKEW_MS;
 use crate::table::earlier_ids::{HadId, had_id};
-use crate::table::open::{Opened, open_if_there};
+use crate::table::open::{OpenedTable, open_if_there};
 
 /// Binds `lake` to its table, and deletes the subscription if it belongs to an earlier table.
 /// Returns the table, if there is one.
@@ -48,7 +48,7 @@ pub(super) async fn bind(
                     "the subscription {name} belonged to an earlier table at {place}; \
                      it begins anew"
                 );
-                record.state = State::deleted(record.state.subscription_type);
+                record.state = SubscriptionState::deleted(record.state.subscription_type);
                 cursor.fence_holder(record, version).await?;
                 continue;
             }
@@ -85,7 +85,11 @@ pub(super) async fn bind(
 
 /// Fails if the subscription has a different table id, and [`is_stale`] couldn't tell whether the
 /// table was replaced or only got a new id.
-fn refuse_unknown_id(lake: &Lake, name: &SubscriptionName, state: &State) -> Result<(), CoreError> {
+fn refuse_unknown_id(
+    lake: &Lake,
+    name: &SubscriptionName,
+    state: &SubscriptionState,
+) -> Result<(), CoreError> {
     let (Some(id), Some(table)) = (&state.table, lake.identity()) else {
         return Ok(());
     };
@@ -106,8 +110,8 @@ fn refuse_unknown_id(lake: &Lake, name: &SubscriptionName, state: &State) -> Res
 pub(super) async fn is_stale(
     lake: &Lake,
     name: &SubscriptionName,
-    state: &State,
-    table: Option<&Opened>,
+    state: &SubscriptionState,
+    table: Option<&OpenedTable>,
 ) -> Result<bool, CoreError> {
     let Some(table) = table else {
         return Ok(state.table.is_some() || state.read_until().version > 1);
@@ -143,7 +147,7 @@ pub(super) async fn is_stale(
 async fn is_created_after_save(
     lake: &Lake,
     name: &SubscriptionName,
-    table: &Opened,
+    table: &OpenedTable,
 ) -> Result<bool, CoreError> {
     let Some(saved_ms) = lake.written_ms(&name.object_key(lake, CURSOR)).await? else {
         return Ok(false);

@@ -16,7 +16,7 @@ use object_store::ObjectStore;
 use object_store::path::Path;
 use uuid::Uuid;
 
-use super::state::State;
+use super::state::SubscriptionState;
 use crate::error::CoreError;
 use crate::lease::{LeaseObject, Record};
 use crate::log::lake::Lake;
@@ -31,22 +31,32 @@ const REGISTRATION: Uuid = Uuid::nil();
 /// The member id of the change marker.
 const CHANGE_MARKER: Uuid = Uuid::max();
 
-pub(super) fn cursor_object(lake: &Lake, name: &SubscriptionName) -> LeaseObject<State> {
+pub(super) fn cursor_object(
+    lake: &Lake,
+    name: &SubscriptionName,
+) -> LeaseObject<SubscriptionState> {
     LeaseObject::new(lake.store(), name.object_key(lake, CURSOR))
 }
 
-pub(super) fn member_object(lake: &Lake, name: &SubscriptionName, id: Uuid) -> LeaseObject<State> {
+pub(super) fn member_object(
+    lake: &Lake,
+    name: &SubscriptionName,
+    id: Uuid,
+) -> LeaseObject<SubscriptionState> {
     LeaseObject::new(lake.store(), name.member_key(lake, id))
 }
 
-pub(super) fn change_marker(lake: &Lake, name: &SubscriptionName) -> LeaseObject<State> {
+pub(super) fn change_marker(
+    lake: &Lake,
+    name: &SubscriptionName,
+) -> LeaseObject<SubscriptionState> {
     member_object(lake, name, CHANGE_MARKER)
 }
 
 /// Writes the registration of a subscription, unless it has one.
 pub(super) async fn register(lake: &Lake, name: &SubscriptionName) -> Result<(), CoreError> {
     member_object(lake, name, REGISTRATION)
-        .read_or_fence(State::default())
+        .read_or_fence(SubscriptionState::default())
         .await
         .map(drop)
 }
@@ -118,7 +128,7 @@ pub(crate) fn list_subscriptions(
 
 /// A subscription's state, merged from its objects in the store.
 pub(super) struct SavedSubscription {
-    pub state: State,
+    pub state: SubscriptionState,
     /// Who holds the lease of the cursor.
     pub holder: Option<String>,
     /// How many consumers there are besides the [unassigned ones](count_unassigned).
@@ -126,7 +136,10 @@ pub(super) struct SavedSubscription {
 }
 
 /// Reads `cursor.json`. Fails if the subscription doesn't exist, or was deleted.
-async fn read_cursor(lake: &Lake, name: &SubscriptionName) -> Result<Record<State>, CoreError> {
+async fn read_cursor(
+    lake: &Lake,
+    name: &SubscriptionName,
+) -> Result<Record<SubscriptionState>, CoreError> {
     match cursor_object(lake, name).read().await? {
         Some((cursor, _)) if !cursor.state.is_deleted => Ok(cursor),
         _ => Err(CoreError::Missing {
@@ -170,7 +183,7 @@ pub(super) async fn read(
 }
 
 /// A summary of the member objects that [`take_from_members`] has read.
-pub(super) struct Members {
+pub(super) struct MemberSummary {
     /// How many members hold their lease.
     consumers: usize,
     had_all_slots: bool,
@@ -181,8 +194,8 @@ pub(super) struct Members {
 pub(super) async fn take_from_members(
     lake: &Lake,
     name: &SubscriptionName,
-    state: &mut State,
-) -> Result<Option<Members>, CoreError> {
+    state: &mut SubscriptionState,
+) -> Result<Option<MemberSummary>, CoreError> {
     if !state.subscription_type.has_members() {
         return Ok(None);
     }
@@ -194,7 +207,7 @@ pub(super) async fn take_from_members(
             members.insert(id, record.state);
         }
     }
-    Ok(Some(Members {
+    Ok(Some(MemberSummary {
         consumers,
         had_all_slots: state.update_from(&members),
     }))
@@ -204,7 +217,7 @@ pub(super) async fn take_from_members(
 pub(super) async fn count_unassigned(
     lake: &Lake,
     name: &SubscriptionName,
-    assignment: &State,
+    assignment: &SubscriptionState,
 ) -> Result<usize, CoreError> {
     if !assignment.subscription_type.has_members() {
         return Ok(0);
@@ -223,7 +236,7 @@ pub(super) async fn count_unassigned(
 pub(super) async fn member_ids(
     lake: &Lake,
     name: &SubscriptionName,
-    assignment: &State,
+    assignment: &SubscriptionState,
 ) -> Result<BTreeSet<Uuid>, CoreError> {
     let key = name.object_key(lake, MEMBERS);
     let keys = keys(lake, &key).await.map_err(|error| {

@@ -10,7 +10,7 @@ use uuid::Uuid;
 use super::SubscriptionOptions;
 use super::directory::{cursor_object, member_ids, member_object, read};
 use super::known_commit::KnownCommit;
-use super::state::State;
+use super::state::SubscriptionState;
 use crate::consume::consumer::Consumer;
 use crate::consume::options::{ConsumerOptions, Start};
 use crate::consume::position::Position;
@@ -114,7 +114,7 @@ async fn seek(
 
     let before = read(lake, name).await?.state;
     let generation = before.next_generation();
-    let mut state = State::beginning_at(before.subscription_type, first)
+    let mut state = SubscriptionState::beginning_at(before.subscription_type, first)
         .in_table(lake, &before.reading(Reading::ANY));
     for slot in state.slots.values_mut() {
         slot.generation = generation;
@@ -160,7 +160,7 @@ pub(crate) fn delete_subscription<'a>(
 ) -> BoxFuture<'a, Result<(), CoreError>> {
     Box::pin(async move {
         let before = read(lake, name).await?.state;
-        let deleted = State::deleted(before.subscription_type);
+        let deleted = SubscriptionState::deleted(before.subscription_type);
         replace(lake, name, &before, deleted).await
     })
 }
@@ -170,18 +170,18 @@ pub(crate) fn delete_subscription<'a>(
 async fn replace(
     lake: &Lake,
     name: &SubscriptionName,
-    before: &State,
-    state: State,
+    before: &SubscriptionState,
+    state: SubscriptionState,
 ) -> Result<(), CoreError> {
     let holder = format!("process {}", std::process::id());
     let lease = SubscriptionOptions::default().lease;
     let mut members = wait_for_members_to_expire(lake, name, before).await?;
     let object = cursor_object(lake, name);
-    let next = |current: Option<&Record<State>>| {
+    let next = |current: Option<&Record<SubscriptionState>>| {
         let seeks = current
             .map_or(0, |record| record.state.seeks)
             .wrapping_add(1);
-        Ok(State {
+        Ok(SubscriptionState {
             seeks,
             ..state.clone()
         })
@@ -229,7 +229,7 @@ async fn fence_member(lake: &Lake, name: &SubscriptionName, id: Uuid) -> Result<
 async fn wait_for_members_to_expire(
     lake: &Lake,
     name: &SubscriptionName,
-    assignment: &State,
+    assignment: &SubscriptionState,
 ) -> Result<BTreeSet<Uuid>, CoreError> {
     let mut members = BTreeSet::new();
     let mut watches: HashMap<Uuid, Watch> = HashMap::new();

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use super::binding::is_stale;
 use super::directory::{cursor_object, listed_names, read, register, take_from_members};
-use super::state::State;
+use super::state::SubscriptionState;
 use crate::consume::position::Position;
 use crate::error::CoreError;
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
-use crate::table::open::Opened;
+use crate::table::open::OpenedTable;
 
 /// Retention assumes that it knows all subscriptions only after this many further listings have
 /// shown no new one. Consumers of earlier releases write no registration, so a single listing may
@@ -45,14 +45,14 @@ async fn all_names(lake: &Lake) -> Result<BTreeMap<SubscriptionName, bool>, Core
 /// subscription. Retention deletes messages based on this answer.
 pub(crate) async fn slowest_subscription(
     lake: &Lake,
-    table: &Opened,
+    table: &OpenedTable,
 ) -> Result<Option<(Position, SubscriptionName)>, CoreError> {
     let names = all_names(lake).await?;
     let failed = |error: CoreError| lake.cannot("maintain", error.to_string());
     let mut marks = Vec::new();
     for (name, is_registered) in names {
         let object = cursor_object(lake, &name);
-        let cursor = object.read_or_fence(State::deleted(Default::default()));
+        let cursor = object.read_or_fence(SubscriptionState::deleted(Default::default()));
         let Some(cursor) = lake.store().unless_full(cursor).await else {
             // The store is full, and the cursor is unknown. So retention must keep everything.
             return Ok(Some((Position::default(), name)));
@@ -85,7 +85,7 @@ pub(crate) async fn slowest_subscription(
 /// [`slowest_subscription`], it writes nothing.
 pub(crate) async fn mark_delete_positions(
     lake: &Lake,
-    table: &Opened,
+    table: &OpenedTable,
 ) -> Result<Vec<(SubscriptionName, Position)>, CoreError> {
     let mut marks = Vec::new();
     for name in listed_names(lake).await?.into_keys() {
@@ -106,8 +106,8 @@ pub(crate) async fn mark_delete_positions(
 async fn mark_in_table(
     lake: &Lake,
     name: &SubscriptionName,
-    state: &State,
-    table: &Opened,
+    state: &SubscriptionState,
+    table: &OpenedTable,
 ) -> Result<Position, CoreError> {
     if is_stale(lake, name, state, Some(table)).await? {
         return Ok(Position::default());

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use arrow_schema::ArrowError;
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::cursor::{Failure, Offset};
+use super::cursor::{FailureKind, Offset};
 use super::slot::{SLOTS, Slot};
 use crate::consume::position::Position;
 use crate::consume::received::{BatchPart, ReceivedBatch};
@@ -18,13 +18,13 @@ pub struct Messages {
     pub(super) batch: Arc<ReceivedBatch>,
     /// The indexes of these messages in the batch.
     pub(super) range: Range<usize>,
-    pub(super) slots: InSlots,
+    pub(super) slots: MessageSlots,
     /// Whether the batch is a copy of some messages, which doesn't count towards the in-flight
     /// limits.
     pub(super) is_copy: bool,
     /// Whether this delivery is already counted in the cursor.
     pub(super) is_counted: bool,
-    pub(super) failure: Failure,
+    pub(super) failure: FailureKind,
     /// How often these messages were delivered before. After a crash, the count may be one too low.
     /// With `max_redeliveries`, a delivery doesn't count if it ended because its consumer was
     /// closed.
@@ -35,7 +35,7 @@ pub struct Messages {
     pub generation: u64,
 }
 
-impl Failure {
+impl FailureKind {
     /// Returns this failure for a single message, and `Together` for several.
     pub(crate) fn of(self, messages: &Messages) -> Self {
         if messages.len() > 1 {
@@ -48,15 +48,15 @@ impl Failure {
 
 /// The slots of a batch's messages.
 #[derive(Clone, Debug)]
-pub(super) enum InSlots {
+pub(super) enum MessageSlots {
     /// All messages are in this slot.
     One(Slot),
     /// The slot of each message, by its index in the batch.
-    Each(Arc<[InSlot]>),
+    Each(Arc<[MessageSlot]>),
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct InSlot {
+pub(super) struct MessageSlot {
     slot: Slot,
     /// The number of offsets that the message covers: the distance to the next message of the same
     /// slot in the original batch, or 1 for the slot's last message in that batch.
@@ -65,7 +65,7 @@ pub(super) struct InSlot {
 
 /// The indexes of a slot's first and last message in a batch, and the number of its messages.
 #[derive(Clone, Copy)]
-struct Span {
+struct SlotSpan {
     first: usize,
     last: usize,
     count: u64,
@@ -74,7 +74,7 @@ struct Span {
 impl Messages {
     /// All messages of a batch that is in one slot.
     pub(super) fn of_slot(batch: ReceivedBatch, slot: Slot, generation: u64) -> Self {
-        Self::of(batch, InSlots::One(slot), generation)
+        Self::of(batch, MessageSlots::One(slot), generation)
     }
 
     /// All messages of a batch, each with its slot.
@@ -84,17 +84,17 @@ impl Messages {
         let in_slot = |(number, slot): (usize, &Slot)| {
             let own = batch.position_of(number).message;
             let next = next_of[usize::from(*slot)].replace(own);
-            InSlot {
+            MessageSlot {
                 slot: *slot,
                 offsets: next.map_or(1, |next| (next - own) as u32),
             }
         };
         let mut each: Vec<_> = slots.iter().enumerate().rev().map(in_slot).collect();
         each.reverse();
-        Self::of(batch, InSlots::Each(each.into()), generation)
+        Self::of(batch, MessageSlots::Each(each.into()), generation)
     }
 
-    fn of(batch: ReceivedBatch, slots: InSlots, generation: u64) -> Self {
+    fn of(batch: ReceivedBatch, slots: MessageSlots, generation: u64) -> Self {
         let range = 0..batch.len();
         Self {
             batch: Arc::new(batch),
@@ -102,7 +102,7 @@ impl Messages {
             slots,
             is_copy: false,
             is_counted: false,
-            failure: Failure::default(),
+            failure: FailureKind::default(),
             redeliveries: 0,
             generation,
         }
@@ -174,8 +174,8 @@ impl Messages {
     pub(super) fn failed_together_with(&self, next: &Self) -> bool {
         Arc::ptr_eq(&self.batch, &next.batch)
             && self.range.end == next.range.start
-            && self.failure == Failure::Together
-            && next.failure == Failure::Together
+            && self.failure == FailureKind::Together
+            && next.failure == FailureKind::Together
             && self.redeliveries == next.redeliveries
             && self.generation == next.generation
     }
@@ -184,8 +184,8 @@ impl Messages {
     /// is dropped.
     pub(super) fn copy(&self, permit: OwnedSemaphorePermit) -> Result<Self, ArrowError> {
         let slots = match &self.slots {
-            InSlots::One(slot) => InSlots::One(*slot),
-            InSlots::Each(slots) => InSlots::Each(slots[self.range.clone()].into()),
+            MessageSlots::One(slot) => MessageSlots::One(*slot),
+            MessageSlots::Each(slots) => MessageSlots::Each(slots[self.range.clone()].into()),
         };
         let batch = Arc::new(self.part().copy(permit)?);
         Ok(Self {
@@ -207,7 +207,7 @@ impl Messages {
 
     /// Whether these messages are a run: consecutive messages of one slot.
     pub(super) fn is_run(&self) -> bool {
-        matches!(self.slots, InSlots::One(_)) || self.len() < 2
+        matches!(self.slots, MessageSlots::One(_)) || self.len() < 2
     }
 
     /// Splits the messages into runs.
@@ -231,8 +231,8 @@ impl Messages {
     /// The slot of a run.
     pub(super) fn slot(&self) -> Slot {
         match &self.slots {
-            InSlots::One(slot) => *slot,
-            InSlots::Each(slots) => slots
+            MessageSlots::One(slot) => *slot,
+            MessageSlots::Each(slots) => slots
                 .get(self.range.start)
                 .map_or(0, |in_slot| in_slot.slot),
         }
@@ -241,8 +241,8 @@ impl Messages {
     /// Whether `holds` is true for the slot of every message.
     pub(super) fn all_slots(&self, holds: impl Fn(Slot) -> bool) -> bool {
         match &self.slots {
-            InSlots::One(slot) => holds(*slot),
-            InSlots::Each(slots) => slots[self.range.clone()]
+            MessageSlots::One(slot) => holds(*slot),
+            MessageSlots::Each(slots) => slots[self.range.clone()]
                 .iter()
                 .all(|in_slot| holds(in_slot.slot)),
         }
@@ -261,8 +261,8 @@ impl Messages {
     /// Where the offsets of a message end.
     fn end_of(&self, message: usize) -> Offset {
         let offsets = match &self.slots {
-            InSlots::One(_) => 1,
-            InSlots::Each(slots) => slots[message].offsets,
+            MessageSlots::One(_) => 1,
+            MessageSlots::Each(slots) => slots[message].offsets,
         };
         self.batch
             .position_of(message)
@@ -293,16 +293,20 @@ impl Messages {
     pub(super) fn by_slot(&self, mut each: impl FnMut(Slot, Range<Offset>, u64)) {
         match &self.slots {
             _ if self.is_empty() => {}
-            InSlots::Each(slots) if self.len() > 1 => self.by_several_slots(slots, each),
+            MessageSlots::Each(slots) if self.len() > 1 => self.by_several_slots(slots, each),
             _ => each(self.slot(), self.offsets(), self.len() as u64),
         }
     }
 
     #[inline(never)]
-    fn by_several_slots(&self, slots: &[InSlot], mut each: impl FnMut(Slot, Range<Offset>, u64)) {
+    fn by_several_slots(
+        &self,
+        slots: &[MessageSlot],
+        mut each: impl FnMut(Slot, Range<Offset>, u64),
+    ) {
         let mut spans = [None; SLOTS as usize];
         for (message, in_slot) in self.range.clone().zip(&slots[self.range.clone()]) {
-            let span = spans[usize::from(in_slot.slot)].get_or_insert(Span {
+            let span = spans[usize::from(in_slot.slot)].get_or_insert(SlotSpan {
                 first: message,
                 last: message,
                 count: 0,
@@ -312,7 +316,7 @@ impl Messages {
         }
 
         for (slot, span) in spans.into_iter().enumerate() {
-            if let Some(Span { first, last, count }) = span {
+            if let Some(SlotSpan { first, last, count }) = span {
                 let offsets = self.batch.position_of(first).offset()..self.end_of(last);
                 each(slot as Slot, offsets, count);
             }

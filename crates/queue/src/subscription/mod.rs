@@ -57,8 +57,10 @@ use std::time::Duration;
 use crate::consume::options::ConsumerOptions;
 pub(crate) use crate::subscription_spec::SubscriptionType;
 pub use consumer::{Activity, SubscriptionHandle, WaitReason};
-pub(crate) use consumer::{Deliveries, Dispatcher, Progress, Receiver, Subscription, TimedWait};
-pub(crate) use cursor::Failure;
+pub(crate) use consumer::{
+    ConsumerProgress, DeliveryStats, Dispatcher, Receiver, Subscription, TimedWait,
+};
+pub(crate) use cursor::FailureKind;
 pub use delivery::{CloseReason, Delivery};
 pub(crate) use directory::list_subscriptions;
 pub(crate) use manage::{delete_subscription, seek_position, seek_snapshot, seek_subscription};

@@ -21,7 +21,7 @@ use crate::table::reading::{Content, Reading};
 /// The subscription state that is saved in `cursor.json` and in each member's object.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", remote = "Self")]
-pub(super) struct State {
+pub(super) struct SubscriptionState {
     pub subscription_type: SubscriptionType,
     /// The id of the table that the positions are in. `None` before the table exists, and in format
     /// 1 of the state.
@@ -55,7 +55,7 @@ pub(super) struct State {
     /// it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub skips_change_commits: bool,
-    pub ended: Ended,
+    pub ended: EndedStreams,
     /// A member's age and idle time. Only members save it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub age_and_idle_ms: Option<AgeAndIdle>,
@@ -85,12 +85,12 @@ fn is_zero(count: &u64) -> bool {
 ///   without `key` and `has_rows` before they refused the table.
 /// - `slotsOfChosenRows` locks out 0.1.4, whose low-level API would read the table as bytes.
 /// - `slotsInSnapshotByTime` locks out releases up to 0.1.5, which can't order a snapshot by time.
-impl Serialize for State {
+impl Serialize for SubscriptionState {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         #[derive(Serialize)]
         struct Saved<'a> {
-            #[serde(flatten, serialize_with = "State::serialize")]
-            rest: &'a State,
+            #[serde(flatten, serialize_with = "SubscriptionState::serialize")]
+            rest: &'a SubscriptionState,
             #[serde(flatten)]
             slots: BTreeMap<&'a str, &'a BTreeMap<Slot, SlotRecord>>,
         }
@@ -113,7 +113,7 @@ impl Serialize for State {
     }
 }
 
-impl<'de> Deserialize<'de> for State {
+impl<'de> Deserialize<'de> for SubscriptionState {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         Self::deserialize(deserializer)
     }
@@ -157,7 +157,7 @@ impl SlotRecord {
 /// Counts the end-of-stream markers that producers have committed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Ended {
+pub(super) struct EndedStreams {
     /// The version of the latest end-of-stream marker.
     pub version: u64,
     /// How many streams have ended since a consumer last finished
@@ -169,7 +169,7 @@ pub(super) struct Ended {
     pub is_counted: bool,
 }
 
-impl Ended {
+impl EndedStreams {
     /// The count of ended streams for a consumer that was already running. Another consumer's
     /// `finish` doesn't reset it.
     pub(super) fn continued(self) -> Self {
@@ -201,7 +201,7 @@ impl PartialEq for AgeAndIdle {
     }
 }
 
-impl State {
+impl SubscriptionState {
     /// A new subscription that begins at this position.
     pub(super) fn beginning_at(subscription_type: SubscriptionType, first: Position) -> Self {
         let cursor = Cursor::at(first).save();
@@ -406,7 +406,7 @@ impl State {
 
     /// Copies each slot's cursor from its owner's state, which is newer than the assignment.
     /// Returns whether every owner's state had a cursor for each of its slots.
-    pub(super) fn update_from(&mut self, members: &BTreeMap<Uuid, State>) -> bool {
+    pub(super) fn update_from(&mut self, members: &BTreeMap<Uuid, SubscriptionState>) -> bool {
         let mut is_complete = true;
         for (slot, record) in &mut self.slots {
             let Some(owner) = record.owner else { continue };

@@ -6,12 +6,12 @@ use futures::future::BoxFuture;
 use serde::Serialize;
 
 use super::SubscriptionType;
-use super::backlog::Backlog;
+use super::backlog::BacklogCounter;
 use super::binding::is_stale;
 use super::cursor::Cursor;
 use super::directory::{SavedSubscription, count_unassigned, read};
 use super::known_commit::KnownCommit;
-use super::state::State;
+use super::state::SubscriptionState;
 use crate::consume::position::Position;
 use crate::error::CoreError;
 use crate::log::cleaned::held_no_message;
@@ -59,7 +59,7 @@ pub(crate) struct SubscriptionMonitor {
     name: SubscriptionName,
     /// The id of the table in which `backlog` was counted.
     table: Option<String>,
-    backlog: Backlog,
+    backlog: BacklogCounter,
     has_warned: bool,
 }
 
@@ -70,7 +70,7 @@ impl SubscriptionMonitor {
             lake: lake.clone(),
             name,
             table: None,
-            backlog: Backlog::default(),
+            backlog: BacklogCounter::default(),
             has_warned: false,
         }
     }
@@ -101,7 +101,8 @@ impl SubscriptionMonitor {
         if !is_known && !is_of_this_log(lake, &state).await? {
             let opened = open_if_there(lake).await?;
             if is_stale(lake, name, &state, opened.as_ref()).await? {
-                state = State::beginning_at(state.subscription_type, Position::default());
+                state =
+                    SubscriptionState::beginning_at(state.subscription_type, Position::default());
             } else if let Some(opened) = &opened
                 && let Some(commit) = state.undone_commit(lake, opened.version).await?
             {
@@ -111,7 +112,7 @@ impl SubscriptionMonitor {
         }
         if table != self.table {
             self.table = table;
-            self.backlog = Backlog::default();
+            self.backlog = BacklogCounter::default();
         }
 
         let cursors: BTreeMap<_, Cursor> = state
@@ -164,7 +165,7 @@ impl SubscriptionMonitor {
 
 /// Whether the positions in `state` are known to belong to the current table. The check takes at
 /// most one GET, and usually saves opening the table.
-async fn is_of_this_log(lake: &Lake, state: &State) -> Result<bool, CoreError> {
+async fn is_of_this_log(lake: &Lake, state: &SubscriptionState) -> Result<bool, CoreError> {
     let Some(table) = state.table.as_deref() else {
         return Ok(false);
     };

@@ -8,7 +8,7 @@ use s3mq_seam::random;
 use uuid::Uuid;
 
 use super::commit::Committer;
-use super::open::Opened;
+use super::open::OpenedTable;
 use super::proposal::{Fixed, Proposal};
 use super::schema::schema_string;
 use super::unsupported::Unsupported;
@@ -20,7 +20,10 @@ const CHANGE_FEED_COLUMNS: [&str; 3] = ["_change_type", "_commit_version", "_com
 
 /// Returns the table's `schemaString`, extended by the new columns in `given`; `None` if there are
 /// no new columns.
-pub(crate) fn with_columns(table: &Opened, given: &Schema) -> Result<Option<String>, Unsupported> {
+pub(crate) fn with_columns(
+    table: &OpenedTable,
+    given: &Schema,
+) -> Result<Option<String>, Unsupported> {
     if has_change_feed(table) {
         for field in given.arrow().fields() {
             let name = field.name();
@@ -37,7 +40,7 @@ pub(crate) fn with_columns(table: &Opened, given: &Schema) -> Result<Option<Stri
     Ok(given.added_to(table_schema, allows_ntz)?)
 }
 
-fn has_change_feed(table: &Opened) -> bool {
+fn has_change_feed(table: &OpenedTable) -> bool {
     let properties = &table.metadata.configuration;
     let enabled = properties.get("delta.enableChangeDataFeed");
     table.protocol.supports("changeDataFeed", 4)
@@ -54,7 +57,7 @@ fn is_change_feed_column(name: &str) -> bool {
 /// table again to see the outcome.
 pub(crate) async fn try_commit_schema(
     lake: &Lake,
-    table: &Opened,
+    table: &OpenedTable,
     schema: String,
 ) -> Result<(), CoreError> {
     let mut metadata = table

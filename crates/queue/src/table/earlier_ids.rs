@@ -3,7 +3,7 @@
 //! continues in that case, and saved positions stay valid.
 
 use super::access::FIRST_ID;
-use super::open::{Opened, protocol_and_metadata_at};
+use super::open::{OpenedTable, protocol_and_metadata_at};
 use crate::error::CoreError;
 use crate::log::entries::Entries;
 use crate::log::lake::Lake;
@@ -21,7 +21,7 @@ pub(crate) enum HadId {
 
 /// Looks for `id` in the history of `table`. The log's entries are read only if the id has changed
 /// within them.
-pub(crate) async fn had_id(lake: &Lake, table: &Opened, id: &str) -> Result<HadId, CoreError> {
+pub(crate) async fn had_id(lake: &Lake, table: &OpenedTable, id: &str) -> Result<HadId, CoreError> {
     let current_id = table.metadata.id.as_str();
     let first_id = table
         .metadata

@@ -15,7 +15,7 @@ use serde::Deserialize;
 use serde_json::{Deserializer, Value};
 
 use super::key_forms::is_data_file;
-use super::open::Opened;
+use super::open::OpenedTable;
 use super::snapshot::{AnyError, is_store_error, with_snapshot};
 use crate::error::CoreError;
 use crate::log::action_columns::{ActionColumn, paths};
@@ -226,7 +226,7 @@ pub(crate) struct Survey {
 
 /// Looks at each data file of an opened table, without keeping a list of the files in memory. The
 /// survey is empty if the kernel can't read the log.
-pub(crate) async fn survey(lake: &Lake, table: &Opened) -> Result<Survey, CoreError> {
+pub(crate) async fn survey(lake: &Lake, table: &OpenedTable) -> Result<Survey, CoreError> {
     let Some(snapshot) = table.snapshot.clone() else {
         return Ok(Survey::default());
     };

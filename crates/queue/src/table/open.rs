@@ -21,7 +21,7 @@ use crate::storage::one_line;
 
 /// The state of a table at its latest version when it was opened.
 #[derive(Debug)]
-pub(crate) struct Opened {
+pub(crate) struct OpenedTable {
     pub version: u64,
     /// All versions from this one to `version` are plain appends.
     pub appends_since: u64,
@@ -34,7 +34,7 @@ pub(crate) struct Opened {
     pub snapshot: Option<SnapshotRef>,
 }
 
-impl Opened {
+impl OpenedTable {
     /// The complete `metaData` as the log has it, with the fields that [`Metadata`] leaves out.
     pub(crate) fn whole_metadata(&self) -> Result<serde_json::Value, Unsupported> {
         let Some(snapshot) = &self.snapshot else {
@@ -50,7 +50,7 @@ impl Opened {
 }
 
 /// Opens the table, which binds `lake` to it; `None` if there is none yet.
-pub(crate) async fn open_if_there(lake: &Lake) -> Result<Option<Opened>, CoreError> {
+pub(crate) async fn open_if_there(lake: &Lake) -> Result<Option<OpenedTable>, CoreError> {
     if lake.oldest_version().await?.is_none() {
         Ok(None)
     } else {
@@ -60,11 +60,11 @@ pub(crate) async fn open_if_there(lake: &Lake) -> Result<Option<Opened>, CoreErr
 
 /// Opens an existing table. Doesn't load the list of its data files, which is long and not needed
 /// here.
-pub(crate) fn open(lake: &Lake) -> BoxFuture<'_, Result<Opened, CoreError>> {
+pub(crate) fn open(lake: &Lake) -> BoxFuture<'_, Result<OpenedTable, CoreError>> {
     Box::pin(open_unboxed(lake))
 }
 
-async fn open_unboxed(lake: &Lake) -> Result<Opened, CoreError> {
+async fn open_unboxed(lake: &Lake) -> Result<OpenedTable, CoreError> {
     let asked = BootInstant::now();
     let what = || format!("opening the table at {}", lake.describe());
     let latest = lake.store().unless_stalled(what, latest_state(lake)).await;
@@ -82,7 +82,7 @@ async fn open_unboxed(lake: &Lake) -> Result<Opened, CoreError> {
     } = latest?;
     lake.found_table(&metadata.id, creator_of(&metadata), version)?;
     lake.found_metadata(version, &metadata);
-    Ok(Opened {
+    Ok(OpenedTable {
         version,
         appends_since,
         protocol,

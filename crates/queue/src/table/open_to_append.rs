@@ -6,7 +6,7 @@ use s3mq_rows::Schema;
 
 use super::access::{Access, check_columns};
 use super::create::{NewTable, create_if_absent};
-use super::open::{Opened, open};
+use super::open::{OpenedTable, open};
 use super::ownership::{IfForeign, check_writable};
 use super::schema::has_rows;
 use super::writing::check_key;
@@ -20,7 +20,7 @@ pub(crate) fn open_for_bytes<'a>(
     lake: &'a Lake,
     columns: &'a [OptionalColumn],
     if_foreign: IfForeign,
-) -> BoxFuture<'a, Result<Opened, CoreError>> {
+) -> BoxFuture<'a, Result<OpenedTable, CoreError>> {
     Box::pin(async move {
         let described: Vec<_> = columns.iter().map(|column| column.described()).collect();
         create_if_absent(lake, NewTable::Bytes(&described), if_foreign).await?;
@@ -39,7 +39,7 @@ pub(crate) fn open_for_rows<'a>(
     schema: &'a Schema,
     key: Option<&'a str>,
     if_foreign: IfForeign,
-) -> BoxFuture<'a, Result<Opened, CoreError>> {
+) -> BoxFuture<'a, Result<OpenedTable, CoreError>> {
     Box::pin(async move {
         let access = Access::to_write(Some(schema));
         let new = NewTable::rows(schema, key).map_err(|error| access.refused(lake, error))?;

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use s3mq_rows::{ColumnMapping, Declared};
 
-use super::open::{Opened, protocol_and_metadata_at};
+use super::open::{OpenedTable, protocol_and_metadata_at};
 use super::reading::schema_for_reading;
 use super::schema::{declared, mapping};
 use crate::data::columns::{Layout, RowLayout};
@@ -30,7 +30,7 @@ pub(crate) struct Replay {
 
 impl Replay {
     /// The replay of a table that is read with `layout`; `None` if its messages are bytes.
-    pub(crate) fn new(table: &Opened, layout: &Layout) -> Option<Self> {
+    pub(crate) fn new(table: &OpenedTable, layout: &Layout) -> Option<Self> {
         let latest = StoredSchema::new(layout.rows()?.clone(), &table.protocol, &table.metadata)?;
         Some(Self {
             latest_version: table.version,

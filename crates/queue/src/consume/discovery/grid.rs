@@ -7,7 +7,7 @@
 
 use std::collections::VecDeque;
 
-use super::poll::Sent;
+use super::poll::CommitTiming;
 
 /// How many commits are remembered.
 const COMMITS: usize = 17;
@@ -19,14 +19,14 @@ const ANCHORS: usize = 5;
 const FAST_IN_A_ROW: usize = 2;
 
 #[derive(Debug, Default)]
-pub(super) struct Grid {
+pub(super) struct CommitGrid {
     /// The latest commits, the newest first.
-    commits: VecDeque<Sent>,
+    commits: VecDeque<CommitTiming>,
 }
 
 /// A prediction of when the next commit will be sent.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Due {
+pub(super) struct ExpectedCommit {
     pub at_ns: f64,
     /// One commit in eight is sent at least this long after `at_ns`.
     pub spread_ns: f64,
@@ -55,13 +55,13 @@ impl Sample {
     }
 }
 
-impl Grid {
-    pub(super) fn push(&mut self, sent: Sent) {
+impl CommitGrid {
+    pub(super) fn push(&mut self, sent: CommitTiming) {
         self.commits.truncate(COMMITS - 1);
         self.commits.push_front(sent);
     }
 
-    pub(super) fn last(&self) -> Option<&Sent> {
+    pub(super) fn last(&self) -> Option<&CommitTiming> {
         self.commits.front()
     }
 
@@ -77,7 +77,7 @@ impl Grid {
     }
 
     /// Predicts the next commit; `None` if the commits are irregular.
-    pub(super) fn due(&self) -> Option<Due> {
+    pub(super) fn due(&self) -> Option<ExpectedCommit> {
         if self.commits.len() < FEWEST_COMMITS {
             return None;
         }
@@ -94,7 +94,7 @@ impl Grid {
         let delays = self.commit_delays();
         let median_delay_ns = delays.median();
         let extra_delay_ns = delays.quantile(0.875) - median_delay_ns;
-        Some(Due {
+        Some(ExpectedCommit {
             at_ns: self.next_seal_ns(period_ns)? + self.next_delay_ns(median_delay_ns),
             // Both a long delay and a long gap can make the commit later than predicted.
             spread_ns: extra_delay_ns + long_gap_ns - period_ns,

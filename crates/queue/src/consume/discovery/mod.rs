@@ -16,9 +16,9 @@ mod predictor;
 mod prefetch;
 mod slow_poll;
 
-use self::poll::Sent;
-use self::predictor::Predictor;
-use self::prefetch::Prefetch;
+use self::poll::CommitTiming;
+use self::predictor::CommitPredictor;
+use self::prefetch::FilePrefetcher;
 use self::slow_poll::SlowPoll;
 use crate::log::entry::Entry;
 use crate::log::hints::Hints;
@@ -27,7 +27,7 @@ use s3mq_clock::{Anchor, Timer, monotonic_ns};
 
 pub use poll::Poll;
 pub(crate) use poll::RequestTimes;
-pub(crate) use prefetch::Prefetched;
+pub(crate) use prefetch::PrefetchedBytes;
 
 /// The store is assumed to lock keys if, for this many of the last eight versions, the hedged GET
 /// was answered before the original GET.
@@ -38,14 +38,14 @@ const LOCK_REMEMBERED: u64 = 2_000;
 
 /// Says when to request the next version, from the answers so far and the store's notifications.
 #[derive(Debug)]
-pub(crate) struct Schedule {
+pub(crate) struct PollSchedule {
     lake: Lake,
     poll: Poll,
     hints: Hints,
-    prefetch: Prefetch,
+    prefetch: FilePrefetcher,
     /// Predicts commit times for the adaptive poll. `None` while notifications are relied on, and
     /// for a fixed poll.
-    predictor: Option<Predictor>,
+    predictor: Option<CommitPredictor>,
     /// One bit for each of the last eight versions, set if the hedged GET was answered before the
     /// original GET.
     overtaken: u8,
@@ -63,7 +63,7 @@ pub(crate) struct Schedule {
     has_missed: bool,
 }
 
-impl Schedule {
+impl PollSchedule {
     /// Creates a schedule. Up to `prefetch_bytes` of data files may be fetched before their commits
     /// are found.
     pub(crate) fn new(lake: &Lake, poll: Poll, prefetch_bytes: u64, anchor: &Anchor) -> Self {
@@ -86,7 +86,7 @@ impl Schedule {
             lake: lake.clone(),
             poll,
             hints,
-            prefetch: Prefetch::new(lake.clone(), prefetch_bytes),
+            prefetch: FilePrefetcher::new(lake.clone(), prefetch_bytes),
             predictor: None,
             overtaken: 0,
             locks_until: 0,
@@ -179,13 +179,13 @@ impl Schedule {
     }
 
     /// Takes the prefetch of the data file at `path`, if one was started.
-    pub(crate) fn prefetched(&mut self, path: &str) -> Option<Prefetched> {
+    pub(crate) fn prefetched(&mut self, path: &str) -> Option<PrefetchedBytes> {
         self.prefetch.take(path)
     }
 
     /// The times of an entry's commit; `None` for a commit without messages, which may come from
     /// retention.
-    fn sent(&self, entry: &Entry) -> Option<Sent> {
+    fn sent(&self, entry: &Entry) -> Option<CommitTiming> {
         let stamps = entry.adds.first()?.stamps.as_ref();
         // Other writers have only Delta's timestamp.
         let sent_us = entry
@@ -193,7 +193,7 @@ impl Schedule {
             .or(entry.committed_ms.map(|ms| ms.saturating_mul(1_000)))?;
         let monotonic = |unix_us: i64| unix_us as f64 * 1e3 - self.unix_ns;
         let put_us = stamps.map_or(0, |stamps| stamps.stored_us.abs_diff(stamps.encoded_us));
-        Some(Sent {
+        Some(CommitTiming {
             sealed_ns: monotonic(stamps.map_or(sent_us, |stamps| stamps.sealed_us)),
             at_ns: monotonic(sent_us),
             put_ns: put_us as f64 * 1e3,
@@ -202,14 +202,14 @@ impl Schedule {
 
     /// Returns the predictor, or `None` if the poll is fixed or notifications are reliable. A new
     /// predictor is created each time that notifications become unreliable.
-    fn predictor(&mut self, version: u64) -> Option<&mut Predictor> {
+    fn predictor(&mut self, version: u64) -> Option<&mut CommitPredictor> {
         if self.hints.are_reliable() || matches!(self.poll, Poll::Fixed { .. }) {
             self.predictor = None;
             return None;
         }
         let predictor = self
             .predictor
-            .get_or_insert_with(|| Predictor::new(self.poll.interval().as_nanos() as f64));
+            .get_or_insert_with(|| CommitPredictor::new(self.poll.interval().as_nanos() as f64));
         predictor.locks = version < self.locks_until || self.lake.store().may_lock_keys();
         Some(predictor)
     }

@@ -57,7 +57,7 @@ impl RequestTimes {
 /// The timestamps of a commit, from its log entry. They are converted to our monotonic clock, but
 /// still include the clock offset between the producer and this host.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Sent {
+pub(super) struct CommitTiming {
     /// When the commit's first batch was closed.
     pub sealed_ns: f64,
     /// When the commit was sent.

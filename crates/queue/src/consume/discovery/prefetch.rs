@@ -33,25 +33,25 @@ const ALONE_AFTER: u32 = 5;
 const SLOW_GET: Duration = Duration::from_millis(3);
 
 /// The shared result of a prefetch: the file, or `None` if it wasn't there or the GET failed.
-pub(crate) type Prefetched = Shared<BoxFuture<'static, Option<Bytes>>>;
+pub(crate) type PrefetchedBytes = Shared<BoxFuture<'static, Option<Bytes>>>;
 
 #[derive(Debug)]
-pub(super) struct Prefetch {
+pub(super) struct FilePrefetcher {
     lake: Lake,
     max_bytes: u64,
-    files: Vec<File>,
+    files: Vec<PrefetchedFile>,
     /// The latest version that was read.
     version: u64,
     /// The producer of the latest data file.
     producer: Option<ProducerEpoch>,
     /// How many commits in a row `producer` has made.
     in_a_row: u32,
-    predicted: Option<Prediction>,
+    predicted: Option<PredictedFile>,
 }
 
 /// The file that a table's only producer will probably store next.
 #[derive(Debug)]
-struct Prediction {
+struct PredictedFile {
     /// The file's key, with the size of the producer's last file.
     object: Created,
     /// How many more GETs may be sent for the file.
@@ -59,13 +59,13 @@ struct Prediction {
 }
 
 #[derive(Debug)]
-struct File {
+struct PrefetchedFile {
     object: Created,
     after_version: u64,
-    body: Prefetched,
+    body: PrefetchedBytes,
 }
 
-impl Prefetch {
+impl FilePrefetcher {
     /// Creates a prefetcher that holds at most `max_bytes`. Zero turns prefetching off.
     pub(super) fn new(lake: Lake, max_bytes: u64) -> Self {
         let max_bytes = max_bytes.min(MAX_BYTES);
@@ -107,7 +107,7 @@ impl Prefetch {
                 _ => None,
             }
         };
-        self.files.push(File {
+        self.files.push(PrefetchedFile {
             object,
             after_version: self.version,
             body: body.boxed().shared(),
@@ -155,7 +155,7 @@ impl Prefetch {
                 key: self.lake.prefix().join(&name),
                 size: add.size,
             };
-            self.predicted = Some(Prediction {
+            self.predicted = Some(PredictedFile {
                 object,
                 guesses_left: MAX_GUESSES,
             });
@@ -163,7 +163,7 @@ impl Prefetch {
     }
 
     /// Hands over the GET of a file that the log has added at `path`, if one was sent.
-    pub(super) fn take(&mut self, path: &str) -> Option<Prefetched> {
+    pub(super) fn take(&mut self, path: &str) -> Option<PrefetchedBytes> {
         let is_it = |key: &Path| self.lake.relative(key) == path;
         let index = self.files.iter().position(|file| is_it(&file.object.key))?;
         Some(self.files.remove(index).body)

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use super::poll::{RequestTimes, Sent};
+use super::poll::{CommitTiming, RequestTimes};
 
 const MIN_PAUSE: Duration = Duration::from_millis(100);
 /// One version in this many is audited: it is requested a third of `pause_ns` before its
@@ -28,10 +28,10 @@ impl SlowPoll {
         }
     }
 
-    pub(super) fn hit(&self, version: u64, asked: RequestTimes, sent: Option<Sent>) -> u64 {
+    pub(super) fn hit(&self, version: u64, asked: RequestTimes, sent: Option<CommitTiming>) -> u64 {
         let early_ns = self.pause_ns / 3;
         // A commit may take twice as long as the PUT of its data file.
-        let looks_prompt = |sent: Sent| {
+        let looks_prompt = |sent: CommitTiming| {
             (0.0..early_ns as f64 + 2.0 * sent.put_ns).contains(&(asked.at_ns as f64 - sent.at_ns))
         };
         let every = if sent.is_some_and(looks_prompt) {
@@ -65,7 +65,7 @@ mod tests {
         let is_audit = |version: &u64| {
             let at_ns = (version + 10) * 100 * MS;
             let sent = event_ms.map(|ms| at_ns as f64 - (ms * MS as i64) as f64);
-            let sent = sent.map(|at_ns| Sent {
+            let sent = sent.map(|at_ns| CommitTiming {
                 sealed_ns: at_ns,
                 at_ns,
                 put_ns: (15 * MS) as f64,

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::peers::{Missing, Peers};
+use super::peers::{AwaitedPeer, PeerProducers};
 use crate::data::stamps::ProducerStamps;
 use crate::error::CoreError;
 use crate::log::announcement::{After, Announcement, DIRECTORY, directories};
@@ -29,22 +29,22 @@ const STALE_AFTER: Duration = Duration::from_secs(30);
 
 /// A stored file of another producer.
 #[derive(Debug)]
-struct Gathered {
+struct GatheredFile {
     /// The version in the file's key, which existed before the file was stored.
     after_version: u64,
     file: StoredFile,
 }
 
 #[derive(Debug)]
-pub(super) struct Gatherer {
+pub(super) struct FileGatherer {
     lake: Lake,
     anchor: Anchor,
     by: ProducerEpoch,
     table: u32,
     interval: Duration,
-    pub peers: Peers,
+    pub peers: PeerProducers,
     /// Recent files of other producers, by epoch and first sequence number.
-    files: BTreeMap<(ProducerEpoch, u64), Gathered>,
+    files: BTreeMap<(ProducerEpoch, u64), GatheredFile>,
     /// The store's notifications of new files; `None` while another producer leads.
     events: Option<mpsc::Receiver<Created>>,
     /// The first sequence number of this producer's latest file for which a notification arrived.
@@ -57,7 +57,7 @@ pub(super) struct Gatherer {
     gathered_ns: u64,
 }
 
-impl Gatherer {
+impl FileGatherer {
     pub(super) fn new(
         lake: Lake,
         anchor: Anchor,
@@ -71,7 +71,7 @@ impl Gatherer {
             by,
             table,
             interval,
-            peers: Peers::new(interval),
+            peers: PeerProducers::new(interval),
             files: BTreeMap::new(),
             events: None,
             heard_own: None,
@@ -106,7 +106,7 @@ impl Gatherer {
         let grace = (put * 2).min(self.interval / 4);
         if self.relies_on_events {
             self.listen(deadline, Instant::now() + grace).await;
-            if self.peers.missing() == Missing::Regular {
+            if self.peers.missing() == AwaitedPeer::Regular {
                 self.list(&versions).await?;
             }
         } else {
@@ -147,9 +147,9 @@ impl Gatherer {
                 return;
             };
             let deadline = match self.peers.missing() {
-                Missing::Nobody => return,
-                Missing::Irregular => for_irregular,
-                Missing::Regular => for_regular,
+                AwaitedPeer::Nobody => return,
+                AwaitedPeer::Irregular => for_irregular,
+                AwaitedPeer::Regular => for_regular,
             };
             let Ok(Some(created)) = timeout_at(deadline, events.recv()).await else {
                 return;
@@ -194,11 +194,11 @@ impl Gatherer {
         self.list(versions).await?;
         let step = (sent.elapsed() / 2).max(MIN_PAUSE);
         self.list_delay = match self.peers.missing() {
-            Missing::Regular => (self.list_delay + step).min(self.interval / 4),
+            AwaitedPeer::Regular => (self.list_delay + step).min(self.interval / 4),
             _ => self.list_delay.saturating_sub(step / LISTED_AGAIN_ONE_IN),
         };
         let mut pause = step;
-        while self.peers.missing() == Missing::Regular && Instant::now() + pause < deadline {
+        while self.peers.missing() == AwaitedPeer::Regular && Instant::now() + pause < deadline {
             sleep(pause).await;
             self.list(versions).await?;
             pause *= 2;
@@ -259,7 +259,7 @@ impl Gatherer {
             origin,
             stamps,
         };
-        let gathered = Gathered {
+        let gathered = GatheredFile {
             after_version: after.version,
             file,
         };

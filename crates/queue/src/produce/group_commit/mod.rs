@@ -13,7 +13,7 @@
 //!
 //! The key also identifies the table, since files may outlive their table and another table may be
 //! created at the same path. No file is committed after the end of its epoch's stream, which is how
-//! a [`Fence`](super::fence::Fence) works.
+//! a [`EpochFence`](super::fence::EpochFence) works.
 
 mod gather;
 mod peers;
@@ -29,8 +29,8 @@ use s3mq_seam::random;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use self::gather::Gatherer;
-use super::progress::Progress;
+use self::gather::FileGatherer;
+use super::progress::EpochProgress;
 use crate::error::CoreError;
 use crate::log::MIN_RETENTION;
 use crate::log::announcement::{After, Announcement, table_of_announced};
@@ -88,7 +88,7 @@ pub(crate) struct GroupCommit {
     next_seqs: HashMap<ProducerEpoch, u64>,
     /// The producer that commits our files; `None` if this producer commits the files of all.
     leader: Option<ProducerEpoch>,
-    gatherer: Gatherer,
+    gatherer: FileGatherer,
     /// Notifications of the leader's commits; `None` while this producer leads.
     hints: Option<Hints>,
     /// Our own files that aren't committed.
@@ -99,7 +99,7 @@ pub(crate) struct GroupCommit {
     committed_by_another: PeerCommit,
     /// All versions in which other producers committed our files, since the last call of
     /// `take_progress`.
-    progress: Vec<Progress>,
+    progress: Vec<EpochProgress>,
     commit_id: Uuid,
     commit_sent_us: i64,
 }
@@ -143,7 +143,7 @@ impl GroupCommit {
         After { table, version }: After,
     ) -> Self {
         Self {
-            gatherer: Gatherer::new(lake.clone(), anchor.clone(), by, table, interval),
+            gatherer: FileGatherer::new(lake.clone(), anchor.clone(), by, table, interval),
             lake,
             anchor,
             by,
@@ -176,7 +176,7 @@ impl GroupCommit {
     }
 
     /// Returns the commits in which other producers have added our files, since the last call.
-    pub(crate) fn take_progress(&mut self) -> Vec<Progress> {
+    pub(crate) fn take_progress(&mut self) -> Vec<EpochProgress> {
         std::mem::take(&mut self.progress)
     }
 
@@ -422,7 +422,7 @@ impl Proposal for GroupCommit {
         for origin in origins() {
             self.committed(origin);
         }
-        let Some(progress) = Progress::in_entry(self.by, version, entry) else {
+        let Some(progress) = EpochProgress::in_entry(self.by, version, entry) else {
             return Ok(());
         };
         self.progress.push(progress);

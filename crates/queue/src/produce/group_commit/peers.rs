@@ -18,15 +18,15 @@ const STRIKE_DECAY: f64 = 0.9;
 const FORGOTTEN_AFTER: f64 = 100.0;
 
 #[derive(Debug)]
-pub(super) struct Peers {
+pub(super) struct PeerProducers {
     interval_us: f64,
-    peers: BTreeMap<ProducerEpoch, Peer>,
+    peers: BTreeMap<ProducerEpoch, PeerProducer>,
     /// When the leader's own latest batch was sealed, in intervals since 1970.
     round: f64,
 }
 
 #[derive(Debug)]
-struct Peer {
+struct PeerProducer {
     /// When the producer's latest batch was sealed, in intervals since 1970.
     round: f64,
     strikes: f64,
@@ -35,28 +35,28 @@ struct Peer {
 
 /// The kind of producer whose file hasn't arrived yet. The leader waits longer for later variants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Missing {
+pub(super) enum AwaitedPeer {
     Nobody,
     Irregular,
     Regular,
 }
 
-impl Peer {
-    fn missing(&self, round: f64) -> Missing {
+impl PeerProducer {
+    fn missing(&self, round: f64) -> AwaitedPeer {
         if self.has_ended {
-            return Missing::Nobody;
+            return AwaitedPeer::Nobody;
         }
         // A regular producer has had a file within the last two intervals. The extra half interval
         // in each bound allows for jitter and clock offsets.
         match round - self.round {
-            ..0.5 => Missing::Nobody,
-            ..2.5 if self.strikes <= MAX_STRIKES => Missing::Regular,
-            _ => Missing::Irregular,
+            ..0.5 => AwaitedPeer::Nobody,
+            ..2.5 if self.strikes <= MAX_STRIKES => AwaitedPeer::Regular,
+            _ => AwaitedPeer::Irregular,
         }
     }
 }
 
-impl Peers {
+impl PeerProducers {
     pub(super) fn new(interval: Duration) -> Self {
         Self {
             interval_us: interval.as_micros().max(1) as f64,
@@ -75,7 +75,7 @@ impl Peers {
     /// Records a file of another producer. Recording the same file again has no effect.
     pub(super) fn saw(&mut self, by: ProducerEpoch, sealed_us: i64) {
         let round = sealed_us as f64 / self.interval_us;
-        let peer = self.peers.entry(by).or_insert(Peer {
+        let peer = self.peers.entry(by).or_insert(PeerProducer {
             round,
             strikes: 0.0,
             has_ended: false,
@@ -95,24 +95,24 @@ impl Peers {
         }
     }
 
-    pub(super) fn missing(&self) -> Missing {
+    pub(super) fn missing(&self) -> AwaitedPeer {
         self.peers
             .values()
             .map(|peer| peer.missing(self.round))
             .max()
-            .unwrap_or(Missing::Nobody)
+            .unwrap_or(AwaitedPeer::Nobody)
     }
 
     pub(super) fn has_irregular(&self) -> bool {
         self.peers
             .values()
-            .any(|peer| peer.missing(self.round) == Missing::Irregular)
+            .any(|peer| peer.missing(self.round) == AwaitedPeer::Irregular)
     }
 
     /// Ends the round. Each regular producer whose file didn't arrive gets a strike.
     pub(super) fn end_round(&mut self) {
         for (by, peer) in &mut self.peers {
-            if peer.missing(self.round) == Missing::Regular {
+            if peer.missing(self.round) == AwaitedPeer::Regular {
                 peer.strikes += 1.0;
                 tracing::debug!(
                     producer = by.producer,
@@ -130,7 +130,7 @@ mod tests {
     /// How long a producer is waited for in each round (`R`egular, `i`rregular), if it has files
     /// where `sends` has an `x`.
     fn waits(sends: &str) -> String {
-        let mut peers = Peers::new(Duration::from_micros(100));
+        let mut peers = PeerProducers::new(Duration::from_micros(100));
         let round = |(round, sends): (i64, char)| {
             peers.begin_round(round * 100);
             let missing = peers.missing();
@@ -142,7 +142,7 @@ mod tests {
                     },
                     round * 100 + 1,
                 );
-                assert_eq!(peers.missing(), Missing::Nobody);
+                assert_eq!(peers.missing(), AwaitedPeer::Nobody);
             }
             peers.end_round();
             ['-', 'i', 'R'][missing as usize]

@@ -3,7 +3,7 @@
 use futures::future::BoxFuture;
 
 use crate::consume::consumer::Consumer;
-use crate::consume::follower::{Followed, Selection};
+use crate::consume::follower::{FileSelection, LogEvent};
 use crate::consume::options::{ConsumerOptions, Start};
 use crate::consume::received::Received;
 use crate::error::CoreError;
@@ -14,7 +14,7 @@ use crate::queue::{Error, Queue};
 use crate::storage::MAX_SKEW_MS;
 use crate::table::access::TEST_MESSAGES;
 use crate::table::identity::metadata_of_broken_log;
-use crate::table::open::{Opened, open_if_there};
+use crate::table::open::{OpenedTable, open_if_there};
 use crate::table::ownership::is_deleted;
 use crate::table::reading::Reading;
 use crate::table::transaction::has_producer;
@@ -81,7 +81,7 @@ fn is_marked(metadata: &Metadata) -> bool {
 /// messages, and each has a due time between the table's creation and the message's commit.
 async fn has_only_due_times(
     lake: &Lake,
-    table: &Opened,
+    table: &OpenedTable,
     read_stamp: ReadStamp,
 ) -> Result<bool, CoreError> {
     let Some(created_ms) = table.metadata.created_time else {
@@ -93,7 +93,7 @@ async fn has_only_due_times(
         reading: Reading::ANY,
         ..ConsumerOptions::default()
     };
-    let snapshot = Selection {
+    let snapshot = FileSelection {
         on_entry: Box::new(|_, _| {}),
         wants: Box::new(|_| true),
         wants_all: false,
@@ -102,10 +102,10 @@ async fn has_only_due_times(
     let mut has_messages = false;
     loop {
         let batch = match consumer.follow().await? {
-            Followed::Received(Received::Batch(batch)) => batch,
-            Followed::Received(Received::End(_)) | Followed::Nothing => continue,
-            Followed::Received(Received::Lost(_)) => return Ok(false),
-            Followed::Version(_) | Followed::Skipped { .. } => return Ok(has_messages),
+            LogEvent::Received(Received::Batch(batch)) => batch,
+            LogEvent::Received(Received::End(_)) | LogEvent::Nothing => continue,
+            LogEvent::Received(Received::Lost(_)) => return Ok(false),
+            LogEvent::Version(_) | LogEvent::Skipped { .. } => return Ok(has_messages),
         };
         let committed_ms = batch.committed_ms.unwrap_or_else(|| lake.store().now_ms());
         let life_ms =

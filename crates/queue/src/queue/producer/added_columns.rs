@@ -17,7 +17,7 @@ use tokio::time::{Instant, timeout};
 use super::QueueProducer;
 use crate::data::batch::Batch;
 use crate::log::lake::Lake;
-use crate::produce::progress::Tip;
+use crate::produce::progress::LogTip;
 use crate::table::access::Access;
 use crate::table::commit::Committer;
 use crate::table::writing::schema_for_writing;
@@ -50,14 +50,14 @@ pub(super) struct AddedColumns {
 
 #[derive(Debug)]
 struct Reader {
-    tip: Tip,
+    tip: LogTip,
     /// When the next read would be allowed without a burst.
     due: Instant,
 }
 
 impl AddedColumns {
     /// Creates the state for a producer that has opened its table at `tip`.
-    pub(super) fn new(tip: Tip) -> Self {
+    pub(super) fn new(tip: LogTip) -> Self {
         let reader = Reader {
             tip,
             due: Instant::now(),
@@ -104,7 +104,7 @@ impl Reader {
         match log.with_access(Access::Maintain).find_tip().await {
             Ok(version) => {
                 tracing::debug!(version, took = ?began.elapsed(), "read the log for added columns");
-                self.tip = Tip::at(version, asked);
+                self.tip = LogTip::at(version, asked);
             }
             // The error is only logged, since the next commit will report it if it persists.
             Err(error) => tracing::debug!("the log could not be read for added columns: {error}"),

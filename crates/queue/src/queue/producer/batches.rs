@@ -11,7 +11,7 @@ use super::Error;
 use crate::data::batch::Batch;
 use crate::produce::batcher::MAX_KEY_BYTES;
 use crate::produce::cadence::Cadence;
-use crate::produce::progress::Progress;
+use crate::produce::progress::EpochProgress;
 
 /// The version that has committed a batch, or why the batch has failed. It is set once.
 pub(super) type Outcome = Arc<SetOnce<Result<u64, Error>>>;
@@ -24,7 +24,7 @@ pub(super) struct Batches {
     /// The cumulative number of messages that were appended in the current epoch.
     epoch_messages: u64,
     /// The current epoch's last known commit, or the version after which the epoch began.
-    progress: Progress,
+    progress: EpochProgress,
     /// Messages that were confirmed.
     pub committed: u64,
     /// Confirmed messages that came before the first failure.
@@ -50,7 +50,7 @@ impl Batches {
     /// Creates an empty list for a first epoch that begins after this version.
     pub(super) fn new(version: u64) -> Self {
         Self {
-            progress: Progress {
+            progress: EpochProgress {
                 messages: 0,
                 version,
             },
@@ -104,7 +104,7 @@ impl Batches {
     }
 
     /// Confirms the batches that a commit of the current epoch contains.
-    pub(super) fn confirm(&mut self, progress: Progress) {
+    pub(super) fn confirm(&mut self, progress: EpochProgress) {
         self.progress = self.progress.max(progress);
         while self
             .appended
@@ -120,7 +120,7 @@ impl Batches {
         }
     }
 
-    pub(super) fn progress(&self) -> Progress {
+    pub(super) fn progress(&self) -> EpochProgress {
         self.progress
     }
 
@@ -130,7 +130,7 @@ impl Batches {
         self.appended.append(&mut self.waiting);
         self.waiting = std::mem::take(&mut self.appended);
         self.epoch_messages = 0;
-        self.progress = Progress {
+        self.progress = EpochProgress {
             messages: 0,
             version,
         };

@@ -46,8 +46,8 @@ use crate::data::rows::leaves;
 use crate::log::lake::Lake;
 use crate::produce::batcher::Batcher;
 use crate::produce::cadence::Cadence;
-use crate::produce::patience::Patience;
-use crate::retention::Rounds;
+use crate::produce::patience::CloseDeadline;
+use crate::retention::RetentionTask;
 use crate::storage::Freezes;
 
 /// One call of [`QueueProducer::send_some`] takes at most `1 / PARTS` of the maximum batch size.
@@ -96,7 +96,7 @@ pub(super) struct MessageCounts {
 /// The settings of a producer, which are fixed once it is open.
 #[derive(Debug)]
 pub(super) struct Rules {
-    pub patience: Patience,
+    pub patience: CloseDeadline,
     pub interval: Duration,
     pub is_in_group: bool,
     pub max_batch_bytes: usize,
@@ -211,7 +211,7 @@ impl QueueProducer {
     pub(super) fn start(
         epochs: Epochs,
         rules: Rules,
-        rounds: Option<Rounds>,
+        rounds: Option<RetentionTask>,
         registry: &Arc<Registry>,
     ) -> Self {
         let state = State::new(&rules, epochs.tip.version);

@@ -16,8 +16,8 @@ use crate::data::columns::OptionalColumn;
 use crate::log::entry::ProducerEpoch;
 use crate::produce::cadence::Cadence;
 use crate::produce::options::ProducerOptions;
-use crate::produce::patience::Patience;
-use crate::produce::progress::{Appended, Tip};
+use crate::produce::patience::CloseDeadline;
+use crate::produce::progress::{Appended, LogTip};
 use crate::queue::{Error, Queue};
 
 /// The signals from the producer's task to a [`PacedProducer`], which has a single epoch.
@@ -62,7 +62,7 @@ impl PacedProducer {
         let lake = queue.lake.bound();
         let opened = options.open_table(&lake).await?;
         let rules = Rules {
-            patience: Patience::new(Duration::ZERO),
+            patience: CloseDeadline::new(Duration::ZERO),
             interval,
             is_in_group: options.group_commit.is_some(),
             max_batch_bytes: Cadence::MAX_BATCH_BYTES,
@@ -74,7 +74,7 @@ impl PacedProducer {
         };
         let epochs = Epochs {
             options,
-            tip: Tip::from(&opened),
+            tip: LogTip::from(&opened),
         };
 
         let producer = QueueProducer::start(epochs, rules, None, &queue.registry);

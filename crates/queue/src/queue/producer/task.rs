@@ -18,10 +18,10 @@ use super::{Error, Shared};
 use crate::data::batch::Batch;
 use crate::error::{CoreError, ErrorKind};
 use crate::produce::cadence::Cadence;
-use crate::produce::fence::{Fence, Fenced};
+use crate::produce::fence::{EpochFence, FencedEpoch};
 use crate::produce::options::ProducerOptions;
 use crate::produce::producer::Producer;
-use crate::produce::progress::Tip;
+use crate::produce::progress::LogTip;
 use crate::storage::{LOOK_INTERVAL, MAX_BACKOFF};
 use crate::table::access::Access;
 
@@ -34,7 +34,7 @@ const PARTS_OF_THE_TIMEOUT: u32 = 32;
 pub(in crate::queue) struct Epochs {
     pub options: ProducerOptions,
     /// Where the first epoch begins.
-    pub tip: Tip,
+    pub tip: LogTip,
 }
 
 /// The task's next action within an epoch.
@@ -99,7 +99,7 @@ impl Shared {
             );
 
             let known = self.state.lock().closed.progress();
-            let fence = Fence::new(
+            let fence = EpochFence::new(
                 &self.rules.lake,
                 self.rules.anchor.clone(),
                 epoch,
@@ -262,7 +262,7 @@ fn epoch_error(error: CoreError) -> Error {
 }
 
 /// Commits the fence, and tries again for as long as the store is unavailable.
-async fn commit_when_possible(mut fence: Fence) -> Result<Fenced, Error> {
+async fn commit_when_possible(mut fence: EpochFence) -> Result<FencedEpoch, Error> {
     loop {
         match Box::pin(fence.commit()).await.map_err(Error::from) {
             Err(error) if error.kind() == ErrorKind::Unavailable => {

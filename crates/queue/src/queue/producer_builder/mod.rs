@@ -14,12 +14,12 @@ use crate::error::CoreError;
 use crate::log::lake::Lake;
 use crate::produce::cadence::Cadence;
 use crate::produce::options::ProducerOptions;
-use crate::produce::patience::Patience;
-use crate::produce::progress::Tip;
-use crate::retention::{RetentionOptions, Rounds};
+use crate::produce::patience::CloseDeadline;
+use crate::produce::progress::LogTip;
+use crate::retention::{RetentionOptions, RetentionTask};
 use crate::storage::Needs;
 use crate::table::access::is_append_only;
-use crate::table::open::Opened;
+use crate::table::open::OpenedTable;
 use crate::table::ownership::{IfForeign, check_writable};
 
 /// The default producer id, which distinguishes real messages from a bench's test messages.
@@ -274,7 +274,7 @@ impl ProducerBuilder {
             return Err(Error::no_keys(&lake));
         }
 
-        let patience = Patience::new(CLOSING_PATIENCE);
+        let patience = CloseDeadline::new(CLOSING_PATIENCE);
         let options = ProducerOptions {
             columns: if has_keys {
                 vec![OptionalColumn::Key]
@@ -287,7 +287,8 @@ impl ProducerBuilder {
             ..self.options.clone()
         };
         let retention = self.retention_options();
-        let rounds = retention.map(|options| Rounds::start(&lake, &opened, options, interval));
+        let rounds =
+            retention.map(|options| RetentionTask::start(&lake, &opened, options, interval));
 
         let rules = Rules {
             patience,
@@ -304,7 +305,7 @@ impl ProducerBuilder {
         };
         let epochs = Epochs {
             options,
-            tip: Tip::from(&opened),
+            tip: LogTip::from(&opened),
         };
         Ok(QueueProducer::start(
             epochs,
@@ -354,7 +355,7 @@ impl ProducerBuilder {
 }
 
 /// Refuses a table on which every round of retention would fail.
-async fn check_expirable(lake: &Lake, opened: &Opened) -> Result<(), Error> {
+async fn check_expirable(lake: &Lake, opened: &OpenedTable) -> Result<(), Error> {
     let writable = check_writable(lake, &opened.protocol, &opened.metadata, IfForeign::Refuse);
     let problem = match writable.await {
         Err(CoreError::ForeignTable(_)) => "it was not created by s3mq; leave retention out",

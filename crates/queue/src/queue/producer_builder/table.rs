@@ -13,7 +13,7 @@ use crate::storage::remedy::Remedy;
 use crate::table::access::Access;
 use crate::table::add_columns::{try_commit_schema, with_columns};
 use crate::table::create::{NewTable, create_if_absent};
-use crate::table::open::{Opened, open};
+use crate::table::open::{OpenedTable, open};
 use crate::table::ownership::{IfForeign, check_writable};
 use crate::table::schema::has_rows;
 use crate::table::unsupported::Unsupported;
@@ -24,17 +24,20 @@ impl ProducerBuilder {
     pub(super) fn open_table<'a>(
         &'a self,
         lake: &'a Lake,
-    ) -> BoxFuture<'a, Result<(Opened, Option<Schema>), Error>> {
+    ) -> BoxFuture<'a, Result<(OpenedTable, Option<Schema>), Error>> {
         Box::pin(self.open_table_unboxed(lake))
     }
 
-    async fn open_table_unboxed(&self, lake: &Lake) -> Result<(Opened, Option<Schema>), Error> {
+    async fn open_table_unboxed(
+        &self,
+        lake: &Lake,
+    ) -> Result<(OpenedTable, Option<Schema>), Error> {
         self.create_table_if_absent(lake).await?;
 
         // The loop repeats only after this producer or another writer has changed the table.
         loop {
             let opened = open(lake).await?;
-            let Opened {
+            let OpenedTable {
                 protocol, metadata, ..
             } = &opened;
             let schema = self
@@ -80,7 +83,7 @@ impl ProducerBuilder {
     fn schema_to_commit(
         &self,
         lake: &Lake,
-        opened: &Opened,
+        opened: &OpenedTable,
         table: Option<&Schema>,
     ) -> Result<Option<String>, Error> {
         let (Some(table), Some(given)) = (table, &self.schema) else {

@@ -1,21 +1,21 @@
 //! Consumers that have fallen behind retention, and meet an entry in the cleaned part of the log.
 
 use super::*;
-use crate::consume::tail::Tail;
+use crate::consume::tail::LogTail;
 
 /// The only version with messages. The next version ends their stream.
 const WITH_MESSAGES: u64 = 1;
 
 /// Lets a consumer pause before `awaited` until the log is cleaned, and then writes a late entry
 /// for the version `late`. Returns the consumer, and the version at which the log really begins.
-async fn fall_behind(world: &mut World, awaited: u64, late: u64) -> (Tail, u64) {
+async fn fall_behind(world: &mut World, awaited: u64, late: u64) -> (LogTail, u64) {
     world.produce_batches(Frozen::No, 1, SECOND).await;
     sleep(8 * SECOND).await;
     let lake = world.lake.bound();
     crate::table::open::open(&lake).await.unwrap();
     let entry = lake.read_entry(WITH_MESSAGES).await.unwrap().unwrap();
     let options = ConsumerOptions::default();
-    let paused = Tail::new(
+    let paused = LogTail::new(
         lake.clone(),
         Some(0),
         awaited,

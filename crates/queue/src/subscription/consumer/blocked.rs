@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::subscription::ownership::Owner;
+use crate::subscription::ownership::SlotOwner;
 
 /// How long deliveries are blocked before a warning. A slow handler blocks deliveries for shorter
 /// times in normal use.
@@ -12,7 +12,7 @@ const WARN_AFTER: Duration = Duration::from_secs(5);
 
 /// The reason why a waiting handler gets no new messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Blocker {
+pub(super) enum BlockReason {
     /// The cursors have more gaps than `max_ack_holes`.
     Holes,
     /// The unacknowledged messages have reached an in-flight limit.
@@ -31,16 +31,16 @@ pub(super) enum Blocker {
 
 /// Tracks how long the present blocker has lasted.
 #[derive(Debug, Default)]
-pub(super) struct Blocked {
-    blocker: Option<Blocker>,
+pub(super) struct BlockTimer {
+    blocker: Option<BlockReason>,
     /// When to warn of the blocker; `None` after the warning.
     warn_at: Option<Instant>,
 }
 
-impl Blocked {
+impl BlockTimer {
     /// Notes what blocks deliveries now. Returns the blocker once, when it has lasted for
     /// `WARN_AFTER`.
-    pub(super) fn note(&mut self, blocker: Option<Blocker>) -> Option<Blocker> {
+    pub(super) fn note(&mut self, blocker: Option<BlockReason>) -> Option<BlockReason> {
         let Some(blocker) = blocker else {
             self.blocker = None;
             return None;
@@ -59,7 +59,7 @@ impl Blocked {
 
     /// Clears an `Isolation` blocker, since no message is waiting to be delivered alone any more.
     pub(super) fn end_isolation(&mut self) {
-        if self.blocker == Some(Blocker::Isolation) {
+        if self.blocker == Some(BlockReason::Isolation) {
             self.blocker = None;
         }
     }
@@ -67,14 +67,17 @@ impl Blocked {
     /// Restarts the warning's timer, because more of the table was read. A consumer that is
     /// catching up is always at its in-flight limits, but is not blocked.
     pub(super) fn note_read(&mut self) {
-        if matches!(self.blocker, Some(Blocker::InFlight | Blocker::Fetch)) {
+        if matches!(
+            self.blocker,
+            Some(BlockReason::InFlight | BlockReason::Fetch)
+        ) {
             self.blocker = None;
         }
     }
 }
 
-impl Blocker {
-    pub(super) fn warn(self, subscription: &Owner) {
+impl BlockReason {
+    pub(super) fn warn(self, subscription: &SlotOwner) {
         let (unacknowledged, refused) = subscription.schedule.lock().unacknowledged();
         let why = match self {
             Self::Opening => {
@@ -124,7 +127,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_blocker_is_reported_once_when_it_has_lasted() {
-        let (mut blocked, full) = (Blocked::default(), Some(Blocker::InFlight));
+        let (mut blocked, full) = (BlockTimer::default(), Some(BlockReason::InFlight));
         for (has_read, expected) in [
             (false, None),
             (true, None),

@@ -10,23 +10,23 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::time::sleep;
 
-use super::progress::{Activity, Progress, TimedWait, WaitReason, age};
+use super::progress::{Activity, ConsumerProgress, TimedWait, WaitReason, age};
 use crate::consume::position::Position;
 use crate::error::CoreError;
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
-use crate::subscription::cursor::Failure;
+use crate::subscription::cursor::FailureKind;
 use crate::subscription::dead_letters::DeadLetters;
 use crate::subscription::directory;
 use crate::subscription::messages::Messages;
-use crate::subscription::ownership::{LEASE_POLL, Owner};
+use crate::subscription::ownership::{LEASE_POLL, SlotOwner};
 
 /// The state that a consumer shares with its handlers. [`crate::Subscription`] and
 /// [`crate::Receiver`] dereference to this handle.
 #[derive(Debug)]
 pub struct SubscriptionHandle {
-    pub(super) owner: Arc<Owner>,
-    pub(crate) progress: Arc<Mutex<Progress>>,
+    pub(super) owner: Arc<SlotOwner>,
+    pub(crate) progress: Arc<Mutex<ConsumerProgress>>,
     pub(super) dead_letters: DeadLetters,
     /// How many messages the waiting handlers ask for.
     pub(super) permits: AtomicUsize,
@@ -48,7 +48,7 @@ impl Drop for WaitingHandler<'_> {
 
 /// A consumer's delivery statistics that [`Activity`] doesn't include.
 #[derive(Debug, Default)]
-pub(crate) struct Deliveries {
+pub(crate) struct DeliveryStats {
     pub delivered: u64,
     pub refused: u64,
     pub oldest_unacknowledged: Option<Duration>,
@@ -95,18 +95,18 @@ impl SubscriptionHandle {
     /// or to the next consumer. With `max_redeliveries`, messages that were refused together come
     /// again in smaller batches.
     pub fn nack(&self, messages: Messages) {
-        self.fail(Failure::Refused.of(&messages), messages, None);
+        self.fail(FailureKind::Refused.of(&messages), messages, None);
     }
 
     /// Schedules messages for redelivery after `delay`, or else after the delay in the options.
     /// With a `delay` or with `max_backoff`, later messages with the same keys wait for them.
-    pub(crate) fn fail(&self, failure: Failure, messages: Messages, delay: Option<Duration>) {
+    pub(crate) fn fail(&self, failure: FailureKind, messages: Messages, delay: Option<Duration>) {
         self.owner.schedule.lock().fail(failure, messages, delay);
         self.owner.changed.notify_one();
     }
 
     /// Schedules the redelivery of messages that a handler has dropped without an ack or a nack.
-    pub(crate) fn fail_dropped(&self, failure: Failure, messages: Messages) {
+    pub(crate) fn fail_dropped(&self, failure: FailureKind, messages: Messages) {
         self.owner.schedule.lock().fail_dropped(failure, messages);
         self.owner.changed.notify_one();
     }
@@ -231,9 +231,9 @@ impl SubscriptionHandle {
         }
     }
 
-    pub(crate) fn deliveries(&self) -> Deliveries {
+    pub(crate) fn deliveries(&self) -> DeliveryStats {
         let schedule = self.owner.schedule.lock();
-        Deliveries {
+        DeliveryStats {
             delivered: schedule.counts.delivered,
             refused: schedule.counts.refused,
             oldest_unacknowledged: schedule.oldest_unacknowledged().map(age),

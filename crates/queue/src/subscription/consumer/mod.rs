@@ -16,9 +16,9 @@ mod receivers;
 mod run;
 mod table_reader;
 
-pub(crate) use handle::Deliveries;
+pub(crate) use handle::DeliveryStats;
 pub use handle::SubscriptionHandle;
 pub use progress::{Activity, WaitReason};
-pub(crate) use progress::{Progress, TimedWait};
+pub(crate) use progress::{ConsumerProgress, TimedWait};
 pub(crate) use receivers::{Dispatcher, Receiver};
 pub(crate) use run::Subscription;

@@ -11,9 +11,9 @@ use tokio::time::sleep;
 use uuid::Uuid;
 
 use super::handle::SubscriptionHandle;
-use super::progress::Progress;
+use super::progress::ConsumerProgress;
 use super::run::Subscription;
-use super::table_reader::Read;
+use super::table_reader::TableEvent;
 use crate::consume::beginning::KnownTable;
 use crate::error::CoreError;
 use crate::lease::{Lease, POLL, RENEWALS, ReleaseGuard, Taken, Watch};
@@ -21,11 +21,11 @@ use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
 use crate::subscription::binding::bind;
 use crate::subscription::dead_letters::DeadLetters;
-use crate::subscription::delivery::Schedule;
+use crate::subscription::delivery::DeliverySchedule;
 use crate::subscription::directory::{cursor_object, holder, member_object, register};
 use crate::subscription::known_commit::KnownCommit;
-use crate::subscription::ownership::{Membership, Owner};
-use crate::subscription::state::State;
+use crate::subscription::ownership::{Membership, SlotOwner};
+use crate::subscription::state::SubscriptionState;
 use crate::subscription::{SubscriptionOptions, SubscriptionType};
 use crate::table::reading::Reading;
 
@@ -72,7 +72,7 @@ impl Subscription {
         options.consumer.reading = saved.map_or(given.clone(), |saved| saved.state.reading(given));
         // Check the subscription's type and key, and that the table is readable. Such errors should
         // come before anything is written or waited for.
-        State::of_type(saved, lake, &name, &options)?;
+        SubscriptionState::of_type(saved, lake, &name, &options)?;
         if let Some(KnownTable { opened, .. }) = &table {
             options
                 .consumer
@@ -100,7 +100,7 @@ impl Subscription {
             slot.generation = taken.generation();
             slot.was_left = was_left;
         }
-        let mut schedule = Schedule::new(&options, lake.store().now_ms());
+        let mut schedule = DeliverySchedule::new(&options, lake.store().now_ms());
         schedule.take(&before.slots);
         schedule.seeks = before.seeks;
         schedule.last_commit = before.last_commit;
@@ -113,7 +113,7 @@ impl Subscription {
         };
 
         let schedule = Arc::new(Mutex::new(schedule));
-        let progress = Arc::new(Mutex::new(Progress::new()));
+        let progress = Arc::new(Mutex::new(ConsumerProgress::new()));
         let state = state_to_save(
             id,
             lake.clone(),
@@ -122,7 +122,7 @@ impl Subscription {
             progress.clone(),
         );
         let lease = taken.keep(options.ack_interval, state);
-        let owner = Arc::new(Owner {
+        let owner = Arc::new(SlotOwner {
             name,
             lake: lake.clone(),
             options,
@@ -176,7 +176,7 @@ impl Subscription {
     }
 
     /// Makes sure that the table can be read, and saves where a new subscription begins.
-    async fn begin(&mut self, id: Uuid, before: State) -> Result<(), CoreError> {
+    async fn begin(&mut self, id: Uuid, before: SubscriptionState) -> Result<(), CoreError> {
         let shared = self.owner.clone();
         if shared.options.subscription_type.has_members() {
             let membership = Membership::join(&shared, id).await?;
@@ -191,7 +191,7 @@ impl Subscription {
         }
         while self.table.first_position().is_none() {
             match self.table.next().await? {
-                Read::Removed(gone) if is_new => {
+                TableEvent::Removed(gone) if is_new => {
                     let oldest = gone.end() + 1;
                     return Err(CoreError::CleanedAway { gone, oldest });
                 }
@@ -200,7 +200,8 @@ impl Subscription {
         }
         if is_new {
             let first = self.table.first_position().unwrap_or_default();
-            let mut state = State::beginning_at(shared.options.subscription_type, first);
+            let mut state =
+                SubscriptionState::beginning_at(shared.options.subscription_type, first);
             for slot in state.slots.values_mut() {
                 slot.generation = shared.lease.generation();
             }
@@ -219,16 +220,16 @@ fn state_to_save(
     id: Uuid,
     lake: Lake,
     options: &SubscriptionOptions,
-    schedule: Arc<Mutex<Schedule>>,
-    progress: Arc<Mutex<Progress>>,
-) -> impl Fn() -> State + Send + use<> {
+    schedule: Arc<Mutex<DeliverySchedule>>,
+    progress: Arc<Mutex<ConsumerProgress>>,
+) -> impl Fn() -> SubscriptionState + Send + use<> {
     let subscription_type = options.subscription_type;
     let reading = options.consumer.reading.clone();
     let skips_change_commits = options.consumer.skip_change_commits;
     move || {
         let schedule = schedule.lock();
         let age_and_idle_ms = progress.lock().age_and_idle();
-        let state = State {
+        let state = SubscriptionState {
             subscription_type,
             seeks: schedule.seeks,
             last_commit: schedule.last_commit,
@@ -238,7 +239,7 @@ fn state_to_save(
             age_and_idle_ms: subscription_type.has_members().then_some(age_and_idle_ms),
             is_closed: schedule.is_closed,
             slots: schedule.save(id),
-            ..State::default()
+            ..SubscriptionState::default()
         };
         state.in_table(&lake, &reading)
     }
@@ -253,7 +254,7 @@ async fn take_over(
     options: &SubscriptionOptions,
     was_held: bool,
     on_standby: &(dyn Fn() + Sync),
-) -> Result<(Taken<State>, bool), CoreError> {
+) -> Result<(Taken<SubscriptionState>, bool), CoreError> {
     // `take` reports a holder only once it knows that the holder is alive, which can take until the
     // next renewal. A failover consumer must learn sooner that it stands by.
     let mut watch = Watch::default();
@@ -270,9 +271,9 @@ async fn take_over(
         let of_type = |before: Option<&_>| {
             // If the subscription was deleted while this standby waited, don't create it again.
             if has_waited {
-                State::refuse_deleted(before, lake, name)?;
+                SubscriptionState::refuse_deleted(before, lake, name)?;
             }
-            State::of_type(before, lake, name, options)
+            SubscriptionState::of_type(before, lake, name, options)
         };
         match cursor_object(lake, name)
             .take(&mut watch, &holder(id), options.lease, of_type)
@@ -306,9 +307,9 @@ async fn join_as_member(
     name: &SubscriptionName,
     id: Uuid,
     options: &SubscriptionOptions,
-) -> Result<Taken<State>, CoreError> {
+) -> Result<Taken<SubscriptionState>, CoreError> {
     let own = member_object(lake, name, id);
-    let new = |_: Option<&_>| State::of_type(None, lake, name, options);
+    let new = |_: Option<&_>| SubscriptionState::of_type(None, lake, name, options);
     own.take(&mut Watch::default(), &holder(id), options.lease, new)
         .await
 }

@@ -83,7 +83,7 @@ impl Activity {
 }
 
 #[derive(Debug)]
-pub(crate) struct Progress {
+pub(crate) struct ConsumerProgress {
     pub activity: Activity,
     opened: Instant,
     /// The current wait, which `activity` doesn't include yet.
@@ -92,7 +92,7 @@ pub(crate) struct Progress {
     behind_since: Option<SystemTime>,
 }
 
-impl Progress {
+impl ConsumerProgress {
     pub(crate) fn new() -> Self {
         Self {
             activity: Activity::default(),
@@ -175,13 +175,13 @@ impl Progress {
 
 /// A guard that times a wait. It records the wait even if the caller's timeout cancels it.
 pub(crate) struct TimedWait<'a> {
-    progress: &'a Mutex<Progress>,
+    progress: &'a Mutex<ConsumerProgress>,
     reason: WaitReason,
     since: Instant,
 }
 
 impl<'a> TimedWait<'a> {
-    pub(crate) fn new(progress: &'a Mutex<Progress>, reason: WaitReason) -> Self {
+    pub(crate) fn new(progress: &'a Mutex<ConsumerProgress>, reason: WaitReason) -> Self {
         // Read the clock under the lock, so that a total never falls below a value that was already
         // reported.
         let mut locked = progress.lock();
@@ -219,7 +219,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn waits_for_the_store_make_a_member_neither_busy_nor_idle() {
-        let progress = Mutex::new(Progress::new());
+        let progress = Mutex::new(ConsumerProgress::new());
         for (reason, seconds) in [
             (WaitReason::Data, 1),
             (WaitReason::Permits, 2),

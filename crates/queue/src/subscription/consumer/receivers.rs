@@ -44,7 +44,7 @@ pub(crate) struct Receiver {
 }
 
 /// The dispatcher's end of a receiver's queue.
-struct Queue {
+struct ReceiverQueue {
     sender: mpsc::UnboundedSender<Delivery>,
     permits: Arc<AtomicUsize>,
     /// Whether the handler waits for messages.
@@ -81,7 +81,7 @@ impl Subscription {
                 left: 0,
             };
             receivers.push(receiver);
-            queues.push(Queue {
+            queues.push(ReceiverQueue {
                 sender,
                 permits,
                 is_waiting,
@@ -95,7 +95,7 @@ impl Subscription {
 
     async fn run(
         mut self,
-        queues: Vec<Queue>,
+        queues: Vec<ReceiverQueue>,
         queue_size: usize,
         mut stopped: oneshot::Receiver<()>,
     ) -> Result<Self, CoreError> {
@@ -127,7 +127,11 @@ impl Subscription {
         }
     }
 
-    async fn dispatch_next(&mut self, queues: &[Queue], most: usize) -> Result<(), CoreError> {
+    async fn dispatch_next(
+        &mut self,
+        queues: &[ReceiverQueue],
+        most: usize,
+    ) -> Result<(), CoreError> {
         let shared = self.shared.clone();
         let since = Instant::now();
         wait_for_permits(&shared, queues, || least_busy(queues).permits() > 0).await?;
@@ -172,7 +176,7 @@ impl Subscription {
 
 /// The queue that gets the next messages. Among the queues with permits, those whose handler waits
 /// come first, and then the one with most permits.
-fn least_busy(queues: &[Queue]) -> &Queue {
+fn least_busy(queues: &[ReceiverQueue]) -> &ReceiverQueue {
     let best = queues.iter().max_by_key(|queue| {
         let permits = queue.permits();
         let is_ready = permits > 0 && queue.is_waiting.load(SeqCst);
@@ -181,7 +185,7 @@ fn least_busy(queues: &[Queue]) -> &Queue {
     best.unwrap_or(&queues[0])
 }
 
-impl Queue {
+impl ReceiverQueue {
     fn permits(&self) -> usize {
         self.permits.load(SeqCst)
     }
@@ -199,7 +203,7 @@ fn dropped() -> CoreError {
 
 async fn wait_for_permits(
     shared: &SubscriptionHandle,
-    queues: &[Queue],
+    queues: &[ReceiverQueue],
     has_some: impl Fn() -> bool,
 ) -> Result<(), CoreError> {
     while !has_some() {

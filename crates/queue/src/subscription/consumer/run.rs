@@ -11,16 +11,16 @@ use futures::future::BoxFuture;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::blocked::{Blocked, Blocker};
+use super::blocked::{BlockReason, BlockTimer};
 use super::handle::SubscriptionHandle;
 use super::progress::{TimedWait, WaitReason};
-use super::table_reader::{Read, TableReader};
-use crate::consume::follower::Followed;
+use super::table_reader::{TableEvent, TableReader};
+use crate::consume::follower::LogEvent;
 use crate::consume::received::Received;
 use crate::error::CoreError;
-use crate::subscription::delivery::{CloseReason, Delivery, Step};
+use crate::subscription::delivery::{CloseReason, Delivery, DeliveryStep};
 use crate::subscription::messages::Messages;
-use crate::subscription::ownership::{Changes, Membership};
+use crate::subscription::ownership::{ChangeWatcher, Membership};
 
 /// A consumer of a subscription.
 #[derive(Debug)]
@@ -41,7 +41,7 @@ pub(crate) struct Subscription {
     must_save: bool,
     /// The consumer's membership, for `shared` and `key_shared`.
     pub(super) membership: Option<Membership>,
-    blocked: Blocked,
+    blocked: BlockTimer,
 }
 
 impl Deref for Subscription {
@@ -70,7 +70,7 @@ impl Subscription {
             saving: JoinSet::new(),
             must_save: false,
             membership: None,
-            blocked: Blocked::default(),
+            blocked: BlockTimer::default(),
         }
     }
 
@@ -132,7 +132,7 @@ impl Subscription {
             self.queue.push_front(due);
             if options.nack_delay.is_zero() && schedule.is_turn_of_new_messages() {
                 drop(schedule);
-                self.note_blocker(Some(Blocker::Redeliveries));
+                self.note_blocker(Some(BlockReason::Redeliveries));
                 schedule = self.shared.owner.schedule.lock();
             }
         }
@@ -159,7 +159,7 @@ impl Subscription {
             }
             let step = shared.owner.schedule.lock().next(max);
             match step {
-                Step::Deliver(delivery) => {
+                DeliveryStep::Deliver(delivery) => {
                     self.blocked.end_isolation();
                     if let Delivery::Removed(gone) = &delivery {
                         shared.progress.lock().activity.removed_versions +=
@@ -167,23 +167,23 @@ impl Subscription {
                     }
                     return Ok(delivery);
                 }
-                Step::Save => self.must_save = true,
-                Step::Bury(runs) => {
+                DeliveryStep::Save => self.must_save = true,
+                DeliveryStep::Bury(runs) => {
                     shared.dead_letters.queue(runs, None);
                     self.has_dead_letters = true;
                 }
-                Step::ReadFrom(position) => {
+                DeliveryStep::ReadFrom(position) => {
                     let subscription = shared.name();
                     tracing::debug!(%subscription, ?position, "opening the table for new slots");
                     self.table.resume(position);
                 }
-                Step::WaitForHandlers => {
-                    self.note_blocker(Some(Blocker::Isolation));
+                DeliveryStep::WaitForHandlers => {
+                    self.note_blocker(Some(BlockReason::Isolation));
                     let _wait = TimedWait::new(&shared.progress, WaitReason::Acknowledgements);
                     // The wait needs a timeout, since the loss of a slot sends no notification.
                     let _ = timeout(LONGEST_WAIT, shared.owner.changed.notified()).await;
                 }
-                Step::Wait => self.wait().await?,
+                DeliveryStep::Wait => self.wait().await?,
             }
         }
     }
@@ -201,7 +201,7 @@ impl Subscription {
         if !self.owner.schedule.lock().has_unsent() {
             self.note_blocker(self.blocker());
         } else if self.owner.options.nack_delay.is_zero() {
-            self.note_blocker(Some(Blocker::Redeliveries));
+            self.note_blocker(Some(BlockReason::Redeliveries));
         }
         Ok(())
     }
@@ -213,23 +213,23 @@ impl Subscription {
     }
 
     /// The reason why the table's next messages can't be read now, if any.
-    fn blocker(&self) -> Option<Blocker> {
+    fn blocker(&self) -> Option<BlockReason> {
         if self.owner.schedule.lock().is_full() {
-            Some(Blocker::Holes)
+            Some(BlockReason::Holes)
         } else if self.table.is_full() {
-            Some(Blocker::InFlight)
+            Some(BlockReason::InFlight)
         } else if self.table.is_opening() {
-            Some(Blocker::Opening)
+            Some(BlockReason::Opening)
         } else if self.table.is_fetching() {
-            Some(Blocker::Fetch)
+            Some(BlockReason::Fetch)
         } else if self.owner.schedule.lock().is_handing_over() {
-            Some(Blocker::HandOver)
+            Some(BlockReason::HandOver)
         } else {
             None
         }
     }
 
-    fn note_blocker(&mut self, blocker: Option<Blocker>) {
+    fn note_blocker(&mut self, blocker: Option<BlockReason>) {
         if let Some(blocker) = self.blocked.note(blocker) {
             blocker.warn(&self.owner);
         }
@@ -268,7 +268,7 @@ impl Subscription {
             idle
         };
         shared.progress.lock().begin_wait(reason, since);
-        let mut wait = Wait {
+        let mut wait = WaitRecorder {
             subscription: self,
             since,
             is_held_up,
@@ -329,25 +329,29 @@ impl Subscription {
     }
 
     /// Passes an event of the table reader on to the schedule.
-    pub(super) fn take(&mut self, read: Read) -> Result<(), CoreError> {
+    pub(super) fn take(&mut self, read: TableEvent) -> Result<(), CoreError> {
         self.blocked.note_read();
         let mut schedule = self.owner.schedule.lock();
         match read {
-            Read::Opened(latest) => schedule.opened(latest),
-            Read::Removed(versions) => schedule.read(Delivery::Removed(versions)),
-            Read::Followed(Followed::Received(Received::Batch(batch))) => {
+            TableEvent::Opened(latest) => schedule.opened(latest),
+            TableEvent::Removed(versions) => schedule.read(Delivery::Removed(versions)),
+            TableEvent::Followed(LogEvent::Received(Received::Batch(batch))) => {
                 let committed = self.progress.lock().note_batch(&batch);
                 schedule.read_batch(batch, committed)?;
             }
-            Read::Followed(Followed::Received(Received::Lost(file))) => {
+            TableEvent::Followed(LogEvent::Received(Received::Lost(file))) => {
                 schedule.read(Delivery::Lost(file))
             }
-            Read::Followed(Followed::Received(Received::End(end))) => {
+            TableEvent::Followed(LogEvent::Received(Received::End(end))) => {
                 schedule.read(Delivery::End(end))
             }
-            Read::Followed(Followed::Version(version)) => schedule.read_end_of_version(version),
-            Read::Followed(Followed::Skipped { version, .. }) => schedule.skip_version(version),
-            Read::Followed(Followed::Nothing) => {}
+            TableEvent::Followed(LogEvent::Version(version)) => {
+                schedule.read_end_of_version(version)
+            }
+            TableEvent::Followed(LogEvent::Skipped { version, .. }) => {
+                schedule.skip_version(version)
+            }
+            TableEvent::Followed(LogEvent::Nothing) => {}
         }
         Ok(())
     }
@@ -366,7 +370,7 @@ impl Subscription {
 
     async fn close_unboxed(mut self, reason: CloseReason) -> Result<(), CoreError> {
         // If the last delivery has completed its version, move the cursor beyond that version.
-        if let Some(Ok(Read::Followed(Followed::Version(version)))) =
+        if let Some(Ok(TableEvent::Followed(LogEvent::Version(version)))) =
             self.table.next().now_or_never()
         {
             self.owner.schedule.lock().read_end_of_version(version);
@@ -380,7 +384,7 @@ impl Subscription {
             shared.owner.schedule.lock().close(reason, &self.queue);
             shared.owner.lease.end().await?;
             if shared.owner.options.subscription_type.has_members() {
-                Changes::new(&shared.owner).announce().await;
+                ChangeWatcher::new(&shared.owner).announce().await;
             }
             Ok(())
         };
@@ -411,7 +415,7 @@ impl Subscription {
 
 /// A guard that records a wait, even if the caller's timeout cancels it. A member that failed to
 /// record its idle time would seem busy, and would lose slots.
-struct Wait<'a> {
+struct WaitRecorder<'a> {
     subscription: &'a mut Subscription,
     since: Instant,
     is_held_up: bool,
@@ -421,7 +425,7 @@ struct Wait<'a> {
     fetch_took: Option<Duration>,
 }
 
-impl Drop for Wait<'_> {
+impl Drop for WaitRecorder<'_> {
     fn drop(&mut self) {
         let Subscription { shared, table, .. } = &*self.subscription;
         let took = self.since.elapsed();

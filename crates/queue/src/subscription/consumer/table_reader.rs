@@ -9,12 +9,12 @@ use tokio::task::JoinSet;
 
 use crate::consume::beginning::KnownTable;
 use crate::consume::consumer::Consumer;
-use crate::consume::follower::{Followed, Selection};
+use crate::consume::follower::{FileSelection, LogEvent};
 use crate::consume::options::{ConsumerOptions, Start};
 use crate::consume::position::Position;
 use crate::error::CoreError;
 use crate::log::lake::Lake;
-use crate::subscription::delivery::Schedule;
+use crate::subscription::delivery::DeliverySchedule;
 use crate::subscription::known_commit::KnownCommit;
 use crate::subscription::{SubscriptionOptions, SubscriptionType};
 use crate::table::reading::Content;
@@ -24,7 +24,7 @@ use crate::table::reading::Content;
 pub(super) struct TableReader {
     lake: Lake,
     options: SubscriptionOptions,
-    schedule: Arc<Mutex<Schedule>>,
+    schedule: Arc<Mutex<DeliverySchedule>>,
     /// The table as the subscription has just seen it, until reading starts.
     pub(super) known: Option<KnownTable>,
     /// Opens the table, if that isn't done yet.
@@ -38,19 +38,19 @@ pub(super) struct TableReader {
     clippy::large_enum_variant,
     reason = "there is one for each data file, and it is moved once or twice"
 )]
-pub(super) enum Read {
+pub(super) enum TableEvent {
     /// The table was opened, and this is its latest version.
     Opened(Option<u64>),
     /// These versions were removed from the table.
     Removed(RangeInclusive<u64>),
-    Followed(Followed),
+    Followed(LogEvent),
 }
 
 impl TableReader {
     pub(super) fn new(
         lake: &Lake,
         options: &SubscriptionOptions,
-        schedule: &Arc<Mutex<Schedule>>,
+        schedule: &Arc<Mutex<DeliverySchedule>>,
     ) -> Self {
         Self {
             lake: lake.clone(),
@@ -77,7 +77,7 @@ impl TableReader {
     }
 
     /// Selects the data files that may have messages for this consumer's slots.
-    fn selection(&self) -> Selection {
+    fn selection(&self) -> FileSelection {
         let subscription_type = self.options.subscription_type;
         let schedule = self.schedule.clone();
         let wants = move |file: Position| {
@@ -89,7 +89,7 @@ impl TableReader {
             is_new || schedule.needs_file(subscription_type.slot_of_file(file), file)
         };
         let schedule = self.schedule.clone();
-        Selection {
+        FileSelection {
             on_entry: Box::new(move |version, entry| {
                 schedule
                     .lock()
@@ -132,21 +132,21 @@ impl TableReader {
 
     /// Returns the next item of the table. Waits for ever if reading hasn't been started or
     /// resumed. Cancel safe.
-    pub(super) async fn next(&mut self) -> Result<Read, CoreError> {
+    pub(super) async fn next(&mut self) -> Result<TableEvent, CoreError> {
         let read = match self.opening.join_next().await {
             Some(opened) => {
                 let opened = opened.map_err(CoreError::from).flatten();
-                opened.map(|consumer| Read::Opened(self.consumer.insert(consumer).latest()))
+                opened.map(|consumer| TableEvent::Opened(self.consumer.insert(consumer).latest()))
             }
             None => match &mut self.consumer {
-                Some(consumer) => consumer.follow().await.map(Read::Followed),
+                Some(consumer) => consumer.follow().await.map(TableEvent::Followed),
                 None => std::future::pending().await,
             },
         };
         match read {
             Err(CoreError::CleanedAway { gone, oldest }) => {
                 self.resume(Position::of_version(oldest));
-                Ok(Read::Removed(gone))
+                Ok(TableEvent::Removed(gone))
             }
             read => read,
         }

@@ -14,7 +14,7 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
-pub(super) use self::ranges::{Offset, Ranges};
+pub(super) use self::ranges::{Offset, OffsetRanges};
 
 use crate::consume::position::Position;
 
@@ -59,21 +59,21 @@ impl Position {
 pub(super) struct Cursor {
     /// The offsets that need no delivery: those of acknowledged messages, and the unused offsets
     /// between data files. All offsets before the first unacknowledged message are always included.
-    done: Ranges,
+    done: OffsetRanges,
     /// The end of the last message that was dispatched.
     received: Offset,
     /// How often unacknowledged messages were delivered.
-    deliveries: Ranges<u32>,
+    deliveries: OffsetRanges<u32>,
     /// The times at which the backoffs of messages end, in Unix seconds.
-    due: Ranges<u32>,
+    due: OffsetRanges<u32>,
     /// The messages that have failed alone and not as part of a batch. The value is [`TRIED_ALONE`],
     /// [`REFUSED_ALONE`] or [`DROPPED_ALONE`].
-    alone: Ranges<u32>,
+    alone: OffsetRanges<u32>,
 }
 
 /// How the last delivery of messages failed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Failure {
+pub(crate) enum FailureKind {
     /// The message failed together with others, or it isn't known how it failed.
     #[default]
     Together,
@@ -125,14 +125,14 @@ impl Cursor {
     /// A new cursor at this position.
     pub(super) fn at(position: Position) -> Self {
         let start = position.offset();
-        let mut done = Ranges::Empty;
+        let mut done = OffsetRanges::Empty;
         done.insert(0..start, ());
         Self {
             done,
             received: start,
-            deliveries: Ranges::Empty,
-            due: Ranges::Empty,
-            alone: Ranges::Empty,
+            deliveries: OffsetRanges::Empty,
+            due: OffsetRanges::Empty,
+            alone: OffsetRanges::Empty,
         }
     }
 
@@ -231,11 +231,11 @@ impl Cursor {
     }
 
     /// Records how the unacknowledged messages at these offsets have failed.
-    pub(super) fn set_failure(&mut self, offsets: Range<Offset>, failure: Failure) {
+    pub(super) fn set_failure(&mut self, offsets: Range<Offset>, failure: FailureKind) {
         let value = match failure {
-            Failure::Together => return self.alone.remove(offsets),
-            Failure::Dropped => TRIED_ALONE,
-            Failure::Refused => REFUSED_ALONE,
+            FailureKind::Together => return self.alone.remove(offsets),
+            FailureKind::Dropped => TRIED_ALONE,
+            FailureKind::Refused => REFUSED_ALONE,
         };
         for gap in self.done.gaps(offsets) {
             self.alone.insert(gap, value);
@@ -267,11 +267,11 @@ impl Cursor {
         }
     }
 
-    pub(super) fn failure(&self, offset: Offset) -> Failure {
+    pub(super) fn failure(&self, offset: Offset) -> FailureKind {
         match self.alone.get(offset) {
-            Some((_, &TRIED_ALONE)) => Failure::Dropped,
-            Some((_, &REFUSED_ALONE)) => Failure::Refused,
-            _ => Failure::Together,
+            Some((_, &TRIED_ALONE)) => FailureKind::Dropped,
+            Some((_, &REFUSED_ALONE)) => FailureKind::Refused,
+            _ => FailureKind::Together,
         }
     }
 
@@ -289,7 +289,7 @@ impl Cursor {
         for (offsets, times) in self.gaps_by_deliveries(offsets) {
             self.due.remove(offsets.clone());
             let is_drop_undone = times <= 1 && self.was_dropped(offsets.start);
-            if is_drop_undone || self.failure(offsets.start) == Failure::Dropped {
+            if is_drop_undone || self.failure(offsets.start) == FailureKind::Dropped {
                 self.alone.remove(offsets.clone());
             }
             match times {
@@ -341,7 +341,7 @@ impl Cursor {
     /// Whether only unacknowledged messages have a count, a backoff or a failure.
     fn has_forgotten_the_acknowledged(&self) -> bool {
         let notes = [&self.deliveries, &self.due, &self.alone];
-        let mut noted = notes.into_iter().flat_map(Ranges::iter);
+        let mut noted = notes.into_iter().flat_map(OffsetRanges::iter);
         noted.all(|(offsets, _)| self.is_open(offsets))
     }
 
@@ -378,7 +378,7 @@ impl Cursor {
 
     /// Encodes ranges for saving. Equal values become one entry if only acknowledged messages lie
     /// between them.
-    fn encode(&self, values: &Ranges<u32>) -> Vec<(Offset, Offset, u32)> {
+    fn encode(&self, values: &OffsetRanges<u32>) -> Vec<(Offset, Offset, u32)> {
         let start = self.mark_delete().offset();
         let mut entries: Vec<(Offset, Offset, u32)> = Vec::new();
         for (offsets, value) in values.iter() {
@@ -398,8 +398,8 @@ impl Cursor {
     }
 
     /// Reverses [`Self::encode`]. The acknowledged offsets must be restored first.
-    fn decode(&self, start: Offset, entries: &[(Offset, Offset, u32)]) -> Ranges<u32> {
-        let mut values = Ranges::Empty;
+    fn decode(&self, start: Offset, entries: &[(Offset, Offset, u32)]) -> OffsetRanges<u32> {
+        let mut values = OffsetRanges::Empty;
         for (distance, length, value) in entries {
             let first = start.saturating_add(*distance);
             let offsets = first..first.saturating_add(*length);

@@ -11,7 +11,7 @@ pub(crate) type Offset = u128;
 /// A map from ranges of offsets to values. Adjacent ranges with equal values are joined. The
 /// methods accept empty ranges, and ignore them.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) enum Ranges<V = ()> {
+pub(crate) enum OffsetRanges<V = ()> {
     #[default]
     Empty,
     One(Range<Offset>, V),
@@ -19,7 +19,7 @@ pub(crate) enum Ranges<V = ()> {
     Many(RangeMap<Offset, V>),
 }
 
-impl<V: Copy + Eq> Ranges<V> {
+impl<V: Copy + Eq> OffsetRanges<V> {
     pub(crate) fn len(&self) -> usize {
         match self {
             Self::Empty => 0,
@@ -141,7 +141,7 @@ mod tests {
     #[test]
     fn it_knows_what_a_value_for_each_offset_knows() {
         let mut random = SmallRng::seed_from_u64(0);
-        let (mut ranges, mut each) = (Ranges::Empty, [None; 6]);
+        let (mut ranges, mut each) = (OffsetRanges::Empty, [None; 6]);
         for _ in 0..10_000 {
             let [changed, asked] =
                 [(); 2].map(|()| random.random_range(0..6)..random.random_range(0..=6));

@@ -15,10 +15,10 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
-use self::table::{Dead, Table};
+use self::table::{DeadLetterTable, PendingDeadLetters};
 use super::delivery::MAX_DEAD_LETTERS;
 use super::messages::Messages;
-use super::ownership::{LEASE_POLL, Owner};
+use super::ownership::{LEASE_POLL, SlotOwner};
 use crate::error::CoreError;
 
 /// The length at which a dead letter's reason is truncated, since each message of a batch stores a
@@ -36,16 +36,16 @@ fn truncate_reason(reason: &str) -> Arc<str> {
 
 #[derive(Debug)]
 pub(super) struct DeadLetters {
-    owner: Arc<Owner>,
+    owner: Arc<SlotOwner>,
     /// The runs of messages that wait to be added. Runs are removed only while `table` is locked.
-    waiting: Mutex<Vec<Dead>>,
+    waiting: Mutex<Vec<PendingDeadLetters>>,
     has_more: Notify,
-    table: tokio::sync::Mutex<Table>,
+    table: tokio::sync::Mutex<DeadLetterTable>,
 }
 
 impl DeadLetters {
-    pub(super) fn new(owner: Arc<Owner>) -> Result<Self, CoreError> {
-        let table = Table::new(&owner.lake, &owner.name)?.into();
+    pub(super) fn new(owner: Arc<SlotOwner>) -> Result<Self, CoreError> {
+        let table = DeadLetterTable::new(&owner.lake, &owner.name)?.into();
         Ok(Self {
             owner,
             waiting: Mutex::default(),
@@ -62,7 +62,7 @@ impl DeadLetters {
     /// `max_redeliveries`.
     pub(super) fn queue(&self, runs: Vec<Messages>, reason: Option<&str>) {
         let reason = reason.map(truncate_reason);
-        let dead = runs.into_iter().map(|messages| Dead {
+        let dead = runs.into_iter().map(|messages| PendingDeadLetters {
             messages,
             reason: reason.clone(),
         });
@@ -94,7 +94,7 @@ impl DeadLetters {
                 (schedule.seeks, schedule.mark_delete().unwrap_or_default())
             };
             Box::pin(table.add(&dead, seeks, mark_delete)).await?;
-            for Dead { messages, .. } in dead {
+            for PendingDeadLetters { messages, .. } in dead {
                 self.owner.schedule.lock().buried(&messages);
             }
             self.waiting.lock().drain(..runs);
@@ -113,7 +113,7 @@ impl DeadLetters {
 
     /// Returns how many of the first `max` runs go into the next commit, and their unacknowledged
     /// messages.
-    fn next_commit(&self, max: usize) -> (usize, Vec<Dead>) {
+    fn next_commit(&self, max: usize) -> (usize, Vec<PendingDeadLetters>) {
         let waiting = self.waiting.lock();
         let schedule = self.owner.schedule.lock();
 
@@ -135,7 +135,7 @@ impl DeadLetters {
             runs += 1;
             for messages in schedule.unacknowledged_parts(&dead.messages) {
                 let reason = dead.reason.clone();
-                unacknowledged.push(Dead { messages, reason });
+                unacknowledged.push(PendingDeadLetters { messages, reason });
             }
         }
         (runs, unacknowledged)

@@ -48,13 +48,13 @@ const PART_BYTES: usize = 1 << 20;
 /// Messages for the dead-letter table. Here `redeliveries` counts all deliveries, including the
 /// first.
 #[derive(Clone, Debug)]
-pub(super) struct Dead {
+pub(super) struct PendingDeadLetters {
     pub messages: Messages,
     /// Why the messages were buried; `None` if they were delivered too often.
     pub reason: Option<Arc<str>>,
 }
 
-impl Dead {
+impl PendingDeadLetters {
     fn singles(&self) -> impl Iterator<Item = Self> {
         self.messages.singles().map(|messages| Self {
             messages,
@@ -83,12 +83,12 @@ impl Dead {
 /// `SUBSCRIPTION/TABLE_ID/VERSION.FILE.MESSAGE`. If the subscription was ever moved or deleted, the
 /// identifier ends in `/SEEKS`.
 #[derive(Clone, Debug, PartialEq)]
-struct Names {
+struct TransactionIds {
     prefix: String,
     suffix: String,
 }
 
-impl Names {
+impl TransactionIds {
     fn new(subscription: &SubscriptionName, origin: &Lake, seeks: u64) -> Self {
         let table_id = origin.table_id().unwrap_or_default();
         let prefix = format!("{subscription}/{table_id}/");
@@ -125,35 +125,35 @@ impl Names {
 /// The open dead-letter table. Its log is searched once for existing dead letters. After that, each
 /// commit only reads the entries that other consumers have added since.
 #[derive(Debug)]
-struct Opened {
+struct OpenDeadLetterTable {
     committer: Committer,
-    names: Names,
+    names: TransactionIds,
     /// The original positions of the dead letters in the table, as of the committer's latest
     /// version. Positions before `known_from` are left out.
     letters: BTreeSet<Position>,
     known_from: Position,
 }
 
-impl Opened {
+impl OpenDeadLetterTable {
     /// Whether the table has none of these messages.
-    fn lacks(&self, dead: &Dead) -> bool {
+    fn lacks(&self, dead: &PendingDeadLetters) -> bool {
         let mut positions = dead.messages.positions();
         positions.all(|position| !self.letters.contains(&position))
     }
 }
 
 #[derive(Debug)]
-pub(super) struct Table {
+pub(super) struct DeadLetterTable {
     lake: Lake,
     /// The table that the messages are from.
     origin: Lake,
     subscription: SubscriptionName,
     /// `None` until the first dead letter, since the table is opened lazily.
-    opened: Option<Opened>,
+    opened: Option<OpenDeadLetterTable>,
     pub(super) checkpoints: Checkpointer,
 }
 
-impl Table {
+impl DeadLetterTable {
     pub(super) fn new(lake: &Lake, subscription: &SubscriptionName) -> Result<Self, CoreError> {
         let origin = lake.clone();
         let lake = origin.dead_letters()?.bound();
@@ -174,7 +174,7 @@ impl Table {
     /// forgotten.
     pub(super) async fn add(
         &mut self,
-        dead: &[Dead],
+        dead: &[PendingDeadLetters],
         seeks: u64,
         mark_delete: Position,
     ) -> Result<(), CoreError> {
@@ -195,7 +195,7 @@ impl Table {
                 checked => checked?,
             }
         }
-        let names = Names::new(&self.subscription, &self.origin, seeks);
+        let names = TransactionIds::new(&self.subscription, &self.origin, seeks);
         loop {
             // If this call fails or is cancelled, `opened` stays `None`, and the next call reopens
             // the table. That is needed because the commit may have succeeded anyway.
@@ -217,7 +217,11 @@ impl Table {
         }
     }
 
-    async fn open(&mut self, names: Names, known_from: Position) -> Result<Opened, CoreError> {
+    async fn open(
+        &mut self,
+        names: TransactionIds,
+        known_from: Position,
+    ) -> Result<OpenDeadLetterTable, CoreError> {
         let columns = [&[(KEY, "string")][..], &DEAD_LETTER].concat();
         create_if_absent(&self.lake, NewTable::Bytes(&columns), IfForeign::Refuse).await?;
         let keeping = self.lake.keeping_log();
@@ -232,7 +236,7 @@ impl Table {
             .filter_map(|app_id| names.position(app_id))
             .collect();
         let committer = Committer::of_table(&self.lake, &table);
-        Ok(Opened {
+        Ok(OpenDeadLetterTable {
             committer,
             names,
             letters,
@@ -241,11 +245,15 @@ impl Table {
     }
 
     /// Commits the messages that the table doesn't have.
-    async fn add_missing(&mut self, table: &mut Opened, dead: &[Dead]) -> Result<(), CoreError> {
+    async fn add_missing(
+        &mut self,
+        table: &mut OpenDeadLetterTable,
+        dead: &[PendingDeadLetters],
+    ) -> Result<(), CoreError> {
         let missing: Vec<_> = if dead.iter().all(|run| table.lacks(run)) {
             dead.to_vec()
         } else {
-            let singles = dead.iter().flat_map(Dead::singles);
+            let singles = dead.iter().flat_map(PendingDeadLetters::singles);
             singles.filter(|message| table.lacks(message)).collect()
         };
         if missing.is_empty() {
@@ -284,10 +292,10 @@ impl Table {
     }
 
     /// Encodes the data file for these dead letters.
-    fn encode(&self, dead: &[Dead]) -> Result<Bytes, ParquetError> {
+    fn encode(&self, dead: &[PendingDeadLetters]) -> Result<Bytes, ParquetError> {
         let mut parts = dead
             .iter()
-            .flat_map(Dead::parts)
+            .flat_map(PendingDeadLetters::parts)
             .map(|dead| self.rows(&dead))
             .peekable();
         let first = parts.peek().and_then(|rows| rows.as_ref().ok());
@@ -302,7 +310,10 @@ impl Table {
         checksum::finish(writer)
     }
 
-    fn rows(&self, Dead { messages, reason }: &Dead) -> Result<RecordBatch, ArrowError> {
+    fn rows(
+        &self,
+        PendingDeadLetters { messages, reason }: &PendingDeadLetters,
+    ) -> Result<RecordBatch, ArrowError> {
         let part = messages.part();
         let count = messages.len();
 

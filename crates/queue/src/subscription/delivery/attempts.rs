@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::subscription::SubscriptionOptions;
-use crate::subscription::cursor::Failure;
+use crate::subscription::cursor::FailureKind;
 use crate::subscription::messages::Messages;
 
 /// The longest time that an isolated message waits for the handlers to finish their other messages.
@@ -65,7 +65,7 @@ impl Messages {
     /// limit isn't enough: a message must also have failed alone. If an earlier consumer had a
     /// different limit, the message may so far have failed only as part of a batch.
     pub(super) fn are_exhausted(&self, max_redeliveries: u32) -> bool {
-        self.redeliveries > max_redeliveries && self.failure != Failure::Together
+        self.redeliveries > max_redeliveries && self.failure != FailureKind::Together
     }
 
     /// The maximum batch size for this attempt. It shrinks geometrically, from `max_entries` on the
@@ -82,25 +82,25 @@ impl Messages {
     /// Whether the delivery of these messages waits until no handler has other messages.
     fn are_isolated(&self, max_redeliveries: u32) -> bool {
         match self.failure {
-            Failure::Together => self.redeliveries > 0,
+            FailureKind::Together => self.redeliveries > 0,
             // Programs also drop messages to refuse them. Isolating each such redelivery would hold
             // up the other handlers, so only the last attempt is isolated.
-            Failure::Dropped => self.is_last_attempt(max_redeliveries),
-            Failure::Refused => false,
+            FailureKind::Dropped => self.is_last_attempt(max_redeliveries),
+            FailureKind::Refused => false,
         }
     }
 }
 
 /// Delays deliveries, so that a message that may be bad is processed alone.
 #[derive(Debug, Default)]
-pub(super) struct Isolation {
+pub(super) struct RetryIsolation {
     /// Whether the last delivery was a message's last attempt. The next delivery must not share a
     /// handler with that message.
     follows_last_attempt: bool,
     waits_since: Option<Instant>,
 }
 
-impl Isolation {
+impl RetryIsolation {
     /// Whether the delivery of `next` must wait until all handlers are idle. It must if `next` may
     /// contain a bad message, or if the previous delivery was a message's isolated last attempt.
     pub(super) fn is_needed(&self, next: &Messages, max_redeliveries: u32) -> bool {

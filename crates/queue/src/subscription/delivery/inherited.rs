@@ -10,12 +10,12 @@ use tokio::time::Instant;
 
 #[derive(Debug, Default)]
 pub(super) struct InheritedBackoffs {
-    unreported: Vec<Backoff>,
+    unreported: Vec<InheritedBackoff>,
     has_warned: bool,
 }
 
 #[derive(Debug)]
-struct Backoff {
+struct InheritedBackoff {
     messages: usize,
     until: Instant,
 }
@@ -24,7 +24,7 @@ impl InheritedBackoffs {
     pub(super) fn add(&mut self, messages: usize, wait: Duration) {
         if !self.has_warned {
             let until = Instant::now() + wait;
-            self.unreported.push(Backoff { messages, until });
+            self.unreported.push(InheritedBackoff { messages, until });
         }
     }
 

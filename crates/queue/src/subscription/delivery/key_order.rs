@@ -16,7 +16,7 @@ use crate::subscription::slot::Slot;
 
 /// Identifies parked messages by their first offset and a serial number. The offset alone isn't
 /// unique, since a message may be parked twice after an ack timeout.
-type Id = (Offset, u64);
+type ParkedId = (Offset, u64);
 
 /// The keys that are held, and the messages that wait for them.
 #[derive(Debug, Default)]
@@ -24,13 +24,13 @@ pub(super) struct KeyOrder {
     /// The messages in backoff, by offset. Each has its slot and the hash of its key, if any.
     refused: BTreeMap<Offset, (Slot, Option<u64>)>,
     keys: HashMap<u64, HeldKey>,
-    parked: BTreeMap<Id, Messages>,
+    parked: BTreeMap<ParkedId, Messages>,
     /// Messages that were parked and may now be deliverable. No later message overtakes them.
     ///
     /// A key releases one entry at a time, and the entry records that key. When the entry is taken,
     /// the key releases its next entry. If a key released all entries at once, each refusal would
     /// have to park them all again.
-    released: BTreeMap<Id, (Messages, Option<u64>)>,
+    released: BTreeMap<ParkedId, (Messages, Option<u64>)>,
     /// How many messages are parked or released.
     waiting: u64,
     serial: u64,
@@ -39,12 +39,12 @@ pub(super) struct KeyOrder {
 #[derive(Debug, Default)]
 struct HeldKey {
     refused: BTreeSet<Offset>,
-    parked: BTreeSet<Id>,
+    parked: BTreeSet<ParkedId>,
 }
 
 /// When messages may be delivered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Turn {
+pub(super) enum DeliveryTurn {
     Now,
     /// The messages wait for earlier ones that were parked and are now released.
     AfterReleased,
@@ -137,8 +137,8 @@ impl KeyOrder {
     }
 
     /// Returns the turn of the first of these messages, and how many messages in a row have that
-    /// same turn. For [`Turn::Now`], the count is at most `max`.
-    pub(super) fn turn_of(&self, messages: &Messages, max: usize) -> (Turn, usize) {
+    /// same turn. For [`DeliveryTurn::Now`], the count is at most `max`.
+    pub(super) fn turn_of(&self, messages: &Messages, max: usize) -> (DeliveryTurn, usize) {
         let first_released = self
             .released
             .first_key_value()
@@ -146,16 +146,16 @@ impl KeyOrder {
         let mut reopened = HashSet::new();
         let mut turns = keyed(messages).map(|(offset, key)| {
             if offset > first_released {
-                return Turn::AfterReleased;
+                return DeliveryTurn::AfterReleased;
             }
             match key {
                 Some(key) => self.turn_in_key(key, offset, &mut reopened),
-                None => Turn::Now,
+                None => DeliveryTurn::Now,
             }
         });
 
-        let turn = turns.next().unwrap_or(Turn::Now);
-        let more = if turn == Turn::Now {
+        let turn = turns.next().unwrap_or(DeliveryTurn::Now);
+        let more = if turn == DeliveryTurn::Now {
             max.saturating_sub(1)
         } else {
             usize::MAX
@@ -167,28 +167,28 @@ impl KeyOrder {
     /// Decides whether a message must wait for an earlier refused message with its key. It needn't
     /// wait if the key's first refused message is in the same delivery. `reopened` collects the
     /// keys for which that is so.
-    fn turn_in_key(&self, key: u64, offset: Offset, reopened: &mut HashSet<u64>) -> Turn {
+    fn turn_in_key(&self, key: u64, offset: Offset, reopened: &mut HashSet<u64>) -> DeliveryTurn {
         let Some(&first_refused) = self.keys.get(&key).and_then(|held| held.refused.first()) else {
-            return Turn::Now;
+            return DeliveryTurn::Now;
         };
         if first_refused < offset && !reopened.contains(&key) {
-            return Turn::AfterRefused;
+            return DeliveryTurn::AfterRefused;
         }
         if first_refused == offset {
             reopened.insert(key);
         }
-        Turn::Now
+        DeliveryTurn::Now
     }
 
     /// Keeps messages back until the event that `turn` names.
-    pub(super) fn park(&mut self, messages: Messages, turn: Turn) {
+    pub(super) fn park(&mut self, messages: Messages, turn: DeliveryTurn) {
         let Some(first) = messages.positions().next() else {
             return;
         };
         self.serial += 1;
         self.waiting += messages.len() as u64;
         let id = (first.offset(), self.serial);
-        if turn == Turn::AfterRefused {
+        if turn == DeliveryTurn::AfterRefused {
             for key in keyed(&messages).filter_map(|(_, key)| key) {
                 if let Some(held) = self.keys.get_mut(&key) {
                     held.parked.insert(id);
@@ -209,7 +209,7 @@ impl KeyOrder {
         }
         self.waiting -= messages.len() as u64;
         let (first, rest) = messages.split_at(max.max(1));
-        self.park(rest, Turn::AfterReleased);
+        self.park(rest, DeliveryTurn::AfterReleased);
         Some(first)
     }
 }
@@ -238,17 +238,17 @@ mod tests {
         order.hold(&all.slice(0..1));
         all.singles()
             .skip(1)
-            .for_each(|later| order.park(later, Turn::AfterRefused));
+            .for_each(|later| order.park(later, DeliveryTurn::AfterRefused));
         for number in 1..100 {
             order.acknowledged(&all.slice(number - 1..number));
             let next = order.take_released(1).unwrap();
             assert_eq!(
                 (next.range.start, order.turn_of(&next, 1).0),
-                (number, Turn::Now)
+                (number, DeliveryTurn::Now)
             );
             order.hold(&next);
             while let Some(later) = order.take_released(1) {
-                order.park(later, Turn::AfterRefused);
+                order.park(later, DeliveryTurn::AfterRefused);
                 parked_again += 1;
             }
         }

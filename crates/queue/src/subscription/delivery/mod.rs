@@ -1,6 +1,6 @@
-//! Decides which messages are delivered next. [`Schedule`] is a state machine that sends no
+//! Decides which messages are delivered next. [`DeliverySchedule`] is a state machine that sends no
 //! requests and never waits. Its inputs are reads, acknowledgements, refusals and slot assignments.
-//! Its output is the consumer's next [`Step`].
+//! Its output is the consumer's next [`DeliveryStep`].
 //!
 //! ```text
 //!           parked for its key
@@ -32,5 +32,5 @@ mod unsent;
 mod window_files;
 
 pub use attempts::CloseReason;
-pub(super) use schedule::{MAX_DEAD_LETTERS, Schedule, Step};
+pub(super) use schedule::{DeliverySchedule, DeliveryStep, MAX_DEAD_LETTERS};
 pub use unsent::Delivery;

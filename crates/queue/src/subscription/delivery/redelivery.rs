@@ -27,9 +27,9 @@ const MIN_ROOM_BYTES: usize = 1 << 20;
 /// in-flight limits, so a few refused messages would stop the subscription. The budget is separate
 /// from the in-flight limits, since one large file can use those up.
 #[derive(Debug)]
-pub(super) struct Copies(Arc<Semaphore>);
+pub(super) struct CopyBudget(Arc<Semaphore>);
 
-impl Copies {
+impl CopyBudget {
     pub(super) fn new(bytes: usize) -> Self {
         Self(Arc::new(Semaphore::new(
             bytes.clamp(MIN_ROOM_BYTES, Semaphore::MAX_PERMITS),
@@ -94,14 +94,14 @@ impl DueTimes {
 
 /// The time and the cause of a scheduled redelivery.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Due {
+pub(super) struct ScheduledRedelivery {
     pub at: Instant,
-    pub cause: Cause,
+    pub cause: RedeliveryCause,
 }
 
 /// Why messages are to be delivered again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Cause {
+pub(super) enum RedeliveryCause {
     /// A handler still has the messages, and loses them at their ack timeout.
     AckTimeout,
     /// A handler has refused the messages.
@@ -110,12 +110,12 @@ pub(super) enum Cause {
     Drop,
 }
 
-impl Due {
+impl ScheduledRedelivery {
     /// The run's length if its handler has refused or dropped it, and 0 otherwise.
     fn refused(self, run: &Messages) -> u64 {
         match self.cause {
-            Cause::AckTimeout => 0,
-            Cause::Refusal | Cause::Drop => run.len() as u64,
+            RedeliveryCause::AckTimeout => 0,
+            RedeliveryCause::Refusal | RedeliveryCause::Drop => run.len() as u64,
         }
     }
 }
@@ -124,7 +124,7 @@ impl Due {
 #[derive(Debug, Default)]
 pub(super) struct RedeliveryQueue {
     /// Runs by their slot and first offset. The runs of a slot don't overlap.
-    runs: BTreeMap<(Slot, Offset), (Due, Messages)>,
+    runs: BTreeMap<(Slot, Offset), (ScheduledRedelivery, Messages)>,
     /// The number of queued messages that were refused or dropped. Messages that only wait for
     /// their ack timeout don't count.
     refused: u64,
@@ -137,12 +137,12 @@ impl RedeliveryQueue {
     }
 
     /// Schedules a run for redelivery, replacing any earlier entries for its messages.
-    pub(super) fn insert(&mut self, due: Due, run: Messages) {
+    pub(super) fn insert(&mut self, due: ScheduledRedelivery, run: Messages) {
         self.remove(run.slot(), &run.offsets());
         self.add(due, run);
     }
 
-    fn add(&mut self, due: Due, run: Messages) {
+    fn add(&mut self, due: ScheduledRedelivery, run: Messages) {
         if !run.is_empty() {
             let slot = run.slot();
             let first = run.offsets().start;
@@ -157,7 +157,7 @@ impl RedeliveryQueue {
         }
     }
 
-    fn take_run(&mut self, slot: Slot, first: Offset) -> Option<(Due, Messages)> {
+    fn take_run(&mut self, slot: Slot, first: Offset) -> Option<(ScheduledRedelivery, Messages)> {
         let (due, run) = self.runs.remove(&(slot, first))?;
         self.refused -= due.refused(&run);
         self.by_time.remove(&(due.at, first, slot));
@@ -169,7 +169,10 @@ impl RedeliveryQueue {
     }
 
     /// The runs with this cause, each with the time at which it is due.
-    pub(super) fn runs(&self, cause: Cause) -> impl Iterator<Item = (Instant, &Messages)> {
+    pub(super) fn runs(
+        &self,
+        cause: RedeliveryCause,
+    ) -> impl Iterator<Item = (Instant, &Messages)> {
         let runs = self
             .runs
             .values()
@@ -181,7 +184,7 @@ impl RedeliveryQueue {
     pub(super) fn timed_out(&self) -> impl Iterator<Item = &Messages> {
         let now = Instant::now();
         let timed_out = self
-            .runs(Cause::AckTimeout)
+            .runs(RedeliveryCause::AckTimeout)
             .filter(move |(at, _)| *at <= now);
         timed_out.map(|(_, run)| run)
     }
@@ -194,7 +197,7 @@ impl RedeliveryQueue {
             for (due, timed) in self.overlapping(run.slot(), &run.offsets()) {
                 let is_same_delivery =
                     timed.redeliveries == run.redeliveries && timed.generation == run.generation;
-                if is_same_delivery && due.cause == Cause::AckTimeout && now < due.at {
+                if is_same_delivery && due.cause == RedeliveryCause::AckTimeout && now < due.at {
                     return true;
                 }
             }
@@ -207,7 +210,7 @@ impl RedeliveryQueue {
         &self,
         slot: Slot,
         offsets: &Range<Offset>,
-    ) -> impl Iterator<Item = &(Due, Messages)> {
+    ) -> impl Iterator<Item = &(ScheduledRedelivery, Messages)> {
         // Search backwards, since a run that starts before `offsets` may still overlap them.
         let earlier = self.runs.range((slot, 0)..(slot, offsets.end)).rev();
         earlier
@@ -289,12 +292,12 @@ const MAX_TURN: Duration = Duration::from_secs(30);
 /// due again before the last was retried. The priority therefore alternates, or new messages would
 /// starve.
 #[derive(Debug, Default)]
-pub(super) struct Turns {
+pub(super) struct RedeliveryPriority {
     redeliveries_since: Option<Instant>,
     new_messages_until: Option<Instant>,
 }
 
-impl Turns {
+impl RedeliveryPriority {
     /// Notes that a redelivery was due.
     pub(super) fn note_redelivery(&mut self) {
         self.redeliveries_since.get_or_insert_with(Instant::now);

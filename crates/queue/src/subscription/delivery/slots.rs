@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use crate::consume::position::Position;
-use crate::subscription::cursor::{Cursor, Failure, Offset, Ranges};
+use crate::subscription::cursor::{Cursor, FailureKind, Offset, OffsetRanges};
 use crate::subscription::messages::Messages;
 use crate::subscription::slot::{BySlot, Slot};
 use crate::subscription::state::SlotRecord;
@@ -24,8 +24,8 @@ const UNTIL_OPENED: Position = Position {
 
 /// A message's last failure and backoff, as earlier owners recorded them in the cursor.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(super) struct History {
-    pub failure: Failure,
+pub(super) struct FailureHistory {
+    pub failure: FailureKind,
     /// Whether the message was dropped by itself, before its last attempt.
     pub was_dropped: bool,
     /// The Unix second until which the message backs off.
@@ -42,7 +42,7 @@ struct OwnedSlot {
     sent: Offset,
     /// Messages that a handler has, or that are certain to reach a handler or the dead-letter
     /// table. A revoked slot is given back once it has no pending messages.
-    pending: Ranges,
+    pending: OffsetRanges,
     /// Messages that were dispatched and aren't acknowledged.
     unacknowledged: u64,
     /// When the assignment named another consumer as the slot's next owner. From then on, no more
@@ -123,7 +123,7 @@ impl OwnedSlot {
 
 /// The slots that a consumer owns.
 #[derive(Debug, Default)]
-pub(in crate::subscription) struct Slots {
+pub(in crate::subscription) struct OwnedSlots {
     held: BySlot<OwnedSlot>,
     /// The highest generation of any slot that this consumer has ever had. All deliveries carry it,
     /// so the generation of a key's messages never falls.
@@ -132,7 +132,7 @@ pub(in crate::subscription) struct Slots {
     pub is_closed: bool,
 }
 
-impl Slots {
+impl OwnedSlots {
     /// Takes ownership of a slot, and resumes from the record that its previous owner saved.
     pub(super) fn take(&mut self, slot: Slot, record: &SlotRecord, max_redeliveries: Option<u32>) {
         let mut cursor = Cursor::from(&record.cursor);
@@ -160,7 +160,7 @@ impl Slots {
             generation: record.generation,
             sent: record.cursor.mark_delete.offset(),
             cursor,
-            pending: Ranges::Empty,
+            pending: OffsetRanges::Empty,
             unacknowledged: 0,
             revoked: None,
             suspected_until,
@@ -189,7 +189,7 @@ impl Slots {
                 && let Some(timeout) = ack_timeout
                 && now - revoked >= timeout
             {
-                held.pending = Ranges::Empty;
+                held.pending = OffsetRanges::Empty;
             }
             held.generation >= record.generation
         });
@@ -476,7 +476,7 @@ impl Slots {
     }
 
     /// Records in the cursor how these messages have failed, for the slot's next owner.
-    pub(super) fn set_failure(&mut self, messages: &Messages, failure: Failure) {
+    pub(super) fn set_failure(&mut self, messages: &Messages, failure: FailureKind) {
         messages.by_slot(|slot, offsets, _| {
             if let Some(held) = self.held.get_mut(slot) {
                 held.cursor.set_failure(offsets, failure);
@@ -486,7 +486,7 @@ impl Slots {
 
     /// Records how a delivery has just failed. A drop doesn't prove that the message is bad.
     pub(super) fn note_failed(&mut self, messages: &Messages) {
-        if messages.failure != Failure::Dropped {
+        if messages.failure != FailureKind::Dropped {
             self.set_failure(messages, messages.failure);
         } else if let Some(held) = self.held.get_mut(messages.slot()) {
             held.cursor.note_dropped(messages.offsets());
@@ -495,13 +495,13 @@ impl Slots {
 
     /// Returns the history of the first message, and how many messages from the front can be
     /// redelivered as one batch.
-    pub(super) fn history(&self, messages: &Messages) -> (History, usize) {
+    pub(super) fn history(&self, messages: &Messages) -> (FailureHistory, usize) {
         if messages.redeliveries == 0 {
-            return (History::default(), messages.len());
+            return (FailureHistory::default(), messages.len());
         }
         let mut histories = messages.singles().map(|message| self.history_of(&message));
         let first = histories.next().unwrap_or_default();
-        if first.failure != Failure::Together || first.was_dropped {
+        if first.failure != FailureKind::Together || first.was_dropped {
             return (first, 1);
         }
         let followers = histories.take_while(|next| *next == first).count();
@@ -509,12 +509,12 @@ impl Slots {
     }
 
     /// The history of a single message.
-    fn history_of(&self, message: &Messages) -> History {
+    fn history_of(&self, message: &Messages) -> FailureHistory {
         let Some(held) = self.held.get(message.slot()) else {
-            return History::default();
+            return FailureHistory::default();
         };
         let offset = message.offsets().start;
-        History {
+        FailureHistory {
             failure: held.cursor.failure(offset),
             was_dropped: held.cursor.was_dropped(offset),
             due_seconds: held.cursor.due_seconds(offset),

@@ -24,7 +24,7 @@ const STRETCH: usize = 1_000;
 /// Decides which deliveries are saved in the cursor before they are made. This concerns only the
 /// messages that were already in the table when a consumer crashed.
 #[derive(Debug, Default)]
-pub(super) struct Suspicion {
+pub(super) struct CrashSuspicion {
     /// How many consumers in a row have crashed, possibly because of one of the next messages.
     crashes: u32,
     /// The number of further new messages for which every delivery is saved in advance.
@@ -39,7 +39,7 @@ pub(super) struct Suspicion {
     save_began: Option<Instant>,
 }
 
-impl Suspicion {
+impl CrashSuspicion {
     pub(super) fn after(crashes: u32, lease: Duration) -> Self {
         Self {
             crashes,

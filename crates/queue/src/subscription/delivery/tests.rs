@@ -7,15 +7,15 @@ use rand::prelude::*;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use super::redelivery::Copies;
-use super::{CloseReason, Delivery, Schedule, Step};
+use super::redelivery::CopyBudget;
+use super::{CloseReason, Delivery, DeliverySchedule, DeliveryStep};
 use crate::consume::position::Position;
 use crate::consume::received::ReceivedBatch;
 use crate::data::parquet_file::{Chunk, Data};
-use crate::subscription::cursor::Failure;
+use crate::subscription::cursor::FailureKind;
 use crate::subscription::messages::Messages;
 use crate::subscription::slot::Slot;
-use crate::subscription::state::{SlotRecord, State};
+use crate::subscription::state::{SlotRecord, SubscriptionState};
 use crate::subscription::{SubscriptionOptions, SubscriptionType};
 
 const ME: Uuid = Uuid::from_u128(1);
@@ -32,8 +32,9 @@ fn messages(version: u64, slots: &[Slot]) -> Messages {
     )
 }
 
-fn assignment(owner: Uuid, generation: u64, next_owner: Option<Uuid>) -> State {
-    let mut assignment = State::beginning_at(SubscriptionType::KeyShared, Position::of_version(1));
+fn assignment(owner: Uuid, generation: u64, next_owner: Option<Uuid>) -> SubscriptionState {
+    let mut assignment =
+        SubscriptionState::beginning_at(SubscriptionType::KeyShared, Position::of_version(1));
     for slot in assignment.slots.values_mut() {
         slot.owner = Some(owner);
         slot.generation = generation;
@@ -42,17 +43,17 @@ fn assignment(owner: Uuid, generation: u64, next_owner: Option<Uuid>) -> State {
     assignment
 }
 
-fn with_all_slots() -> Schedule {
+fn with_all_slots() -> DeliverySchedule {
     with_ack_timeout(None)
 }
 
-fn with_ack_timeout(ack_timeout: Option<Duration>) -> Schedule {
+fn with_ack_timeout(ack_timeout: Option<Duration>) -> DeliverySchedule {
     let options = SubscriptionOptions {
         ack_timeout,
         nack_delay: Duration::ZERO,
         ..Default::default()
     };
-    let mut schedule = Schedule::new(&options, 0);
+    let mut schedule = DeliverySchedule::new(&options, 0);
     assert!(
         schedule.follow(&assignment(ME, 1, None), ME)
             && !schedule.follow(&assignment(ME, 1, None), ME)
@@ -61,7 +62,7 @@ fn with_ack_timeout(ack_timeout: Option<Duration>) -> Schedule {
 }
 
 fn deliver(
-    schedule: &mut Schedule,
+    schedule: &mut DeliverySchedule,
     queue: &mut VecDeque<Messages>,
     max: usize,
 ) -> Option<Messages> {
@@ -72,7 +73,7 @@ fn contents(messages: &Messages) -> Vec<u8> {
     messages.iter().map(|message| message[0]).collect()
 }
 
-fn owners(schedule: &Schedule, of: &[Slot]) -> Vec<Option<Uuid>> {
+fn owners(schedule: &DeliverySchedule, of: &[Slot]) -> Vec<Option<Uuid>> {
     let saved = schedule.save(ME);
     of.iter().map(|slot| saved[slot].owner).collect()
 }
@@ -218,7 +219,7 @@ fn reading_goes_on_from_what_was_not_sent_and_not_from_what_is_refused() {
     let refused = messages(1, &[3]);
     assert!(schedule.slots.mark_sent(&refused));
     schedule.slots.sent_until(Position::of_version(8));
-    schedule.fail(Failure::Refused, refused, Some(Duration::from_secs(60)));
+    schedule.fail(FailureKind::Refused, refused, Some(Duration::from_secs(60)));
     assert_eq!(schedule.mark_delete(), Some(Position::of_version(1)));
     assert_eq!(schedule.first_unsent(), Some(Position::of_version(8)));
 }
@@ -247,7 +248,7 @@ fn what_is_refused_comes_again_without_what_was_acknowledged() {
     let mut queue = VecDeque::from([all.clone()]);
     let pending = deliver(&mut schedule, &mut queue, 3).unwrap();
     assert_eq!(contents(&pending), [3, 5, 3]);
-    schedule.fail(Failure::Together, pending.clone(), None);
+    schedule.fail(FailureKind::Together, pending.clone(), None);
     assert_eq!(schedule.unacknowledged(), (4, 3));
     // Acknowledging another message of slot 5 must not drop the refused messages of slot 3.
     assert_eq!(schedule.ack(&pending.runs().nth(1).unwrap()), 1);
@@ -275,10 +276,10 @@ fn what_another_handler_acknowledged_is_not_refused() {
     let mut queue = VecDeque::from([all]);
     let pending = deliver(&mut schedule, &mut queue, 3).unwrap();
     schedule.ack(&pending.runs().nth(1).unwrap());
-    schedule.fail(Failure::Together, pending.clone(), None);
+    schedule.fail(FailureKind::Together, pending.clone(), None);
     assert_eq!(schedule.unacknowledged(), (2, 2));
     schedule.ack(&pending);
-    schedule.fail(Failure::Together, pending.clone(), None);
+    schedule.fail(FailureKind::Together, pending.clone(), None);
     assert!(schedule.take_due(10).is_none());
     assert_eq!((schedule.unacknowledged(), schedule.holes()), ((0, 0), 0));
 }
@@ -310,7 +311,7 @@ fn a_copy_of_a_member_s_messages_has_their_positions_and_offsets() {
         &[3, 5, 3, 3, 5],
         1,
     );
-    let copy = Copies::new(0).detach(own.slice(1..4));
+    let copy = CopyBudget::new(0).detach(own.slice(1..4));
     assert!(copy.is_copy && contents(&copy) == [5, 3, 3]);
     let numbers =
         |run: Messages| [run.offsets().start, run.offsets().end].map(|at| Position::of(at).message);
@@ -332,7 +333,7 @@ fn a_copy_of_a_member_s_messages_has_their_stamps() {
     });
     let own = file.select(vec![1, 3, 4]).unwrap();
     let own = Messages::of_slots(own, &[3, 5, 3], 1);
-    let copy = Copies::new(0).detach(own.slice(1..3));
+    let copy = CopyBudget::new(0).detach(own.slice(1..3));
     let stamps = copy.batch.stamps.as_ref().unwrap();
     assert_eq!(stamps.producer.handed_over, [(0, 13), (1, 14)]);
 }
@@ -362,7 +363,8 @@ fn follow_the_model(case: u64) {
     let mut model = [Modelled::default(); 12];
     let subscription_type =
         [SubscriptionType::Exclusive, SubscriptionType::KeyShared][case as usize % 2];
-    let mut saved = State::beginning_at(subscription_type, Position::of_version(1)).slots;
+    let mut saved =
+        SubscriptionState::beginning_at(subscription_type, Position::of_version(1)).slots;
     let indexes = |messages: &Messages| contents(messages).into_iter().map(usize::from);
     while model.iter().any(|one| !one.is_done) {
         let limit = random.random_range(0..5);
@@ -372,7 +374,7 @@ fn follow_the_model(case: u64) {
             nack_delay: Duration::ZERO,
             ..Default::default()
         };
-        let mut schedule = Schedule::new(&options, 0);
+        let mut schedule = DeliverySchedule::new(&options, 0);
         let mut held: Vec<Messages> = Vec::new();
         schedule.take(&saved);
         let slots: Vec<Slot> = (0..12).collect();
@@ -394,7 +396,7 @@ fn follow_the_model(case: u64) {
                     };
                 }
                 if fails {
-                    schedule.fail(Failure::Refused.of(&ended), ended, None);
+                    schedule.fail(FailureKind::Refused.of(&ended), ended, None);
                 } else {
                     assert_eq!(schedule.ack(&ended), ended.len() as u64, "case {case}");
                 }
@@ -402,7 +404,7 @@ fn follow_the_model(case: u64) {
             }
             let is_dead = |one: Modelled| one.has_failed_alone && one.failures > limit;
             match schedule.next(random.random_range(1..8)) {
-                Step::Deliver(Delivery::Messages(next)) => {
+                DeliveryStep::Deliver(Delivery::Messages(next)) => {
                     let mut queue = [next].into();
                     while let Some(next) = deliver(&mut schedule, &mut queue, usize::MAX) {
                         for one in indexes(&next).map(|index| model[index]) {
@@ -416,7 +418,7 @@ fn follow_the_model(case: u64) {
                         held.push(next);
                     }
                 }
-                Step::Bury(runs) => {
+                DeliveryStep::Bury(runs) => {
                     for index in runs.iter().flat_map(indexes) {
                         assert!(
                             is_dead(model[index]),
@@ -429,7 +431,7 @@ fn follow_the_model(case: u64) {
                         schedule.buried(run);
                     }
                 }
-                Step::WaitForHandlers => {
+                DeliveryStep::WaitForHandlers => {
                     assert!(!held.is_empty(), "case {case}: it waits for nobody")
                 }
                 step => assert!(

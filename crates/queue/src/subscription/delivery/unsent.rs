@@ -3,14 +3,14 @@
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
 
-use super::slots::Slots;
+use super::slots::OwnedSlots;
 use crate::consume::position::Position;
 use crate::consume::received::{LostFile, ReceivedBatch};
 use crate::error::CoreError;
 use crate::log::entry::EndOfStream;
 use crate::subscription::messages::Messages;
 use crate::subscription::slot::slots_by_key;
-use crate::subscription::state::Ended;
+use crate::subscription::state::EndedStreams;
 use crate::subscription::{SubscriptionOptions, SubscriptionType};
 
 /// An item that a subscription delivers: messages, a report of a loss, or the end of a stream.
@@ -29,15 +29,15 @@ pub enum Delivery {
 
 /// The items that were read and not dispatched, in table order.
 #[derive(Debug, Default)]
-pub(super) struct Unsent(VecDeque<Item>);
+pub(super) struct UnsentItems(VecDeque<QueuedItem>);
 
 #[derive(Debug)]
-enum Item {
+enum QueuedItem {
     Delivery(Delivery),
     EndOfVersion { version: u64, is_skipped: bool },
 }
 
-impl Unsent {
+impl UnsentItems {
     pub(super) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -45,15 +45,15 @@ impl Unsent {
     pub(super) fn has_messages(&self) -> bool {
         self.0
             .iter()
-            .any(|item| matches!(item, Item::Delivery(Delivery::Messages(_))))
+            .any(|item| matches!(item, QueuedItem::Delivery(Delivery::Messages(_))))
     }
 
     pub(super) fn push(&mut self, delivery: Delivery) {
-        self.0.push_back(Item::Delivery(delivery));
+        self.0.push_back(QueuedItem::Delivery(delivery));
     }
 
     pub(super) fn push_end_of_version(&mut self, version: u64) {
-        self.0.push_back(Item::EndOfVersion {
+        self.0.push_back(QueuedItem::EndOfVersion {
             version,
             is_skipped: false,
         });
@@ -61,7 +61,7 @@ impl Unsent {
 
     /// Queues the end of a version whose messages count as acknowledged without a delivery.
     pub(super) fn push_skipped_version(&mut self, version: u64) {
-        self.0.push_back(Item::EndOfVersion {
+        self.0.push_back(QueuedItem::EndOfVersion {
             version,
             is_skipped: true,
         });
@@ -71,7 +71,7 @@ impl Unsent {
     pub(super) fn push_batch(
         &mut self,
         batch: ReceivedBatch,
-        slots: &mut Slots,
+        slots: &mut OwnedSlots,
         subscription_type: SubscriptionType,
     ) -> Result<(), CoreError> {
         let Some(slot) = subscription_type.slot_of_file(batch.position) else {
@@ -89,7 +89,11 @@ impl Unsent {
     }
 
     /// Like [`Self::push_batch`], for a batch in which each message has the slot of its key.
-    fn push_by_key(&mut self, batch: ReceivedBatch, slots: &mut Slots) -> Result<(), CoreError> {
+    fn push_by_key(
+        &mut self,
+        batch: ReceivedBatch,
+        slots: &mut OwnedSlots,
+    ) -> Result<(), CoreError> {
         let offsets = batch.position.offsets(batch.len() as u64);
         let by_key = slots_by_key(batch.part(0..batch.len()));
         let are_new = slots.are_new_at(batch.position.offset());
@@ -139,13 +143,13 @@ impl Unsent {
     pub(super) fn dispatch(
         &mut self,
         max: usize,
-        slots: &mut Slots,
-        ended: &mut Ended,
+        slots: &mut OwnedSlots,
+        ended: &mut EndedStreams,
         options: &SubscriptionOptions,
     ) -> Option<Delivery> {
         loop {
             self.pass_ends_of_versions(slots);
-            let Item::Delivery(next) = self.0.pop_front()? else {
+            let QueuedItem::Delivery(next) = self.0.pop_front()? else {
                 continue;
             };
             match next {
@@ -192,7 +196,7 @@ impl Unsent {
                     // messages.
                     slots.sent_until(Position::of_version(end.version + 1));
                     if end.version > ended.version {
-                        *ended = Ended {
+                        *ended = EndedStreams {
                             version: end.version,
                             streams: ended.streams + 1,
                             is_counted: false,
@@ -205,8 +209,8 @@ impl Unsent {
     }
 
     /// Moves the cursors beyond the versions whose messages were all dispatched.
-    pub(super) fn pass_ends_of_versions(&mut self, slots: &mut Slots) {
-        while let Some(&Item::EndOfVersion {
+    pub(super) fn pass_ends_of_versions(&mut self, slots: &mut OwnedSlots) {
+        while let Some(&QueuedItem::EndOfVersion {
             version,
             is_skipped,
         }) = self.0.front()
@@ -228,7 +232,7 @@ impl Unsent {
     fn put_back(&mut self, messages: Messages) {
         if !messages.is_empty() {
             self.0
-                .push_front(Item::Delivery(Delivery::Messages(messages)));
+                .push_front(QueuedItem::Delivery(Delivery::Messages(messages)));
         }
     }
 }

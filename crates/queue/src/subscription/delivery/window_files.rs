@@ -10,10 +10,10 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::slots::Slots;
+use super::slots::OwnedSlots;
 use crate::consume::inflight::SharedPermits;
 use crate::consume::received::ReceivedBatch;
-use crate::subscription::cursor::{Offset, Ranges};
+use crate::subscription::cursor::{Offset, OffsetRanges};
 use crate::subscription::messages::Messages;
 use crate::subscription::slot::Slot;
 
@@ -34,7 +34,7 @@ struct WindowFile {
     offsets: Range<Offset>,
     permits: Weak<SharedPermits>,
     /// The messages that wait as copies, and so don't need the file.
-    copied: BTreeMap<Slot, Ranges>,
+    copied: BTreeMap<Slot, OffsetRanges>,
 }
 
 impl WindowFiles {
@@ -68,7 +68,7 @@ impl WindowFiles {
             if let Some((_, file)) = self.files.range_mut(..=offsets.start).next_back() {
                 file.copied
                     .entry(slot)
-                    .or_insert(Ranges::Empty)
+                    .or_insert(OffsetRanges::Empty)
                     .insert(offsets, ());
             }
         });
@@ -76,7 +76,7 @@ impl WindowFiles {
 
     /// Releases each file whose messages are all acknowledged or copied. All messages that were
     /// read must be dispatched.
-    pub(super) fn release_answered(&mut self, slots: &Slots) {
+    pub(super) fn release_answered(&mut self, slots: &OwnedSlots) {
         if self
             .last_scan
             .is_some_and(|at| at.elapsed() < SCAN_INTERVAL)
@@ -93,7 +93,7 @@ impl WindowFiles {
 }
 
 impl WindowFile {
-    fn is_needed(&self, slots: &Slots) -> bool {
+    fn is_needed(&self, slots: &OwnedSlots) -> bool {
         slots.has_unacknowledged_where(&self.offsets, |slot, offsets| {
             match self.copied.get(&slot) {
                 Some(copied) => copied.gaps(offsets).next().is_some(),

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use uuid::Uuid;
 
-use crate::subscription::state::State;
+use crate::subscription::state::SubscriptionState;
 
 /// A member's state, as the coordinator last read it.
 #[derive(Clone, Debug)]
 pub(super) struct MemberState {
-    pub state: State,
+    pub state: SubscriptionState,
     /// Whether the member left, or stopped renewing its lease.
     pub is_gone: bool,
     /// The member's share of the slots, relative to others.
@@ -18,9 +18,9 @@ pub(super) struct MemberState {
 
 /// Assigns every slot to a living member. Moves as few slots as are needed to give each member its
 /// share.
-pub(super) fn assign(assignment: &mut State, members: &BTreeMap<Uuid, MemberState>) {
+pub(super) fn assign(assignment: &mut SubscriptionState, members: &BTreeMap<Uuid, MemberState>) {
     free_slots(assignment, members);
-    let mut balance = Balance {
+    let mut balance = SlotBalance {
         missing: missing_slots(assignment, members),
         last: None,
     };
@@ -30,7 +30,7 @@ pub(super) fn assign(assignment: &mut State, members: &BTreeMap<Uuid, MemberStat
 
 /// Frees the slots whose owners are gone or have given them back, and copies those owners' latest
 /// cursors into the assignment.
-fn free_slots(assignment: &mut State, members: &BTreeMap<Uuid, MemberState>) {
+fn free_slots(assignment: &mut SubscriptionState, members: &BTreeMap<Uuid, MemberState>) {
     let is_there = |id: &Uuid| members.get(id).is_some_and(|member| !member.is_gone);
     for (slot, record) in &mut assignment.slots {
         record.next_owner = record.next_owner.filter(is_there);
@@ -65,7 +65,7 @@ fn free_slots(assignment: &mut State, members: &BTreeMap<Uuid, MemberState>) {
 }
 
 /// Gives each free slot to its next owner, or else to a member that lacks slots.
-fn assign_free_slots(assignment: &mut State, balance: &mut Balance) {
+fn assign_free_slots(assignment: &mut SubscriptionState, balance: &mut SlotBalance) {
     // The new generation is higher than that of any slot, so that the generation alone tells which
     // of two owners came later.
     let generation = assignment.next_generation();
@@ -87,7 +87,7 @@ fn assign_free_slots(assignment: &mut State, balance: &mut Balance) {
 }
 
 /// Begins to move slots from the members that have too many to those that lack some.
-fn name_next_owners(assignment: &mut State, balance: &mut Balance) {
+fn name_next_owners(assignment: &mut SubscriptionState, balance: &mut SlotBalance) {
     for record in assignment.slots.values_mut() {
         if record.next_owner.is_some() {
             continue;
@@ -107,14 +107,14 @@ fn name_next_owners(assignment: &mut State, balance: &mut Balance) {
 }
 
 /// The difference between each live member's target and actual number of slots.
-struct Balance {
+struct SlotBalance {
     /// How many slots each member lacks; negative if it has too many.
     missing: BTreeMap<Uuid, i64>,
     /// The last recipient of a slot.
     last: Option<Uuid>,
 }
 
-impl Balance {
+impl SlotBalance {
     fn missing(&self, id: Uuid) -> i64 {
         self.missing.get(&id).copied().unwrap_or(0)
     }
@@ -141,7 +141,7 @@ impl Balance {
 }
 
 /// A member's share of the slots.
-struct Share {
+struct MemberShare {
     id: Uuid,
     /// How many slots the member should have.
     target: i64,
@@ -152,7 +152,10 @@ struct Share {
 }
 
 /// How many slots each living member lacks; negative if it has too many.
-fn missing_slots(assignment: &State, members: &BTreeMap<Uuid, MemberState>) -> BTreeMap<Uuid, i64> {
+fn missing_slots(
+    assignment: &SubscriptionState,
+    members: &BTreeMap<Uuid, MemberState>,
+) -> BTreeMap<Uuid, i64> {
     let living = members.iter().filter(|(_, member)| !member.is_gone);
     let total_weight: f64 = living.clone().map(|(_, member)| member.weight).sum();
     let slots = assignment.slots.len();
@@ -162,7 +165,7 @@ fn missing_slots(assignment: &State, members: &BTreeMap<Uuid, MemberState>) -> B
         let exact = slots as f64 * member.weight / total_weight;
         let records = assignment.slots.values();
         let assigned = records.filter(|record| record.next_owner.or(record.owner) == Some(id));
-        shares.push(Share {
+        shares.push(MemberShare {
             id,
             target: exact.floor() as i64,
             remainder: exact.fract(),
@@ -201,9 +204,9 @@ mod tests {
 
     impl Members {
         fn join(&mut self, number: u8) {
-            let state = State {
+            let state = SubscriptionState {
                 subscription_type: SubscriptionType::KeyShared,
-                ..State::default()
+                ..SubscriptionState::default()
             };
             let id = Uuid::from_u128(number.into());
             self.0.entry(id).or_insert(MemberState {
@@ -214,7 +217,7 @@ mod tests {
         }
 
         /// Updates each member's slots from the assignment, except for the members in `slow`.
-        fn follow(&mut self, assignment: &State, slow: &[u8]) {
+        fn follow(&mut self, assignment: &SubscriptionState, slow: &[u8]) {
             for (id, member) in self.0.iter_mut().filter(|(_, member)| !member.is_gone) {
                 if slow
                     .iter()
@@ -243,7 +246,7 @@ mod tests {
             }
         }
 
-        fn counts(&self, assignment: &State) -> Vec<usize> {
+        fn counts(&self, assignment: &SubscriptionState) -> Vec<usize> {
             let there = self.0.iter().filter(|(_, member)| !member.is_gone);
             there
                 .map(|(id, _)| {
@@ -262,7 +265,7 @@ mod tests {
         /// share in the end.
         #[test]
         fn a_slot_has_one_owner_at_a_time(steps in proptest::collection::vec((0u8..6, 0u8..6, any::<bool>()), 1..30)) {
-            let mut assignment = State::beginning_at(SubscriptionType::KeyShared, Default::default());
+            let mut assignment = SubscriptionState::beginning_at(SubscriptionType::KeyShared, Default::default());
             let mut members = Members::default();
             members.join(9);
             for (number, slow, joins) in steps {
@@ -296,7 +299,7 @@ mod tests {
     fn a_member_that_closed_has_not_crashed_over_slots_that_it_never_took() {
         for is_closed in [true, false] {
             let mut assignment =
-                State::beginning_at(SubscriptionType::KeyShared, Default::default());
+                SubscriptionState::beginning_at(SubscriptionType::KeyShared, Default::default());
             let mut members = Members::default();
             members.join(1);
             assign(&mut assignment, &members.0);
@@ -315,7 +318,8 @@ mod tests {
 
     #[test]
     fn a_slower_member_gets_less() {
-        let mut assignment = State::beginning_at(SubscriptionType::Shared, Default::default());
+        let mut assignment =
+            SubscriptionState::beginning_at(SubscriptionType::Shared, Default::default());
         let mut members = Members::default();
         (0..4).for_each(|number| members.join(number));
         members.0.values_mut().next().unwrap().weight = 0.1;

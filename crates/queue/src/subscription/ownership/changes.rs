@@ -14,10 +14,10 @@ use std::time::Duration;
 use object_store::UpdateVersion;
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::owner::Owner;
+use super::owner::SlotOwner;
 use crate::lease::{LeaseObject, POLL};
 use crate::subscription::directory::change_marker;
-use crate::subscription::state::State;
+use crate::subscription::state::SubscriptionState;
 
 /// A member reads the assignment at least this often in each lease duration.
 pub(super) const POLLS_PER_LEASE: u32 = 6;
@@ -30,8 +30,8 @@ const MIN_PAUSE: Duration = Duration::from_millis(100);
 const LISTINGS: u32 = 3;
 
 /// Decides when a member reads the assignment, and when the coordinator lists the members.
-pub(in crate::subscription) struct Changes {
-    marker: LeaseObject<State>,
+pub(in crate::subscription) struct ChangeWatcher {
+    marker: LeaseObject<SubscriptionState>,
     lease: Duration,
     /// The version of the marker that this member last read or wrote.
     version: Option<UpdateVersion>,
@@ -43,8 +43,8 @@ pub(in crate::subscription) struct Changes {
     is_unannounced: bool,
 }
 
-impl Changes {
-    pub(crate) fn new(owner: &Owner) -> Self {
+impl ChangeWatcher {
+    pub(crate) fn new(owner: &SlotOwner) -> Self {
         let now = Instant::now();
         Self {
             marker: change_marker(&owner.lake, &owner.name),

@@ -10,8 +10,8 @@ use parking_lot::Mutex;
 use uuid::Uuid;
 
 use super::assignment::{MemberState, assign};
-use super::changes::Changes;
-use super::owner::Owner;
+use super::changes::ChangeWatcher;
+use super::owner::SlotOwner;
 use crate::consume::consumer::Consumer;
 use crate::error::CoreError;
 use crate::lease::{Lease, Taken, Watch};
@@ -20,13 +20,13 @@ use crate::log::subscription_keys::SubscriptionName;
 use crate::subscription::SubscriptionType;
 use crate::subscription::directory::{member_ids, member_object};
 use crate::subscription::known_commit::KnownCommit;
-use crate::subscription::state::{AgeAndIdle, State};
+use crate::subscription::state::{AgeAndIdle, SubscriptionState};
 use crate::table::open::open_if_there;
 
 /// The state of the member that assigns the slots.
 pub(super) struct Coordinator {
     lease: Lease,
-    assignment: Arc<Mutex<State>>,
+    assignment: Arc<Mutex<SubscriptionState>>,
     /// Whether the assignment is saved.
     is_saved: bool,
     members: BTreeMap<Uuid, MemberHistory>,
@@ -53,7 +53,7 @@ const MIN_WEIGHT: f64 = 1.0 / 64.0;
 impl Coordinator {
     /// Starts coordinating. The cursor's lease is renewed in the background, and each renewal saves
     /// the current assignment.
-    pub(super) fn new(taken: Taken<State>, owner: &Owner) -> Self {
+    pub(super) fn new(taken: Taken<SubscriptionState>, owner: &SlotOwner) -> Self {
         let assignment = Arc::new(Mutex::new(taken.state().clone()));
         let state = state_to_save(assignment.clone(), owner);
         let lease = taken.keep(owner.options.lease, state);
@@ -74,11 +74,11 @@ impl Coordinator {
     /// assignment that the other members may never see.
     pub(super) async fn update_assignment(
         &mut self,
-        owner: &Owner,
-        changes: &mut Changes,
+        owner: &SlotOwner,
+        changes: &mut ChangeWatcher,
         watches: &mut BTreeMap<Uuid, Watch>,
-    ) -> Result<State, CoreError> {
-        let Owner { lake, name, .. } = owner;
+    ) -> Result<SubscriptionState, CoreError> {
+        let SlotOwner { lake, name, .. } = owner;
         if let Some(over) = self.lease.is_over() {
             return Err(over);
         }
@@ -110,7 +110,7 @@ impl Coordinator {
 
     /// Saves the assignment. If that fails or is cancelled, `is_saved` stays false, so that the
     /// next update retries the save.
-    async fn save(&mut self, assignment: &State) -> Result<(), CoreError> {
+    async fn save(&mut self, assignment: &SubscriptionState) -> Result<(), CoreError> {
         *self.assignment.lock() = assignment.clone();
         self.is_saved = false;
         self.lease.flush().await?;
@@ -121,11 +121,11 @@ impl Coordinator {
     /// Deletes the objects of the members that are gone and own no slot any more.
     async fn delete_gone_members(
         &mut self,
-        owner: &Owner,
-        assignment: &State,
+        owner: &SlotOwner,
+        assignment: &SubscriptionState,
         members: &BTreeMap<Uuid, MemberState>,
     ) {
-        let Owner { lake, name, .. } = owner;
+        let SlotOwner { lake, name, .. } = owner;
         for (id, _) in members.iter().filter(|(_, member)| member.is_gone) {
             // Delete nothing after the lease has run out: the next coordinator may need these
             // objects.
@@ -145,7 +145,7 @@ impl Coordinator {
         &mut self,
         lake: &Lake,
         name: &SubscriptionName,
-        assignment: &State,
+        assignment: &SubscriptionState,
         watches: &mut BTreeMap<Uuid, Watch>,
     ) -> Result<BTreeMap<Uuid, MemberState>, CoreError> {
         let mut ids: BTreeSet<Uuid> = self.members.keys().copied().collect();
@@ -156,7 +156,7 @@ impl Coordinator {
             let object = member_object(lake, name, id);
             // A 404 may be wrong, so only a write proves that the owner of a slot is gone.
             let found = if assignment.is_owner(id) {
-                Some(object.read_or_fence(State::default()).await?)
+                Some(object.read_or_fence(SubscriptionState::default()).await?)
             } else {
                 object.read().await?
             };
@@ -250,9 +250,9 @@ impl Coordinator {
 /// Returns the callback through which the cursor's lease gets its state before each write. That
 /// state is the current assignment, plus this member's knowledge of the table.
 fn state_to_save(
-    assignment: Arc<Mutex<State>>,
-    owner: &Owner,
-) -> impl Fn() -> State + Send + use<> {
+    assignment: Arc<Mutex<SubscriptionState>>,
+    owner: &SlotOwner,
+) -> impl Fn() -> SubscriptionState + Send + use<> {
     let schedule = owner.schedule.clone();
     let lake = owner.lake.clone();
     let reading = owner.options.consumer.reading.clone();
@@ -272,18 +272,18 @@ fn state_to_save(
 
 /// Computes the assignment that follows `before`, without saving it.
 async fn next_assignment(
-    owner: &Owner,
-    before: &State,
+    owner: &SlotOwner,
+    before: &SubscriptionState,
     members: &BTreeMap<Uuid, MemberState>,
-) -> Result<State, CoreError> {
-    let Owner { lake, options, .. } = owner;
+) -> Result<SubscriptionState, CoreError> {
+    let SlotOwner { lake, options, .. } = owner;
     let mut assignment = before.clone();
     if assignment.slots.is_empty() {
         // The subscription is new, so create its slots at the start position.
         let consumer = Consumer::open(lake, options.consumer.clone()).await?;
         let first = consumer.first_position();
         drop(consumer);
-        assignment.slots = State::beginning_at(options.subscription_type, first).slots;
+        assignment.slots = SubscriptionState::beginning_at(options.subscription_type, first).slots;
         assignment.last_commit = KnownCommit::of_position(lake, first).await?;
     }
     if lake.table_id().is_none() && members.values().any(|member| member.state.table.is_some()) {

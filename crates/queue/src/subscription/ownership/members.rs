@@ -23,9 +23,9 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use super::changes::{Changes, POLLS_PER_LEASE};
+use super::changes::{ChangeWatcher, POLLS_PER_LEASE};
 use super::coordinator::Coordinator;
-use super::owner::Owner;
+use super::owner::SlotOwner;
 use crate::error::CoreError;
 use crate::lease::{POLL, RENEWALS, Watch};
 use crate::log::lake::Lake;
@@ -33,7 +33,7 @@ use crate::log::subscription_keys::{CURSOR, SubscriptionName};
 use crate::storage::StoreError;
 use crate::subscription::directory::{cursor_object, holder, member_object, register};
 use crate::subscription::slot::Slot;
-use crate::subscription::state::State;
+use crate::subscription::state::SubscriptionState;
 use crate::subscription::{SubscriptionOptions, SubscriptionType};
 
 impl SubscriptionOptions {
@@ -76,7 +76,7 @@ pub(in crate::subscription) struct Membership {
 impl Membership {
     /// Joins the subscription as the member `id`, whose object must already exist. When this
     /// returns, the subscription's start position is saved.
-    pub(crate) async fn join(shared: &Arc<Owner>, id: Uuid) -> Result<Self, CoreError> {
+    pub(crate) async fn join(shared: &Arc<SlotOwner>, id: Uuid) -> Result<Self, CoreError> {
         let (stop, stopped) = oneshot::channel();
         let (settling, settled) = oneshot::channel();
         let mut member = MemberTask {
@@ -85,7 +85,7 @@ impl Membership {
             watch: Watch::default(),
             member_watches: BTreeMap::new(),
             settling: Some(settling),
-            changes: Changes::new(shared),
+            changes: ChangeWatcher::new(shared),
             named: Vec::new(),
             given_back: Vec::new(),
             coordinator: None,
@@ -128,7 +128,7 @@ impl Membership {
 
 struct MemberTask {
     id: Uuid,
-    shared: Arc<Owner>,
+    shared: Arc<SlotOwner>,
     /// Detects the expiry of the coordinator's lease.
     watch: Watch,
     /// Detects the expiry of each member's lease. These watches are updated only while this member
@@ -136,7 +136,7 @@ struct MemberTask {
     member_watches: BTreeMap<Uuid, Watch>,
     /// [`Membership::settle`] returns when this sender is dropped.
     settling: Option<oneshot::Sender<()>>,
-    changes: Changes,
+    changes: ChangeWatcher,
     /// The members that the last assignment named, slot by slot.
     named: Vec<Uuid>,
     /// The slots that this member last announced as given back.
@@ -208,7 +208,7 @@ impl MemberTask {
 
     /// Follows the current assignment. This member updates the assignment first if it is the
     /// coordinator, or if there is no coordinator.
-    async fn follow(&mut self) -> Result<State, CoreError> {
+    async fn follow(&mut self) -> Result<SubscriptionState, CoreError> {
         let of_another = match &self.coordinator {
             Some(_) => None,
             None => self.read_assignment().await?,
@@ -252,7 +252,7 @@ impl MemberTask {
     }
 
     /// Logs how many slots this member owns, and how many wait for a hand-over between any members.
-    fn log_assignment(&self, assignment: &State) {
+    fn log_assignment(&self, assignment: &SubscriptionState) {
         let slots = assignment.slots.values();
         tracing::debug!(
             subscription = %self.shared.name,
@@ -265,7 +265,7 @@ impl MemberTask {
     /// Whether the lease of the coordinator, or of a member that the assignment names, seems to
     /// have expired.
     async fn finds_expired_leases(&mut self) -> Result<bool, CoreError> {
-        let Owner { lake, name, .. } = &*self.shared;
+        let SlotOwner { lake, name, .. } = &*self.shared;
         let watches = &mut self.member_watches;
         let others: BTreeSet<_> = self
             .named
@@ -310,8 +310,8 @@ impl MemberTask {
     }
 
     /// The assignment, if another member holds the coordinator's lease.
-    async fn read_assignment(&mut self) -> Result<Option<State>, CoreError> {
-        let Owner {
+    async fn read_assignment(&mut self) -> Result<Option<SubscriptionState>, CoreError> {
+        let SlotOwner {
             lake,
             name,
             options,
@@ -330,12 +330,12 @@ impl MemberTask {
         if time_left == Some(Duration::ZERO) {
             return Ok(None);
         }
-        State::of_type(Some(&record), lake, name, options).map(Some)
+        SubscriptionState::of_type(Some(&record), lake, name, options).map(Some)
     }
 
     /// Becomes the coordinator.
     async fn take_over(&mut self) -> Result<Coordinator, CoreError> {
-        let Owner {
+        let SlotOwner {
             lake,
             name,
             options,
@@ -343,9 +343,9 @@ impl MemberTask {
         } = &*self.shared;
         let next = |before: Option<&_>| {
             if self.has_joined {
-                State::refuse_deleted(before, lake, name)?;
+                SubscriptionState::refuse_deleted(before, lake, name)?;
             }
-            State::of_type(before, lake, name, options)
+            SubscriptionState::of_type(before, lake, name, options)
         };
         let object = cursor_object(lake, name);
         let taken = object

@@ -15,6 +15,6 @@ mod coordinator;
 mod members;
 mod owner;
 
-pub(super) use changes::Changes;
+pub(super) use changes::ChangeWatcher;
 pub(super) use members::Membership;
-pub(super) use owner::{LEASE_POLL, Owner};
+pub(super) use owner::{LEASE_POLL, SlotOwner};

@@ -12,18 +12,18 @@ use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
 use crate::storage::Cause;
 use crate::subscription::SubscriptionOptions;
-use crate::subscription::delivery::Schedule;
+use crate::subscription::delivery::DeliverySchedule;
 
 /// The interval at which an expired lease is polled, since a late renewal sends no notification.
 pub(crate) const LEASE_POLL: Duration = Duration::from_millis(20);
 
 #[derive(Debug)]
-pub(in crate::subscription) struct Owner {
+pub(in crate::subscription) struct SlotOwner {
     pub name: SubscriptionName,
     pub lake: Lake,
     pub options: SubscriptionOptions,
     /// Each write of the lease saves the schedule's cursors.
-    pub schedule: Arc<Mutex<Schedule>>,
+    pub schedule: Arc<Mutex<DeliverySchedule>>,
     pub lease: Lease,
     /// The error that ended this member's background task, if any.
     pub failure: OnceLock<CoreError>,
@@ -31,7 +31,7 @@ pub(in crate::subscription) struct Owner {
     pub changed: Notify,
 }
 
-impl Owner {
+impl SlotOwner {
     /// Whether the consumer may deliver now.
     pub(crate) fn is_active(&self) -> bool {
         self.failure.get().is_none() && self.lease.is_held()

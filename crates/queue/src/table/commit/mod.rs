@@ -45,7 +45,7 @@ use self::waiting::Asking;
 use super::access::Access;
 use super::checkpoint::RecentEntries;
 use super::identity::IdentityCheck;
-use super::open::Opened;
+use super::open::OpenedTable;
 use super::proposal::{Fixed, Proposal};
 use super::writing::check_file_schema;
 use crate::error::CoreError;
@@ -143,7 +143,7 @@ impl Committer {
     }
 
     /// A committer that continues an opened table.
-    pub(crate) fn of_table(lake: &Lake, table: &Opened) -> Self {
+    pub(crate) fn of_table(lake: &Lake, table: &OpenedTable) -> Self {
         Self::after(lake.clone(), table.version, table.asked)
             .with_appends_since(table.appends_since)
     }
@@ -157,7 +157,7 @@ impl Committer {
     }
 
     /// A committer for commits that add no messages to an opened table.
-    pub(crate) fn for_maintenance(lake: &Lake, table: &Opened) -> Self {
+    pub(crate) fn for_maintenance(lake: &Lake, table: &OpenedTable) -> Self {
         Self::of_table(lake, table).with_access(Access::Maintain)
     }
 

@@ -8,8 +8,8 @@
 //! shortest time from such a timestamp to a GET that hit. It includes both the difference between
 //! the clocks and the duration of the PUT. The first estimate assumes that the clocks agree.
 
-use super::grid::{Due, Grid};
-use super::poll::{MIN_PAUSE, RequestTimes, Sent};
+use super::grid::{CommitGrid, ExpectedCommit};
+use super::poll::{CommitTiming, MIN_PAUSE, RequestTimes};
 
 /// The longest delay that is added to a GET to make a hit more likely, as a fraction of the time
 /// between two commits. On a store that locks keys, the delay may be longer.
@@ -44,14 +44,14 @@ const HITS_A_MISS: f64 = 10.0;
 
 /// Computes the time of the next GET after each hit and each miss. The caller supplies all times.
 #[derive(Debug)]
-pub(super) struct Predictor {
+pub(super) struct CommitPredictor {
     expected_ns: f64,
     /// Whether the store may lock keys.
     pub locks: bool,
-    grid: Grid,
+    grid: CommitGrid,
     /// The estimated time from sending a commit until a GET finds it; `None` before the first
     /// commit.
-    lag: Option<Lag>,
+    lag: Option<VisibilityLag>,
     /// A running estimate of the median GET latency; `None` before the first response.
     answer_ns: Option<f64>,
     /// Whether a GET missed although the awaited version was due.
@@ -63,23 +63,23 @@ pub(super) struct Predictor {
     found_ns: Option<f64>,
     /// The planned time of the GET for the awaited version; `None` if its commit can't be
     /// predicted.
-    aim: Option<Aim>,
+    aim: Option<PollTarget>,
 }
 
 /// When the GET for the awaited version is due.
 #[derive(Clone, Copy, Debug)]
-struct Aim {
+struct PollTarget {
     at_ns: f64,
     /// The delay that `at_ns` includes to make a hit more likely.
     margin_ns: f64,
 }
 
-impl Predictor {
+impl CommitPredictor {
     pub(super) fn new(expected_ns: f64) -> Self {
         Self {
             expected_ns: expected_ns.max(MIN_PAUSE.as_nanos() as f64),
             locks: false,
-            grid: Grid::default(),
+            grid: CommitGrid::default(),
             lag: None,
             answer_ns: None,
             was_early: false,
@@ -91,7 +91,7 @@ impl Predictor {
 
     /// Records a hit, and returns when to request the next version. `sent` is `None` for a commit
     /// that doesn't help to predict the producers' commits.
-    pub(super) fn hit(&mut self, asked: RequestTimes, sent: Option<Sent>) -> u64 {
+    pub(super) fn hit(&mut self, asked: RequestTimes, sent: Option<CommitTiming>) -> u64 {
         let now_ns = asked.answered_ns as f64;
         let answer_ns = self.answered(asked);
         // A GET that meets the commit's lock sleeps and then hits. If such a hit counted as well
@@ -107,7 +107,7 @@ impl Predictor {
             && sent.at_ns < last.at_ns - self.expected_ns
         {
             // The producer's clock was set back, or another host commits.
-            self.grid = Grid::default();
+            self.grid = CommitGrid::default();
             self.lag = None;
         }
         self.grid.push(sent);
@@ -115,7 +115,9 @@ impl Predictor {
         let seen_ns = asked.at_ns as f64 - sent.at_ns;
         let due = self.grid.due().filter(|_| self.is_measured);
         let wait_ns = self.longest_wait_ns(0.0);
-        let lag = self.lag.get_or_insert_with(|| Lag::new(sent.put_ns));
+        let lag = self
+            .lag
+            .get_or_insert_with(|| VisibilityLag::new(sent.put_ns));
         let age_ns = seen_ns - lag.lowest_ns;
         let period_ns = due.map_or(self.expected_ns, |due| due.period_ns);
         let drift_ns = DRIFT * period_ns;
@@ -134,7 +136,7 @@ impl Predictor {
         let lag_ns = lag.ns;
 
         self.aim = None;
-        let Some(Due {
+        let Some(ExpectedCommit {
             at_ns, spread_ns, ..
         }) = due
         else {
@@ -153,7 +155,7 @@ impl Predictor {
         } else {
             spread_ns.min(period_ns * MAX_MARGIN_FRACTION)
         };
-        let aim = Aim {
+        let aim = PollTarget {
             at_ns: at_ns + lag_ns + margin_ns,
             margin_ns,
         };
@@ -234,7 +236,7 @@ impl Predictor {
 /// The least time from sending a commit to sending a GET that finds it. In the methods, `seen_ns`
 /// is that time as observed for the last commit.
 #[derive(Debug)]
-struct Lag {
+struct VisibilityLag {
     ns: f64,
     /// The value of `ns` at its last reset, before the small adjustments by hits and misses.
     set_ns: f64,
@@ -247,7 +249,7 @@ struct Lag {
     early_ns: Vec<f64>,
 }
 
-impl Lag {
+impl VisibilityLag {
     fn new(ns: f64) -> Self {
         Self {
             ns,

@@ -64,9 +64,9 @@ fn follow(
     commits: impl IntoIterator<Item = Commit>,
     clock: fn(f64) -> f64,
 ) -> Vec<Found> {
-    let mut predictor = Predictor {
+    let mut predictor = CommitPredictor {
         locks: store.locks,
-        ..Predictor::new(expected_ms * MS)
+        ..CommitPredictor::new(expected_ms * MS)
     };
     let mut now_ns = 0.0;
     let mut random = SmallRng::seed_from_u64(1);
@@ -77,7 +77,7 @@ fn follow(
         let put_ns = draw(store.put_ms);
         let sent_ns = sealed_ns + put_ns;
         let visible_ns = sent_ns + draw(store.put_ms) + slower_ms * MS;
-        let sent = Sent {
+        let sent = CommitTiming {
             sealed_ns: clock(sealed_ns),
             at_ns: clock(sent_ns),
             put_ns,
@@ -293,12 +293,12 @@ fn a_backlog_is_read_without_pauses() {
             every(1e3).take(70).collect::<Vec<_>>(),
             at_random(1e3).take(70).collect(),
         ] {
-            let mut predictor = Predictor::new(1e9);
+            let mut predictor = CommitPredictor::new(1e9);
             let at = |ns: f64| RequestTimes {
                 at_ns: ns as u64,
                 answered_ns: ns as u64,
             };
-            let sent = |ms: f64| Sent {
+            let sent = |ms: f64| CommitTiming {
                 sealed_ns: ms * MS + ahead_ns,
                 at_ns: ms * MS + ahead_ns,
                 put_ns: MS,
@@ -349,7 +349,7 @@ fn slow_gets_do_not_add_up_to_the_lead_of_a_clock() {
 #[test]
 fn an_expected_interval_of_zero_still_has_a_pause() {
     assert!(
-        Predictor::new(0.0).miss(RequestTimes {
+        CommitPredictor::new(0.0).miss(RequestTimes {
             at_ns: 0,
             answered_ns: 10
         }) >= 50_000

@@ -11,30 +11,32 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::ages::CommitTimes;
-use super::attempts::{CloseReason, Isolation};
+use super::attempts::{CloseReason, RetryIsolation};
 use super::inherited::InheritedBackoffs;
-use super::key_order::{KeyOrder, Turn};
-use super::redelivery::{Cause, Copies, Due, DueTimes, RedeliveryQueue, Turns};
-use super::slots::Slots;
-use super::suspicion::Suspicion;
-use super::unsent::{Delivery, Unsent};
+use super::key_order::{DeliveryTurn, KeyOrder};
+use super::redelivery::{
+    CopyBudget, DueTimes, RedeliveryCause, RedeliveryPriority, RedeliveryQueue, ScheduledRedelivery,
+};
+use super::slots::OwnedSlots;
+use super::suspicion::CrashSuspicion;
+use super::unsent::{Delivery, UnsentItems};
 use super::window_files::WindowFiles;
 use crate::consume::position::Position;
 use crate::consume::received::ReceivedBatch;
 use crate::error::CoreError;
 use crate::subscription::SubscriptionOptions;
-use crate::subscription::cursor::Failure;
+use crate::subscription::cursor::FailureKind;
 use crate::subscription::known_commit::KnownCommit;
 use crate::subscription::messages::Messages;
 use crate::subscription::slot::Slot;
-use crate::subscription::state::{Ended, SlotRecord, State};
+use crate::subscription::state::{EndedStreams, SlotRecord, SubscriptionState};
 
 /// The most dead letters in one commit, unless a single run has more.
 pub(crate) const MAX_DEAD_LETTERS: usize = 1_000;
 
 /// The action that the consumer must take before it asks the schedule again.
 #[derive(Debug)]
-pub(crate) enum Step {
+pub(crate) enum DeliveryStep {
     Deliver(Delivery),
     /// Save the cursors, so that the next delivery counts as an attempt even if it causes a crash.
     Save,
@@ -50,7 +52,7 @@ pub(crate) enum Step {
 
 /// Counts of messages since the consumer was opened.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Counts {
+pub(crate) struct DeliveryCounts {
     /// Deliveries, including redeliveries.
     pub delivered: u64,
     pub redelivered: u64,
@@ -60,16 +62,16 @@ pub(crate) struct Counts {
     pub dead_lettered: u64,
 }
 
-/// The state of all messages that a consumer has read. It dereferences to its [`Slots`], which
+/// The state of all messages that a consumer has read. It dereferences to its [`OwnedSlots`], which
 /// other modules may read but not change.
 #[derive(Debug)]
-pub(in crate::subscription) struct Schedule {
+pub(in crate::subscription) struct DeliverySchedule {
     options: SubscriptionOptions,
-    pub(super) slots: Slots,
+    pub(super) slots: OwnedSlots,
     /// Whether the consumer has got slots since it last opened the table. It must then read the
     /// table again from their cursors.
     has_new_slots: bool,
-    unsent: Unsent,
+    unsent: UnsentItems,
     /// Whether the last step held back new messages, because the gaps between acknowledged messages
     /// exceeded `max_ack_holes`.
     is_full: bool,
@@ -79,70 +81,70 @@ pub(in crate::subscription) struct Schedule {
     /// The messages to deliver next. With `max_redeliveries`, they may first have to wait for a
     /// save or for idle handlers.
     chosen: VecDeque<Messages>,
-    isolation: Isolation,
-    suspicion: Suspicion,
+    isolation: RetryIsolation,
+    suspicion: CrashSuspicion,
     /// Refused messages wait here for their delay. Messages that a handler has wait here for the
     /// ack timeout.
     redelivery: RedeliveryQueue,
     due_times: DueTimes,
     inherited_backoffs: InheritedBackoffs,
-    turns: Turns,
+    turns: RedeliveryPriority,
     key_order: KeyOrder,
     /// Whether a key may have been put on hold after its messages were dispatched. A handler's
     /// queue may then have messages that must wait, so `deliver` checks their keys again.
     has_held_keys: bool,
-    copies: Copies,
+    copies: CopyBudget,
     window_files: WindowFiles,
     commit_times: CommitTimes,
-    pub counts: Counts,
+    pub counts: DeliveryCounts,
     /// The latest version in which a data file was found, even if the file is for other members.
     pub last_version_with_data: u64,
-    /// See [`State::last_commit`].
+    /// See [`SubscriptionState::last_commit`].
     pub last_commit: Option<KnownCommit>,
-    /// See [`State::seeks`]. It doesn't change while a consumer has slots.
+    /// See [`SubscriptionState::seeks`]. It doesn't change while a consumer has slots.
     pub seeks: u64,
     /// Whether the table has turned out to hold rows. A subscription that was opened before its
     /// table existed learns this only from the first batch.
     pub has_rows: bool,
-    pub ended: Ended,
+    pub ended: EndedStreams,
 }
 
-impl Deref for Schedule {
-    type Target = Slots;
+impl Deref for DeliverySchedule {
+    type Target = OwnedSlots;
 
-    fn deref(&self) -> &Slots {
+    fn deref(&self) -> &OwnedSlots {
         &self.slots
     }
 }
 
 /// Taking and giving up slots, and reading the table.
-impl Schedule {
+impl DeliverySchedule {
     pub(crate) fn new(options: &SubscriptionOptions, store_now_ms: i64) -> Self {
         Self {
             options: options.clone(),
-            slots: Slots::default(),
+            slots: OwnedSlots::default(),
             has_new_slots: false,
-            unsent: Unsent::default(),
+            unsent: UnsentItems::default(),
             is_full: false,
             is_waiting: false,
             chosen: VecDeque::new(),
-            isolation: Isolation::default(),
-            suspicion: Suspicion::default(),
+            isolation: RetryIsolation::default(),
+            suspicion: CrashSuspicion::default(),
             redelivery: RedeliveryQueue::default(),
             due_times: DueTimes::new(store_now_ms),
             inherited_backoffs: InheritedBackoffs::default(),
-            turns: Turns::default(),
+            turns: RedeliveryPriority::default(),
             key_order: KeyOrder::default(),
             has_held_keys: false,
-            copies: Copies::new(options.consumer.max_inflight_bytes),
+            copies: CopyBudget::new(options.consumer.max_inflight_bytes),
             window_files: WindowFiles::default(),
             commit_times: CommitTimes::default(),
-            counts: Counts::default(),
+            counts: DeliveryCounts::default(),
             last_version_with_data: 0,
             last_commit: None,
             seeks: 0,
             has_rows: false,
-            ended: Ended::default(),
+            ended: EndedStreams::default(),
         }
     }
 
@@ -152,7 +154,7 @@ impl Schedule {
             self.slots
                 .take(*slot, record, self.options.max_redeliveries);
             if record.crashes() > 0 {
-                self.suspicion = Suspicion::after(
+                self.suspicion = CrashSuspicion::after(
                     record.crashes().max(self.suspicion.crashes()),
                     self.options.lease,
                 );
@@ -167,7 +169,7 @@ impl Schedule {
 
     /// Applies an assignment to the member `id`. Revokes the slots that go to other members, and
     /// takes the newly assigned slots. Returns whether there were any new slots.
-    pub(crate) fn follow(&mut self, assignment: &State, id: Uuid) -> bool {
+    pub(crate) fn follow(&mut self, assignment: &SubscriptionState, id: Uuid) -> bool {
         self.seeks = assignment.seeks;
         if self.ended.version < assignment.ended.version {
             self.ended = assignment.ended.continued();
@@ -257,7 +259,7 @@ impl Schedule {
         if !self.has_new_slots {
             self.unsent.pass_ends_of_versions(&mut self.slots);
         }
-        self.unsent = Unsent::default();
+        self.unsent = UnsentItems::default();
         let chosen = mem::take(&mut self.chosen);
         // A delivery that is cut off by closing must not use up an attempt.
         if self.options.max_redeliveries.is_some() {
@@ -271,7 +273,7 @@ impl Schedule {
                 self.take_back_unanswered();
             }
             if reason == CloseReason::Interrupted {
-                for (_, run) in self.redelivery.runs(Cause::Drop) {
+                for (_, run) in self.redelivery.runs(RedeliveryCause::Drop) {
                     self.slots.take_back(run.slot(), run.offsets());
                 }
             }
@@ -302,18 +304,18 @@ impl Schedule {
 }
 
 /// Choosing the next messages.
-impl Schedule {
+impl DeliverySchedule {
     /// The next step towards a delivery of at most `max` messages.
-    pub(crate) fn next(&mut self, max: usize) -> Step {
+    pub(crate) fn next(&mut self, max: usize) -> DeliveryStep {
         let step = self.choose_step(max);
         if self.inherited_backoffs.has_unreported() && self.slots.are_caught_up() {
             self.inherited_backoffs.warn();
         }
-        self.is_waiting = matches!(step, Step::Wait | Step::WaitForHandlers);
+        self.is_waiting = matches!(step, DeliveryStep::Wait | DeliveryStep::WaitForHandlers);
         step
     }
 
-    fn choose_step(&mut self, max: usize) -> Step {
+    fn choose_step(&mut self, max: usize) -> DeliveryStep {
         loop {
             if let Some(step) = self.attempt() {
                 return step;
@@ -331,23 +333,23 @@ impl Schedule {
             }
 
             if self.is_full {
-                return Step::Wait;
+                return DeliveryStep::Wait;
             }
             if mem::take(&mut self.has_new_slots)
                 && let Some(first) = self.slots.first_unsent()
             {
                 // Discard the messages that were read ahead, since the new slots may have earlier
                 // messages.
-                self.unsent = Unsent::default();
-                return Step::ReadFrom(first);
+                self.unsent = UnsentItems::default();
+                return DeliveryStep::ReadFrom(first);
             }
             match self
                 .unsent
                 .dispatch(max, &mut self.slots, &mut self.ended, &self.options)
             {
                 Some(Delivery::Messages(messages)) => self.choose_or_postpone(messages),
-                Some(other) => return Step::Deliver(other),
-                None => return Step::Wait,
+                Some(other) => return DeliveryStep::Deliver(other),
+                None => return DeliveryStep::Wait,
             }
         }
     }
@@ -372,7 +374,7 @@ impl Schedule {
             first.failure = history.failure;
             // Beyond the limit, a dropped message counts as part of a batch, and gets a trial alone.
             if history.was_dropped && Some(first.redeliveries) <= self.options.max_redeliveries {
-                first.failure = Failure::Dropped;
+                first.failure = FailureKind::Dropped;
             }
             match history
                 .due_seconds
@@ -383,7 +385,7 @@ impl Schedule {
                     self.hold_keys(&first);
                     // Compensate for `take_due`, which will increment this count again.
                     first.redeliveries -= 1;
-                    self.postpone(Cause::Refusal, first, wait);
+                    self.postpone(RedeliveryCause::Refusal, first, wait);
                 }
                 None => self.chosen.push_back(first),
             }
@@ -391,23 +393,23 @@ impl Schedule {
     }
 
     /// Returns the next step for the messages at the front of `chosen`; `None` if it is empty.
-    fn attempt(&mut self) -> Option<Step> {
+    fn attempt(&mut self) -> Option<DeliveryStep> {
         let mut chosen = mem::take(&mut self.chosen);
         self.park_held(&mut chosen, usize::MAX);
         self.chosen = chosen;
 
         if let Some(limit) = self.options.max_redeliveries {
-            // Any earlier `Step::Save` is complete, since the consumer is asking for the next step.
+            // Any earlier `DeliveryStep::Save` is complete, since the consumer is asking for the next step.
             self.suspicion.end_save();
             let next = self.chosen.front()?;
             if next.are_exhausted(limit) {
-                return Some(Step::Bury(self.take_exhausted(limit)));
+                return Some(DeliveryStep::Bury(self.take_exhausted(limit)));
             }
             if !next.is_counted {
                 if self.isolation.is_needed(next, limit)
                     && self.isolation.should_wait(self.are_handlers_busy())
                 {
-                    return Some(Step::WaitForHandlers);
+                    return Some(DeliveryStep::WaitForHandlers);
                 }
 
                 let count = next.batch_limit(limit, self.options.max_entries);
@@ -418,7 +420,7 @@ impl Schedule {
                     self.note_last_attempt(&next);
                     next.is_counted = true;
                     self.chosen.push_front(next);
-                    return Some(Step::Save);
+                    return Some(DeliveryStep::Save);
                 }
                 self.chosen.push_front(next);
             }
@@ -426,7 +428,7 @@ impl Schedule {
         }
 
         let next = self.chosen.pop_front()?;
-        Some(Step::Deliver(Delivery::Messages(next)))
+        Some(DeliveryStep::Deliver(Delivery::Messages(next)))
     }
 
     /// Records a message's last attempt as failed before it is made. If the attempt crashes the
@@ -436,9 +438,9 @@ impl Schedule {
     fn note_last_attempt(&mut self, messages: &Messages) {
         if let Some(limit) = self.options.max_redeliveries
             && messages.is_last_attempt(limit)
-            && messages.failure != Failure::Refused
+            && messages.failure != FailureKind::Refused
         {
-            self.slots.set_failure(messages, Failure::Dropped);
+            self.slots.set_failure(messages, FailureKind::Dropped);
         }
     }
 
@@ -479,7 +481,7 @@ impl Schedule {
     pub(super) fn take_due(&mut self, max: usize) -> Option<Messages> {
         let due = self.redelivery.take(max, |slot| self.slots.has(slot))?;
         self.slots.release(&due);
-        if self.options.max_redeliveries.is_some() && due.failure == Failure::Dropped {
+        if self.options.max_redeliveries.is_some() && due.failure == FailureKind::Dropped {
             self.slots.note_failed(&due);
         }
         Some(self.detach_from_file(due).redelivered())
@@ -517,7 +519,7 @@ impl Schedule {
             if !rest.is_empty() {
                 queue.push_front(rest);
             }
-            if turn == Turn::Now {
+            if turn == DeliveryTurn::Now {
                 queue.push_front(first);
                 return;
             }
@@ -525,7 +527,7 @@ impl Schedule {
             if mem::take(&mut first.is_counted) {
                 self.take_back(&first);
             }
-            let parked = if turn == Turn::AfterRefused {
+            let parked = if turn == DeliveryTurn::AfterRefused {
                 self.detach_from_file(first)
             } else {
                 first
@@ -611,11 +613,11 @@ impl Schedule {
     /// Schedules a redelivery for the case that the handler doesn't respond within `timeout`.
     #[inline]
     fn start_ack_timeout(&mut self, messages: &Messages, timeout: Duration) {
-        let due = Due {
+        let due = ScheduledRedelivery {
             at: Instant::now() + timeout,
-            cause: Cause::AckTimeout,
+            cause: RedeliveryCause::AckTimeout,
         };
-        let failure = Failure::Dropped.of(messages);
+        let failure = FailureKind::Dropped.of(messages);
         for run in messages.runs() {
             self.redelivery.insert(due, Messages { failure, ..run });
         }
@@ -634,7 +636,7 @@ fn take_front(queue: &mut VecDeque<Messages>, max: usize) -> Option<Messages> {
 }
 
 /// Queries by which the consumer decides how long to wait, and reports why it waits.
-impl Schedule {
+impl DeliverySchedule {
     /// Whether new messages are held back, because the gaps between acknowledged messages exceed
     /// `max_ack_holes`.
     pub(crate) fn is_full(&self) -> bool {

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::{Cause, Due, Schedule};
+use super::{DeliverySchedule, RedeliveryCause, ScheduledRedelivery};
 use crate::subscription::SubscriptionType;
-use crate::subscription::cursor::Failure;
+use crate::subscription::cursor::FailureKind;
 use crate::subscription::messages::Messages;
 
-impl Schedule {
+impl DeliverySchedule {
     /// Acknowledges messages. Returns how many were not acknowledged before.
     #[inline]
     pub(crate) fn ack(&mut self, messages: &Messages) -> u64 {
@@ -37,21 +37,21 @@ impl Schedule {
     /// With a `delay` or with `max_backoff`, later messages with the same keys wait for them.
     pub(crate) fn fail(
         &mut self,
-        failure: Failure,
+        failure: FailureKind,
         mut messages: Messages,
         delay: Option<Duration>,
     ) {
         messages.failure = failure;
-        self.give_back(Cause::Refusal, messages, delay);
+        self.give_back(RedeliveryCause::Refusal, messages, delay);
     }
 
     /// Like [`Self::fail`], for messages that a handler has dropped without an ack or a nack.
-    pub(crate) fn fail_dropped(&mut self, failure: Failure, mut messages: Messages) {
+    pub(crate) fn fail_dropped(&mut self, failure: FailureKind, mut messages: Messages) {
         messages.failure = failure;
-        self.give_back(Cause::Drop, messages, None);
+        self.give_back(RedeliveryCause::Drop, messages, None);
     }
 
-    fn give_back(&mut self, cause: Cause, messages: Messages, delay: Option<Duration>) {
+    fn give_back(&mut self, cause: RedeliveryCause, messages: Messages, delay: Option<Duration>) {
         self.counts.refused += messages.len() as u64;
         // Ignore a failure after the ack timeout. The timeout has already failed this delivery, and
         // the messages may have been delivered again.
@@ -89,7 +89,7 @@ impl Schedule {
     }
 
     /// Queues messages for redelivery after `wait`.
-    pub(super) fn postpone(&mut self, cause: Cause, messages: Messages, wait: Duration) {
+    pub(super) fn postpone(&mut self, cause: RedeliveryCause, messages: Messages, wait: Duration) {
         let at = Instant::now() + wait;
         // Copy the messages before splitting them into runs, so that they can be redelivered as one
         // batch.
@@ -97,7 +97,8 @@ impl Schedule {
         // Skip the messages that another handler has acknowledged after an ack timeout.
         for run in messages.runs() {
             for part in self.slots.unacknowledged_parts(&run) {
-                self.redelivery.insert(Due { at, cause }, part);
+                self.redelivery
+                    .insert(ScheduledRedelivery { at, cause }, part);
             }
         }
     }
@@ -135,9 +136,12 @@ impl Schedule {
         if self.options.max_redeliveries != Some(0) {
             return Vec::new();
         }
-        let refused = self.redelivery.runs(Cause::Refusal).map(|(_, run)| run);
+        let refused = self
+            .redelivery
+            .runs(RedeliveryCause::Refusal)
+            .map(|(_, run)| run);
         let dead: Vec<_> = refused
-            .filter(|run| run.failure == Failure::Refused)
+            .filter(|run| run.failure == FailureKind::Refused)
             .cloned()
             .collect();
         dead.into_iter()
