@@ -191,7 +191,7 @@ impl FileFetch {
         }
         // Files are decoded one after another. A lost file must pass through that queue too, or the
         // next file would wait for ever.
-        self.room.decode(Some(0)).await;
+        self.room.wait_to_decode(Some(0)).await;
         match part {
             Ok(part) => Ok(self.received(part)),
             Err(reason) => Ok(FetchedPart {
@@ -317,7 +317,7 @@ impl FileFetch {
         let capped_decoded_bytes = decoded_bytes.unwrap_or(0).min(u32::MAX.into());
         let bytes = file_bytes.max(capped_decoded_bytes as usize);
         self.download = Some(FinishedDownload { bytes, took });
-        let max_part_bytes = self.room.decode(decoded_bytes).await;
+        let max_part_bytes = self.room.wait_to_decode(decoded_bytes).await;
         let part_bytes =
             decoded_bytes.map_or(max_part_bytes, |bytes| max_part_bytes.min(bytes as usize));
         let decoder = opened

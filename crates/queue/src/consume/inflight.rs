@@ -168,7 +168,7 @@ impl FileReservation {
     /// Returns how many bytes to decode at a time. A file that fits is decoded whole. A larger file
     /// is decoded in parts of half the room, since one part is decoded while another is delivered.
     /// Later calls return the same number at once.
-    pub(crate) async fn decode(&mut self, bytes: Option<u64>) -> usize {
+    pub(crate) async fn wait_to_decode(&mut self, bytes: Option<u64>) -> usize {
         if let Some(_passed_on) = self.next.take() {
             let _ = (&mut self.before).await;
             self.is_waiting.store(true, Relaxed);

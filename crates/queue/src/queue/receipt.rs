@@ -180,7 +180,7 @@ impl Receipt {
     #[doc(hidden)]
     pub fn take_back(self) {
         if let Some(open) = self.take() {
-            open.settle(|subscription, messages| subscription.take_back(&messages));
+            open.settle(|subscription, messages| subscription.undo_delivery(&messages));
         }
     }
 }

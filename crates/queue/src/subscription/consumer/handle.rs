@@ -119,8 +119,8 @@ impl SubscriptionHandle {
 
     /// Decrements the delivery count of these messages, because the consumer is closing and the
     /// application never got them.
-    pub(crate) fn take_back(&self, messages: &Messages) {
-        self.owner.schedule.lock().take_back(messages);
+    pub(crate) fn undo_delivery(&self, messages: &Messages) {
+        self.owner.schedule.lock().undo_delivery(messages);
     }
 
     /// Saves all acknowledgements.

@@ -195,7 +195,7 @@ impl Subscription {
                     let oldest = gone.end() + 1;
                     return Err(CoreError::CleanedAway { gone, oldest });
                 }
-                read => self.take(read)?,
+                read => self.apply_event(read)?,
             }
         }
         if is_new {

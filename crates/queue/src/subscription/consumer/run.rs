@@ -168,7 +168,7 @@ impl Subscription {
                     return Ok(delivery);
                 }
                 DeliveryStep::Save => self.must_save = true,
-                DeliveryStep::Bury(runs) => {
+                DeliveryStep::DeadLetter(runs) => {
                     shared.dead_letters.queue(runs, None);
                     self.has_dead_letters = true;
                 }
@@ -196,7 +196,7 @@ impl Subscription {
             let Some(read) = self.table.next().now_or_never() else {
                 break;
             };
-            self.take(read?)?;
+            self.apply_event(read?)?;
         }
         if !self.owner.schedule.lock().has_unsent() {
             self.note_blocker(self.blocker());
@@ -280,7 +280,7 @@ impl Subscription {
             read = wait.subscription.table.next(), if !is_full => {
                 let read = read?;
                 wait.fetch_took = Some(wait.subscription.table.fetch_took());
-                wait.subscription.take(read)?;
+                wait.subscription.apply_event(read)?;
             }
             () = shared.owner.changed.notified() => {}
             () = sleep_until(until) => {}
@@ -329,7 +329,7 @@ impl Subscription {
     }
 
     /// Passes an event of the table reader on to the schedule.
-    pub(super) fn take(&mut self, read: TableEvent) -> Result<(), CoreError> {
+    pub(super) fn apply_event(&mut self, read: TableEvent) -> Result<(), CoreError> {
         self.blocked.note_read();
         let mut schedule = self.owner.schedule.lock();
         match read {
@@ -394,7 +394,7 @@ impl Subscription {
     }
 
     async fn add_last_dead_letters(&mut self) -> Result<(), CoreError> {
-        let refused = self.owner.schedule.lock().bury_refused();
+        let refused = self.owner.schedule.lock().claim_refused_for_dead_letters();
         let has_dead_letters = self.dead_letters.are_waiting() || !refused.is_empty();
         if !has_dead_letters || self.owner.lease.is_over().is_some() {
             return Ok(());

@@ -285,7 +285,7 @@ impl Cursor {
     }
 
     /// Decrements the delivery count of the messages at these offsets.
-    pub(super) fn take_back(&mut self, offsets: &Range<Offset>) {
+    pub(super) fn undo_delivery(&mut self, offsets: &Range<Offset>) {
         for (offsets, times) in self.gaps_by_deliveries(offsets) {
             self.due.remove(offsets.clone());
             let is_drop_undone = times <= 1 && self.was_dropped(offsets.start);

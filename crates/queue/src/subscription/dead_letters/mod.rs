@@ -95,7 +95,7 @@ impl DeadLetters {
             };
             Box::pin(table.add(&dead, seeks, mark_delete)).await?;
             for PendingDeadLetters { messages, .. } in dead {
-                self.owner.schedule.lock().buried(&messages);
+                self.owner.schedule.lock().mark_dead_lettered(&messages);
             }
             self.waiting.lock().drain(..runs);
             self.owner.changed.notify_one();

@@ -41,7 +41,7 @@ struct OwnedSlot {
     /// delivery.
     sent: Offset,
     /// Messages that a handler has, or that are certain to reach a handler or the dead-letter
-    /// table. A revoked slot is given back once it has no pending messages.
+    /// table. A revoked slot is released once it has no pending messages.
     pending: OffsetRanges,
     /// Messages that were dispatched and aren't acknowledged.
     unacknowledged: u64,
@@ -98,13 +98,13 @@ impl OwnedSlot {
         new
     }
 
-    fn is_given_back(&self) -> bool {
+    fn is_released(&self) -> bool {
         self.is_revoked() && self.pending.is_empty()
     }
 
     fn save(&self, owner: Uuid, is_closed: bool, crashes: u32) -> SlotRecord {
-        let is_given_back = is_closed || self.is_given_back();
-        let mut cursor = if is_given_back {
+        let is_released = is_closed || self.is_released();
+        let mut cursor = if is_released {
             self.cursor.hand_over()
         } else {
             self.cursor.save()
@@ -112,7 +112,7 @@ impl OwnedSlot {
         cursor.crashes = self.suspected_until.map(|_| crashes);
         SlotRecord {
             generation: self.generation,
-            owner: (!is_given_back).then_some(owner),
+            owner: (!is_released).then_some(owner),
             next_owner: None,
             was_left: false,
             suspected_until: self.suspected_until,
@@ -443,10 +443,10 @@ impl OwnedSlots {
         });
     }
 
-    /// Marks these messages as pending. Their slots are then not given back until the messages are
+    /// Marks these messages as pending. Their slots are then not released until the messages are
     /// acknowledged or refused, or the ack timeout is over. A revoked slot is left alone, since it
-    /// may have been given back already.
-    pub(super) fn hold(&mut self, messages: &Messages) {
+    /// may have been released already.
+    pub(super) fn mark_pending(&mut self, messages: &Messages) {
         messages.by_slot(|slot, offsets, _| {
             if let Some(held) = self.held.get_mut(slot)
                 && held.may_dispatch(messages)
@@ -458,7 +458,7 @@ impl OwnedSlots {
 
     /// Notes that no handler has these messages any more. Does nothing if this consumer has lost
     /// their slot since their delivery, even if it has got the slot back.
-    pub(super) fn release(&mut self, messages: &Messages) {
+    pub(super) fn clear_pending(&mut self, messages: &Messages) {
         messages.by_slot(|slot, offsets, _| {
             if let Some(held) = self.held.get_mut(slot)
                 && messages.generation >= held.generation
@@ -542,9 +542,9 @@ impl OwnedSlots {
     }
 
     /// Decrements the delivery count of the messages at these offsets.
-    pub(super) fn take_back(&mut self, slot: Slot, offsets: Range<Offset>) {
+    pub(super) fn undo_delivery(&mut self, slot: Slot, offsets: Range<Offset>) {
         if let Some(held) = self.held.get_mut(slot) {
-            held.cursor.take_back(&offsets);
+            held.cursor.undo_delivery(&offsets);
             held.pending.remove(offsets);
         }
     }
@@ -620,7 +620,7 @@ impl OwnedSlots {
         let open = self
             .held
             .values()
-            .filter(|held| held.unacknowledged > 0 && !held.is_given_back());
+            .filter(|held| held.unacknowledged > 0 && !held.is_released());
         open.map(|held| held.cursor.mark_delete().offset()).min()
     }
 
@@ -647,15 +647,15 @@ impl OwnedSlots {
             .all(|held| held.cursor.gaps(offsets).next().is_none())
     }
 
-    /// The slots that are given back and have no other owner yet, each with its generation.
-    pub(crate) fn given_back(&self) -> Vec<(Slot, u64)> {
-        let given_back = self.held.iter().filter(|(_, held)| held.is_given_back());
-        given_back
+    /// The slots that are released and have no other owner yet, each with its generation.
+    pub(crate) fn released_slots(&self) -> Vec<(Slot, u64)> {
+        let released_slots = self.held.iter().filter(|(_, held)| held.is_released());
+        released_slots
             .map(|(slot, held)| (slot, held.generation))
             .collect()
     }
 
-    /// The slot records to save. A revoked slot is given back once none of its messages is pending.
+    /// The slot records to save. A revoked slot is released once none of its messages is pending.
     pub(super) fn records(&self, owner: Uuid, crashes: u32) -> BTreeMap<Slot, SlotRecord> {
         self.held
             .iter()

@@ -418,7 +418,7 @@ fn follow_the_model(case: u64) {
                         held.push(next);
                     }
                 }
-                DeliveryStep::Bury(runs) => {
+                DeliveryStep::DeadLetter(runs) => {
                     for index in runs.iter().flat_map(indexes) {
                         assert!(
                             is_dead(model[index]),
@@ -428,7 +428,7 @@ fn follow_the_model(case: u64) {
                         model[index].is_done = true;
                     }
                     for run in &runs {
-                        schedule.buried(run);
+                        schedule.mark_dead_lettered(run);
                     }
                 }
                 DeliveryStep::WaitForHandlers => {

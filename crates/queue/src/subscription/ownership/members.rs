@@ -87,7 +87,7 @@ impl Membership {
             settling: Some(settling),
             changes: ChangeWatcher::new(shared),
             named: Vec::new(),
-            given_back: Vec::new(),
+            released_slots: Vec::new(),
             coordinator: None,
             has_joined: false,
         };
@@ -139,8 +139,8 @@ struct MemberTask {
     changes: ChangeWatcher,
     /// The members that the last assignment named, slot by slot.
     named: Vec<Uuid>,
-    /// The slots that this member last announced as given back.
-    given_back: Vec<(Slot, u64)>,
+    /// The slots that this member last announced as released.
+    released_slots: Vec<(Slot, u64)>,
     /// Set if this member is the coordinator.
     coordinator: Option<Coordinator>,
     /// Whether joining is complete. From then on, the member must not create the subscription again
@@ -238,7 +238,7 @@ impl MemberTask {
             self.named = named;
             self.changes.assignment_changed();
         }
-        self.give_back().await;
+        self.save_released_slots().await;
 
         if self.settling.is_some() && !self.finds_expired_leases().await? {
             self.settling = None;
@@ -293,18 +293,21 @@ impl MemberTask {
             .any(Watch::seems_expired))
     }
 
-    /// Saves the lease at once if more slots were given back, since no member delivers their
+    /// Saves the lease at once if more slots were released, since no member delivers their
     /// messages until that save.
-    async fn give_back(&mut self) {
-        let given_back = self.shared.schedule.lock().given_back();
-        if given_back.iter().all(|slot| self.given_back.contains(slot)) {
+    async fn save_released_slots(&mut self) {
+        let released_slots = self.shared.schedule.lock().released_slots();
+        if released_slots
+            .iter()
+            .all(|slot| self.released_slots.contains(slot))
+        {
             return;
         }
         // An error can be ignored here, since the lease reports a failed write and repeats it.
         if self.shared.lease.flush().await.is_ok() {
             let subscription = &self.shared.name;
-            tracing::debug!(%subscription, slots = given_back.len(), "gave slots back");
-            self.given_back = given_back;
+            tracing::debug!(%subscription, slots = released_slots.len(), "gave slots back");
+            self.released_slots = released_slots;
             self.changes.announce().await;
         }
     }

@@ -7,7 +7,7 @@
 //! a write has fenced that owner. A listing that lacks a member, or a 404, moves nothing by itself.
 //! `changes` makes members notice a new assignment soon.
 //!
-//! `lease` decides when a lease has run out, and `delivery` decides when a slot can be given back.
+//! `lease` decides when a lease has run out, and `delivery` decides when a slot can be released.
 
 mod assignment;
 mod changes;

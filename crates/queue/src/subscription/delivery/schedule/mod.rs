@@ -41,7 +41,7 @@ pub(crate) enum DeliveryStep {
     /// Save the cursors, so that the next delivery counts as an attempt even if it causes a crash.
     Save,
     /// Add these runs to the dead letters.
-    Bury(Vec<Messages>),
+    DeadLetter(Vec<Messages>),
     /// Reread the table from this position, because the consumer has got new slots.
     ReadFrom(Position),
     /// Wait for an acknowledgement or a refusal, since the next messages are to be tried alone.
@@ -265,16 +265,16 @@ impl DeliverySchedule {
         if self.options.max_redeliveries.is_some() {
             for messages in chosen.iter().chain(queue) {
                 if messages.is_counted {
-                    self.take_back(messages);
+                    self.undo_delivery(messages);
                 }
             }
             self.release_timed_out();
             if reason != CloseReason::Failed {
-                self.take_back_unanswered();
+                self.undo_unanswered_deliveries();
             }
             if reason == CloseReason::Interrupted {
                 for (_, run) in self.redelivery.runs(RedeliveryCause::Drop) {
-                    self.slots.take_back(run.slot(), run.offsets());
+                    self.slots.undo_delivery(run.slot(), run.offsets());
                 }
             }
         }
@@ -285,7 +285,7 @@ impl DeliverySchedule {
     fn release_timed_out(&mut self) {
         if self.options.ack_timeout.is_some() {
             for run in self.redelivery.timed_out() {
-                self.slots.release(run);
+                self.slots.clear_pending(run);
                 if self.options.max_redeliveries.is_some() {
                     self.slots.note_failed(run);
                 }
@@ -294,11 +294,11 @@ impl DeliverySchedule {
     }
 
     /// Decrements the delivery count of the messages that handlers still hold.
-    fn take_back_unanswered(&mut self) {
+    fn undo_unanswered_deliveries(&mut self) {
         let pending: Vec<_> = self.slots.pending().collect();
         for (slot, offsets) in pending {
             self.redelivery.remove(slot, &offsets);
-            self.slots.take_back(slot, offsets);
+            self.slots.undo_delivery(slot, offsets);
         }
     }
 }
@@ -317,7 +317,7 @@ impl DeliverySchedule {
 
     fn choose_step(&mut self, max: usize) -> DeliveryStep {
         loop {
-            if let Some(step) = self.attempt() {
+            if let Some(step) = self.step_for_chosen() {
                 return step;
             }
             if let Some(released) = self.key_order.take_released(max) {
@@ -393,7 +393,7 @@ impl DeliverySchedule {
     }
 
     /// Returns the next step for the messages at the front of `chosen`; `None` if it is empty.
-    fn attempt(&mut self) -> Option<DeliveryStep> {
+    fn step_for_chosen(&mut self) -> Option<DeliveryStep> {
         let mut chosen = mem::take(&mut self.chosen);
         self.park_held(&mut chosen, usize::MAX);
         self.chosen = chosen;
@@ -403,7 +403,7 @@ impl DeliverySchedule {
             self.suspicion.end_save();
             let next = self.chosen.front()?;
             if next.are_exhausted(limit) {
-                return Some(DeliveryStep::Bury(self.take_exhausted(limit)));
+                return Some(DeliveryStep::DeadLetter(self.take_exhausted(limit)));
             }
             if !next.is_counted {
                 if self.isolation.is_needed(next, limit)
@@ -480,7 +480,7 @@ impl DeliverySchedule {
 
     pub(super) fn take_due(&mut self, max: usize) -> Option<Messages> {
         let due = self.redelivery.take(max, |slot| self.slots.has(slot))?;
-        self.slots.release(&due);
+        self.slots.clear_pending(&due);
         if self.options.max_redeliveries.is_some() && due.failure == FailureKind::Dropped {
             self.slots.note_failed(&due);
         }
@@ -504,7 +504,7 @@ impl DeliverySchedule {
             .partition(|messages| messages.are_exhausted(limit));
         self.chosen = others;
         dead.iter()
-            .flat_map(|messages| self.give_up(messages))
+            .flat_map(|messages| self.claim_for_dead_letters(messages))
             .collect()
     }
 
@@ -525,7 +525,7 @@ impl DeliverySchedule {
             }
 
             if mem::take(&mut first.is_counted) {
-                self.take_back(&first);
+                self.undo_delivery(&first);
             }
             let parked = if turn == DeliveryTurn::AfterRefused {
                 self.detach_from_file(first)

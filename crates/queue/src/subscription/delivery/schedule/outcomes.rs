@@ -42,16 +42,21 @@ impl DeliverySchedule {
         delay: Option<Duration>,
     ) {
         messages.failure = failure;
-        self.give_back(RedeliveryCause::Refusal, messages, delay);
+        self.schedule_redelivery(RedeliveryCause::Refusal, messages, delay);
     }
 
     /// Like [`Self::fail`], for messages that a handler has dropped without an ack or a nack.
     pub(crate) fn fail_dropped(&mut self, failure: FailureKind, mut messages: Messages) {
         messages.failure = failure;
-        self.give_back(RedeliveryCause::Drop, messages, None);
+        self.schedule_redelivery(RedeliveryCause::Drop, messages, None);
     }
 
-    fn give_back(&mut self, cause: RedeliveryCause, messages: Messages, delay: Option<Duration>) {
+    fn schedule_redelivery(
+        &mut self,
+        cause: RedeliveryCause,
+        messages: Messages,
+        delay: Option<Duration>,
+    ) {
         self.counts.refused += messages.len() as u64;
         // Ignore a failure after the ack timeout. The timeout has already failed this delivery, and
         // the messages may have been delivered again.
@@ -63,7 +68,7 @@ impl DeliverySchedule {
         if self.options.max_redeliveries.is_some() {
             self.slots.note_failed(&messages);
         }
-        self.slots.release(&messages);
+        self.slots.clear_pending(&messages);
 
         if let Some(wait) = backoff {
             self.back_off(&messages, wait);
@@ -126,13 +131,13 @@ impl DeliverySchedule {
             self.has_held_keys = true;
             self.hold_keys(&messages);
         }
-        self.give_up(&messages.redelivered())
+        self.claim_for_dead_letters(&messages.redelivered())
     }
 
     /// Returns the refused runs that must become dead letters before the consumer closes. This is
     /// needed only if `max_redeliveries` is 0, because a consumer of an earlier release would then
     /// give them another attempt.
-    pub(crate) fn bury_refused(&mut self) -> Vec<Messages> {
+    pub(crate) fn claim_refused_for_dead_letters(&mut self) -> Vec<Messages> {
         if self.options.max_redeliveries != Some(0) {
             return Vec::new();
         }
@@ -145,14 +150,14 @@ impl DeliverySchedule {
             .cloned()
             .collect();
         dead.into_iter()
-            .flat_map(|run| self.give_up(&run.redelivered()))
+            .flat_map(|run| self.claim_for_dead_letters(&run.redelivered()))
             .collect()
     }
 
     /// Returns the runs that this consumer may turn into dead letters, and cancels their
-    /// redelivery. Their slots are not given back until the dead letters are committed. Messages of
+    /// redelivery. Their slots are not released until the dead letters are committed. Messages of
     /// a revoked slot are left to the slot's next owner.
-    pub(super) fn give_up(&mut self, messages: &Messages) -> Vec<Messages> {
+    pub(super) fn claim_for_dead_letters(&mut self, messages: &Messages) -> Vec<Messages> {
         let runs: Vec<_> = messages
             .runs()
             .filter(|run| self.slots.delivers(run))
@@ -162,24 +167,24 @@ impl DeliverySchedule {
             .flat_map(|run| self.slots.unacknowledged_parts(run))
             .collect();
         for run in unacknowledged {
-            self.slots.hold(&run);
+            self.slots.mark_pending(&run);
             self.redelivery.remove(run.slot(), &run.offsets());
         }
         runs
     }
 
     /// Records that these messages are in the dead-letter table.
-    pub(crate) fn buried(&mut self, messages: &Messages) {
+    pub(crate) fn mark_dead_lettered(&mut self, messages: &Messages) {
         self.counts.dead_lettered += messages.len() as u64;
         self.ack(messages);
     }
 
     /// Decrements the delivery count of messages that never reached a handler.
-    pub(crate) fn take_back(&mut self, messages: &Messages) {
+    pub(crate) fn undo_delivery(&mut self, messages: &Messages) {
         messages.by_slot(|slot, offsets, _| {
             if self.slots.is_pending(slot, &offsets) {
                 self.redelivery.remove(slot, &offsets);
-                self.slots.take_back(slot, offsets);
+                self.slots.undo_delivery(slot, offsets);
             }
         });
     }
