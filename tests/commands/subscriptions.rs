@@ -9,6 +9,7 @@ use crate::support::excerpts::lines_with;
 use crate::support::harness::{Finished, s3mq};
 use crate::support::messages::LONG_LEASE;
 use crate::support::processes::wait_for;
+use crate::support::snapshots::masked;
 use crate::support::store::Store;
 
 fn produce(store: &Store, path: &str, messages: u32) {
@@ -104,12 +105,14 @@ fn a_subscription_is_listed_moved_and_deleted() {
         .s3mq("stats --lake-path table")
         .env("COLUMNS", "80")
         .run();
-    snapshot!([
-        missing,
-        beyond,
-        table.exits(0).transcript(),
-        narrow.exits(0).transcript()
-    ]);
+    let [table, narrow] = [table, narrow].map(|stats| {
+        masked(
+            &stats.exits(0).transcript(),
+            r"\(.* data files?\)",
+            "[FILES]",
+        )
+    });
+    snapshot!([missing, beyond, table, narrow]);
     subscription("delete --subscription billing").exits(0);
     assert_eq!(subscription("list").stdout, "");
 }

@@ -61,8 +61,8 @@ fn a_gate_on_the_cost_includes_retention_although_no_round_ran() {
     bench.info.objective = vec![format!("cost<{}", plain + 2.0)];
     let finished = bench.run();
     assert!(finished.result["cost"]["retention_usd_per_month"].is_null());
-    // Each hour, a round lists the 1.4 million data files.
-    finished.has("/bill/parts/retention", 5.0..=20.0);
+    // This bench makes no checkpoints, so each round reads the entries of its hour.
+    finished.has("/bill/parts/retention", 2.0..=3.0);
     finished.says("misses cost < ");
 }
 

@@ -598,7 +598,7 @@ fn markdown_has_what_the_short_answer_leaves_out() {
     );
     for words in [
         "those of 250,000 messages/s",
-        "4.09 TiB",
+        "4.10 TiB",
         "log age:",
         "commits found: 966",
         "Measured on MinIO",

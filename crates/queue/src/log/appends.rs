@@ -15,6 +15,7 @@ use delta_kernel::{
 use s3mq_seam::{block_on, scaled};
 use url::Url;
 
+use super::entry::Entry;
 use super::file_names::version_of_entry;
 use super::lake::Lake;
 use super::segment::answered;
@@ -64,8 +65,8 @@ impl BackwardScan {
     /// Reads the newest unscanned entry, and returns how many versions it lets the scan skip.
     async fn step(&mut self, lake: &Lake) -> Option<u64> {
         let version = self.unscanned.end - 1;
-        let read = answered(lake.read_backlog_entry(version)).await?;
-        let entry = read.parse().ok()??;
+        let bytes = answered(lake.read_entry(version)).await??;
+        let entry = Entry::parse(&bytes).ok()?;
         if self.table_id.is_none() {
             self.table_id.clone_from(&entry.table_id);
         }

@@ -141,16 +141,17 @@ async fn a_failing_checkpoint_does_not_fail_the_stream(store: &TestStore) {
     let queue = new_queue(store, "failing-checkpoint");
     send(&queue, 1, 1).await;
     let producer = checkpointing(&queue, 4).await;
-    // The file that the next checkpoint would start from isn't valid Parquet.
-    let broken = checkpoint_key(&queue, 2);
-    put(store, &broken, "no Parquet").await;
+    // An entry that the next checkpoints need is missing.
+    let missing = entry(&queue, 1);
+    let content = store.get(&missing).await;
+    store.delete(&missing).await;
     let report = producer.send_each(6).await;
     assert_eq!(checkpoint_versions(&report), [4, 8]);
     for failed in checkpoints(&report) {
         assert_eq!(failed.outcome, CheckpointOutcome::Failed);
     }
 
-    store.delete(&broken).await;
+    put_bytes(store, &missing, content.to_vec()).await;
     let mut consumer = open_consumer(&queue).await;
     assert_eq!(receive(&mut consumer, 2).await.of(0), whole_stream(6));
 }

@@ -9,7 +9,8 @@ const LAYERS: &[&[&str]] = &[
     &["subscription_spec"],
     &["storage", "data"],
     &["error"],
-    &["lease", "log", "blocking"],
+    &["blocking"],
+    &["lease", "log"],
     &["table"],
     &["produce", "consume"],
     &["subscription"],
@@ -21,7 +22,7 @@ const LAYERS: &[&[&str]] = &[
 /// The parts of `subscription`, from the bottom up.
 const SUBSCRIPTION: &[&[&str]] = &[
     &["SubscriptionOptions", "SubscriptionType"],
-    &["cursor", "slot"],
+    &["cursor", "slot", "known_commit"],
     &["state", "messages"],
     &["delivery", "directory", "backlog"],
     &["ownership", "binding"],

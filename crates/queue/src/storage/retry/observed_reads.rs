@@ -100,6 +100,12 @@ impl ObservedReads {
         self.prefilled.lock().extend(objects);
     }
 
+    /// Forgets all objects, so that the next reads ask the store.
+    pub(crate) fn clear(&self) {
+        self.prefilled.lock().clear();
+        *self.kept.lock() = Kept::default();
+    }
+
     /// Passes an object to the observer, and caches it if the observer asks for that.
     pub(in crate::storage) fn note(&self, location: Path, read: &CachedObject) {
         if !self.observer.read(&location, &read.body) {

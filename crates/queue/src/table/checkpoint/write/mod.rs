@@ -195,6 +195,7 @@ async fn write(
         .await
         .map_err(|outage| lake.stalled(what(), outage))?;
 
+    reads.clear();
     if let Err(error) = joined? {
         return Err(explain_failure(&lake, version, what(), error).await);
     }
