@@ -1,7 +1,7 @@
 //! Promises to a queue that gets old: its store is emptied, and its operations get no dearer.
 
 use super::{Checked, Oracle};
-use crate::history::{DAY, Role};
+use crate::history::{DAY, Role, SECOND};
 
 /// The requests that an operation may take on a log of any length. Most are for finding the end.
 const REQUEST_BUDGET: usize = 300;
@@ -41,7 +41,9 @@ pub(super) fn requests(oracle: &Oracle<'_>) -> Checked {
             continue;
         }
         let messages = oracle.record.messages.values();
-        let rivals = messages.filter(|message| cost.span.contains(&message.committed_at()));
+        // With group commit, the entries of the last seconds may have the producer's own files.
+        let recently = cost.span.start.saturating_sub(7 * SECOND)..cost.span.end;
+        let rivals = messages.filter(|message| recently.contains(&message.committed_at()));
         require!(
             cost.requests <= REQUEST_BUDGET + REQUESTS_PER_RIVAL * rivals.count(),
             "{} takes {} requests at {:?}",

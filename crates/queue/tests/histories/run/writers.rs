@@ -13,6 +13,8 @@ use crate::record::{Id, Message, Moment, Round};
 
 /// A writer is starved if it takes this much longer than its own pauses.
 const PATIENCE: Duration = Duration::from_secs(120);
+/// A checkpoint of a long log sends up to this many requests, one after the other.
+const CHECKPOINT_ROUND_TRIPS: u32 = 40;
 const LARGE_MESSAGES: usize = 12;
 
 pub(super) async fn produce(world: &World, round_trip: Duration, process: usize, plan: &Producer) {
@@ -137,9 +139,19 @@ fn record_upkeep(world: &World, process: usize, plan: &Producer, began: Moment) 
         .messages
         .iter()
         .any(|(id, message)| id.process != process && span.contains(&message.committed_at()));
+    // A checkpoint is skipped while the previous one is being written.
+    let checkpoint_time = CHECKPOINT_ROUND_TRIPS * world.history.processes[process].round_trip;
+    let outruns_checkpoints = world
+        .history
+        .checkpoint_interval
+        .is_some_and(|versions| plan.interval * (versions as u32) < checkpoint_time);
     // A checkpoint is left to the writer of the version at which it is due. Another producer that
     // is still running may be writing it.
-    if !has_rival && record.running_producers == 1 && record.last_change_at < began {
+    if !has_rival
+        && !outruns_checkpoints
+        && record.running_producers == 1
+        && record.last_change_at < began
+    {
         let log = bucket.objects.keys().filter(|key| key.starts_with("t/"));
         let newest = log.rev().take_while(|key| !key.contains(".checkpoint."));
         let entries = newest.filter_map(|key| version_of("t", key));
