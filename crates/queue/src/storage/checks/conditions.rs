@@ -63,6 +63,9 @@ pub(crate) async fn check_conditions(
         return Ok(None);
     }
 
+    if races.contains(&RaceOutcome::Denied) {
+        tracing::warn!("access was denied to conditional PUTs below {directory}; check the policy");
+    }
     let decided_races = races
         .iter()
         .filter(|race| **race == RaceOutcome::OneWinner)

@@ -5,7 +5,7 @@ use object_store::path::Path;
 use object_store::{ObjectStore, PutMode, UpdateVersion};
 use s3mq_seam::random;
 
-use crate::storage::{Store, StoreError};
+use crate::storage::{RequestFailed, Store, StoreError};
 
 /// How many PUTs race on a key. Each PUT uses a separate connection.
 const RACERS: usize = 3;
@@ -26,6 +26,8 @@ pub(crate) enum RaceOutcome {
     OneWinner,
     /// All PUTs of a race failed, which proves nothing.
     NoWinner,
+    /// A race had no winner, because the store didn't permit its PUTs.
+    Denied,
     /// Several PUTs with this condition succeeded.
     SeveralWinners(&'static str),
 }
@@ -50,31 +52,45 @@ pub(crate) async fn races_on(
     key: &Path,
     if_match: IfMatch,
 ) -> RaceOutcome {
-    let version = match race(objects, key, PutMode::Create).await.as_slice() {
-        [] => return RaceOutcome::NoWinner,
-        [winner] => winner.clone(),
-        _ => return RaceOutcome::SeveralWinners("If-None-Match: *"),
+    let version = match race(objects, key, PutMode::Create, "If-None-Match: *").await {
+        Ok(version) => version,
+        Err(outcome) => return outcome,
     };
     if if_match == IfMatch::Unusable {
         return RaceOutcome::OneWinner;
     }
-    match race(objects, key, PutMode::Update(version)).await.len() {
-        0 => RaceOutcome::NoWinner,
-        1 => RaceOutcome::OneWinner,
-        _ => RaceOutcome::SeveralWinners("If-Match"),
+    match race(objects, key, PutMode::Update(version), "If-Match").await {
+        Ok(_) => RaceOutcome::OneWinner,
+        Err(outcome) => outcome,
     }
 }
 
-/// Sends simultaneous PUTs with the same precondition, and returns the versions written by those
-/// that succeeded. Errors are ignored: throttling, conflicts and lost responses can leave a race
-/// without a winner, but can't produce a second winner.
-async fn race(objects: &dyn ObjectStore, key: &Path, mode: PutMode) -> Vec<UpdateVersion> {
+/// Sends simultaneous PUTs with the same precondition, and returns the version that the only winner
+/// has written. Throttling, conflicts and lost responses can leave a race without a winner, but
+/// can't produce a second winner.
+async fn race(
+    objects: &dyn ObjectStore,
+    key: &Path,
+    mode: PutMode,
+    condition: &'static str,
+) -> Result<UpdateVersion, RaceOutcome> {
     // Each body is unique. An ETag may be the body's hash, and has to change with each PUT.
     let put = |_| objects.put_opts(key, random::id().to_string().into(), mode.clone().into());
-    future::join_all((0..RACERS).map(put))
-        .await
-        .into_iter()
-        .flatten()
-        .map(UpdateVersion::from)
-        .collect()
+    let mut winners = Vec::new();
+    let mut is_denied = false;
+    for answer in future::join_all((0..RACERS).map(put)).await {
+        match answer {
+            Ok(written) => winners.push(UpdateVersion::from(written)),
+            Err(error) => {
+                is_denied |= RequestFailed::among_causes(&error)
+                    .is_some_and(|failed| failed.outcome.is_denied());
+            }
+        }
+    }
+    match winners.as_slice() {
+        [winner] => Ok(winner.clone()),
+        [] if is_denied => Err(RaceOutcome::Denied),
+        [] => Err(RaceOutcome::NoWinner),
+        _ => Err(RaceOutcome::SeveralWinners(condition)),
+    }
 }
