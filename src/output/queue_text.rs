@@ -43,7 +43,7 @@ pub(crate) fn preview_lines(preview: &RoundPreview, options: &RetentionOptions) 
         ));
     }
     if preview.subscriptions_behind.is_empty() {
-        lines.push("No subscription is further behind than the retention.".to_owned());
+        lines.push("No unacknowledged message would expire.".to_owned());
     }
     lines.push("Nothing was changed.".to_owned());
     lines

@@ -70,9 +70,9 @@ impl KnownCommit {
     /// Tells the user that the commit is undone, and what to do.
     pub(super) fn describe_undone(self, name: &SubscriptionName) -> String {
         format!(
-            "the subscription `{name}` has read a version {} that the log no longer has, as after \
-             a restored backup, and would skip messages; seek it to a time before the backup, or \
-             to `earliest`",
+            "the subscription `{name}` has read another version {} than the log has, as after a \
+             restored backup, and would skip messages; seek the subscription to `earliest`, or to \
+             the first version after the restore",
             self.version
         )
     }
