@@ -65,8 +65,8 @@ pub(crate) struct Args {
     #[arg(long)]
     keep_unacknowledged: bool,
 
-    /// Only say what one round would expire, and which subscriptions haven't acknowledged it. Writes
-    /// nothing to the store, and prints text instead of JSON
+    /// Only say what one round would expire, and which subscriptions haven't acknowledged it.
+    /// Writes nothing to the store, and prints text instead of JSON
     #[arg(long)]
     dry_run: bool,
 

@@ -64,9 +64,9 @@ pub(crate) struct Consumer {
     failed: bool,
 }
 
-/// The most items that are queued for delivery. [`InFlightLimits`] limits their messages and bytes. This
-/// limit is far above the number of GETs in flight, so that one slow answer doesn't hold up the
-/// rest.
+/// The most items that are queued for delivery. [`InFlightLimits`] limits their messages and bytes.
+/// This limit is far above the number of GETs in flight, so that one slow answer doesn't hold up
+/// the rest.
 const MOST_AHEAD: usize = 1024;
 
 impl Consumer {

@@ -124,9 +124,9 @@ impl Vacuum {
         removal.removed_ms >= self.began_ms - self.grace_ms
     }
 
-    /// Whether the log needs a newer entry than that of `newest_entry_ms`, so that a file can ever be
-    /// deleted. [`Self::delete_unused`] waits until the log's oldest entry is a grace period younger
-    /// than the file, and an idle queue gets no such entry by itself.
+    /// Whether the log needs a newer entry than that of `newest_entry_ms`, so that a file can ever
+    /// be deleted. [`Self::delete_unused`] waits until the log's oldest entry is a grace period
+    /// younger than the file, and an idle queue gets no such entry by itself.
     pub(super) fn needs_newer_entry(&self, files: &TableFiles, newest_entry_ms: i64) -> bool {
         if self.began_ms - newest_entry_ms < IDLE_MS {
             return false;

@@ -20,7 +20,8 @@ use crate::table::open::{OpenedTable, open_if_there};
 /// Returns the table, if there is one.
 ///
 /// Fails if the subscription's position is beyond the end of the log, or follows a commit that the
-/// log doesn't have, since messages would be skipped. The position of a new subscription is `start`.
+/// log doesn't have, since messages would be skipped. The position of a new subscription is
+/// `start`.
 pub(super) async fn bind(
     lake: &Lake,
     name: &SubscriptionName,

@@ -21,7 +21,8 @@ pub(crate) struct LastRound {
     /// The log was checked for gaps up to this version.
     pub checked_version: u64,
     pub retention_seconds: u64,
-    /// How much of the log the round has kept. It exceeds the retention if a subscription is behind.
+    /// How much of the log the round has kept. It exceeds the retention if a subscription is
+    /// behind.
     pub kept_seconds: u64,
 }
 

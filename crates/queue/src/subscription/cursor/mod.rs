@@ -66,8 +66,8 @@ pub(super) struct Cursor {
     deliveries: OffsetRanges<u32>,
     /// The times at which the backoffs of messages end, in Unix seconds.
     due: OffsetRanges<u32>,
-    /// The messages that have failed alone and not as part of a batch. The value is [`TRIED_ALONE`],
-    /// [`REFUSED_ALONE`] or [`DROPPED_ALONE`].
+    /// The messages that have failed alone and not as part of a batch. The value is
+    /// [`TRIED_ALONE`], [`REFUSED_ALONE`] or [`DROPPED_ALONE`].
     alone: OffsetRanges<u32>,
 }
 

@@ -24,7 +24,6 @@ async fn only_a_maintained_queue_without_a_given_interval_gets_extra_checkpoints
             .collect();
         assert_eq!(made, expected);
         let sent = table.take_sent();
-        println!("{sent:?}");
         sent.assert_at_most_end_listings();
     }
 }

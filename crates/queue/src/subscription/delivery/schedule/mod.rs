@@ -372,7 +372,8 @@ impl DeliverySchedule {
             rest = later;
 
             first.failure = history.failure;
-            // Beyond the limit, a dropped message counts as part of a batch, and gets a trial alone.
+            // Beyond the limit, a dropped message counts as part of a batch, and gets a trial
+            // alone.
             if history.was_dropped && Some(first.redeliveries) <= self.options.max_redeliveries {
                 first.failure = FailureKind::Dropped;
             }
@@ -399,7 +400,8 @@ impl DeliverySchedule {
         self.chosen = chosen;
 
         if let Some(limit) = self.options.max_redeliveries {
-            // Any earlier `DeliveryStep::Save` is complete, since the consumer is asking for the next step.
+            // Any earlier `DeliveryStep::Save` is complete, since the consumer is asking for the
+            // next step.
             self.suspicion.end_save();
             let next = self.chosen.front()?;
             if next.are_exhausted(limit) {
