@@ -133,9 +133,7 @@ PARTS = {
         {"versions": 12_000},
         servers=(MINIO,),
     ),
-    "queries": Part(
-        queries.measure, {MEASUREMENTS: queries.render}, {"versions": 86_400, "runs": 3}, {"versions": 1_100}
-    ),
+    "queries": Part(queries.measure, {}, {"versions": 86_400, "runs": 3}, {"versions": 1_100}),
     "python": Part(
         python.measure,
         {MEASUREMENTS: python.render},

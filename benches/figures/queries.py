@@ -12,7 +12,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from statistics import median
 
-from .markdown import origin, runs_of, table
+from .markdown import table
 from .run import Json, Run, check, plain_store, within
 
 FIRST_TIME = datetime(2026, 1, 1, tzinfo=UTC)
@@ -97,7 +97,7 @@ def query(run: Run, commits: int) -> Json:
     return figures
 
 
-def measure(run: Run) -> Json:
+def measure(run: Run) -> None:
     day = run["versions"]
     commits = day + COMMITS_AFTER_ROUND
     with run.serve(f"--data-dir {run.scratch / 'plain'}"):
@@ -116,17 +116,16 @@ def measure(run: Run) -> Json:
             check(last_checkpoint() == checkpoint, "a checkpoint was due; choose another number of --versions")
         with run.serve(f"{directory} --store-model s3-standard"):
             figures[name] = query(run, commits)
-    return figures
+    print(as_table(figures))
 
 
 def last_checkpoint() -> bytes:
     return bytes(plain_store("day/_delta_log").get("_last_checkpoint").bytes())
 
 
-def render(document: Json) -> list[str]:
+def as_table(figures: Json) -> str:
     rows = []
     for reader in READERS:
         for step, label in (("open", "opening"), ("count", "opening, and counting the last five minutes")):
-            rows.append([reader, label, *(f"{document[queue][reader][step]:.1f} s" for queue in QUEUES)])
-    method = f". The queue had {document['versions']:,} commits, and each figure is {runs_of(document['runs'])}"
-    return [table(["reader", "work", "without `--compact`", "with `--compact`"], rows), origin(document, method)]
+            rows.append([reader, label, *(f"{figures[queue][reader][step]:.1f} s" for queue in QUEUES)])
+    return table(["reader", "work", "without `--compact`", "with `--compact`"], rows)
