@@ -42,8 +42,8 @@ const KEYS_PER_LIST: f64 = 1_000.0;
 /// round's lease, for opening the table, and for the checkpoint.
 const EMPTY_ROUND: Load = Load {
     puts: 4.0,
-    gets: 22.0,
-    lists: 5.0,
+    gets: 35.0,
+    lists: 6.0,
     bytes_sent: 0.0,
     bytes_received: 0.0,
 };
@@ -549,6 +549,7 @@ mod tests {
             clear_append_only: false,
         };
         let (prices, mut stored_files) = (info_of("").prices, 0.0);
+        let mut covered_entries = 0.0;
         for versions in [10, 10, 1_100, RetentionOptions::LONG_LOG, 100] {
             // This step only makes the log long. It ends with a checkpoint, and has no round.
             let only_ages = versions == RetentionOptions::LONG_LOG;
@@ -570,6 +571,7 @@ mod tests {
                 .unwrap();
             stored_files += versions as f64;
             if only_ages {
+                covered_entries = versions as f64;
                 continue;
             }
             let before = sent();
@@ -578,8 +580,11 @@ mod tests {
             let is_log_long = stored_files >= RetentionOptions::LONG_LOG as f64;
             let checkpoint_bytes = stored_files * FILE_BYTES.live;
             let round = Round {
-                new_entries: versions as f64,
-                extra: ExtraCheckpoints::default(),
+                new_entries: covered_entries + versions as f64,
+                extra: ExtraCheckpoints {
+                    count: 0.0,
+                    covered_entries,
+                },
                 is_log_long,
                 expired_entries: 0.0,
                 expired_files: 0.0,
