@@ -67,6 +67,8 @@ pub(crate) struct Record {
     pub errors: Vec<String>,
     /// How many producers have been started and haven't ended.
     pub running_producers: usize,
+    /// When a producer last ended.
+    pub producer_ended_at: Moment,
     pub latest_version: u64,
     /// The data files in the table, by their paths.
     pub live_files: BTreeMap<String, DataFile>,

@@ -24,6 +24,8 @@ pub(super) async fn produce(world: &World, round_trip: Duration, process: usize,
     };
     world.record().running_producers += 1;
     let outcome = timeout(patience, run_producer(world, round_trip, process, plan)).await;
+    let ended_at = world.record().now();
+    world.record().producer_ended_at = ended_at;
     world.record().running_producers -= 1;
     match outcome {
         Ok(Ok(())) => {}
@@ -145,11 +147,12 @@ fn record_upkeep(world: &World, process: usize, plan: &Producer, began: Moment) 
         .history
         .checkpoint_interval
         .is_some_and(|versions| plan.interval * (versions as u32) < checkpoint_time);
-    // A checkpoint is left to the writer of the version at which it is due. Another producer that
-    // is still running may be writing it.
+    // A checkpoint is left to the writer of the version at which it is due. Another producer may
+    // still be writing it, or may have been killed after its end marker.
     if !has_rival
         && !outruns_checkpoints
         && record.running_producers == 1
+        && record.producer_ended_at <= began
         && record.last_change_at < began
     {
         let log = bucket.objects.keys().filter(|key| key.starts_with("t/"));
