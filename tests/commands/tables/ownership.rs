@@ -329,11 +329,11 @@ async fn what_stays_behind_in_a_versioned_bucket_is_said() {
     client.create_bucket().bucket(&bucket).send().await.unwrap();
     let said = |store: &TestStore| {
         run(
-            bench(store, &fresh_path("versioned"), "200").env("MINIO_S3_BUCKET", &bucket),
+            bench(store, "orders", "200").env("MINIO_S3_BUCKET", &bucket),
             0,
         )
     };
-    assert!(!said(&store).contains("versioned:"));
+    assert!(!said(&store).contains("is versioned"));
     let versioning = VersioningConfiguration::builder()
         .status(BucketVersioningStatus::Enabled)
         .build();
@@ -347,7 +347,7 @@ async fn what_stays_behind_in_a_versioned_bucket_is_said() {
     snapshot!(
         said(&store)
             .lines()
-            .filter(|line| line.contains("versioned:"))
+            .filter(|line| line.contains("is versioned"))
     );
     // The bucket really has the old versions.
     let versions = client
