@@ -301,7 +301,7 @@ def test_a_subscription_that_cannot_deliver_says_why(queue: s3mq.Queue, caplog: 
     send(queue, "held back")
     with queue.subscribe("billing", max_inflight_bytes=1) as billing:
         kept, deadline = receive(billing), time.monotonic() + PATIENCE
-        while "billing: new messages are held back, since unacknowledged ones take all" not in caplog.text:
+        while "billing: new messages are held back, since unacknowledged ones fill the window" not in caplog.text:
             assert billing.poll(0.2) is None and time.monotonic() < deadline
         kept.nack()
         assert {receive(billing).data for _ in range(2)} == {b"kept", b"held back"}
