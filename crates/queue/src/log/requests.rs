@@ -342,7 +342,7 @@ impl Lake {
         let get = |_copy| self.owned_get(key.clone(), options.clone());
         let hedged = self
             .store()
-            .hedged(Hedge::Get, size.min(bytes), get)
+            .hedged_transfer(Hedge::Get, size.min(bytes), get, Option::is_some)
             .await?;
         Ok(hedged.answer)
     }
@@ -357,15 +357,21 @@ impl Lake {
         let count = ranges_of(size, range_bytes);
         let tries_ranges = count > 1 && self.store().serves_ranges();
         if tries_ranges {
-            let _transfer = self.store().begin_transfer(hedge, size);
+            let transfer = self.store().begin_transfer(hedge, size);
             let objects = self.store().objects().as_ref();
             if let Some(file) = Box::pin(read_ranges(objects, key, size, count)).await? {
+                if let Some(transfer) = transfer {
+                    transfer.complete();
+                }
                 return Ok(Some(file));
             }
         }
 
         let get = |_copy| self.owned_get(key.clone(), GetOptions::default());
-        let file = self.store().hedged(hedge, size, get).await?.answer;
+        let hedged = self
+            .store()
+            .hedged_transfer(hedge, size, get, Option::is_some);
+        let file = hedged.await?.answer;
         if tries_ranges && file.as_ref().is_some_and(|file| file.len() as u64 == size) {
             // The ranges failed although the size was right, so the store doesn't serve ranges.
             // Without this note, each large file would wait for the retries of its ranges.

@@ -193,6 +193,12 @@ impl Recent {
     }
 }
 
+fn end_transfer(transfer: Option<RunningTransfer<'_>>, has_carried_bytes: bool) {
+    if has_carried_bytes && let Some(transfer) = transfer {
+        transfer.complete();
+    }
+}
+
 fn log_hedge(kind: Hedge, bytes: u64, sent: Instant) {
     tracing::debug!(?kind, bytes, waited = ?sent.elapsed(), "hedging a slow request");
 }
@@ -200,11 +206,26 @@ fn log_hedge(kind: Hedge, bytes: u64, sent: Instant) {
 impl Store {
     /// Runs a request with a body of about `bytes`, and hedges it if it is slow. `send` makes each
     /// copy of the request. Returns the first answer; the error of a hedge is ignored.
-    pub(crate) async fn hedged<T: Send + 'static, E: Send + 'static, F>(
+    pub(crate) fn hedged<T: Send + 'static, E: Send + 'static, F>(
         &self,
         hedge: Hedge,
         bytes: u64,
         send: impl Fn(RequestCopy) -> F,
+    ) -> impl Future<Output = Result<Hedged<T>, E>>
+    where
+        F: Future<Output = Result<T, E>> + Send + 'static,
+    {
+        self.hedged_transfer(hedge, bytes, send, |_| true)
+    }
+
+    /// Like [`Self::hedged`], but the file may be missing. `is_found` says whether an
+    /// answer has carried the bytes.
+    pub(crate) async fn hedged_transfer<T: Send + 'static, E: Send + 'static, F>(
+        &self,
+        hedge: Hedge,
+        bytes: u64,
+        send: impl Fn(RequestCopy) -> F,
+        is_found: fn(&T) -> bool,
     ) -> Result<Hedged<T>, E>
     where
         F: Future<Output = Result<T, E>> + Send + 'static,
@@ -216,8 +237,10 @@ impl Store {
         // each caller.
         let mut first = send(RequestCopy::Original).boxed();
         let Some(class) = SIZE_CLASSES.iter().position(|most| bytes <= *most) else {
+            let answer = first.await?;
+            end_transfer(transfer, is_found(&answer));
             return Ok(Hedged {
-                answer: first.await?,
+                answer,
                 winner: RequestCopy::Original,
             });
         };
@@ -259,6 +282,7 @@ impl Store {
             }
         };
         recent.lock().note(hedge, sent.elapsed());
+        end_transfer(transfer, answer.as_ref().is_ok_and(is_found));
 
         let first_has_lost = winner.is_hedge();
         if first_has_lost || !hedges.is_empty() {

@@ -25,17 +25,17 @@ struct TrafficState {
     /// The bytes of all transfers that have begun, and of those that have ended.
     begun_bytes: u64,
     ended_bytes: u64,
-    last_ended: Option<EndedTransfer>,
+    last_completed: Option<CompletedTransfer>,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct EndedTransfer {
+struct CompletedTransfer {
     bytes: u64,
     began: Instant,
     ended: Instant,
 }
 
-impl EndedTransfer {
+impl CompletedTransfer {
     /// How long these bytes would take at this transfer's speed, but no less than it took.
     fn time_for(&self, bytes: u64) -> Duration {
         let factor = (bytes as f64 / self.bytes as f64).max(1.0);
@@ -73,10 +73,20 @@ impl OwnTraffic {
 }
 
 impl RunningTransfer<'_> {
+    /// Notes that all bytes have arrived. A transfer that is cancelled, fails or finds no file ends
+    /// early, so its time says nothing about the network's speed.
+    pub(crate) fn complete(self) {
+        self.traffic.0.lock().last_completed = Some(CompletedTransfer {
+            bytes: self.bytes,
+            began: self.began,
+            ended: Instant::now(),
+        });
+    }
+
     /// Whether the transfer's size, or our other transfers, can explain half of its time so far.
     pub(super) fn may_lack_bandwidth(&self) -> bool {
         let traffic = self.traffic.0.lock();
-        let Some(last) = traffic.last_ended else {
+        let Some(last) = traffic.last_completed else {
             return true;
         };
         let half = self.began.elapsed() / 2;
@@ -98,10 +108,5 @@ impl Drop for RunningTransfer<'_> {
         let mut traffic = self.traffic.0.lock();
         traffic.running -= 1;
         traffic.ended_bytes += self.bytes;
-        traffic.last_ended = Some(EndedTransfer {
-            bytes: self.bytes,
-            began: self.began,
-            ended: Instant::now(),
-        });
     }
 }
