@@ -67,7 +67,7 @@ const CUT_OF_A_LONG_LOG: Load = Load {
 /// The requests of an extra checkpoint, with those that decide on it. Its entries are cached.
 const EXTRA_CHECKPOINT: Load = Load {
     puts: 2.0,
-    gets: 25.0,
+    gets: 30.0,
     lists: 0.0,
     bytes_sent: 0.0,
     bytes_received: 0.0,
