@@ -7,6 +7,9 @@
 //! sent. That timestamp is from the producer's clock, which may differ from ours. The *lag* is the
 //! shortest time from such a timestamp to a GET that hit. It includes both the difference between
 //! the clocks and the duration of the PUT. The first estimate assumes that the clocks agree.
+//!
+//! No store says at which moment of a PUT its object appears. So unless the store locks keys, each
+//! hit moves the next GET a little earlier, and each miss moves it later.
 
 use super::grid::{CommitGrid, ExpectedCommit};
 use super::poll::{CommitTiming, MIN_PAUSE, RequestTimes};
@@ -37,10 +40,18 @@ const EARLY_IN_A_ROW: usize = 3;
 /// The retry is needed because hits never show that the current lag is too long. Each further
 /// failure multiplies the number of commits by four.
 const RETRY_AFTER: u32 = 8;
-/// How fast two clocks may drift apart. The lag shrinks at this rate while polls hit.
+/// How fast two clocks may drift apart. The lag shrinks at least at this rate while polls hit.
 const DRIFT: f64 = 1e-4;
-/// One miss makes the lag grow by as much as this many hits have shrunk it.
+/// One miss makes up for the drift of this many hits.
 const HITS_A_MISS: f64 = 10.0;
+/// The poll is fully [eager](CommitPredictor::eagerness) if a GET takes this fraction of the time
+/// between two commits.
+const EAGER_FRACTION: f64 = 0.2;
+/// A fully eager poll aims so early that this many first GETs miss for each that hits.
+const EAGER_MISSES_PER_HIT: f64 = 0.4;
+/// A fully eager poll requests an overdue commit without pauses for this many usual GET latencies.
+/// Most such commits are only a little late.
+const EAGER_ANSWERS: f64 = 3.0;
 
 /// Computes the time of the next GET after each hit and each miss. The caller supplies all times.
 #[derive(Debug)]
@@ -72,6 +83,14 @@ struct PollTarget {
     at_ns: f64,
     /// The delay that `at_ns` includes to make a hit more likely.
     margin_ns: f64,
+    /// For how long after `at_ns` a miss is followed by the next GET at once.
+    eager_ns: f64,
+}
+
+/// By how much a hit shortens the lag, and a miss lengthens it.
+struct LagSteps {
+    earlier_ns: f64,
+    later_ns: f64,
 }
 
 impl CommitPredictor {
@@ -114,13 +133,13 @@ impl CommitPredictor {
 
         let seen_ns = asked.at_ns as f64 - sent.at_ns;
         let due = self.grid.due().filter(|_| self.is_measured);
+        let period_ns = due.map_or(self.expected_ns, |due| due.period_ns);
+        let steps = self.lag_steps(asked, answer_ns, period_ns);
         let wait_ns = self.longest_wait_ns(0.0);
         let lag = self
             .lag
             .get_or_insert_with(|| VisibilityLag::new(sent.put_ns));
         let age_ns = seen_ns - lag.lowest_ns;
-        let period_ns = due.map_or(self.expected_ns, |due| due.period_ns);
-        let drift_ns = DRIFT * period_ns;
         // A miss shows that the lag is too short only if the GET was timed for this commit. The GET
         // may have been timed for an earlier interval, in which the producer had no batch.
         let was_aimed_at = self
@@ -129,9 +148,9 @@ impl CommitPredictor {
         if has_slept {
             lag.slept(seen_ns, answer_ns);
         } else if was_missed && was_aimed_at {
-            lag.missed(seen_ns, answer_ns / 2.0 + HITS_A_MISS * drift_ns);
+            lag.missed(seen_ns, steps.later_ns);
         } else {
-            lag.hit(seen_ns, drift_ns);
+            lag.hit(seen_ns, steps.earlier_ns);
         }
         let lag_ns = lag.ns;
 
@@ -158,6 +177,7 @@ impl CommitPredictor {
         let aim = PollTarget {
             at_ns: at_ns + lag_ns + margin_ns,
             margin_ns,
+            eager_ns: EAGER_ANSWERS * answer_ns * self.eagerness(answer_ns, period_ns),
         };
         self.aim = Some(aim);
 
@@ -169,6 +189,40 @@ impl CommitPredictor {
         } else {
             self.within_reach(aim.at_ns, now_ns)
         }
+    }
+
+    /// How far the GET that has found a commit may move the lag.
+    fn lag_steps(&self, asked: RequestTimes, answer_ns: f64, period_ns: f64) -> LagSteps {
+        let drift_ns = DRIFT * period_ns;
+        let step_ns = if self.locks {
+            answer_ns / 2.0
+        } else {
+            answer_ns / 4.0
+        };
+        let mut steps = LagSteps {
+            earlier_ns: drift_ns,
+            later_ns: step_ns + HITS_A_MISS * drift_ns,
+        };
+
+        // A GET that was sent late doesn't show whether its aim was early enough.
+        let was_punctual = self
+            .aim
+            .is_some_and(|aim| (asked.at_ns as f64) < aim.at_ns + answer_ns);
+        if was_punctual {
+            // The ratio of the two steps decides how many GETs miss.
+            steps.earlier_ns +=
+                step_ns * EAGER_MISSES_PER_HIT * self.eagerness(answer_ns, period_ns);
+        }
+        steps
+    }
+
+    /// How readily the poll risks a miss, from 0 to 1. A miss is worth its price only where a GET's
+    /// latency matters beside the wait for the next commit, and where it can't meet a lock.
+    fn eagerness(&self, answer_ns: f64, period_ns: f64) -> f64 {
+        if self.locks {
+            return 0.0;
+        }
+        (answer_ns / period_ns / EAGER_FRACTION).min(1.0)
     }
 
     /// Notes a miss. Returns when to request the version again.
@@ -185,7 +239,7 @@ impl CommitPredictor {
         let silent_ns = now_ns - *self.found_ns.get_or_insert(now_ns);
         // The pause doubles while a commit is overdue.
         let overdue_ns = match self.aim {
-            Some(aim) => (now_ns - aim.at_ns).max(aim.margin_ns),
+            Some(aim) => (now_ns - aim.at_ns).max(aim.margin_ns) - aim.eager_ns,
             None => f64::INFINITY,
         };
         let least_ns = if self.locks {
@@ -261,10 +315,10 @@ impl VisibilityLag {
         }
     }
 
-    /// Records that the first GET for a commit hit, and shortens the lag by `drift_ns`.
-    fn hit(&mut self, seen_ns: f64, drift_ns: f64) {
+    /// Records that the first GET for a commit hit, and shortens the lag by `step_ns`.
+    fn hit(&mut self, seen_ns: f64, step_ns: f64) {
         self.early_ns.clear();
-        self.step_to(self.ns - drift_ns, seen_ns);
+        self.step_to(self.ns - step_ns, seen_ns);
     }
 
     /// Records that a GET hit after an earlier GET had missed, and lengthens the lag by `step_ns`.

@@ -17,6 +17,8 @@ struct Store {
     locks: bool,
     /// The share of GETs that take five times as long.
     slow_gets: f64,
+    /// The share of a PUT after which its object can be read.
+    visible_after: f64,
 }
 
 const NEAR: Store = Store {
@@ -25,6 +27,7 @@ const NEAR: Store = Store {
     jitter: 1.3,
     locks: false,
     slow_gets: 0.0,
+    visible_after: 1.0,
 };
 const FAR: Store = Store {
     put_ms: 30.0,
@@ -32,6 +35,7 @@ const FAR: Store = Store {
     jitter: 2.0,
     locks: false,
     slow_gets: 0.0,
+    visible_after: 1.0,
 };
 const CLUSTER: Store = Store {
     put_ms: 8.0,
@@ -39,6 +43,7 @@ const CLUSTER: Store = Store {
     jitter: 1.3,
     locks: true,
     slow_gets: 0.0,
+    visible_after: 1.0,
 };
 
 /// A commit whose batch is closed at this time, and how much longer than usual its PUT takes, in
@@ -76,7 +81,7 @@ fn follow(
         let sealed_ns = sealed_ms * MS;
         let put_ns = draw(store.put_ms);
         let sent_ns = sealed_ns + put_ns;
-        let visible_ns = sent_ns + draw(store.put_ms) + slower_ms * MS;
+        let visible_ns = sent_ns + draw(store.put_ms) * store.visible_after + slower_ms * MS;
         let sent = CommitTiming {
             sealed_ns: clock(sealed_ns),
             at_ns: clock(sent_ns),
@@ -140,10 +145,25 @@ fn a_steady_producer_costs_few_misses_and_is_found_sooner_than_by_a_fixed_poll()
         let found = &follow(store, expected_ms, every(period_ms), agrees)[20..];
         let late_ms = mean(found, |one| one.late_ms);
         assert!(
-            gets(found) <= 1.6 && late_ms <= period_ms / 20.0,
+            gets(found) <= 1.7 && late_ms <= period_ms / 20.0,
             "{period_ms}: {}, {late_ms}",
             gets(found)
         );
+    }
+}
+
+#[test]
+fn the_aim_follows_the_moment_at_which_writes_appear() {
+    for visible_after in [0.1, 0.5, 0.9] {
+        let store = Store {
+            visible_after,
+            ..FAR
+        };
+        let found = &follow(store, 100.0, every(100.0), agrees)[20..];
+        let late_ms = mean(found, |one| one.late_ms);
+        assert!(late_ms < FAR.get_ms, "{visible_after}: {late_ms} ms");
+        // A poll without pauses would send six GETs.
+        assert!(gets(found) < 2.5, "{visible_after}: {}", gets(found));
     }
 }
 
