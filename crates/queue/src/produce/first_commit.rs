@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use s3mq_clock::boottime_ns;
+use tokio::time::timeout;
 use uuid::Uuid;
 
 use crate::error::CoreError;
@@ -12,7 +13,7 @@ use crate::log::MIN_DELETED_FILE_RETENTION;
 use crate::log::cleaned::has_expired_before;
 use crate::log::entry::{Entry, StoredFile};
 use crate::log::lake::Lake;
-use crate::table::commit::is_cleaned;
+use crate::table::commit::{TIP_MAY_BE_STALE, is_cleaned};
 use crate::table::identity::{has_table, mark_remains};
 
 /// The first commit that has files of this producer, or its end of stream if it sent none.
@@ -37,6 +38,20 @@ impl FirstCommit {
             commit_id,
             path,
             stored_ns,
+        }
+    }
+
+    /// Whether one GET finds this commit soon. If not, [`Self::verify`] has to find out why.
+    pub(super) fn is_intact(&self, lake: Lake) -> impl Future<Output = bool> + use<> {
+        let Self {
+            version, commit_id, ..
+        } = *self;
+        async move {
+            let Ok(Ok(Some(entry))) = timeout(TIP_MAY_BE_STALE, lake.read_entry(version)).await
+            else {
+                return false;
+            };
+            Entry::parse(&entry).is_ok_and(|entry| entry.commit_id == Some(commit_id))
         }
     }
 

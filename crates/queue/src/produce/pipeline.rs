@@ -8,10 +8,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use bytes::Bytes;
-use futures::StreamExt;
-use futures::future::{BoxFuture, OptionFuture};
+use futures::future::{BoxFuture, OptionFuture, try_join};
 use futures::stream::FuturesOrdered;
-use s3mq_clock::Anchor;
+use futures::{FutureExt, StreamExt};
+use s3mq_clock::{Anchor, BootInstant};
 use s3mq_seam::random;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use uuid::Uuid;
@@ -28,7 +28,7 @@ use crate::data::batch::Batch;
 use crate::error::CoreError;
 use crate::log::entry::{EndOfStream, ProducerEpoch, StoredFile, commit_of_end};
 use crate::log::lake::Lake;
-use crate::table::commit::Committer;
+use crate::table::commit::{Committer, TIP_MAY_BE_STALE};
 
 /// A batch, and the sequence number of its first message.
 pub(super) struct NumberedBatch {
@@ -185,11 +185,20 @@ impl Pipeline {
             }
         }
 
+        // All messages are committed, so the check of the log needn't wait for the last entry.
+        let mut is_intact = false;
         if let Some(mut commits) = idle {
-            self.commit_end(&mut commits).await?;
+            let checking = self
+                .first
+                .as_ref()
+                .map(|first| first.is_intact(self.lake.clone()));
+            let checking = OptionFuture::from(checking).map(Ok);
+            let asked = BootInstant::now();
+            let ((), checked) = try_join(self.commit_end(&mut commits), checking).await?;
+            is_intact = checked == Some(true) && asked.elapsed() < TIP_MAY_BE_STALE;
         }
         let verified = match (&self.first, self.appended.last_version) {
-            (Some(first), Some(last)) => first.verify(&self.lake, last).await,
+            (Some(first), Some(last)) if !is_intact => first.verify(&self.lake, last).await,
             _ => Ok(()),
         };
         self.checkpoints.finish().await;
