@@ -174,18 +174,19 @@ impl LogTail {
         Ok(())
     }
 
-    /// Starts to prefetch the entries up to `latest`, which must exist, unless there are only a
-    /// few.
+    /// Starts to prefetch the entries up to `latest`, which must exist.
     pub(crate) fn read_ahead(&mut self, lake: &Lake, latest: u64) {
-        if latest.saturating_sub(self.next) >= MIN_BACKLOG {
+        if latest >= self.next {
             tracing::debug!(version = self.next, latest, "catching up with the log");
             self.backlog = Some(Backlog::of(lake, self.next..latest + 1));
         }
     }
 
-    /// Whether the consumer is catching up, which means that its last entry came from the backlog.
+    /// Whether the consumer is catching up: its last entry came from a long backlog.
     pub(crate) fn is_behind(&self) -> bool {
-        self.backlog.is_some()
+        self.backlog
+            .as_ref()
+            .is_some_and(|backlog| !backlog.is_short)
     }
 
     /// Waits for the next version, and returns it with its entry. Returns `None` if `asked` was

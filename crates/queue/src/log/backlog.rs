@@ -16,12 +16,14 @@ use super::entries::Entries;
 use super::lake::Lake;
 use crate::error::CoreError;
 
-/// The smallest backlog, in versions, that is worth prefetching.
+/// The smallest backlog, in versions, that is worth a search for its end.
 pub(crate) const MIN_BACKLOG: u64 = 8;
 
 #[derive(Debug)]
 pub(crate) struct Backlog {
     entries: Entries,
+    /// Whether the backlog began with fewer than [`MIN_BACKLOG`] versions after its first.
+    pub is_short: bool,
     /// The exclusive end of the versions that are known to exist.
     end: watch::Receiver<u64>,
     /// The task that looks for the end of the log. Dropping the set cancels it.
@@ -33,6 +35,7 @@ impl Backlog {
     pub(crate) fn of(lake: &Lake, versions: Range<u64>) -> Self {
         let (_, end) = watch::channel(versions.end);
         Self {
+            is_short: versions.end - versions.start <= MIN_BACKLOG,
             entries: Entries::new(lake, versions),
             end,
             _search: JoinSet::new(),
@@ -45,6 +48,7 @@ impl Backlog {
         let mut search = JoinSet::new();
         search.spawn(look_for_the_end(lake.clone(), first, found));
         Self {
+            is_short: false,
             entries: Entries::new(lake, first..first),
             end,
             _search: search,

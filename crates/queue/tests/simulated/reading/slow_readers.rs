@@ -13,13 +13,12 @@ on_every_store!(
 
 async fn a_reader_held_up_by_its_permits_is_told_what_is_gone(store: &TestStore) {
     let queue = new_queue(store, "slow-permits");
-    // Too few versions for reading ahead, which would have the entries before they are cleaned.
-    for _ in 0..2 {
-        send(&queue, 0, 1).await;
-    }
+    send(&queue, 0, 1).await;
     let mut narrow = consumer_settings();
     narrow.max_inflight_messages = 10;
     let mut slow = queue.consumer_with(narrow).await.unwrap();
+    // These versions come after the opening, so they aren't read ahead before they are cleaned.
+    send(&queue, 0, 1).await;
     // While this batch is held, nothing after it is fetched; only the next entry with a file is
     // read ahead.
     let held = next_stamped_batch(&mut slow).await;
