@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
+use futures::FutureExt;
 
 use super::failure::Failure;
 use super::given_file::{self, cannot_use};
@@ -12,7 +13,9 @@ use crate::model::config::{DeadlineArgs, value_name};
 use crate::output::advice::quoted;
 use crate::output::console::eprint_warning;
 use crate::transport::delta::{connect_offering_creation, connect_store};
-use s3mq_queue::command::{check_store, ensure_bucket};
+use s3mq_queue::command::{
+    SharedPreflight, check_bucket, check_objects, check_store, ensure_bucket,
+};
 use s3mq_queue::storage::{
     Addressing, Backend, Config, ConfigError, LakePath, Needs, Overrides, Prefix, Store, Trust,
     UploadSettings,
@@ -276,6 +279,57 @@ pub async fn connect_for(
     create_bucket: bool,
     report: impl FnMut(&'static str),
 ) -> Result<Store, s3mq_queue::Error> {
+    let preflight_store = connect_for_preflight(&config, create_bucket).await?;
+    let is_versioned = check_store(needs, &preflight_store, prefix, report).await?;
+    if is_versioned {
+        eprint_warning(&lifecycle_advice(&config.bucket, prefix));
+    }
+
+    let store = connect_store(config).await?;
+    store.learn_from(&preflight_store);
+    Ok(store)
+}
+
+/// A connection to a store that has answered, but hasn't passed the rest of its preflight yet.
+pub(crate) struct UncheckedStore {
+    pub store: Store,
+    /// The remaining checks, which run once they are awaited.
+    pub preflight: SharedPreflight,
+}
+
+impl UncheckedStore {
+    /// Like [`connect_for`], for a short command that opens its table during the preflight.
+    pub(crate) async fn open(
+        needs: Needs,
+        config: Config,
+        prefix: Prefix,
+        args: &StorageArgs,
+    ) -> Result<Self, s3mq_queue::Error> {
+        let preflight_store = connect_for_preflight(&config, args.create_bucket).await?;
+        check_bucket(&preflight_store, &prefix).await?;
+
+        let store = connect_store(config).await?.with_hedging(!args.no_hedging);
+        let learner = store.clone();
+        let preflight = async move {
+            let is_versioned = check_objects(needs, &preflight_store, &prefix).await?;
+            if is_versioned {
+                eprint_warning(&lifecycle_advice(&learner.config().bucket, &prefix));
+            }
+            learner.learn_from(&preflight_store);
+            Ok(())
+        };
+        Ok(Self {
+            store,
+            preflight: preflight.boxed().shared(),
+        })
+    }
+}
+
+/// Connects with the preflight's short timeouts, and creates the bucket if `create_bucket` is set.
+async fn connect_for_preflight(
+    config: &Config,
+    create_bucket: bool,
+) -> Result<Store, s3mq_queue::Error> {
     if config.trust == Trust::Anyone {
         eprint_warning(
             "--insecure: TLS certificates are not verified, so anyone on the path can read the \
@@ -292,14 +346,7 @@ pub async fn connect_for(
     if create_bucket {
         ensure_bucket(&preflight_store).await?;
     }
-    let is_versioned = check_store(needs, &preflight_store, prefix, report).await?;
-    if is_versioned {
-        eprint_warning(&lifecycle_advice(&config.bucket, prefix));
-    }
-
-    let store = connect_store(config).await?;
-    store.learn_from(&preflight_store);
-    Ok(store)
+    Ok(preflight_store)
 }
 
 /// Says which lifecycle rules free the space below `prefix` in a versioned bucket. A cursor gets a

@@ -1,12 +1,12 @@
 //! `s3mq receive`.
 
 use crate::cli::interrupt::unless_interrupted;
-use crate::cli::storage::{StorageArgs, connect_for};
+use crate::cli::storage::{StorageArgs, UncheckedStore};
 use crate::exit::{Exit, Failure};
 use crate::messages::{ReceiveOptions, receive};
 use crate::system::signals;
 use crate::transport::delta::connect_offering_creation;
-use s3mq_queue::storage::{Config, LakePath, Needs, Store};
+use s3mq_queue::storage::{LakePath, Needs};
 use s3mq_queue::{Queue, StartAt};
 
 /// Print a table's messages to standard output
@@ -35,20 +35,21 @@ pub(crate) struct Args {
 pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     let config = args.storage.resolve_lake(&args.lake_path)?;
     let stop = signals::stop_token()?;
-    let store = unless_interrupted(&stop, connect(&args, config)).await?;
-    let queue = Queue::at(
-        &store.with_hedging(!args.storage.no_hedging),
-        args.lake_path.prefix,
-    )?;
-    receive(&queue, args.start, &args.options, &stop).await
-}
+    let prefix = args.lake_path.prefix;
 
-/// Connects to the store. A command that only reads skips the preflight, which writes to the store.
-async fn connect(args: &Args, config: Config) -> Result<Store, s3mq_queue::Error> {
-    let create_bucket = args.storage.create_bucket;
-    if args.options.subscription.is_none() && !create_bucket {
-        return connect_offering_creation(config).await;
+    // A command that only reads skips the preflight, which writes to the store.
+    if args.options.subscription.is_none() && !args.storage.create_bucket {
+        let store = unless_interrupted(&stop, connect_offering_creation(config)).await?;
+        let queue = Queue::at(&store.with_hedging(!args.storage.no_hedging), prefix)?;
+        return receive(&queue, args.start, &args.options, &stop).await;
     }
-    let prefix = &args.lake_path.prefix;
-    connect_for(Needs::Read, config, prefix, create_bucket, |_| {}).await
+
+    let connecting = UncheckedStore::open(Needs::Read, config, prefix.clone(), &args.storage);
+    let unchecked = unless_interrupted(&stop, connecting).await?;
+    if args.options.subscription.is_none() {
+        // Only a subscription awaits the preflight by itself.
+        unless_interrupted(&stop, unchecked.preflight.clone()).await?;
+    }
+    let queue = Queue::at(&unchecked.store, prefix)?.with_preflight(unchecked.preflight);
+    receive(&queue, args.start, &args.options, &stop).await
 }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use crate::cli::given_file;
 use crate::cli::interrupt::unless_interrupted;
-use crate::cli::storage::{StorageArgs, connect_for};
+use crate::cli::storage::{StorageArgs, UncheckedStore};
 use crate::exit::{Exit, Failure};
 use crate::messages::{SendOptions, send};
 use crate::model::units::grouped;
@@ -56,21 +56,12 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
 
     let stop = signals::stop_token()?;
     let config = storage.resolve_lake(&lake_path)?;
-    let connecting = connect_for(
-        Needs::Write,
-        config,
-        &lake_path.prefix,
-        storage.create_bucket,
-        |_| {},
-    );
-    let store = unless_interrupted(&stop, connecting).await?;
-    let table = Table::new(
-        &store.with_hedging(!storage.no_hedging),
-        &lake_path,
-        storage.flags(),
-    )?;
+    let connecting = UncheckedStore::open(Needs::Write, config, lake_path.prefix.clone(), &storage);
+    let unchecked = unless_interrupted(&stop, connecting).await?;
+    let table = Table::new(&unchecked.store, &lake_path, storage.flags())?;
+    let queue = table.queue.with_preflight(unchecked.preflight);
 
-    let sent = send(&table.queue, &options, schema, table.checkpoints(), &stop).await?;
+    let sent = send(&queue, &options, schema, table.checkpoints(), &stop).await?;
     if !quiet {
         let skipped = match sent.blank_lines {
             0 => String::new(),

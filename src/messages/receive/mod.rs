@@ -6,7 +6,9 @@ mod losses;
 mod output;
 mod print;
 
+use std::future::poll_fn;
 use std::io;
+use std::task::Poll;
 use std::time::Duration;
 
 use tokio::task::spawn_blocking;
@@ -22,9 +24,10 @@ use crate::model::units::{Seconds, count, parse_ms};
 use crate::output::console::eprint_warning;
 use crate::output::metrics::MetricsArgs;
 use crate::transport::delta::resolve_start;
+use s3mq_queue::command::Problem;
 use s3mq_queue::{
     Error, ErrorKind, MessageBatch, Queue, QueueConsumer, QueueSubscription, Receipt, StartAt,
-    SubscriptionName, SubscriptionType,
+    SubscriptionControl, SubscriptionName, SubscriptionType,
 };
 
 /// The initial prefetch limit, in bytes of data files. The consumer raises it if that improves the
@@ -306,13 +309,10 @@ impl Receiver<'_> {
         start: StartAt,
     ) -> Result<(QueueSubscription, Option<u64>), Failure> {
         let Self { queue, options, .. } = self;
-        // Check that the table exists, so that no subscription is created at a mistyped path.
-        if !options.follow && !queue.exists().await.map_err(queue_failure)? {
-            return Err(self.no_table());
-        }
-
         let mut builder = queue
             .subscription(&name.to_string())
+            // No subscription is created at a mistyped path.
+            .needs_table(!options.follow)
             .start(start)
             .keys(options.prints_keys())
             .rows(options.rows)
@@ -327,7 +327,11 @@ impl Receiver<'_> {
         if let Some(column) = &options.key {
             builder = builder.key(column);
         }
-        let subscription = builder.open().await.map_err(queue_failure)?;
+        let subscription = match builder.open().await {
+            Ok(subscription) => subscription,
+            Err(error) if error.problem() == Problem::NoTable => return Err(self.no_table()),
+            Err(error) => return Err(queue_failure(error)),
+        };
         if options.follow {
             return Ok((subscription, None));
         }
@@ -343,10 +347,10 @@ impl Receiver<'_> {
         subscription: &mut QueueSubscription,
         tip: Option<u64>,
     ) -> Result<(), Failure> {
-        // A version without messages advances the cursor but yields no batch, so a timer also
-        // checks whether `tip` has been reached.
+        let control = subscription.control();
+        // Only a timer notices that the other members have reached the tip.
         let mut tip_checks = interval(TIP_CHECK_INTERVAL);
-        let mut may_have_reached_tip = false;
+        let mut awaits_own_cursor = true;
         while self.wants_more() {
             let next = tokio::select! {
                 biased;
@@ -366,8 +370,8 @@ impl Receiver<'_> {
                     self.acknowledge().await?;
                     continue;
                 }
-                () = std::future::ready(()), if may_have_reached_tip => {
-                    may_have_reached_tip = false;
+                () = cursor_passed(&control, tip), if awaits_own_cursor => {
+                    awaits_own_cursor = false;
                     if self.is_finished(subscription, tip).await? {
                         break;
                     }
@@ -379,7 +383,7 @@ impl Receiver<'_> {
                     if batch.has_retractions() {
                         warn_once_of_retractions();
                     }
-                    may_have_reached_tip = tip.is_some_and(|tip| batch.position().version <= tip);
+                    awaits_own_cursor = tip.is_some_and(|tip| batch.position().version <= tip);
                     let receipt = self.write(batch).await?;
                     self.unacknowledged.extend(receipt);
                     if !self.needs_sync() {
@@ -490,6 +494,19 @@ impl Receiver<'_> {
             Err(error) => Err(cannot_write(error)),
         }
     }
+}
+
+/// Completes once this consumer's cursor is beyond `tip`. A version without messages advances the
+/// cursor but yields no batch. That happens while `receive_batch` is polled, so this future has no
+/// waker of its own, and must come after that call in a biased `select!`.
+fn cursor_passed(control: &SubscriptionControl, tip: Option<u64>) -> impl Future<Output = ()> {
+    poll_fn(move |_| {
+        if tip.is_some_and(|tip| control.has_passed(tip)) {
+            Poll::Ready(())
+        } else {
+            Poll::Pending
+        }
+    })
 }
 
 fn cannot_write(error: io::Error) -> Failure {

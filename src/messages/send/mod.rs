@@ -107,6 +107,12 @@ pub(crate) async fn send(
     options.metrics.serve(queue).map_err(Failure::usage_from)?;
 
     let builder = producer_builder(queue, options, schema.as_ref(), checkpoints);
+    // A refused store must leave the input unread, so that the caller can send it elsewhere.
+    let Some(prepared) = stop.run_until_cancelled(builder.prepare()).await else {
+        return Err(interrupted());
+    };
+    let builder = prepared?;
+
     let mut sender = Sender::new(queue, options, schema, builder, stop);
     let result = run_with_grace(STOP_GRACE, stop, sender.run()).await;
 

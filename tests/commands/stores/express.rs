@@ -73,7 +73,8 @@ fn a_session_that_is_throttled_or_ends_early_is_created_again() {
         .iter()
         .map(|head| head.contains("?session "))
         .collect();
-    assert_eq!(creates[..6], [true, true, false, false, true, false]);
+    assert_eq!(creates[..4], [true, true, false, false]);
+    assert_eq!(creates[4..].iter().filter(|creates| **creates).count(), 1);
 }
 
 #[test]

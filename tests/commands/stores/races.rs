@@ -1,6 +1,7 @@
 //! Conditional PUTs that race: a store that lets two win is refused, and no other.
 
 use super::*;
+use crate::support::messages::shell;
 
 const CHECK: &str = "check --round-trips 1";
 
@@ -62,4 +63,14 @@ fn a_store_that_ignores_conditions_is_good_for_nothing() {
     let store = with_rules("[[rule]]\nmethod = 'PUT'\naction = 'ignore-condition'");
     let finished = store.s3mq(CHECK).run();
     snapshot!([lines_with(&finished.stdout, ": no"), finished.failure(1)]);
+}
+
+#[test]
+fn a_refused_store_leaves_the_input_of_send_unread() {
+    let store = with_rules("[[rule]]\nmethod = 'PUT'\naction = 'ignore-condition'");
+    let script = "\"$0\" send --lake-path t --rejected bad || cat";
+    let finished = shell(&store, script).stdin_of("a\nb\n").run();
+    assert_eq!(finished.exits(0).stdout, "a\nb\n");
+    assert!(!finished.path("bad").exists());
+    leaves_nothing(&store, &finished);
 }

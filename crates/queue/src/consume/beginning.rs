@@ -20,18 +20,31 @@ pub(crate) struct KnownTable {
     /// The handle that has opened the table, with its cache of log entries.
     pub keeping: Lake,
     pub opened: OpenedTable,
+    /// The log's oldest version just before the table was opened.
+    oldest: u64,
 }
 
 impl KnownTable {
-    /// Whether the table was opened a moment ago, and neither the log's `oldest` version nor
-    /// the consumer's start has moved beyond it.
-    fn is_current(&self, oldest: Option<u64>, options: &ConsumerOptions) -> bool {
+    /// Opens the table; `None` if there is none yet.
+    pub(crate) async fn open(lake: &Lake) -> Result<Option<Self>, CoreError> {
+        let Some(oldest) = lake.oldest_version().await? else {
+            return Ok(None);
+        };
+        let keeping = lake.keeping_log();
+        let opened = open(&keeping).await?;
+        Ok(Some(Self {
+            keeping,
+            opened,
+            oldest,
+        }))
+    }
+
+    /// Whether the table was opened a moment ago, and the consumer's start isn't beyond it.
+    fn is_current(&self, options: &ConsumerOptions) -> bool {
         let latest = self.opened.version;
         // The time that opening took doesn't count, since a second opening would take as long.
         let age = self.opened.asked.elapsed().saturating_sub(self.opened.took);
-        age < TIP_MAY_BE_STALE
-            && oldest.is_some_and(|oldest| oldest <= latest)
-            && !starts_beyond(options, latest)
+        age < TIP_MAY_BE_STALE && !starts_beyond(options, latest)
     }
 }
 
@@ -63,9 +76,13 @@ impl StartingPoint {
     pub(super) async fn find(
         lake: &Lake,
         options: &ConsumerOptions,
-        mut known: Option<KnownTable>,
+        known: Option<KnownTable>,
     ) -> Result<Self, CoreError> {
-        let mut oldest = oldest_version(lake).await?;
+        let mut known = known.filter(|table| table.is_current(options));
+        let mut oldest = match &known {
+            Some(table) => Some(table.oldest),
+            None => oldest_version(lake).await?,
+        };
         loop {
             let error = match Self::find_in_log(lake, options, oldest, known.take()).await {
                 Ok(beginning) => return Ok(beginning),
@@ -102,9 +119,7 @@ impl StartingPoint {
             snapshot: None,
             missing_history: None,
         };
-        if let Some(known) = known
-            && known.is_current(oldest, options)
-        {
+        if let Some(known) = known {
             beginning.keeping = known.keeping;
             beginning.opened = Some(known.opened);
         } else if oldest.is_some() {

@@ -87,6 +87,20 @@ impl BackwardScan {
     }
 }
 
+/// Extends a run of plain appends backwards from `since`, over the entries that `lake` has cached.
+/// The scan leaves a short log to the kernel. Without this step, the entries of short-lived
+/// producers would never say that the first entries after a checkpoint can be skipped.
+pub(crate) fn cached_appends_since(lake: &Lake, mut since: u64) -> u64 {
+    while let Some(version) = since.checked_sub(1)
+        && let Some(read) = lake.kept_entry(version)
+        && let Ok(Some(entry)) = read.parse()
+        && entry.is_plain_append_to(lake.table_id())
+    {
+        since = entry.appends_since.unwrap_or(version).min(version);
+    }
+    since
+}
+
 /// Reads JSON files for the kernel, but leaves out entries that are known to be plain appends.
 pub(super) struct AppendSkipper {
     pub inner: Arc<dyn JsonHandler>,

@@ -20,6 +20,7 @@ mod error;
 mod message;
 mod metrics;
 mod options;
+mod preflight;
 mod producer;
 mod producer_builder;
 mod prometheus;
@@ -30,7 +31,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use s3mq_rows::Schema;
-use tokio::sync::OnceCell;
 
 pub use self::consumer::{ConsumerBuilder, ConsumerControl, QueueConsumer};
 pub(crate) use self::error::Source;
@@ -38,6 +38,7 @@ pub use self::error::{Error, Loss};
 pub use self::message::{Message, MessageBatch};
 pub use self::metrics::{ConsumerMetrics, ProducerMetrics, StoreMetrics};
 pub use self::options::QueueBuilder;
+use self::preflight::Preflights;
 pub use self::producer::{Confirmation, QueueProducer};
 pub use self::producer_builder::ProducerBuilder;
 use self::prometheus::Registry;
@@ -49,10 +50,10 @@ pub use self::subscription::{
 use crate::consume::options::Start;
 use crate::consume::position::Position;
 use crate::consume::start_at::StartAt;
-use crate::error::{CoreError, ErrorKind};
+use crate::error::ErrorKind;
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
-use crate::storage::{Needs, Requests, check_store};
+use crate::storage::Requests;
 use crate::subscription::{
     delete_subscription, list_subscriptions, seek_position, seek_snapshot, seek_subscription,
     subscription_stats,
@@ -82,13 +83,6 @@ pub struct Queue {
     lake: Lake,
     preflights: Arc<Preflights>,
     registry: Arc<Registry>,
-}
-
-/// Caches which preflight checks of the store have passed.
-#[derive(Debug, Default)]
-struct Preflights {
-    of_producer: OnceCell<()>,
-    of_subscription: OnceCell<()>,
 }
 
 impl Queue {
@@ -126,14 +120,10 @@ impl Queue {
 
     /// Creates a queue for the `s3mq` command, which connects and runs the preflight by itself.
     pub(crate) fn from_checked(lake: Lake) -> Self {
-        let preflights = Preflights {
-            of_producer: ().into(),
-            ..Preflights::default()
-        };
         Self {
             registry: Registry::new(&lake),
             lake,
-            preflights: Arc::new(preflights),
+            preflights: Arc::new(Preflights::Passed),
         }
     }
 
@@ -312,32 +302,6 @@ impl Queue {
         };
         self.registry
             .register(move |page| page.add_producer(&table, &idle))
-    }
-
-    /// Runs the store's preflight checks, unless they have passed before. They must precede the
-    /// first write, because writers would overwrite each other on a store that ignores the
-    /// conditions of PUTs.
-    async fn check_store(&self, needs: Needs) -> Result<(), Error> {
-        let store = self.lake.store();
-        let prefix = self.lake.prefix();
-        let check = || async {
-            check_store(needs, store, prefix, Box::new(|_| {}))
-                .await
-                .map(drop)
-        };
-
-        // A producer's preflight includes all that a subscription needs.
-        let preflights = &self.preflights;
-        let passed = if needs == Needs::Read && !preflights.of_producer.initialized() {
-            &preflights.of_subscription
-        } else {
-            &preflights.of_producer
-        };
-        if let Err(error) = passed.get_or_try_init(check).await {
-            let kind = CoreError::from(error.clone()).kind();
-            return Err(Error::from_store(kind, error));
-        }
-        Ok(())
     }
 }
 

@@ -6,6 +6,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::preflight::Preflights;
 use super::prometheus::Registry;
 use super::{Error, ErrorKind, Queue, check_duration};
 use crate::log::lake::Lake;
@@ -205,11 +206,11 @@ impl QueueBuilder {
 
         // A temporary error is accepted, since it shows that the store exists. The producer or
         // consumer that is opened next retries until the store recovers.
-        if let Err(error) = store.admin().diagnose(&path.prefix).await
-            && error.cause != Cause::Failing
-        {
-            return Err(Error::from_probe(error));
-        }
+        let is_bucket_checked = match store.admin().diagnose(&path.prefix).await {
+            Ok(()) => true,
+            Err(error) if error.cause == Cause::Failing => false,
+            Err(error) => return Err(Error::from_probe(error)),
+        };
 
         let store = if self.notifications {
             store
@@ -220,7 +221,7 @@ impl QueueBuilder {
         Ok(Queue {
             registry: Registry::new(&lake),
             lake,
-            preflights: Arc::default(),
+            preflights: Arc::new(Preflights::on_demand(is_bucket_checked)),
         })
     }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
@@ -17,10 +18,12 @@ use crate::consume::position::Position;
 use crate::consume::start_at::StartAt;
 use crate::error::CoreError;
 use crate::lease::Lease;
+use crate::log::lake::Lake;
+use crate::log::subscription_keys::SubscriptionName;
 use crate::storage::Needs;
 use crate::subscription::{
-    Activity, CloseReason, Delivery, Subscription, SubscriptionHandle, SubscriptionMonitor,
-    SubscriptionOptions, SubscriptionStats, SubscriptionType,
+    Activity, CloseReason, Delivery, StoredSubscription, Subscription, SubscriptionHandle,
+    SubscriptionMonitor, SubscriptionOptions, SubscriptionStats, SubscriptionType,
 };
 
 /// How many messages are buffered at a time for a caller that receives them one by one.
@@ -50,6 +53,7 @@ pub struct SubscriptionBuilder {
     name: String,
     reading: ConsumerBuilder,
     subscription_type: Option<SubscriptionType>,
+    needs_table: bool,
     options: SubscriptionOptions,
 }
 
@@ -61,6 +65,7 @@ impl SubscriptionBuilder {
             name: name.to_owned(),
             reading,
             subscription_type: None,
+            needs_table: false,
             options,
         }
     }
@@ -214,34 +219,11 @@ impl SubscriptionBuilder {
     /// waits here until that consumer ends, and the other types share the messages with it.
     pub async fn open(self) -> Result<QueueSubscription, Error> {
         let name = name_of(&self.name)?;
-        let reading = self.reading.checked()?;
+        let consumer = self.reading.checked()?;
         self.check_durations()?;
 
-        // Skip the preflight's write checks, since a subscriber's access policy may allow PUTs only
-        // for the subscription's objects.
-        self.reading.queue.check_store(Needs::Read).await?;
         let lake = self.reading.queue.lake.bound();
-        let consumer = ConsumerOptions {
-            start: resolve(self.reading.start, &lake).await?,
-            ..reading
-        };
-
-        let open = |subscription_type| {
-            let options = SubscriptionOptions {
-                subscription_type,
-                consumer: consumer.clone(),
-                ..self.options.clone()
-            };
-            Subscription::open(&lake, name.clone(), options)
-        };
-        // If the caller chose no type and the default doesn't match, retry with the subscription's
-        // existing type.
-        let subscription = match open(self.subscription_type.unwrap_or_default()).await {
-            Err(CoreError::OtherType { existing, .. }) if self.subscription_type.is_none() => {
-                open(existing).await?
-            }
-            opened => opened?,
-        };
+        let subscription = self.subscribe(&lake, &name, consumer).await?;
 
         let monitor = Arc::new(SubscriptionMonitor::new(&lake, name).into());
         let control = SubscriptionControl {
@@ -258,6 +240,56 @@ impl SubscriptionBuilder {
             counting: JoinSet::from_iter([control.clone().count_backlog(registry.clone())]),
             control,
             failure: None,
+        })
+    }
+
+    /// Makes opening fail if there is no table yet, for `s3mq receive`.
+    #[doc(hidden)]
+    pub fn needs_table(self, needs_table: bool) -> Self {
+        Self {
+            needs_table,
+            ..self
+        }
+    }
+
+    fn subscribe<'a>(
+        &'a self,
+        lake: &'a Lake,
+        name: &'a SubscriptionName,
+        mut consumer: ConsumerOptions,
+    ) -> BoxFuture<'a, Result<Subscription, Error>> {
+        Box::pin(async move {
+            let reads = Box::pin(async {
+                consumer.start = resolve(self.reading.start, lake).await?;
+                Ok(StoredSubscription::read(lake, name).await?)
+            });
+            // A subscriber's access policy may allow PUTs only for the subscription's objects.
+            let mut stored = self
+                .reading
+                .queue
+                .beside_preflight(Needs::Read, reads)
+                .await?;
+            if self.needs_table && stored.opened().is_none() {
+                return Err(CoreError::NoTable(lake.describe()).into());
+            }
+            stored.delete_if_stale(lake, name).await?;
+
+            let subscription_type = self.subscription_type.or(stored.subscription_type());
+            let mut options = SubscriptionOptions {
+                subscription_type: subscription_type.unwrap_or_default(),
+                consumer,
+                ..self.options.clone()
+            };
+            match Subscription::open_stored(lake, name.clone(), options.clone(), stored, &|| {})
+                .await
+            {
+                // Another consumer has created the subscription meanwhile.
+                Err(CoreError::OtherType { existing, .. }) if self.subscription_type.is_none() => {
+                    options.subscription_type = existing;
+                    Ok(Subscription::open(lake, name.clone(), options).await?)
+                }
+                opened => Ok(opened?),
+            }
         })
     }
 
@@ -496,6 +528,12 @@ impl SubscriptionControl {
     /// See [`QueueSubscription::flush`].
     pub async fn flush(&self) -> Result<(), Error> {
         Ok(Box::pin(self.handle.save_with_dead_letters()).await?)
+    }
+
+    /// Whether this consumer's own messages up to `version` are acknowledged. Sends no request.
+    #[doc(hidden)]
+    pub fn has_passed(&self, version: u64) -> bool {
+        self.handle.mark_delete_position().version > version
     }
 
     /// See [`QueueSubscription::statistics`].

@@ -42,7 +42,7 @@ pub use answers::outcome::one_line;
 pub use checks::conditions::Conditions;
 pub(crate) use checks::conditions::{check_conditions, if_match_creates_objects};
 pub use checks::preflight::Needs;
-pub(crate) use checks::preflight::check_store;
+pub(crate) use checks::preflight::{check_bucket, check_objects};
 #[cfg(test)]
 pub(crate) use checks::races::{IfMatch, RaceOutcome, races_on};
 pub(crate) use checks::round_trips::measure_round_trips;

@@ -4,83 +4,127 @@
 //!
 //! A position is only valid together with its table's id, since a new table may reuse the path.
 
+use futures::future::BoxFuture;
+
+use super::SubscriptionType;
 use super::directory::{cursor_object, take_from_members};
 use super::state::SubscriptionState;
 use crate::consume::beginning::KnownTable;
 use crate::consume::options::Start;
 use crate::error::CoreError;
-use crate::lease::Record;
+use crate::lease::{Record, Version};
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::{CURSOR, SubscriptionName};
 use crate::storage::MAX_SKEW_MS;
 use crate::table::earlier_ids::{HadId, had_id};
-use crate::table::open::{OpenedTable, open_if_there};
+use crate::table::open::OpenedTable;
 
-/// Binds `lake` to its table, and deletes the subscription if it belongs to an earlier table.
-/// Returns the table, if there is one.
-///
-/// Fails if the subscription's position is beyond the end of the log, or follows a commit that the
-/// log doesn't have, since messages would be skipped. The position of a new subscription is
-/// `start`.
-pub(super) async fn bind(
-    lake: &Lake,
-    name: &SubscriptionName,
-    start: Start,
-) -> Result<Option<KnownTable>, CoreError> {
-    let cursor = cursor_object(lake, name);
-    loop {
-        // Read the cursor before the table. Otherwise a running consumer could move the cursor
-        // beyond the version that was opened.
-        let mut saved = cursor
-            .read()
-            .await?
-            .filter(|(record, _)| !record.state.is_deleted);
-        if let Some((record, _)) = &mut saved {
-            take_from_members(lake, name, &mut record.state).await?;
-        }
-        let keeping = lake.keeping_log();
-        let table = open_if_there(&keeping).await?;
-        let (position, is_asked_for) = match (saved, start) {
-            (Some((mut record, version)), _)
-                if is_stale(lake, name, &record.state, table.as_ref()).await? =>
+/// A subscription and its table, as they are in the store.
+pub(crate) struct StoredSubscription {
+    /// The cursor's object, with the positions that its members have saved.
+    pub(super) cursor: Option<(Record<SubscriptionState>, Version)>,
+    pub(super) table: Option<KnownTable>,
+}
+
+impl StoredSubscription {
+    /// Reads the cursor and the table, which binds `lake` to the table. Writes nothing.
+    pub(crate) fn read<'a>(
+        lake: &'a Lake,
+        name: &'a SubscriptionName,
+    ) -> BoxFuture<'a, Result<Self, CoreError>> {
+        Box::pin(async move {
+            // Read the cursor before the table. Otherwise a running consumer could move the cursor
+            // beyond the version that was opened.
+            let mut cursor = cursor_object(lake, name).read().await?;
+            if let Some((record, _)) = &mut cursor
+                && !record.state.is_deleted
             {
-                let place = lake.describe();
-                tracing::warn!(
-                    "the subscription {name} belonged to an earlier table at {place}; \
-                     it begins anew"
-                );
-                record.state = SubscriptionState::deleted(record.state.subscription_type);
-                cursor.fence_holder(record, version).await?;
-                continue;
+                take_from_members(lake, name, &mut record.state).await?;
             }
-            (Some((Record { state, .. }, _)), _) if !state.slots.is_empty() => {
-                refuse_unknown_id(lake, name, &state)?;
-                if let Some(table) = &table
-                    && let Some(commit) = state.undone_commit(&keeping, table.version).await?
+            let table = KnownTable::open(lake).await?;
+            Ok(Self { cursor, table })
+        })
+    }
+
+    /// The saved state; `None` if the subscription is new or deleted.
+    fn state(&self) -> Option<&SubscriptionState> {
+        let (record, _) = self.cursor.as_ref()?;
+        (!record.state.is_deleted).then_some(&record.state)
+    }
+
+    pub(crate) fn subscription_type(&self) -> Option<SubscriptionType> {
+        self.state().map(|state| state.subscription_type)
+    }
+
+    pub(crate) fn opened(&self) -> Option<&OpenedTable> {
+        self.table.as_ref().map(|table| &table.opened)
+    }
+
+    /// Deletes the subscription if it belongs to an earlier table.
+    pub(crate) async fn delete_if_stale(
+        &mut self,
+        lake: &Lake,
+        name: &SubscriptionName,
+    ) -> Result<(), CoreError> {
+        while let Some(state) = self.state()
+            && is_stale(lake, name, state, self.opened()).await?
+            && let Some((mut record, version)) = self.cursor.clone()
+        {
+            let place = lake.describe();
+            tracing::warn!(
+                "the subscription {name} belonged to an earlier table at {place}; it begins anew"
+            );
+            record.state = SubscriptionState::deleted(record.state.subscription_type);
+            cursor_object(lake, name)
+                .fence_holder(record, version)
+                .await?;
+            *self = Self::read(lake, name).await?;
+        }
+        Ok(())
+    }
+
+    /// Fails if the subscription's position is beyond the end of the log, or follows a commit that
+    /// the log doesn't have, since messages would be skipped. The position of a new subscription is
+    /// `start`.
+    pub(super) async fn check_position(
+        &self,
+        lake: &Lake,
+        name: &SubscriptionName,
+        start: Start,
+    ) -> Result<(), CoreError> {
+        let saved = self.state().filter(|state| !state.slots.is_empty());
+        let position = match (saved, start) {
+            (Some(state), _) => {
+                refuse_unknown_id(lake, name, state)?;
+                if let Some(KnownTable {
+                    keeping, opened, ..
+                }) = &self.table
+                    && let Some(commit) = state.undone_commit(keeping, opened.version).await?
                 {
                     return Err(lake.cannot("consume", commit.describe_undone(name)));
                 }
-                (state.read_until().version, false)
+                state.read_until().version
             }
-            (_, Start::Version(version)) => (version, true),
-            _ => (0, false),
+            (None, Start::Version(version)) => version,
+            (None, Start::Earliest | Start::Latest) => 0,
         };
-        let next = table.as_ref().map_or(0, |table| table.version + 1);
-        if position > next.max(1) {
-            let problem = format!(
-                "the subscription `{name}` would be at version {position}, and the next version \
-                 is {next}; start it at an earlier version, or seek it to one"
-            );
-            if is_asked_for {
-                return Err(CoreError::OutsideLog {
-                    action: "consume",
-                    place: lake.describe(),
-                    detail: problem,
-                });
-            }
+
+        let next = self.opened().map_or(0, |table| table.version + 1);
+        if position <= next.max(1) {
+            return Ok(());
+        }
+        let problem = format!(
+            "the subscription `{name}` would be at version {position}, and the next version is \
+             {next}; start it at an earlier version, or seek it to one"
+        );
+        if saved.is_some() {
             return Err(lake.cannot("consume", problem));
         }
-        return Ok(table.map(|opened| KnownTable { keeping, opened }));
+        Err(CoreError::OutsideLog {
+            action: "consume",
+            place: lake.describe(),
+            detail: problem,
+        })
     }
 }
 

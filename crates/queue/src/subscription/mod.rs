@@ -56,6 +56,7 @@ use std::time::Duration;
 
 use crate::consume::options::ConsumerOptions;
 pub(crate) use crate::subscription_spec::SubscriptionType;
+pub(crate) use binding::StoredSubscription;
 pub use consumer::{Activity, SubscriptionHandle, WaitReason};
 pub(crate) use consumer::{
     ConsumerProgress, DeliveryStats, Dispatcher, Receiver, Subscription, TimedWait,

@@ -20,7 +20,7 @@ use crate::log::lake::Lake;
 use crate::storage::one_line;
 
 /// The state of a table at its latest version when it was opened.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct OpenedTable {
     pub version: u64,
     /// All versions from this one to `version` are plain appends.

@@ -36,7 +36,7 @@ fn builder(server: &Server, url: &str) -> QueueBuilder {
     ])
 }
 
-async fn queue(server: &Server) -> Queue {
+pub(crate) async fn queue(server: &Server) -> Queue {
     builder(server, "s3://s3mq/orders").open().await.unwrap()
 }
 

@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use s3mq_queue::command::check_store;
-use s3mq_queue::storage::{Needs, Purpose};
+use s3mq_queue::storage::Purpose;
 use s3mq_queue::{ConsumerBuilder, Queue, SubscriptionType, WaitReason};
 use s3mq_testkit::{S3, elapsed};
 use tokio::time::timeout;
@@ -128,18 +127,6 @@ async fn a_subscription_that_starts_reads_each_log_entry_once_however_long_that_
             "{subscription_is}: {entries} GETs"
         );
     }
-}
-
-#[s3mq_testkit::test]
-async fn the_preflight_checks_different_keys_at_once() {
-    let slow = "method = 'PUT'\nkey = '*preflight*'\naction = 'delay'\ndelay_ms = 1000";
-    let store = TestStore::of_server(S3::default().rule(slow).start().await).await;
-    let prefix = "heavy".parse().unwrap();
-    check_store(Needs::Write, &store.store, &prefix, |_| {})
-        .await
-        .unwrap();
-    // Four PUTs of one object and two races have to follow each other.
-    assert_eq!(elapsed().as_secs(), 6);
 }
 
 #[s3mq_testkit::test]

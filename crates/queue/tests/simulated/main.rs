@@ -17,5 +17,6 @@ mod queue;
 mod reading;
 mod retention;
 mod rows;
+mod short_jobs;
 mod subscription;
 mod support;

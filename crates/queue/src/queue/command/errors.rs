@@ -10,6 +10,8 @@ use crate::queue::Error;
 pub enum Problem {
     /// An option is wrong, or doesn't fit the subscription that it names.
     Options,
+    /// There is no table at the path.
+    NoTable,
     /// s3mq didn't create the table.
     ForeignTable,
     /// The table's path has objects that s3mq didn't make.
@@ -35,11 +37,10 @@ impl Error {
             Some(CoreError::Stalled { .. }) => Problem::Stalled,
             Some(CoreError::CleanedAway { .. }) => Problem::CleanedAway,
             Some(CoreError::RowsRemoved { .. }) => Problem::RowsRemoved,
+            Some(CoreError::NoTable(_)) => Problem::NoTable,
             // For compatibility, these errors keep the exit code of a general failure, unlike the
             // other errors of their kinds.
-            Some(
-                CoreError::NoTable(_) | CoreError::OutsideLog { .. } | CoreError::Vanished { .. },
-            ) => Problem::Other,
+            Some(CoreError::OutsideLog { .. } | CoreError::Vanished { .. }) => Problem::Other,
             _ => match self.kind() {
                 ErrorKind::Invalid | ErrorKind::NotFound => Problem::Options,
                 ErrorKind::Broken => Problem::BrokenLog,

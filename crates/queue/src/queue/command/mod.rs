@@ -12,9 +12,11 @@ pub use self::errors::Problem;
 pub use self::roles::MakeCheckpoint;
 pub(crate) use self::stores::check_reporting;
 pub use self::stores::{
-    check_conditions, check_if_match, check_store, connect, ensure_bucket, measure_round_trips,
+    check_bucket, check_conditions, check_if_match, check_objects, check_store, connect,
+    ensure_bucket, measure_round_trips,
 };
 pub use self::subscriptions::{Dispatch, Inbox, Monitor, OpenSubscription};
+pub use super::preflight::SharedPreflight;
 pub use super::producer::PacedProducer;
 pub use crate::consume::options::ConsumerOptions as ConsumerSettings;
 pub use crate::log::ranges::{RANGE_BYTES, ranges_of};

@@ -40,15 +40,32 @@ pub async fn check_store(
         .map_err(store_error)
 }
 
+/// The first step of [`check_store`], which fails if the bucket can't be reached.
+pub async fn check_bucket(store: &Store, prefix: &Prefix) -> Result<(), Error> {
+    storage::check_bucket(store, prefix)
+        .await
+        .map_err(store_error)
+}
+
+/// The second step of [`check_store`], which writes test objects.
+pub async fn check_objects(needs: Needs, store: &Store, prefix: &Prefix) -> Result<bool, Error> {
+    storage::check_objects(needs, store, prefix, Box::new(|_| {}))
+        .await
+        .map_err(store_error)
+}
+
 pub(crate) async fn check_reporting(
     needs: Needs,
     store: &Store,
     prefix: &Prefix,
     mut report: impl FnMut(&'static str),
 ) -> Result<bool, StoreError> {
+    storage::check_bucket(store, prefix).await?;
+    report("the store answers, the credentials work, the bucket is there");
+
     // The passed checks reach `report` through a channel, since `report` need not be `Send`.
     let (sender, mut passed) = mpsc::unbounded_channel();
-    let checks = storage::check_store(
+    let checks = storage::check_objects(
         needs,
         store,
         prefix,

@@ -8,6 +8,7 @@ use crate::error::Foreign;
 use crate::lease::Lease;
 use crate::log::lake::{Discovery, Lake};
 use crate::produce::preload::{PreloadOptions, Preloaded, Writers, preload};
+use crate::queue::preflight::{Preflights, SharedPreflight};
 use crate::queue::{Error, Queue};
 use crate::retention::preview::{RoundPreview, preview};
 use crate::retention::{self, Maintained, RetentionOptions};
@@ -19,9 +20,19 @@ use crate::table::{bench_lock, clean, ownership};
 #[doc(hidden)]
 impl Queue {
     /// Returns the queue at `prefix`, without sending a request. The store must have passed its
-    /// preflight checks already.
+    /// preflight checks already, unless [`Self::with_preflight`] follows.
     pub fn at(store: &Store, prefix: Prefix) -> Result<Self, Error> {
         Ok(Self::from_checked(Lake::new(store, prefix)?))
+    }
+
+    /// Returns this queue with producers and subscriptions that write nothing until `preflight` has
+    /// passed.
+    #[must_use]
+    pub fn with_preflight(&self, preflight: SharedPreflight) -> Self {
+        Self {
+            preflights: Preflights::Given(preflight).into(),
+            ..self.clone()
+        }
     }
 
     /// Returns this queue, bound to the first table that it or a clone opens. Any other table is

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use s3mq_rows::Schema;
 
+use self::table::FoundTable;
 use super::producer::{Epochs, QueueProducer, Rules};
 use super::{Error, ErrorKind, Queue, check_duration};
 use crate::data::columns::OptionalColumn;
@@ -17,7 +18,6 @@ use crate::produce::options::ProducerOptions;
 use crate::produce::patience::CloseDeadline;
 use crate::produce::progress::LogTip;
 use crate::retention::{RetentionOptions, RetentionTask};
-use crate::storage::Needs;
 use crate::table::access::is_append_only;
 use crate::table::open::OpenedTable;
 use crate::table::ownership::{IfForeign, check_writable};
@@ -59,6 +59,8 @@ pub struct ProducerBuilder {
     retention: Option<Duration>,
     keep_unacknowledged: bool,
     compact: bool,
+    /// The result of [`Self::prepare`].
+    found: Option<FoundTable>,
 }
 
 impl ProducerBuilder {
@@ -79,6 +81,7 @@ impl ProducerBuilder {
             retention: None,
             keep_unacknowledged: false,
             compact: false,
+            found: None,
         }
     }
 
@@ -259,14 +262,20 @@ impl ProducerBuilder {
         self
     }
 
+    /// Does the first part of opening ahead, for `s3mq send`: checks the store and reads the table.
+    #[doc(hidden)]
+    pub async fn prepare(mut self) -> Result<Self, Error> {
+        self.found = Some(self.find_table().await?);
+        Ok(self)
+    }
+
     /// Opens the producer, and creates the table if there is none.
     pub async fn open(self) -> Result<QueueProducer, Error> {
         self.check()?;
-        self.queue.check_store(Needs::Write).await?;
 
-        let lake = self.queue.lake.bound();
+        let FoundTable { lake, existing, .. } = self.find_table().await?;
         let interval = self.commit_interval.max(Cadence::MIN_INTERVAL);
-        let (opened, schema) = self.open_table(&lake).await?;
+        let (opened, schema) = self.open_table(&lake, existing).await?;
         let has_keys = schema.is_none()
             && self.keys != Some(false)
             && OptionalColumn::of(&opened.metadata).contains(&OptionalColumn::Key);

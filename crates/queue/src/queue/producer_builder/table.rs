@@ -2,16 +2,20 @@
 //! options.
 
 use futures::future::BoxFuture;
+use s3mq_clock::BootInstant;
 use s3mq_rows::Schema;
 
 use super::{ProducerBuilder, check_expirable};
 use crate::data::columns::OptionalColumn;
+use crate::log::appends::cached_appends_since;
 use crate::log::entry::Metadata;
 use crate::log::lake::Lake;
 use crate::queue::Error;
+use crate::storage::Needs;
 use crate::storage::remedy::Remedy;
 use crate::table::access::Access;
 use crate::table::add_columns::{try_commit_schema, with_columns};
+use crate::table::commit::TIP_MAY_BE_STALE;
 use crate::table::create::{NewTable, create_if_absent};
 use crate::table::open::{OpenedTable, open};
 use crate::table::ownership::{IfForeign, check_writable};
@@ -19,24 +23,59 @@ use crate::table::schema::has_rows;
 use crate::table::unsupported::Unsupported;
 use crate::table::writing::{check_key, schema_for_writing};
 
+/// What a producer has found at its path, on a store that has passed the preflight.
+#[derive(Clone, Debug)]
+pub(super) struct FoundTable {
+    /// A handle that is bound to `existing`.
+    pub lake: Lake,
+    pub existing: Option<OpenedTable>,
+    found_at: BootInstant,
+}
+
 impl ProducerBuilder {
-    /// Opens or creates the table. Also returns the table's schema if its messages are rows.
+    /// Looks for the table while the store is checked, unless that was done a moment ago.
+    pub(super) fn find_table(&self) -> BoxFuture<'_, Result<FoundTable, Error>> {
+        Box::pin(async {
+            if let Some(found) = &self.found
+                && found.found_at.elapsed() < TIP_MAY_BE_STALE
+            {
+                return Ok(found.clone());
+            }
+            let lake = self.queue.lake.bound();
+            let reading = Box::pin(open_existing(&lake));
+            let existing = self.queue.beside_preflight(Needs::Write, reading).await?;
+            Ok(FoundTable {
+                lake,
+                existing,
+                found_at: BootInstant::now(),
+            })
+        })
+    }
+
+    /// Checks the `existing` table, or creates one. Also returns its schema if its messages are rows.
     pub(super) fn open_table<'a>(
         &'a self,
         lake: &'a Lake,
+        existing: Option<OpenedTable>,
     ) -> BoxFuture<'a, Result<(OpenedTable, Option<Schema>), Error>> {
-        Box::pin(self.open_table_unboxed(lake))
+        Box::pin(self.open_table_unboxed(lake, existing))
     }
 
     async fn open_table_unboxed(
         &self,
         lake: &Lake,
+        existing: Option<OpenedTable>,
     ) -> Result<(OpenedTable, Option<Schema>), Error> {
-        self.create_table_if_absent(lake).await?;
+        let mut opened = match existing {
+            Some(existing) => existing,
+            None => {
+                self.create_table_if_absent(lake).await?;
+                open(lake).await?
+            }
+        };
 
         // The loop repeats only after this producer or another writer has changed the table.
         loop {
-            let opened = open(lake).await?;
             let OpenedTable {
                 protocol, metadata, ..
             } = &opened;
@@ -52,6 +91,7 @@ impl ProducerBuilder {
                 Some(grown) => try_commit_schema(lake, &opened, grown).await?,
                 None => return Ok((opened, schema)),
             }
+            opened = open(lake).await?;
         }
     }
 
@@ -143,4 +183,16 @@ impl ProducerBuilder {
         check_key(metadata, self.key.as_deref())?;
         Ok(Some(schema))
     }
+}
+
+/// Opens the table; `None` if there is none.
+async fn open_existing(lake: &Lake) -> Result<Option<OpenedTable>, Error> {
+    if !lake.has_entries().await? {
+        return Ok(None);
+    }
+    // The cache fetches a small checkpoint with one GET.
+    let keeping = lake.keeping_log();
+    let mut opened = open(&keeping).await?;
+    opened.appends_since = cached_appends_since(&keeping, opened.appends_since);
+    Ok(Some(opened))
 }

@@ -1,6 +1,7 @@
 //! Checks, before anything is measured, that the store does what the queue depends on. For example,
 //! if a store ignores `If-None-Match: *`, two producers silently overwrite each other's commits.
-//! The checks write objects below the prefix and delete them again.
+//! The checks write objects below the prefix and delete them again. Each producer and subscription
+//! waits for them, so checks of different keys run at once.
 
 use std::time::Duration;
 
@@ -11,7 +12,7 @@ use object_store::{Error, ObjectStoreExt, PutMode, PutPayload, UpdateVersion};
 use s3mq_clock::monotonic_ns;
 
 use super::conditions::{is_temporary, is_unrelated_to_condition};
-use super::races::{IfMatch, RaceOutcome, check_atomic, races_on};
+use super::races::{IF_MATCH, IfMatch, RACERS, RaceOutcome, check_atomic, races_on};
 use super::scratch::{
     check_cleanup, create, create_own, delete_all, numbered_keys, scratch_directory,
 };
@@ -21,7 +22,7 @@ use crate::storage::{RequestFailed, Store, one_line};
 
 /// How many objects are written: enough to see in which order the store lists them.
 const KEYS: usize = 4;
-/// The number of keys on which conditional PUTs are raced.
+/// The number of keys on which a bench races conditional PUTs.
 const RACES: usize = 4;
 
 /// Size of the object that is read back. Some servers buffer small answers to find out their
@@ -31,6 +32,8 @@ const BODY_BYTES: usize = 4 << 10;
 const FILLER: &str = "first ";
 /// Pause between two attempts to reach the store.
 const PAUSE: Duration = Duration::from_millis(100);
+
+const IF_MATCH_WORKS: &str = "PUT with If-Match replaces that object, and no other";
 
 /// The permissions that a process needs below its prefix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,46 +46,54 @@ pub enum Needs {
     Delete,
 }
 
-/// Runs the preflight, and calls `report` for each check that passes. The store may deny requests
-/// that `needs` doesn't include.
+/// The first step of the preflight. Lists the bucket until the store answers without a temporary
+/// error, or the retry timeout ends.
+pub(crate) async fn check_bucket(store: &Store, prefix: &Prefix) -> Result<(), StoreError> {
+    let started_ns = monotonic_ns();
+    while let Err(error) = store.admin().diagnose(prefix).await {
+        let waited = Duration::from_nanos(monotonic_ns() - started_ns);
+        // A store that can't be reached isn't waited for, since its address may be wrong.
+        if error.cause != Cause::Failing || waited > store.config().retry_timeout {
+            return Err(error);
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+    Ok(())
+}
+
+/// The second step of the preflight. Calls `report` for each check that passes. The store may deny
+/// requests that `needs` doesn't include.
 ///
 /// Returns whether the bucket was seen to be versioned. That takes a write, so the result is false
 /// for a reader that may not write.
-pub(crate) fn check_store<'a>(
+pub(crate) fn check_objects<'a>(
     needs: Needs,
     store: &'a Store,
     prefix: &'a Prefix,
-    mut report: Box<dyn FnMut(&'static str) + Send>,
+    report: Box<dyn FnMut(&'static str) + Send>,
 ) -> BoxFuture<'a, Result<bool, StoreError>> {
     Box::pin(async move {
-        wait_for_bucket(store, prefix).await?;
-        report("the store answers, the credentials work, the bucket is there");
-
-        let directory = scratch_directory(prefix);
-        let keys = numbered_keys(&directory, "object", KEYS);
-        // Producers and subscriptions start often, so they run only one race.
-        let races = if needs == Needs::Delete { RACES } else { 1 };
-        let race_keys = numbered_keys(&directory, "race", races);
-        let content = FILLER.repeat(BODY_BYTES / FILLER.len());
-        let result = match create_own(store.objects().as_ref(), &keys[0], content.clone()).await {
-            Ok(()) => {
-                report("PUT with If-None-Match: * creates an object");
-                run_checks(store, &directory, &keys, &race_keys, &content, &mut report).await
-            }
+        let mut checks = ObjectChecks {
+            needs,
+            store,
+            prefix,
+            directory: scratch_directory(prefix),
+            keys: Vec::new(),
+            report,
+        };
+        let result = match checks.try_writing_as_reader().await {
+            Ok(()) => checks.run().await,
             // A reader needn't write, so the reason for the refusal (a policy, a quota or a missing
             // header) doesn't matter.
-            Err(error) if needs == Needs::Read && is_refusal(&error) => return Ok(false),
-            Err(error) => {
-                let what = format!("PUT with If-None-Match: * below `{prefix}`");
-                Err(store.request_error(&what, &error))
-            }
+            Err(error) if is_refusal(&error) => return Ok(false),
+            Err(error) => Err(creation_error(store, prefix, &error)),
         };
 
         // Clean up after a failed check too. If both steps fail, report the check's error.
-        let cleanup = clean_up(store, &directory, [keys, race_keys].concat()).await;
+        let cleanup = clean_up(store, &checks.directory, checks.keys).await;
         let is_versioned = result?;
         match cleanup {
-            Cleanup::Done => report("DELETE works"),
+            Cleanup::Done => (checks.report)("DELETE works"),
             Cleanup::Denied(error) if needs != Needs::Delete => {
                 tracing::warn!("the preflight's test objects stay: {error}");
             }
@@ -90,6 +101,127 @@ pub(crate) fn check_store<'a>(
         }
         Ok(is_versioned)
     })
+}
+
+/// One run of the checks that write objects.
+struct ObjectChecks<'a> {
+    needs: Needs,
+    store: &'a Store,
+    prefix: &'a Prefix,
+    directory: Prefix,
+    /// The keys that may have been written.
+    keys: Vec<Path>,
+    report: Box<dyn FnMut(&'static str) + Send>,
+}
+
+impl ObjectChecks<'_> {
+    /// Returns the keys for some test objects, and notes them for the cleanup.
+    fn new_keys(&mut self, name: &str, count: usize) -> Vec<Path> {
+        let keys = numbered_keys(&self.directory, name, count);
+        self.keys.extend_from_slice(&keys);
+        keys
+    }
+
+    /// A reader sends one PUT before all others, since its policy may deny them.
+    async fn try_writing_as_reader(&mut self) -> Result<(), Error> {
+        if self.needs != Needs::Read {
+            return Ok(());
+        }
+        let keys = self.new_keys("permission", 1);
+        create_own(self.store.objects().as_ref(), &keys[0], FILLER.to_owned()).await
+    }
+
+    /// Runs the checks, and returns whether the bucket is versioned.
+    async fn run(&mut self) -> Result<bool, StoreError> {
+        let store = self.store;
+        let keys = self.new_keys("object", KEYS);
+        let race_keys = self.new_keys("race-first", 1);
+        let absent_key = self.directory.join("absent");
+        let absence_then_race = async {
+            // These GETs also open a connection for each racer. Handshakes would spread the PUTs of
+            // the race apart.
+            let gets = (0..RACERS).map(|_| check_absent(store, &absent_key));
+            let absence = future::try_join_all(gets).await;
+            let race = races_on(store.objects().as_ref(), &race_keys[0], IfMatch::Works).await;
+            (absence, race)
+        };
+        // All checks run to their end, so that no object appears after the deletion.
+        let (stored, listing, (absence, first_race)) = future::join3(
+            check_creating(store, self.prefix, &keys[0], &mut self.report),
+            check_listing(store, &self.directory, &keys[1..]),
+            absence_then_race,
+        )
+        .await;
+
+        let stored = stored?;
+        // If versioning is suspended, new objects have the version `null`, and each replaces the
+        // one before.
+        let is_versioned = stored.version.as_ref().is_some_and(|id| id != "null");
+        self.check_conditions(first_race, &keys[0], stored).await?;
+
+        listing?;
+        (self.report)("objects are listed at once");
+        if !store.lists_in_order() {
+            (self.report)(
+                "they are listed in an order of the store's own: listings are read to their end \
+                 and sorted",
+            );
+        }
+        (self.report)("GET returns what was written");
+        absence?;
+        (self.report)("GET of an absent key returns 404");
+        Ok(is_versioned)
+    }
+
+    /// Fails if a race of conditional PUTs has several winners. The object at `key` has `version`.
+    ///
+    /// If `first_race` had one winner, the store has accepted a current ETag and no stale one. That
+    /// is enough for producers and subscriptions, which start often. Otherwise, and for a bench,
+    /// `If-Match` is tested step by step, and further races follow.
+    async fn check_conditions(
+        &mut self,
+        first_race: RaceOutcome,
+        key: &Path,
+        version: UpdateVersion,
+    ) -> Result<(), StoreError> {
+        let mut outcomes = vec![first_race];
+        if first_race == RaceOutcome::OneWinner && self.needs != Needs::Delete {
+            (self.report)(IF_MATCH_WORKS);
+        } else {
+            let if_match = check_replacing(self.store, key, version, &mut self.report).await;
+            if if_match == IfMatch::Unusable {
+                // A store that ignores `If-Match` lets all racers win, but commits don't need it.
+                outcomes.retain(|outcome| *outcome != RaceOutcome::SeveralWinners(IF_MATCH));
+            }
+            outcomes.extend(self.further_races(if_match).await);
+        }
+
+        check_atomic(self.store, &outcomes)?;
+        if outcomes.contains(&RaceOutcome::OneWinner) {
+            (self.report)("in a few races of conditional PUTs, only one wins");
+        } else {
+            tracing::warn!(
+                "simultaneous conditional PUTs all failed: it is unknown whether they are atomic"
+            );
+        }
+        Ok(())
+    }
+
+    async fn further_races(&mut self, if_match: IfMatch) -> Vec<RaceOutcome> {
+        let count = if self.needs == Needs::Delete {
+            RACES - 1
+        } else {
+            1
+        };
+        let objects = self.store.objects().as_ref();
+        let mut outcomes = Vec::new();
+        // Two races at a time find their connections open.
+        for round in self.new_keys("race", count).chunks(2) {
+            let races = round.iter().map(|key| races_on(objects, key, if_match));
+            outcomes.extend(future::join_all(races).await);
+        }
+        outcomes
+    }
 }
 
 /// The outcome of deleting the test objects.
@@ -111,80 +243,33 @@ async fn clean_up(store: &Store, directory: &Prefix, keys: Vec<Path>) -> Cleanup
     }
 }
 
-/// Lists the bucket until the store answers without a temporary error, or the retry timeout ends.
-async fn wait_for_bucket(store: &Store, prefix: &Prefix) -> Result<(), StoreError> {
-    let started_ns = monotonic_ns();
-    while let Err(error) = store.admin().diagnose(prefix).await {
-        let waited = Duration::from_nanos(monotonic_ns() - started_ns);
-        // A store that can't be reached isn't waited for, since its address may be wrong.
-        if error.cause != Cause::Failing || waited > store.config().retry_timeout {
-            return Err(error);
-        }
-        tokio::time::sleep(PAUSE).await;
-    }
-    Ok(())
-}
-
 fn is_refusal(error: &Error) -> bool {
     RequestFailed::among_causes(error).is_some_and(|failed| !failed.is_retryable)
 }
 
-/// Runs the checks that follow once the first of `keys` was created with `content`. Returns whether
-/// the bucket is versioned.
-async fn run_checks(
-    store: &Store,
-    directory: &Prefix,
-    keys: &[Path],
-    race_keys: &[Path],
-    content: &str,
-    report: &mut impl FnMut(&'static str),
-) -> Result<bool, StoreError> {
-    let (key, others) = keys
-        .split_first()
-        .ok_or_else(|| StoreError::other("no key".to_owned()))?;
-    let absent_key = key.clone().join("absent");
-    // Checks of different keys run at once, since each producer and subscription waits for them.
-    // All of them run to their end, so that no object appears after the deletion.
-    let (conditions, listing, absence) = future::join3(
-        check_conditional_puts(store, key, race_keys, content, report),
-        check_listing(store, directory, others),
-        check_absent(store, &absent_key),
+fn creation_error(store: &Store, prefix: &Prefix, error: &Error) -> StoreError {
+    store.request_error(
+        &format!("PUT with If-None-Match: * below `{prefix}`"),
+        error,
     )
-    .await;
-
-    let is_versioned = conditions?;
-    listing?;
-    report("objects are listed at once");
-    if !store.lists_in_order() {
-        report(
-            "they are listed in an order of the store's own: listings are read to their end \
-             and sorted",
-        );
-    }
-    report("GET returns what was written");
-    absence?;
-    report("GET of an absent key returns 404");
-    Ok(is_versioned)
 }
 
-/// Checks both conditions on `key`, which has `content`, and then in races. Returns whether the
-/// bucket is versioned.
-async fn check_conditional_puts(
+/// Fails unless `key` can be created once, and only once. Returns the object's version.
+async fn check_creating(
     store: &Store,
+    prefix: &Prefix,
     key: &Path,
-    race_keys: &[Path],
-    content: &str,
     report: &mut impl FnMut(&'static str),
-) -> Result<bool, StoreError> {
-    let stored = check_second_create(store, key, content).await?;
-    report("the same PUT again is refused, the object is unchanged");
-    // If versioning is suspended, new objects have the version `null`, and each replaces the one
-    // before.
-    let is_versioned = stored.version.as_ref().is_some_and(|id| id != "null");
+) -> Result<UpdateVersion, StoreError> {
+    let content = FILLER.repeat(BODY_BYTES / FILLER.len());
+    create_own(store.objects().as_ref(), key, content.clone())
+        .await
+        .map_err(|error| creation_error(store, prefix, &error))?;
+    report("PUT with If-None-Match: * creates an object");
 
-    let if_match = check_replacing(store, key, stored, report).await;
-    check_races(store, race_keys, if_match, report).await?;
-    Ok(is_versioned)
+    let stored = check_second_create(store, key, &content).await?;
+    report("the same PUT again is refused, the object is unchanged");
+    Ok(stored)
 }
 
 /// Sends a second PUT with `If-None-Match: *` to `key`, which already has `content`. Fails unless
@@ -292,48 +377,19 @@ async fn replace_twice(
             Ok(IfMatch::Unusable)
         }
         Err(Error::Precondition { .. }) => {
-            report("PUT with If-Match replaces that object, and no other");
+            report(IF_MATCH_WORKS);
             Ok(IfMatch::Works)
         }
         Err(error) => Err(error),
     }
 }
 
-/// Fails if a race of conditional PUTs on one of `keys` has several winners.
-async fn check_races(
-    store: &Store,
-    keys: &[Path],
-    if_match: IfMatch,
-    report: &mut impl FnMut(&'static str),
-) -> Result<(), StoreError> {
-    let objects = store.objects().as_ref();
-    let mut outcomes = Vec::new();
-    // The races run in two rounds. Handshakes spread the first round's PUTs apart, while the second
-    // round finds its connections open.
-    for round in keys.chunks(RACES / 2) {
-        let races = round.iter().map(|key| races_on(objects, key, if_match));
-        outcomes.extend(future::join_all(races).await);
-    }
-
-    check_atomic(store, &outcomes)?;
-    if outcomes.contains(&RaceOutcome::OneWinner) {
-        report("in a few races of conditional PUTs, only one wins");
-    } else {
-        tracing::warn!(
-            "simultaneous conditional PUTs all failed: it is unknown whether they are atomic"
-        );
-    }
-    Ok(())
-}
-
 /// Writes `keys`, and fails unless the next listing has them all.
 async fn check_listing(store: &Store, directory: &Prefix, keys: &[Path]) -> Result<(), StoreError> {
     let objects = store.objects().as_ref();
-    for key in keys {
-        objects
-            .put(key, PutPayload::from_static(b"x"))
-            .await
-            .map_err(|error| store.request_error("PUT", &error))?;
+    let put = |key| objects.put(key, PutPayload::from_static(b"x"));
+    for written in future::join_all(keys.iter().map(put)).await {
+        written.map_err(|error| store.request_error("PUT", &error))?;
     }
     let listed: Vec<_> = objects
         .list(Some(directory.path()))

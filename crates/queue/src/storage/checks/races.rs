@@ -8,7 +8,9 @@ use s3mq_seam::random;
 use crate::storage::{RequestFailed, Store, StoreError};
 
 /// How many PUTs race on a key. Each PUT uses a separate connection.
-const RACERS: usize = 3;
+pub(super) const RACERS: usize = 3;
+
+pub(super) const IF_MATCH: &str = "If-Match";
 
 /// Whether a store's `If-Match` replaces the version that it names, and no other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,7 +61,7 @@ pub(crate) async fn races_on(
     if if_match == IfMatch::Unusable {
         return RaceOutcome::OneWinner;
     }
-    match race(objects, key, PutMode::Update(version), "If-Match").await {
+    match race(objects, key, PutMode::Update(version), IF_MATCH).await {
         Ok(_) => RaceOutcome::OneWinner,
         Err(outcome) => outcome,
     }

@@ -19,7 +19,7 @@ use crate::error::CoreError;
 use crate::lease::{Lease, POLL, RENEWALS, ReleaseGuard, Taken, Watch};
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
-use crate::subscription::binding::bind;
+use crate::subscription::binding::StoredSubscription;
 use crate::subscription::dead_letters::DeadLetters;
 use crate::subscription::delivery::DeliverySchedule;
 use crate::subscription::directory::{cursor_object, holder, member_object, register};
@@ -47,23 +47,42 @@ impl Subscription {
         options: SubscriptionOptions,
         on_standby: &'a (dyn Fn() + Sync),
     ) -> BoxFuture<'a, Result<Self, CoreError>> {
-        Box::pin(Self::open_unboxed(lake, name, options, on_standby))
+        Box::pin(async move {
+            let lake = &lake.bound();
+            let mut stored = StoredSubscription::read(lake, &name).await?;
+            stored.delete_if_stale(lake, &name).await?;
+            Self::open_stored(lake, name, options, stored, on_standby).await
+        })
+    }
+
+    /// Like [`Self::open_or_stand_by`], for a subscription that was just read through `lake`, and
+    /// isn't stale.
+    pub(crate) fn open_stored<'a>(
+        lake: &'a Lake,
+        name: SubscriptionName,
+        options: SubscriptionOptions,
+        stored: StoredSubscription,
+        on_standby: &'a (dyn Fn() + Sync),
+    ) -> BoxFuture<'a, Result<Self, CoreError>> {
+        Box::pin(Self::open_unboxed(lake, name, options, stored, on_standby))
     }
 
     async fn open_unboxed(
         lake: &Lake,
         name: SubscriptionName,
         mut options: SubscriptionOptions,
+        stored: StoredSubscription,
         on_standby: &(dyn Fn() + Sync),
     ) -> Result<Self, CoreError> {
         Lease::warn_if_short(options.lease);
-        let lake = &lake.bound();
-        let mut table = bind(lake, &name, options.consumer.start).await?;
+        stored
+            .check_position(lake, &name, options.consumer.start)
+            .await?;
+        let StoredSubscription { cursor, mut table } = stored;
         let latest_version = table.as_ref().map(|table| table.opened.version);
         let id = random::id();
         let subscription_type = options.subscription_type;
 
-        let cursor = cursor_object(lake, &name).read().await?;
         let saved = cursor.as_ref().map(|(record, _)| record);
         let given = Reading {
             needs_key: subscription_type == SubscriptionType::KeyShared,
