@@ -24,8 +24,21 @@ pub(super) fn assign(assignment: &mut SubscriptionState, members: &BTreeMap<Uuid
         missing: missing_slots(assignment, members),
         last: None,
     };
-    assign_free_slots(assignment, &mut balance);
+    let generation = unused_generation(assignment, members);
+    assign_free_slots(assignment, &mut balance, generation);
     name_next_owners(assignment, &mut balance);
+}
+
+/// A generation that is higher than that of any slot, so that the generation alone tells which of
+/// two owners came later.
+///
+/// The members' slots count too. A backup may have copied a member later than the assignment and
+/// the log. With the same generation again, its cursors would be believed, and skip new messages.
+fn unused_generation(assignment: &SubscriptionState, members: &BTreeMap<Uuid, MemberState>) -> u64 {
+    let of_members = members
+        .values()
+        .map(|member| member.state.next_generation());
+    of_members.fold(assignment.next_generation(), u64::max)
 }
 
 /// Frees the slots whose owners are gone or have given them back, and copies those owners' latest
@@ -65,10 +78,11 @@ fn free_slots(assignment: &mut SubscriptionState, members: &BTreeMap<Uuid, Membe
 }
 
 /// Gives each free slot to its next owner, or else to a member that lacks slots.
-fn assign_free_slots(assignment: &mut SubscriptionState, balance: &mut SlotBalance) {
-    // The new generation is higher than that of any slot, so that the generation alone tells which
-    // of two owners came later.
-    let generation = assignment.next_generation();
+fn assign_free_slots(
+    assignment: &mut SubscriptionState,
+    balance: &mut SlotBalance,
+    generation: u64,
+) {
     for record in assignment.slots.values_mut() {
         if record.owner.is_some() {
             continue;
@@ -195,6 +209,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::consume::position::Position;
     use crate::subscription::SubscriptionType;
     use crate::subscription::state::SlotRecord;
 
@@ -328,5 +343,26 @@ mod tests {
             members.follow(&assignment, &[]);
         }
         assert_eq!(members.counts(&assignment), [2, 21, 21, 20]);
+    }
+
+    #[test]
+    fn a_member_that_is_newer_than_a_restored_assignment_moves_no_cursor() {
+        let start = Position::of_version(1);
+        let mut restored = SubscriptionState::beginning_at(SubscriptionType::KeyShared, start);
+        let mut members = Members::default();
+        members.join(1);
+        let mut later = restored.clone();
+        assign(&mut later, &members.0);
+        for record in later.slots.values_mut() {
+            record.cursor.mark_delete = Position::of_version(9);
+        }
+        members.follow(&later, &[]);
+
+        assign(&mut restored, &members.0);
+        for member in members.0.values_mut() {
+            member.is_gone = true;
+        }
+        assign(&mut restored, &members.0);
+        assert_eq!(restored.mark_delete(), start);
     }
 }
