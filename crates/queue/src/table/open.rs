@@ -121,8 +121,18 @@ struct State {
 
 /// The table's latest state, from the kernel if it can open the table, or else from all entries.
 async fn latest_state(lake: &Lake) -> Result<State, CoreError> {
-    match state_from_kernel(lake, None).await {
-        Err(CoreError::Table { detail, .. }) => state_from_entries(lake, detail).await,
+    let problem = match state_from_kernel(lake, None).await {
+        Err(CoreError::Table { detail, .. }) => detail,
+        result => return result,
+    };
+    match state_from_entries(lake, problem).await {
+        Err(error @ CoreError::Table { .. }) => {
+            // Meanwhile, a round may have replaced a damaged checkpoint and cleaned the log. The
+            // second try needs a cache without the damaged file.
+            state_from_kernel(&lake.keeping_log(), None)
+                .await
+                .or(Err(error))
+        }
         result => result,
     }
 }
