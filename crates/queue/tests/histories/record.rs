@@ -48,10 +48,12 @@ pub(crate) struct Record {
     pub rounds: Vec<Round>,
     pub warnings: Vec<Warning>,
     pub outages: Vec<Range<Moment>>,
-    /// Whether the other client has deleted log entries.
-    pub has_foreign_cleanup: bool,
     /// When retention or the other client last removed, merged or restored files.
     pub last_change_at: Moment,
+    /// When each version was committed.
+    pub commit_times: Vec<Moment>,
+    /// When the other client last deleted log entries.
+    pub foreign_cleanup_at: Option<Moment>,
     /// When each deleted log entry was deleted, by its version.
     pub cleaned_entries: BTreeMap<u64, Moment>,
     /// When the operator followed an error's advice, and moved the subscription to a new snapshot.

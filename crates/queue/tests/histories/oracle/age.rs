@@ -5,7 +5,7 @@ use crate::history::{DAY, Role, SECOND};
 
 /// The requests that an operation may take on a log of any length. Most are for finding the end.
 const REQUEST_BUDGET: usize = 300;
-/// The further requests for each message that others commit meanwhile.
+/// The further requests for each version that others commit meanwhile.
 const REQUESTS_PER_RIVAL: usize = 4;
 
 /// While rounds run, each data file leaves the store by the manual's deadline.
@@ -40,10 +40,10 @@ pub(super) fn requests(oracle: &Oracle<'_>) -> Checked {
         if oracle.has_outage_in(&cost.span) {
             continue;
         }
-        let messages = oracle.record.messages.values();
+        let commits = oracle.record.commit_times.iter();
         // With group commit, the entries of the last seconds may have the producer's own files.
         let recently = cost.span.start.saturating_sub(7 * SECOND)..cost.span.end;
-        let rivals = messages.filter(|message| recently.contains(&message.committed_at()));
+        let rivals = commits.filter(|at| recently.contains(*at));
         require!(
             cost.requests <= REQUEST_BUDGET + REQUESTS_PER_RIVAL * rivals.count(),
             "{} takes {} requests at {:?}",

@@ -101,8 +101,7 @@ async fn clean_log(world: &World) {
 
     let bucket = &mut *world.bucket.lock();
     let record = &mut bucket.ledger;
-    record.note("the other client cleans the log");
-    record.has_foreign_cleanup = true;
+    record.foreign_cleanup_at = Some(record.note("the other client cleans the log"));
     let old = log_key(0)..log_key(kept);
     bucket.objects.retain(|key, _| !old.contains(key));
     for version in 0..kept {

@@ -82,6 +82,7 @@ impl Record {
             self.live_files.insert(path, DataFile { add, messages });
         }
         let now = self.note(format!("version {version}: {operation} {changed:?}"));
+        self.commit_times.push(now);
         if !["WRITE", "END OF STREAM"].contains(&operation) {
             self.last_change_at = now;
         }

@@ -93,7 +93,7 @@ async fn drain_once(world: &World) -> Result<(), Error> {
 }
 
 fn has_lost_its_snapshot(world: &World, error: &Error) -> bool {
-    world.record().has_foreign_cleanup && error.to_string().contains("to `snapshot`")
+    world.record().foreign_cleanup_at.is_some() && error.to_string().contains("to `snapshot`")
 }
 
 impl<'a> Running<'a> {

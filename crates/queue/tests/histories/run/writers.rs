@@ -30,6 +30,7 @@ pub(super) async fn produce(world: &World, round_trip: Duration, process: usize,
     match outcome {
         Ok(Ok(())) => {}
         Ok(Err(error)) if has_lost_first_commit(world, process, &error) => {}
+        Ok(Err(error)) if has_met_foreign_cleanup(world, &error) => {}
         Ok(Err(error)) => world.fail(format!("p{process} fails: {error}")),
         Err(_) => world.fail(format!("p{process} never gets its turn")),
     }
@@ -45,6 +46,18 @@ fn has_lost_first_commit(world: &World, process: usize, error: &Error) -> bool {
         .to_string()
         .contains("gone that this producer committed");
     is_reported && first.is_in_lost_file && first.cleaned_at.is_some()
+}
+
+/// Whether a writer reports that the log was cleaned under it, and the other client has just done
+/// that. A commit or a round can't go on safely then.
+fn has_met_foreign_cleanup(world: &World, error: &Error) -> bool {
+    let mut record = world.record();
+    let now = record.now();
+    let is_recent = record
+        .foreign_cleanup_at
+        .is_some_and(|at| now - at < RetentionOptions::MIN_RETENTION);
+    let text = error.to_string();
+    is_recent && (text.contains("cleaned") || text.contains("log was deleted meanwhile"))
 }
 
 async fn run_producer(
@@ -203,7 +216,7 @@ pub(super) async fn maintain(world: &World, round_trip: Duration, plan: &Maintai
             let slack = Duration::ZERO;
             world.record().rounds.push(Round { span, slack });
         }
-        Ok(Err(error)) if is_conflict(&error) => {
+        Ok(Err(error)) if is_conflict(&error) || has_met_foreign_cleanup(world, &error) => {
             world.record().note(format!("a round gives up: {error}"));
         }
         Ok(Err(error)) => world.fail(format!("a round fails: {error}")),
