@@ -64,6 +64,9 @@ impl Answer {
         }
         if replaces_headline {
             self.headline = sentence(&clause);
+            if let Some(sustained) = &self.sustained_sentence {
+                self.headline += &format!(" {sustained}");
+            }
         } else {
             self.headline = format!("{} {}", sentence(&clause), self.headline);
         }

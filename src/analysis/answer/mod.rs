@@ -63,6 +63,8 @@ pub(crate) struct Answer {
     pub(crate) rate: Rate,
     /// The rate whose failure the verdict tells of.
     failed_rate: Option<Rate>,
+    /// The headline's sentence on what each variant sustains, which holds whatever a check says.
+    sustained_sentence: Option<String>,
     pub(crate) figures: Vec<KeyFigure>,
     /// The options that give these figures in production; `None` unless a store met the objective.
     pub(crate) example_programs: Option<ExamplePrograms>,
@@ -80,6 +82,7 @@ impl Answer {
             findings: Findings::default(),
             rate,
             failed_rate: None,
+            sustained_sentence: None,
             figures: Vec::new(),
             example_programs: None,
             measured: String::new(),

@@ -91,6 +91,7 @@ impl Answer {
             rate,
             figures: comparison_figures(comparison, rate),
             failed_rate: None,
+            sustained_sentence: None,
             example_programs: None,
             measured: place_and_duration_at(runs, rate),
         })

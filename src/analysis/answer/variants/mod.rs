@@ -37,6 +37,7 @@ impl Answer {
                 .map(|alternatives| sustained_decision(alternatives));
             Self::new(decisions.min(), &sustained, shown.rate)
         };
+        answer.sustained_sentence = Some(sentence(&sustained));
         answer.show_figures_of(sides, shown);
         if workloads.len() > 1 {
             // One program can't stand for several workloads.
