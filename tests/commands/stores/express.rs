@@ -74,7 +74,8 @@ fn a_session_that_is_throttled_or_ends_early_is_created_again() {
         .map(|head| head.contains("?session "))
         .collect();
     assert_eq!(creates[..4], [true, true, false, false]);
-    assert_eq!(creates[4..].iter().filter(|creates| **creates).count(), 1);
+    // One replaces the preflight's session, and one is for the producer's own connection.
+    assert_eq!(creates[4..].iter().filter(|creates| **creates).count(), 2);
 }
 
 #[test]
