@@ -17,9 +17,9 @@ const CONFIDENCE: f64 = 0.99;
 /// A limit on the cost needs a run of this many seconds. The bill of a shorter run is often rough,
 /// and a single outage can lower all of its thirds.
 const SECONDS_FOR_A_BILL: f64 = 60.0;
-/// A limit on the cost also needs this many commit intervals, since a bill of fewer than ten data
+/// A limit on the cost also needs this many commit intervals, since a bill of fewer than 15 data
 /// files is rough.
-const INTERVALS_FOR_A_BILL: f64 = 12.0;
+const INTERVALS_FOR_A_BILL: f64 = 17.0;
 
 /// Decides when a rate has run for long enough.
 pub(super) struct StoppingRule {

@@ -110,7 +110,7 @@ fn a_damaged_or_missing_record_costs_no_result() {
     let command = format!("{BENCH} --rate 40 --repeat 2 --vary producers=2,1");
     let bench = s3mq(&command).run();
     let whole = bench.exits(0).read(RECORD);
-    let table = |command: &Finished| lines_with(&command.stdout, "million");
+    let table = |command: &Finished| lines_with(&command.stdout, " sustained ");
     for damaged in [
         String::new(),
         whole[..whole.len() / 2].to_owned(),

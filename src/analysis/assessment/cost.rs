@@ -3,12 +3,14 @@
 use super::Doubt;
 use crate::model::result::{Outcome, StepReport};
 
-/// The number of data files that each producer must write for a reliable bill. With fewer files,
-/// the few requests at a run's start or end change the bill by a tenth or more.
-const FILES_FOR_A_BILL: u64 = 10;
-/// Replaces `FILES_FOR_A_BILL` if the producers often compete for a version. Each conflict costs
-/// requests, and the number of conflicts takes longer to average out.
-const FILES_FOR_A_CONTENDED_BILL: u64 = 40;
+/// The number of data files that each producer must write for a reliable bill. A bill leaves out
+/// the run's first third, and a consumer's polls and prefetches take five commits to settle.
+const FILES_FOR_A_BILL: f64 = 15.0;
+/// The number grows to this one as producers compete for versions. Each conflict costs requests,
+/// and the number of conflicts takes longer to average out.
+const FILES_FOR_A_CONTENDED_BILL: f64 = 40.0;
+/// The conflicts for each commit from which a run needs all of those files.
+const FULL_CONTENTION: f64 = 0.25;
 
 /// The relative tolerance within which a run counts as steady. It applies to the bill of each third
 /// of the run against the overall bill, and to the achieved rate against the target rate.
@@ -51,13 +53,10 @@ fn has_uneven_cost(step: &StepReport) -> bool {
 
 /// Whether a run wrote too few files for a reliable bill, or never reached a steady state.
 fn is_short(step: &StepReport) -> bool {
-    let is_contended = step.producer.conflicts > step.producer.commits / 4;
-    let needed_files = if is_contended {
-        FILES_FOR_A_CONTENDED_BILL
-    } else {
-        FILES_FOR_A_BILL
-    };
-    let has_few_files = step.producer.files < needed_files * step.producers.len() as u64;
+    let conflicts_per_commit = step.producer.conflicts as f64 / step.producer.commits.max(1) as f64;
+    let contention = (conflicts_per_commit / FULL_CONTENTION).min(1.0);
+    let needed_files = FILES_FOR_A_BILL.max(contention * FILES_FOR_A_CONTENDED_BILL);
+    let has_few_files = (step.producer.files as f64) < needed_files * step.producers.len() as f64;
     // Older results, which have no `bill`, record no steady state however long they ran.
     let lacks_steady_state = step.bill.is_some() && !step.has_steady_state();
     has_few_files || lacks_steady_state
@@ -115,4 +114,20 @@ pub(in crate::analysis) fn cost_may_cross(step: &StepReport, usd: f64) -> bool {
     let highest = (2.0 * measured).max(measured + uneven_excess_usd(step));
     let is_near = (measured / 2.0..=highest + step.polling_usd()).contains(&usd);
     (has_rough_cost(step) && is_near) || step.polling_may_cross(usd)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::analysis::fixtures::nothing_measured;
+
+    #[test]
+    fn thirds_that_are_near_the_whole_may_be_too_far_from_each_other() {
+        let mut step = nothing_measured();
+        step.cost.requests_usd_per_month = 100.0;
+        step.thirds_usd_per_month = Some([100.0, 96.0, 104.0]);
+        assert!(!is_uneven(&step));
+        step.thirds_usd_per_month = Some([100.0, 94.0, 106.0]);
+        assert!(is_uneven(&step));
+    }
 }

@@ -444,7 +444,7 @@ fn an_overloaded_machine_leaves_the_blame_of_a_stage_to_the_report() {
 
 #[test]
 fn the_bill_of_a_short_run_is_marked_even_if_it_misses_the_objective() {
-    for (files, limit) in [(9, "p99<1s"), (9, "cost<1"), (10, "p99<1s")] {
+    for (files, limit) in [(14, "p99<1s"), (14, "cost<1"), (15, "p99<1s")] {
         let sweep = changed(&reference().sweeps[0], "", |rate| {
             (rate.result.producer.files, rate.run.objective) = (files, vec![limit.to_owned()]);
         });
@@ -456,7 +456,7 @@ fn the_bill_of_a_short_run_is_marked_even_if_it_misses_the_objective() {
         let text = within_limits(&study.answer().unwrap());
         assert_eq!(
             ["~$288", "sure of the cost (~)"].map(|words| text.contains(words)),
-            [files < 10; 2],
+            [files < 15; 2],
             "{text}"
         );
     }
@@ -496,8 +496,8 @@ fn a_rough_bill_decides_only_what_is_far_from_it() {
         (9, 0.9, '?'),
         (9, 1.1, '?'),
         (9, 2.5, '✓'),
-        (10, 0.9, '✗'),
-        (10, 1.1, '✓'),
+        (15, 0.9, '✗'),
+        (15, 1.1, '✓'),
     ] {
         let limited = first_rate(STORE_SWEEP, |rate| {
             rate.result.producer.files = files;

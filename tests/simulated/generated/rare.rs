@@ -264,7 +264,7 @@ fn a_stall_of_competing_producers() {
     assert_right_in_world(20_262_791, &scenario);
 }
 
-/// No third's bill is far from the whole, but the last third costs much more than the second.
+/// The run is so short that its thirds may not show the slowdown.
 #[test]
 #[ignore = "slow"]
 fn a_slowdown_that_raises_the_bill_a_little() {
