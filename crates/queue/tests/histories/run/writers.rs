@@ -57,7 +57,7 @@ fn has_met_foreign_cleanup(world: &World, error: &Error) -> bool {
         .foreign_cleanup_at
         .is_some_and(|at| now - at < RetentionOptions::MIN_RETENTION);
     let text = error.to_string();
-    is_recent && (text.contains("cleaned") || text.contains("log was deleted meanwhile"))
+    is_recent && (text.contains("log was cleaned") || text.contains("log was deleted meanwhile"))
 }
 
 async fn run_producer(
