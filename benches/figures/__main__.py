@@ -27,6 +27,7 @@ from . import (
     bills,
     calibration,
     catch_up,
+    checkpoints,
     code_cost,
     confidence,
     fleet,
@@ -41,9 +42,11 @@ from . import (
     python,
     queries,
     rows,
+    short,
     small,
     subscriptions,
     sweep,
+    tip,
 )
 from .markdown import for_page
 from .run import KAFKA, MINIO, ROOT, Json, Run, check, output, within
@@ -114,6 +117,8 @@ PARTS = {
     ),
     "many": Part(many.measure, {BENCHMARKS: many.render}, {"seconds": 30, "producers": [4, 16]}, {"producers": [2]}),
     "subscriptions": Part(subscriptions.measure, {BENCHMARKS: subscriptions.render}, {"seconds": 10}),
+    "short": Part(short.measure, {MEASUREMENTS: short.render}, {"runs": 25, "wheel": "", "beside": ""}),
+    "tip": Part(tip.measure, {}, {"seconds": 60, "runs": 3, "beside": ""}),
     "catch-up": Part(
         catch_up.measure,
         {MEASUREMENTS: catch_up.render},
@@ -133,7 +138,12 @@ PARTS = {
         {"versions": 12_000},
         servers=(MINIO,),
     ),
-    "queries": Part(queries.measure, {}, {"versions": 86_400, "runs": 3}, {"versions": 1_100}),
+    "queries": Part(
+        queries.measure, {MEASUREMENTS: queries.render}, {"versions": 86_400, "runs": 3}, {"versions": 1_100}
+    ),
+    "checkpoints": Part(
+        checkpoints.measure, {}, {"seconds": 330, "commit_rate": 10}, {"seconds": 45, "commit_rate": 1}, servers=(MINIO,)
+    ),
     "python": Part(
         python.measure,
         {MEASUREMENTS: python.render},
@@ -271,7 +281,7 @@ def parse() -> argparse.Namespace:
     add("--check", action="store_true", help="measure nothing: fail if a page differs from benches/results")
     add("--minutes", type=float, default=float("inf"), help="begin no part after this time")
     add("--beside", type=lambda path: os.path.abspath(program(path)), default=argparse.SUPPRESS, metavar="BINARY",
-        help="for the part floor: another s3mq that takes turns with the first; changes no file")  # fmt: skip
+        help="for floor, short and tip: another s3mq that takes turns with the first; changes no file")  # fmt: skip
     settings = {key: value for part in PARTS.values() for key, value in part.settings.items()}
     for key, value in settings.items():
         one = value[0] if isinstance(value, list) else value

@@ -1,12 +1,10 @@
 """How close latency comes to the round trips of a real MinIO, with one node and with four."""
 
-from dataclasses import replace
-from pathlib import Path
 from statistics import median
 
 from .beside_kafka import server
 from .markdown import PERCENTILES, goal, ms, origin, runs_of, table
-from .run import MINIO, Json, Run, latency, output, within
+from .run import BESIDE, MINIO, Json, Run, latency, output, within
 
 RATE = 10_000
 # The flags of each row, and its goals for p50 and p99: milliseconds, plus a multiple of the four round trips.
@@ -15,7 +13,6 @@ WORKS = {
     "--commit-interval 100ms --poll adaptive": ((55, 2.5), (110, 6)),
     "--commit-interval auto": ((0, 2.5), None),
 }
-BESIDE = " (beside)"
 
 
 def once(run: Run, flags: str) -> Json:
@@ -24,7 +21,7 @@ def once(run: Run, flags: str) -> Json:
 
 
 def on_one_store(run: Run) -> Json:
-    turns = [("", run)] + ([(BESIDE, replace(run, binary=Path(run["beside"])))] if run["beside"] else [])
+    turns = run.turns()
     figures: Json = {name + mark: [] for name in WORKS for mark, _ in turns}
     for _ in range(run["runs"]):
         for name in WORKS:

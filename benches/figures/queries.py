@@ -7,16 +7,19 @@ import importlib.resources
 import json
 import os
 import subprocess
+import threading
 import time
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from statistics import median
 
-from .markdown import table
-from .run import Json, Run, check, plain_store, within
+from .markdown import origin, runs_of, table
+from .run import Json, Run, check, delta_options, plain_store, within
 
 FIRST_TIME = datetime(2026, 1, 1, tzinfo=UTC)
 RECENT_SECONDS = 300
+# A reader that skips no file would take about an hour.
+MAX_QUERY_SECONDS = 60
 # At one commit a second, producers write a checkpoint for each 400 commits. The queries come just before one.
 COMMITS_AFTER_ROUND = 399
 SCHEMA = {"type": "struct", "fields": [{"name": "time", "type": "timestamp", "nullable": True, "metadata": {}}]}
@@ -46,15 +49,8 @@ def query_deltalake(url: str, since: datetime) -> Json:
     import pyarrow.compute as pc  # type: ignore[import-untyped]
     from deltalake import DeltaTable
 
-    options = {
-        "endpoint_url": os.environ["MINIO_S3_ENDPOINT"],
-        "access_key_id": os.environ["MINIO_S3_ACCESS_KEY"],
-        "secret_access_key": os.environ["MINIO_S3_SECRET_ACCESS_KEY"],
-        "region": "us-east-1",
-        "allow_http": "true",
-    }
     began = time.monotonic()
-    queue = DeltaTable(url, storage_options=options)
+    queue = DeltaTable(url, storage_options=delta_options())
     opened = time.monotonic()
     rows = queue.to_pyarrow_dataset().count_rows(filter=pc.field("time") >= since)
     return {"open": opened - began, "count": time.monotonic() - began, "rows": rows}
@@ -78,7 +74,14 @@ def query_duckdb(url: str, since: datetime) -> Json:
     opened = time.monotonic()
     # Each `delta_scan` opens the table anew.
     query = f"SELECT count(*) FROM delta_scan('{url}') WHERE time >= TIMESTAMPTZ '{since.isoformat()}'"
-    [(rows,)] = database.execute(query).fetchall()
+    limit = threading.Timer(MAX_QUERY_SECONDS, database.interrupt)
+    limit.start()
+    try:
+        [(rows,)] = database.execute(query).fetchall()
+    except duckdb.InterruptException:
+        rows = None
+    finally:
+        limit.cancel()
     return {"open": opened - began, "count": time.monotonic() - opened, "rows": rows}
 
 
@@ -92,12 +95,12 @@ def query(run: Run, commits: int) -> Json:
     figures = {}
     for name, reader in READERS.items():
         runs = [within([], reader, url, since) for _ in range(run["runs"])]
-        check(all(one["rows"] == RECENT_SECONDS for one in runs), f"{name} has counted wrongly: {runs}")
+        check(all(one["rows"] in (RECENT_SECONDS, None) for one in runs), f"{name} has counted wrongly: {runs}")
         figures[name] = {step: median(one[step] for one in runs) for step in ("open", "count")}
     return figures
 
 
-def measure(run: Run) -> None:
+def measure(run: Run) -> Json:
     day = run["versions"]
     commits = day + COMMITS_AFTER_ROUND
     with run.serve(f"--data-dir {run.scratch / 'plain'}"):
@@ -116,16 +119,21 @@ def measure(run: Run) -> None:
             check(last_checkpoint() == checkpoint, "a checkpoint was due; choose another number of --versions")
         with run.serve(f"{directory} --store-model s3-standard"):
             figures[name] = query(run, commits)
-    print(as_table(figures))
+    return figures
 
 
 def last_checkpoint() -> bytes:
     return bytes(plain_store("day/_delta_log").get("_last_checkpoint").bytes())
 
 
-def as_table(figures: Json) -> str:
+def cell(seconds: float) -> str:
+    return f"{seconds:.1f} s" if seconds < MAX_QUERY_SECONDS else f"over {MAX_QUERY_SECONDS} s"
+
+
+def render(document: Json) -> list[str]:
     rows = []
     for reader in READERS:
         for step, label in (("open", "opening"), ("count", "opening, and counting the last five minutes")):
-            rows.append([reader, label, *(f"{figures[queue][reader][step]:.1f} s" for queue in QUEUES)])
-    return table(["reader", "work", "without `--compact`", "with `--compact`"], rows)
+            rows.append([reader, label, *(cell(document[queue][reader][step]) for queue in QUEUES)])
+    method = f". The queue had {document['versions']:,} commits, and each figure is {runs_of(document['runs'])}"
+    return [table(["reader", "work", "without `--compact`", "with `--compact`"], rows), origin(document, method)]

@@ -13,7 +13,7 @@ import tempfile
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import IO, Any, Self
 from unittest.mock import patch
@@ -23,6 +23,9 @@ SCRIPTS = ROOT / "scripts"
 MINIO, KAFKA = (str(SCRIPTS / f"with-{server}.sh") for server in ("minio", "kafka"))
 SEAWEEDFS_PORT = "8343"
 RSS_UNIT_BYTES = 1 if sys.platform == "darwin" else 1024
+
+# Marks the figures of the binary that `--beside` names.
+BESIDE = " (beside)"
 
 Json = Any
 
@@ -128,6 +131,12 @@ class Run:
     def __getitem__(self, name: str) -> Any:
         return self.settings[name]
 
+    def turns(self) -> list[tuple[str, Self]]:
+        """This run, and one with the binary of `--beside` if that was given. Each has the mark for its figures."""
+        if not self["beside"]:
+            return [("", self)]
+        return [("", self), (BESIDE, replace(self, binary=Path(self["beside"])))]
+
     def command(self, arguments: str) -> list[str]:
         print("$ s3mq", arguments, file=sys.stderr, flush=True)
         return [str(self.binary), *shlex.split(arguments)]
@@ -168,6 +177,17 @@ def plain_store(prefix: str) -> Any:
         unsigned_payload=True,
         client_options={"allow_http": True},
     )
+
+
+def delta_options() -> dict[str, str]:
+    """The options with which deltalake reaches the store that the environment names."""
+    return {
+        "endpoint_url": os.environ["MINIO_S3_ENDPOINT"],
+        "access_key_id": os.environ["MINIO_S3_ACCESS_KEY"],
+        "secret_access_key": os.environ["MINIO_S3_SECRET_ACCESS_KEY"],
+        "region": "us-east-1",
+        "allow_http": "true",
+    }
 
 
 def read_result(directory: Path, rate: float) -> Json:
