@@ -8,7 +8,8 @@ import pyarrow as pa
 from deltalake import write_deltalake
 
 import s3mq
-from benches.figures.run import delta_options
+
+from .run import delta_options
 
 
 def send() -> None:
