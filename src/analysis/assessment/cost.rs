@@ -4,12 +4,12 @@ use super::Doubt;
 use crate::model::result::{Outcome, StepReport};
 
 /// The number of data files that each producer must write for a reliable bill. A bill leaves out
-/// the run's first third, and a consumer's polls and prefetches take five commits to settle.
+/// the run's first third, and a consumer begins to prefetch files only after five commits.
 const FILES_FOR_A_BILL: f64 = 15.0;
 /// The number grows to this one as producers compete for versions. Each conflict costs requests,
 /// and the number of conflicts takes longer to average out.
 const FILES_FOR_A_CONTENDED_BILL: f64 = 40.0;
-/// The conflicts for each commit from which a run needs all of those files.
+/// With this many conflicts per commit, a run needs `FILES_FOR_A_CONTENDED_BILL` files.
 const FULL_CONTENTION: f64 = 0.25;
 
 /// The relative tolerance within which a run counts as steady. It applies to the bill of each third

@@ -22,7 +22,7 @@ pub(crate) const MIN_BACKLOG: u64 = 8;
 #[derive(Debug)]
 pub(crate) struct Backlog {
     entries: Entries,
-    /// Whether the backlog began with fewer than [`MIN_BACKLOG`] versions after its first.
+    /// Whether the backlog is known to have at most [`MIN_BACKLOG`] versions.
     pub is_short: bool,
     /// The exclusive end of the versions that are known to exist.
     end: watch::Receiver<u64>,

@@ -15,7 +15,7 @@ pub type SharedPreflight = Shared<BoxFuture<'static, Result<(), Error>>>;
 /// Who runs the preflight of a queue and its clones.
 #[derive(Debug)]
 pub(super) enum Preflights {
-    /// The first producer and the first subscription do. A cell is set once the checks have passed.
+    /// The first producer or subscription runs it. A cell is set once its checks have passed.
     OnDemand {
         of_bucket: OnceCell<()>,
         of_producer: OnceCell<()>,

@@ -43,7 +43,7 @@ pub(crate) async fn preview(
         subscriptions_behind: subscriptions_behind(lake, &table, expires_ms).await?,
         ..RoundPreview::default()
     };
-    // A round finds the slowest subscription by fencing missing cursors, which would write.
+    // The round's search for the slowest subscription isn't used here, because it may write.
     if options.keep_unacknowledged {
         for (name, mark) in mark_delete_positions(lake, &table).await? {
             expires_ms = expires_ms.min(needed_since_ms(lake, &table, &name, mark).await?);
