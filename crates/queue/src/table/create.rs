@@ -106,10 +106,9 @@ pub(crate) async fn create_if_absent(
     // Meanwhile, another producer may have created the table, and retention have deleted its first
     // entry.
     if asked.elapsed() > TIP_MAY_BE_STALE {
-        take_back_if_late(lake, 0).await
-    } else {
-        Ok(())
+        take_back_if_late(lake, 0).await?;
     }
+    Ok(())
 }
 
 /// Commits version 0. Also succeeds if another writer does so first.

@@ -290,7 +290,6 @@ fn a_cursor_that_was_copied_after_its_log_skips_nothing() {
 
 #[test]
 fn a_cleaned_queue_outlives_its_newest_checkpoint() {
-    let round = || Role::Maintainer(Maintainer::default());
     assert_promises_hold(&History {
         retention: 10 * SECOND,
         ..history([
@@ -308,16 +307,10 @@ fn a_cleaned_queue_outlives_its_newest_checkpoint() {
 #[test]
 fn neither_a_quiet_nor_a_new_producer_reads_what_others_have_committed() {
     for group_commit in [false, true] {
-        let quiet = Producer {
-            group_commit,
-            silence: HOUR,
-            bursts: Bursts::Count(2),
-            ..Producer::default()
-        };
         assert_promises_hold(&History {
             checkpoint_interval: None,
             ..history([
-                at(0, Role::Producer(quiet)),
+                at(0, quiet_producer(group_commit)),
                 at(5, commits(500)),
                 at(60, one_message()),
             ])
@@ -352,4 +345,41 @@ fn a_dropped_message_holds_up_no_other_key_after_a_restart() {
         at(0, Role::Producer(producer)),
         at(3, Role::Workers(vec![first, second])),
     ]));
+}
+
+fn quiet_producer(group_commit: bool) -> Role {
+    Role::Producer(Producer {
+        group_commit,
+        interval: SECOND,
+        silence: HOUR,
+        bursts: Bursts::Count(2),
+        ..Producer::default()
+    })
+}
+
+fn round() -> Role {
+    Role::Maintainer(Maintainer::default())
+}
+
+/// The same process with twenty starts, each a round trip of [`far`] after the previous one.
+fn at_each_moment(process: Process) -> impl Iterator<Item = Process> {
+    (0..20).map(move |step| Process {
+        starts_at: process.starts_at + step * 200 * MILLISECOND,
+        ..process.clone()
+    })
+}
+
+#[test]
+fn a_quiet_producer_commits_while_a_round_cleans_the_log() {
+    for cleanup in at_each_moment(at(3602, round())) {
+        assert_promises_hold(&History {
+            retention: HOUR / 2,
+            ..history([
+                far(0, quiet_producer(false)),
+                at(20, commits(3)),
+                at(30, round()),
+                cleanup,
+            ])
+        });
+    }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use s3mq_clock::BootInstant;
 
-use super::late::{is_cleaned, take_back_if_late};
+use super::late::{LONG_PAUSE, is_cleaned, take_back_if_late};
 use super::tip::EarlierPut;
 use super::waiting::Asking;
 use super::{
@@ -31,6 +31,8 @@ const MAX_REFUSALS: u32 = 5;
 /// The retry state of one commit.
 struct Attempts {
     start: BootInstant,
+    /// When the first PUT of the current version was sent.
+    first_put: BootInstant,
     /// The number of PUTs beyond the first.
     retries: u32,
     earlier_put: EarlierPut,
@@ -64,33 +66,58 @@ impl Committer {
         let start = BootInstant::now();
         let mut attempts = Attempts {
             start,
+            first_put: start,
             retries: 0,
             earlier_put: EarlierPut::NotApplied,
             refusals_in_a_row: 0,
         };
+        loop {
+            let entry = self.win_version(proposal, &mut attempts, asking).await?;
+            if self
+                .confirm_commit(attempts.first_put, attempts.retries)
+                .await?
+            {
+                return Ok(self.finish_commit(entry, &attempts));
+            }
+            tracing::debug!(version = self.next, "the log was cleaned under the commit");
+            attempts.retries += 1;
+            attempts.earlier_put = EarlierPut::NotApplied;
+            Box::pin(self.skip_cleaned_versions(proposal, &attempts)).await?;
+        }
+    }
+
+    /// PUTs the proposal until the store has its entry as the version `next`. Returns that entry.
+    async fn win_version<P: Proposal>(
+        &mut self,
+        proposal: &mut P,
+        attempts: &mut Attempts,
+        asking: &mut Asking,
+    ) -> Result<Bytes, P::Error> {
         let store = self.lake.store().clone();
         let mut version_timer = store.available_time();
         let mut backoff = Backoff(FIRST_PAUSE);
 
-        let entry = loop {
+        loop {
             if !self.tip_exists().await? {
-                self.skip_cleaned_versions(proposal, &attempts).await?;
+                Box::pin(self.skip_cleaned_versions(proposal, attempts)).await?;
             }
             let version = self.next;
-            let put = self.put_next_version(proposal, &mut attempts).await?;
+            let put = self.put_next_version(proposal, attempts).await?;
             self.fail_if_strayed(&put.entry, proposal).await?;
 
             let outcome = self
-                .find_outcome(put.written, proposal, &mut attempts, asking)
+                .find_outcome(put.written, proposal, attempts, asking)
                 .await?;
             match outcome {
-                Outcome::Won => break put.entry,
+                Outcome::Won => return Ok(put.entry),
                 Outcome::Unreadable => {
                     attempts.retries += 1;
                     attempts.earlier_put = EarlierPut::MayBeApplied;
                     if version_timer.elapsed() > self.timeout {
                         let detail = "the store says that the version exists, but it can't be read";
-                        return Err(failed(version, start, attempts.retries, detail).into());
+                        return Err(
+                            failed(version, attempts.start, attempts.retries, detail).into()
+                        );
                     }
                     tracing::debug!(version, "the version can't be read yet");
                     backoff.pause(MAX_BACKOFF).await;
@@ -107,19 +134,11 @@ impl Committer {
                     );
                     Box::pin(asking.lost(&self.lake, put.round_trip)).await;
                     if let Found::Ours = self.back_off(&mut backoff, proposal, asking).await? {
-                        break put.entry;
+                        return Ok(put.entry);
                     }
                 }
             }
-        };
-
-        if let Some(recent) = &self.recent_entries {
-            recent.note(self.next, &entry);
         }
-        let committed = self.confirm_commit(&entry, start, attempts.retries).await?;
-        self.last_own_entry = entry;
-        self.turns.committed(start.elapsed());
-        Ok(committed)
     }
 
     /// Moves to the end of a log that may have been cleaned, and tells the proposal what it missed.
@@ -155,6 +174,7 @@ impl Committer {
             // then.
             store_again_if_old(&self.lake, proposal.files_to_keep()).await?;
             restrict_stats(&self.lake, proposal.files_to_keep());
+            attempts.first_put = BootInstant::now();
         }
         let entry = with_table_info(proposal.entry(), self.lake.table_id(), self.appends_since);
 
@@ -262,34 +282,53 @@ impl Committer {
         Ok(())
     }
 
-    /// Finishes a commit whose entry was written, after checking that readers can find it.
+    /// Checks that readers can find the entry that was just written as the version `next`. Returns
+    /// `false` if the entry was [late](super::late), and is certainly not committed.
     pub(super) async fn confirm_commit(
         &mut self,
-        entry: &[u8],
-        start: BootInstant,
+        first_put: BootInstant,
         retries: u32,
-    ) -> Result<Committed, CoreError> {
+    ) -> Result<bool, CoreError> {
         let version = self.next;
+        // After a long pause, a retry may have replaced our own committed entry, which had expired.
+        let may_have_expired = first_put.elapsed() > LONG_PAUSE;
         // The process may have been suspended between the last check and the PUT.
-        let may_be_cleaned = !self.tip_exists().await? && self.log_continues().await?;
-        if may_be_cleaned || (self.was_paused && is_cleaned(&self.lake, version).await?) {
-            take_back_if_late(&self.lake, version).await?;
-            let detail =
-                "the log was cleaned up to this version meanwhile; readers may never see it";
-            return Err(failed(version, start, retries + 1, detail));
+        let mut may_be_cleaned = !self.tip_exists().await? && self.log_continues().await?;
+        if !may_be_cleaned && self.was_paused {
+            may_be_cleaned = is_cleaned(&self.lake, version).await?;
+        }
+        if !may_be_cleaned {
+            return Ok(true);
         }
 
-        self.advance(&Entry::parse(entry).unwrap_or_default());
+        let was_late = take_back_if_late(&self.lake, version).await?;
+        if was_late && !may_have_expired {
+            return Ok(false);
+        }
+        let detail = "the log was cleaned up to this version meanwhile; readers may never see it";
+        Err(failed(version, first_put, retries + 1, detail))
+    }
+
+    /// Moves past the version `next`, which has our `entry`.
+    fn finish_commit(&mut self, entry: Bytes, attempts: &Attempts) -> Committed {
+        let version = self.next;
+        if let Some(recent) = &self.recent_entries {
+            recent.note(version, &entry);
+        }
+        self.advance(&Entry::parse(&entry).unwrap_or_default());
+        self.last_own_entry = entry;
         self.was_paused = false;
-        self.tip_seen = self.tip_seen.max(start);
+        self.tip_seen = self.tip_seen.max(attempts.start);
         self.update_mean_rival_versions();
-        let conflicts = std::mem::take(&mut self.lost_puts);
-        Ok(Committed {
+
+        let took = attempts.start.elapsed();
+        self.turns.committed(took);
+        Committed {
             version,
-            retries,
-            conflicts,
-            took_us: start.elapsed().as_micros() as i64,
-        })
+            retries: attempts.retries,
+            conflicts: std::mem::take(&mut self.lost_puts),
+            took_us: took.as_micros() as i64,
+        }
     }
 
     /// Adds the number of others' versions since our previous commit to its moving average.

@@ -36,14 +36,16 @@ pub(crate) async fn is_cleaned(lake: &Lake, version: u64) -> Result<bool, CoreEr
 }
 
 /// Deletes our entry of `version` if it was written after retention had cleaned that version away.
-/// Otherwise consumers would start at the entry, and then find a gap.
-pub(crate) async fn take_back_if_late(lake: &Lake, version: u64) -> Result<(), CoreError> {
+/// Otherwise consumers would start at the entry, and then find a gap. Returns whether the entry was
+/// late.
+pub(crate) async fn take_back_if_late(lake: &Lake, version: u64) -> Result<bool, CoreError> {
     if let Some(oldest) = oldest_checkpoint_if_after(lake, version).await?
         && was_written_long_after(lake, version, oldest).await?
     {
         delete_one(lake, lake.entry_key(version)).await?;
+        return Ok(true);
     }
-    Ok(())
+    Ok(false)
 }
 
 /// Returns `version`, whose entry a consumer has just found. If that entry is late, returns the

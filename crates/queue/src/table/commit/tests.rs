@@ -345,7 +345,7 @@ async fn a_commit_below_a_cleaned_log_is_never_acknowledged() {
     ));
     committer.stale_after = Duration::ZERO;
     let error = committer
-        .confirm_commit(b"{}", BootInstant::now(), 0)
+        .confirm_commit(BootInstant::now(), 0)
         .await
         .unwrap_err();
     assert!(
@@ -393,7 +393,7 @@ async fn a_commit_below_a_checkpoint_is_never_acknowledged() {
         ));
         committer.stale_after = Duration::ZERO;
         let error = committer
-            .confirm_commit(b"{}", BootInstant::now(), 0)
+            .confirm_commit(BootInstant::now(), 0)
             .await
             .unwrap_err();
         assert!(error.to_string().contains("cleaned"), "{others}: {error}");
