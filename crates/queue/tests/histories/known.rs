@@ -383,3 +383,21 @@ fn a_quiet_producer_commits_while_a_round_cleans_the_log() {
         });
     }
 }
+
+#[test]
+fn a_quiet_member_of_a_group_commit_may_be_slow_to_open_a_cleaned_log() {
+    let very_far = Process {
+        round_trip: 600 * MILLISECOND,
+        ..at(0, quiet_producer(true))
+    };
+    assert_promises_hold(&History {
+        retention: HOUR / 2,
+        ..history([
+            very_far,
+            at(30, commits(3)),
+            at(40, round()),
+            at(3000, round()),
+            at(3100, commits(40)),
+        ])
+    });
+}

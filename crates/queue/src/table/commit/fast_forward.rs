@@ -1,8 +1,6 @@
 //! Takes a writer that was quiet for long to the end of the log. It opens the table again, as a new
 //! writer would, instead of reading all that others have committed meanwhile.
 
-use std::time::Duration;
-
 use s3mq_seam::scaled;
 
 use super::Committer;
@@ -22,13 +20,10 @@ impl Committer {
         if !self.was_paused {
             return Ok(false);
         }
-        let needed_since_ms = match depends_on {
-            DependsOn::NoCommit => None,
-            DependsOn::RecentCommits(age) if self.lake.store().clock().is_some() => {
-                Some(self.earliest_store_time_ms(age))
-            }
-            _ => return Ok(false),
-        };
+        let needed_since_ms = self.needed_since_ms(depends_on);
+        if needed_since_ms.is_none() && depends_on != DependsOn::NoCommit {
+            return Ok(false);
+        }
         let far_ahead = self.lake.poll_entry(self.next + scaled(FAR_BEHIND)).await?;
         if far_ahead.bytes.is_none() {
             return Ok(false);
@@ -66,9 +61,15 @@ impl Committer {
         Ok(true)
     }
 
-    /// The earliest date that the store may have given an object of this age. The clocks of its
-    /// nodes may differ.
-    fn earliest_store_time_ms(&self, age: Duration) -> i64 {
-        self.lake.store().now_ms() - (age + LONG_PAUSE).as_millis() as i64
+    /// The earliest date that the store may have given a recent commit that a proposal depends on.
+    /// The clocks of its nodes may differ. `None` if dates don't tell which commits those are.
+    pub(super) fn needed_since_ms(&self, depends_on: DependsOn) -> Option<i64> {
+        let store = self.lake.store();
+        match depends_on {
+            DependsOn::RecentCommits(age) if store.clock().is_some() => {
+                Some(store.now_ms() - (age + LONG_PAUSE).as_millis() as i64)
+            }
+            _ => None,
+        }
     }
 }
