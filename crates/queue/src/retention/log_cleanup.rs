@@ -23,6 +23,8 @@ use crate::log::cleaned::note_before;
 use crate::log::damage::is_checkpoint_damaged;
 use crate::log::file_names::{checkpoint_name, version_of_entry, version_of_log_file};
 use crate::log::lake::Lake;
+use crate::storage::Requests;
+use crate::table::checkpoint::{CheckpointOptions, make_checkpoint, requests_for};
 use crate::table::last_round::LastRound;
 use crate::table::objects::{KEYS_PER_DELETE, delete};
 
@@ -39,6 +41,8 @@ pub(super) struct CleanedLog {
     pub deleted_files: u64,
     /// When the oldest remaining entry was written, in Unix milliseconds, if that is known.
     pub oldest_entry_ms: Option<i64>,
+    /// The requests for repairing checkpoints, which have connections of their own.
+    pub checkpoint_requests: Requests,
 }
 
 /// Deletes the files of the log that were written before `before_ms`, in Unix milliseconds, up to
@@ -181,7 +185,7 @@ impl ExpiredLog {
     /// Deletes the files before the newest intact checkpoint.
     async fn cut(&mut self, lake: &Lake) -> Result<(), CoreError> {
         for (version, entry) in std::mem::take(&mut self.possible_cuts).into_iter().rev() {
-            if version > self.oldest && is_checkpoint_damaged(lake, version).await? {
+            if version > self.oldest && !self.check_or_repair(lake, version).await? {
                 continue;
             }
             // If the store has no room for the note, the log is cleaned without it.
@@ -195,6 +199,29 @@ impl ExpiredLog {
             break;
         }
         Ok(())
+    }
+
+    /// Returns whether the checkpoint of `version` is intact, after writing it again if it was
+    /// damaged. In an idle queue, the next checkpoint may be a whole retention younger.
+    async fn check_or_repair(&mut self, lake: &Lake, version: u64) -> Result<bool, CoreError> {
+        if !is_checkpoint_damaged(lake, version).await? {
+            return Ok(true);
+        }
+        let options = CheckpointOptions {
+            requests_at_once: requests_for(version - self.oldest),
+            ..CheckpointOptions::default()
+        };
+        let (requests, made) = make_checkpoint(lake, version, options).await;
+        self.result.checkpoint_requests.add(&requests);
+        if let Err(error) = made {
+            let place = lake.describe();
+            tracing::warn!(
+                "{place}: the checkpoint of version {version} is damaged, so expired data stays \
+                 until the next one has expired: {error}"
+            );
+            return Ok(false);
+        }
+        Ok(!is_checkpoint_damaged(lake, version).await?)
     }
 }
 

@@ -256,6 +256,7 @@ async fn round(
     let named_files = (files.live.len() + files.removed.len()) as u64;
     let is_worth_a_checkpoint = compacted_files > named_files / 20;
     let deleted = delete_old(lake, &opened, files, &vacuum, now_ms, expires_ms, previous).await?;
+    checkpoint_requests.add(&deleted.checkpoint_requests);
     if is_worth_a_checkpoint {
         let (checkpoint, made) = make_checkpoint(lake, committer.tip(), checkpoint_options).await;
         made?;
@@ -340,6 +341,8 @@ async fn expires_ms(
 struct DeletedCounts {
     log_files: u64,
     data_files: u64,
+    /// The requests for checkpoints that had to be repaired first.
+    checkpoint_requests: Requests,
 }
 
 /// Cleans the log and deletes unused data files, given the files that the table had at `known_ms`.
@@ -361,6 +364,7 @@ async fn delete_old(
     Ok(DeletedCounts {
         log_files: cleaned.deleted_files,
         data_files,
+        checkpoint_requests: cleaned.checkpoint_requests,
     })
 }
 

@@ -401,3 +401,36 @@ fn a_quiet_member_of_a_group_commit_may_be_slow_to_open_a_cleaned_log() {
         ])
     });
 }
+
+#[test]
+fn a_damaged_checkpoint_does_not_keep_expired_data_in_an_idle_queue() {
+    let cron = Cron {
+        pause: DAY,
+        rounds: 40,
+    };
+    assert_promises_hold(&History {
+        retention: 14 * DAY,
+        ..history([
+            at(0, one_message()),
+            at(60, Role::Cron(cron)),
+            // The messages have expired, and the checkpoint that frees their file has not.
+            at(14 * 86_400 + 3_600, Role::DamagedCheckpoint),
+        ])
+    });
+}
+
+#[test]
+fn a_queue_opens_while_a_round_replaces_its_damaged_checkpoint() {
+    for replacement in at_each_moment(at(40, round())) {
+        assert_promises_hold(&History {
+            retention: 10 * SECOND,
+            ..history([
+                at(0, one_message()),
+                at(5, round()),
+                at(6, Role::DamagedCheckpoint),
+                far(40, one_message()),
+                replacement,
+            ])
+        });
+    }
+}
