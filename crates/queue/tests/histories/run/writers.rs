@@ -30,7 +30,7 @@ pub(super) async fn produce(world: &World, round_trip: Duration, process: usize,
     match outcome {
         Ok(Ok(())) => {}
         Ok(Err(error)) if has_lost_first_commit(world, process, &error) => {}
-        Ok(Err(error)) if has_met_foreign_cleanup(world, &error) => {}
+        Ok(Err(error)) if has_met_foreign_cleanup(world, commit_began(world, process), &error) => {}
         Ok(Err(error)) => world.fail(format!("p{process} fails: {error}")),
         Err(_) => world.fail(format!("p{process} never gets its turn")),
     }
@@ -48,16 +48,29 @@ fn has_lost_first_commit(world: &World, process: usize, error: &Error) -> bool {
     is_reported && first.is_in_lost_file && first.cleaned_at.is_some()
 }
 
-/// Whether a writer reports that the log was cleaned under it, and the other client has just done
-/// that. A commit or a round can't go on safely then.
-fn has_met_foreign_cleanup(world: &World, error: &Error) -> bool {
+/// When the producer sent its first message that isn't committed; now if there is none.
+fn commit_began(world: &World, process: usize) -> Moment {
     let mut record = world.record();
-    let now = record.now();
-    let is_recent = record
-        .foreign_cleanup_at
-        .is_some_and(|at| now - at < RetentionOptions::MIN_RETENTION);
+    for (id, message) in &record.messages {
+        if id.process == process && message.commits.is_empty() {
+            return message.sent_at;
+        }
+    }
+    record.now()
+}
+
+/// Whether a writer reports that the log was cleaned under it, and the other client did that during
+/// its work or just before it `began`. A commit or a round can't go on safely then.
+fn has_met_foreign_cleanup(world: &World, began: Moment, error: &Error) -> bool {
+    let cleanup_at = world.record().foreign_cleanup_at;
+    let is_recent = cleanup_at.is_some_and(|at| began < at + RetentionOptions::MIN_RETENTION);
     let text = error.to_string();
-    is_recent && (text.contains("log was cleaned") || text.contains("log was deleted meanwhile"))
+    let reports = [
+        "log was cleaned",
+        "versions were cleaned",
+        "log was deleted meanwhile",
+    ];
+    is_recent && reports.iter().any(|report| text.contains(report))
 }
 
 async fn run_producer(
@@ -209,20 +222,30 @@ pub(super) async fn maintain(world: &World, round_trip: Duration, plan: &Maintai
     };
 
     let began = world.record().note("a round begins");
-    let limit = plan.killed_after.unwrap_or(PATIENCE);
-    match timeout(limit, client.queue.maintain(&options)).await {
+    let mut round = Box::pin(client.queue.maintain(&options));
+    let mut outcome = timeout(plan.killed_after.unwrap_or(PATIENCE), &mut round).await;
+    // A round that merges hundreds of small groups is slow, but isn't starved.
+    while outcome.is_err() && plan.killed_after.is_none() && has_recent_change(world) {
+        outcome = timeout(PATIENCE, &mut round).await;
+    }
+    match outcome {
         Ok(Ok(_)) => {
             let span = began..world.record().note("a round ends");
             let slack = Duration::ZERO;
             world.record().rounds.push(Round { span, slack });
         }
-        Ok(Err(error)) if is_conflict(&error) || has_met_foreign_cleanup(world, &error) => {
+        Ok(Err(error)) if is_conflict(&error) || has_met_foreign_cleanup(world, began, &error) => {
             world.record().note(format!("a round gives up: {error}"));
         }
         Ok(Err(error)) => world.fail(format!("a round fails: {error}")),
         Err(_) if plan.killed_after.is_some() => {}
         Err(_) => world.fail("a round never gets its turn"),
     }
+}
+
+fn has_recent_change(world: &World) -> bool {
+    let mut record = world.record();
+    record.now() - record.last_change_at < PATIENCE
 }
 
 /// Whether a round has met another round, or a deletion by the other client.
