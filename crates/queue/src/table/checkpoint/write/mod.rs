@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use arrow_array::RecordBatch;
-use delta_kernel::checkpoint::LastCheckpointHintStats;
+
 use delta_kernel::{Engine, SnapshotRef};
 use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
@@ -326,15 +326,9 @@ fn write_counted(
     let size_bytes = body.len() as u64;
     let name = format!("_delta_log/{}", checkpoint_name(version));
     block_on(lake.write_file(&name, body.into()))?;
-    let counted = Arc::into_inner(counted)
-        .ok_or_else(|| delta_kernel::Error::generic("the checkpoint's data is still being read"))?;
 
-    if actions == counted.actions_count() {
-        let stats = LastCheckpointHintStats::from_reconciliation_state(counted, size_bytes, 0)?;
-        return Ok(writer.finalize(engine, &stats)?);
-    }
-    // Write `_last_checkpoint` ourselves, since the kernel's count would include the actions that
-    // were left out.
+    // The kernel's `_last_checkpoint` would count the actions that were left out. After a repair, it
+    // could also replace the name of a newer checkpoint.
     let hint = json!({
         "version": version,
         "size": actions,
