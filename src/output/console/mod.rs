@@ -63,10 +63,10 @@ pub(super) fn wrap_if_terminal(text: &str, stream: impl IsTerminal + AsFd) -> St
     }
 }
 
-/// Whether a stream is a terminal. This is always false in a simulated process, whose streams count
-/// as pipes even if the test runs in a terminal.
+/// Whether a stream is a terminal. This is always false in a unit test or a simulated process, whose
+/// streams count as pipes even if the test runs in a terminal.
 pub(crate) fn is_terminal(stream: &impl IsTerminal) -> bool {
-    !s3mq_seam::is_simulated() && stream.is_terminal()
+    !cfg!(test) && !s3mq_seam::is_simulated() && stream.is_terminal()
 }
 
 fn write_stderr(text: &str) -> io::Result<()> {
@@ -76,6 +76,11 @@ fn write_stderr(text: &str) -> io::Result<()> {
 fn write_stderr_unescaped(text: &str) -> io::Result<()> {
     if let Some(process) = s3mq_seam::process() {
         process.write_stderr(text);
+        return Ok(());
+    }
+    if cfg!(test) {
+        // The test harness captures only what the macros print, and shows it if the test fails.
+        eprint!("{text}");
         return Ok(());
     }
     with_bar_hidden(|| stderr().write_all(text.as_bytes()))
@@ -92,6 +97,10 @@ fn write_stdout_line(line: &str) {
     let line = escaped(line);
     if let Some(process) = s3mq_seam::process() {
         process.write_stdout(&format!("{line}\n"));
+        return;
+    }
+    if cfg!(test) {
+        println!("{line}");
         return;
     }
     with_bar_hidden(|| {
