@@ -5,7 +5,7 @@ usage: python -m scripts.checks.browser DIR [DIR ...]
 DIR is the --output-dir of `s3mq bench`, `capacity` or `tune`.
 At the width of a phone and of a desk, light and dark: the page logs no error,
 fetches nothing, scrolls in one direction only, and axe-core finds nothing that keeps people out. At a desk, no table is cut off,
-and the first screen of 1,300 x 900 has the verdict, its table and a chart. Its figures are those of {rate}.json,
+and the first screen of 1,300 x 900 has the verdict, a chart at full width and the top of the table. Its figures are those of {rate}.json,
 and a chart shows its values under the pointer.
 
 Each chart is saved with its button. Those files and the picture of `report -o latency.svg` must stand alone, light and dark:
@@ -34,7 +34,7 @@ from scripts.built import add_binary_option
 DESK, HEIGHT = 1300, 900
 WIDTHS = (360, DESK)
 CUT_OFF = "regions => regions.filter(one => one.scrollWidth > one.clientWidth).map(one => one.ariaLabel)"
-FIRST_SCREEN = {"the verdict": "h1", "the table": "[aria-label=Answer]", "a chart": "figure.chart .legend"}
+FIRST_SCREEN = {"the verdict": "h1", "the table": "[aria-label=Answer] tbody tr", "a chart": "figure.chart .legend"}
 # WCAG's least contrast for text.
 MIN_CONTRAST = 4.5
 TEXTS = """texts => texts.filter(one => !one.closest('.halo')).map(one =>
@@ -87,6 +87,8 @@ def check(browser, report, directories):
                 problems.append(f"{here}it fetches {requests[1:]}")
             if width == DESK and (below := below_the_fold(page)):
                 problems.append(f"{here}the first screen lacks {below}")
+            if page.locator("figure.chart").first.bounding_box()["width"] < 0.9 * width:
+                problems.append(f"{here}the main chart doesn't have the full width")
             page.evaluate("document.querySelectorAll('details').forEach(details => details.open = true)")
             overflow = page.evaluate("document.documentElement.scrollWidth - document.documentElement.clientWidth")
             if overflow > 0:

@@ -75,7 +75,7 @@ class Tables(HTMLParser):
 
 
 def number(text):
-    text = text.strip().strip("~$").replace(",", "")
+    text = text.strip().strip("~$").replace(",", "").removesuffix("/s")
     if not text:
         return None
     factor = {"k": 1e3, "M": 1e6, "G": 1e9}.get(text[-1], 1.0)
@@ -191,7 +191,7 @@ def report(compared, binary, directory):
             compared.same(f"{name} requests", number(row[name]), counts.get(purpose, 0))
     head, *bills = tables.get("Bill, $ a month", [[]])
     for row in (dict(zip(head, row)) for row in bills):
-        bill = found[number(row["rate/s"])]["result"]["bill"]
+        bill = found[number(row["run"])]["result"]["bill"]
         compared.close("minimum cost", number(row["minimum cost"]), sum(bill["floor"].values()), 0, 0.0051)
         for part, usd in bill["parts"].items():
             compared.close(part, number(row.get(part.replace("_", " "), "0")), usd, 0, 0.0051)

@@ -11,7 +11,7 @@ use super::settings::{Settings, differing_settings, is_same_workload};
 use super::variants::{group_by_variant, one_sweep_for_each, span_variants};
 use super::{
     Answer, Comparison, Completion, Experiment, Figures, Finder, Found, RateResult, ReadError,
-    RunContext, RunSet, StoredSweep, Upgrade,
+    RunContext, RunSet, StoredSweep, Upgrade, interval_name,
 };
 use crate::model::record::CommandKind;
 use crate::model::result::{RunInfo, StepReport};
@@ -115,6 +115,21 @@ impl Sweep {
             steps: self.steps().collect(),
             context: &self.context,
         }
+    }
+
+    /// The name of this sweep's run at `rate`, among the runs of all `sweeps`.
+    pub(crate) fn name_of_run(&self, sweeps: &[Self], rate: Rate) -> String {
+        let rate = rate.grouped();
+        if sweeps.len() == 1 {
+            return format!("{rate}/s");
+        }
+        if self
+            .name
+            .starts_with(&interval_name(self.context.commit_interval()))
+        {
+            return format!("{rate}/s, commit interval {}", self.name);
+        }
+        format!("{rate}/s, {}", self.name)
     }
 
     /// `name`, with the name of this sweep before it if there are several sweeps.

@@ -91,7 +91,7 @@ fn charged_columns(rates: &[BilledRate]) -> Vec<Column> {
 fn header_row(columns: &[Column]) -> Markup {
     html! {
         tr {
-            th scope="col" { "rate/s" }
+            th scope="col" { "run" }
             th scope="col" { "$ a month" }
             th scope="col" { "minimum cost" }
             @for column in columns {
@@ -105,7 +105,7 @@ fn row(sweeps: &[Sweep], rate: &BilledRate, columns: &[Column]) -> Markup {
     let BilledRate { sweep, step, bill } = rate;
     html! {
         tr class={ "c" (colour(sweep)) } {
-            th scope="row" { (sweep.name_of(sweeps, &step.rate.to_string())) }
+            th scope="row" { (sweep.name_of_run(sweeps, step.rate)) }
             td { (cost_mark(step)) (format!("{:.2}", bill.usd_per_month)) }
             td { (format!("{:.2}", bill.floor.total())) }
             @for column in columns {

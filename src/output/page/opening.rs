@@ -1,5 +1,5 @@
-//! The top of the page. The verdict, the table and one chart must be visible without scrolling,
-//! which scripts/checks/browser.py checks.
+//! The top of the page. The verdict and the main chart must be visible without scrolling, which
+//! scripts/checks/browser.py checks.
 
 use std::collections::BTreeSet;
 
@@ -30,6 +30,7 @@ pub(super) fn opening(
     html! {
         (verdict(results, answer))
         div.opening {
+            (chart)
             div {
                 (answer_table(&answer.table))
                 ul {
@@ -38,7 +39,6 @@ pub(super) fn opening(
                     }
                 }
             }
-            (chart)
         }
     }
 }

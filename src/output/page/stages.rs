@@ -6,35 +6,83 @@ use strum::VariantArray;
 use super::axis::number;
 use super::chart::colour;
 use super::tables::share_cell;
-use crate::analysis::Sweep;
+use crate::analysis::{Sweep, latency};
 use crate::measure::Stage;
 use crate::model::result::StepReport;
 use crate::output::cells::{UNKNOWN, stage_summary};
 
-const INTRODUCTION: &str = "\
-    A message passes these stages from left to right. Each cell is the mean time in milliseconds, \
-    and its bar shows the stage's share of the latency. The floor is roughly the lowest mean \
-    latency possible: the wait for the next commit, plus half the time of two PUTs and two GETs \
-    on the idle store, since these requests can overlap.";
+/// Consecutive stages that a bar shows as one segment.
+struct Segment {
+    name: &'static str,
+    stages: &'static [Stage],
+}
 
-/// The section on the stages, with a row for each rate. It is empty if no stage was measured.
+const SEGMENTS: [Segment; 5] = [
+    Segment {
+        name: "waiting for the batch to close",
+        stages: &[Stage::HandedOver, Stage::Sealed],
+    },
+    Segment {
+        name: "writing the data file",
+        stages: &[Stage::Queued, Stage::Encoded, Stage::Stored],
+    },
+    Segment {
+        name: "committing, and finding the commit",
+        stages: &[Stage::CommitSent, Stage::Discovered],
+    },
+    Segment {
+        name: "reading the data file",
+        stages: &[Stage::Fetched, Stage::Decoded],
+    },
+    Segment {
+        name: "delivering in order",
+        stages: &[Stage::Delivered],
+    },
+];
+
+const ABOUT_BARS: &str = "\
+    A message passes these stages from left to right. Each bar shows their shares of a run's mean \
+    latency, which stands beside it.";
+const ABOUT_TABLE: &str = "\
+    Each cell is the mean time in milliseconds. The floor is roughly the lowest mean latency \
+    possible: the wait for the next commit, plus half the time of two PUTs and two GETs on the \
+    idle store, since these requests can overlap.";
+
+/// The section on the stages, with a bar for each run. It is empty if no stage was measured.
 pub(super) fn stages(sweeps: &[Sweep]) -> Markup {
-    let has_stages = sweeps
-        .iter()
-        .flat_map(Sweep::steps)
-        .any(|step| !step.consumer.stages.is_empty());
-    if !has_stages {
+    let mut runs = Vec::new();
+    for sweep in sweeps {
+        for step in sweep.steps() {
+            if mean_us(step, Stage::VARIANTS) > 0.0 {
+                runs.push((sweep, step));
+            }
+        }
+    }
+    if runs.is_empty() {
         return html! {};
     }
     html! {
         h2 { "Where the time goes" }
-        p { (INTRODUCTION) }
-        div.scroll tabindex="0" role="region" aria-label="Stages, mean ms" {
-            table.shares {
-                thead { (header_row()) }
-                tbody {
-                    @for sweep in sweeps {
-                        @for step in sweep.steps() {
+        p { (ABOUT_BARS) }
+        ul.legend {
+            @for (index, segment) in SEGMENTS.iter().enumerate() {
+                li { span class={ "swatch c" (index) } {} (segment.name) }
+            }
+        }
+        div.stacks {
+            @for (sweep, step) in &runs {
+                span { (sweep.name_of_run(sweeps, step.rate)) }
+                (bar(step))
+            }
+        }
+        details {
+            summary { "All stages" }
+            p { (ABOUT_TABLE) }
+            div.scroll tabindex="0" role="region" aria-label="Stages, mean ms" {
+                table.shares {
+                    thead { (header_row()) }
+                    tbody {
+                        @for (sweep, step) in &runs {
                             (row(sweeps, sweep, step))
                         }
                     }
@@ -44,10 +92,36 @@ pub(super) fn stages(sweeps: &[Sweep]) -> Markup {
     }
 }
 
+/// The mean time that a message of a run has spent in these stages together.
+fn mean_us(step: &StepReport, stages: &[Stage]) -> f64 {
+    let summaries = stages
+        .iter()
+        .filter_map(|&stage| stage_summary(step, stage));
+    summaries.map(|summary| summary.mean_us).sum()
+}
+
+/// A run's stacked bar, and its mean latency. All bars are equally long, since one overloaded run
+/// would otherwise make the others invisible.
+fn bar(step: &StepReport) -> Markup {
+    let total_us = mean_us(step, Stage::VARIANTS);
+    html! {
+        div.stack {
+            @for (index, segment) in SEGMENTS.iter().enumerate() {
+                @let us = mean_us(step, segment.stages);
+                span role="img"
+                    class={ "c" (index) }
+                    style=(format!("width:{:.1}%", 100.0 * us / total_us))
+                    title={ (segment.name) ": " (latency(us / 1e6)) } {}
+            }
+        }
+        b { (latency(total_us / 1e6)) }
+    }
+}
+
 fn header_row() -> Markup {
     html! {
         tr {
-            th scope="col" { "rate/s" }
+            th scope="col" { "run" }
             th scope="col" { "mean" }
             th scope="col" { "floor" }
             @for &stage in Stage::VARIANTS {
@@ -58,14 +132,11 @@ fn header_row() -> Markup {
 }
 
 fn row(sweeps: &[Sweep], sweep: &Sweep, step: &StepReport) -> Markup {
-    let total_us: f64 = step.consumer.stages.iter().map(|stage| stage.mean_us).sum();
-    if total_us <= 0.0 {
-        return html! {};
-    }
+    let total_us = mean_us(step, Stage::VARIANTS);
     let floor_ms = sweep.context.mean_floor_us(step).map(|us| number(us / 1e3));
     html! {
         tr class={ "c" (colour(sweep)) } {
-            th scope="row" { (sweep.name_of(sweeps, &step.rate.to_string())) }
+            th scope="row" { (sweep.name_of_run(sweeps, step.rate)) }
             td { (number(total_us / 1e3)) }
             td { (floor_ms.unwrap_or_default()) }
             @for &stage in Stage::VARIANTS {
@@ -77,5 +148,18 @@ fn row(sweeps: &[Sweep], sweep: &Sweep, step: &StepReport) -> Markup {
                 }
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_bar_has_each_stage_once_and_in_order() {
+        assert_eq!(
+            SEGMENTS.map(|segment| segment.stages).concat(),
+            Stage::VARIANTS
+        );
     }
 }

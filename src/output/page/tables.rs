@@ -30,7 +30,7 @@ pub(super) fn rates(sweeps: &[Sweep]) -> Markup {
         ul {
             @for sweep in sweeps {
                 @for step in sweep.steps() {
-                    @let name = sweep.name_of(sweeps, &format!("{}/s", step.rate));
+                    @let name = sweep.name_of_run(sweeps, step.rate);
                     @for reason in &step.verdict.reasons {
                         li { (name) ": " (reason) }
                     }
