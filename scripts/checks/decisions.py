@@ -149,7 +149,7 @@ def growth(compared, document, row):
     # A checkpoint takes about 22 bytes a file. Each is 5 % larger than the last, so all add up to about 20.5 times that.
     checkpoints = 20.5 * 22 * producer["files"] * runs_a_month if document["run"]["checkpoint_interval"] else 0
     amount, unit = row["bytes/month"].split()
-    compared.close("bytes a month", float(amount) * 1024 ** "BKMGTP".index(unit[0]), written + checkpoints, 0.03, extra * 800)
+    compared.close("bytes a month", number(amount) * 1024 ** "BKMGTP".index(unit[0]), written + checkpoints, 0.03, extra * 800)
 
 
 def report(compared, binary, directory):
@@ -171,7 +171,7 @@ def report(compared, binary, directory):
         compared.close("achieved", number(row["achieved/s"]), result["producer"]["achieved_rate"], 0, 0.051)
         for name in ("p50", "p99", "max"):
             compared.close(name, number(row[f"{name} ms"]), latency[f"{name}_us"] / 1e3, 0, 0.051)
-        compared.close("cost", number(row.get("$ a month") or row["$ a month on S3"]), usd_a_month(result), 0, 0.0051)
+        compared.close("cost", number(row.get("$ a month") or row["$ a month on S3"]), usd_a_month(result), 0.005, 0.0051)
     head, *rest = tables["Answer"]
     for document, row in zip(found.values(), rest, strict=True):
         growth(compared, document, dict(zip(head, row)))
@@ -192,9 +192,9 @@ def report(compared, binary, directory):
     head, *bills = tables.get("Bill, $ a month", [[]])
     for row in (dict(zip(head, row)) for row in bills):
         bill = found[number(row["run"])]["result"]["bill"]
-        compared.close("minimum cost", number(row["minimum cost"]), sum(bill["floor"].values()), 0, 0.0051)
+        compared.close("minimum cost", number(row["minimum cost"]), sum(bill["floor"].values()), 0.005, 0.0051)
         for part, usd in bill["parts"].items():
-            compared.close(part, number(row.get(part.replace("_", " "), "0")), usd, 0, 0.0051)
+            compared.close(part, number(row.get(part.replace("_", " "), "0")), usd, 0.005, 0.0051)
     for result, row in rows("Stages, mean ms"):
         for stage in result["consumer"]["stages"]:
             compared.close(stage["stage"], number(row[stage["stage"].replace("_", " ")]), stage["mean_us"] / 1e3, absolute=0.001)

@@ -304,6 +304,44 @@ pub(crate) fn dollars(usd: f64) -> String {
     }
 }
 
+/// Rounds a positive number to this many significant digits.
+pub(crate) fn significant(value: f64, digits: i32) -> f64 {
+    if value <= 0.0 {
+        return value;
+    }
+    let unit = 10f64.powi(value.log10().floor() as i32 + 1 - digits);
+    (value / unit).round() * unit
+}
+
+/// An estimate with at most three significant digits: `0.04`, `32.6`, `9,120`.
+pub(crate) fn three_digits(value: f64) -> String {
+    let rounded = significant(value, 3);
+    match rounded {
+        ..10.0 => format!("{value:.2}"),
+        ..100.0 => format!("{rounded:.1}"),
+        _ => grouped(rounded.round() as u64),
+    }
+}
+
+/// An estimated cost: `$9,120`.
+pub(super) fn estimated_dollars(usd: f64) -> String {
+    if usd < 1_000.0 {
+        return dollars(usd);
+    }
+    dollars(significant(usd, 3))
+}
+
+/// An estimated size: `429 GiB`.
+pub(super) fn estimated_size(bytes: f64) -> String {
+    const UNITS: [&str; 6] = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
+    let power = (bytes.log(1024.0) as usize).min(UNITS.len() - 1);
+    if power == 0 {
+        return format!("{bytes:.0} B");
+    }
+    let amount = bytes / 1024f64.powi(power as i32);
+    format!("{} {}", three_digits(amount), UNITS[power])
+}
+
 /// A range of dollars, or one amount if both ends read the same.
 pub(super) fn dollars_between(low_usd: f64, high_usd: f64) -> String {
     let low = dollars(low_usd);

@@ -45,7 +45,7 @@ pub(crate) use example_programs::ExamplePrograms;
 pub(crate) use experiment::{
     Completion, Experiment, Figures, Finder, StoredSweep, Unfinished, read_record,
 };
-pub(crate) use figure::{dollars, latency};
+pub(crate) use figure::{dollars, latency, significant, three_digits};
 pub(crate) use machine::machine_limits;
 pub(crate) use marks::{
     cost_mark, interval_in_words, latency_mark, marked_latency, marked_requests,

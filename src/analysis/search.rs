@@ -13,6 +13,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize, Serializer};
 
+use super::figure::significant;
 use super::ownership::is_ours;
 use super::rate_result::read_csv;
 use super::{ReadError, RunContext};
@@ -359,8 +360,7 @@ fn rounded(per_second: f64) -> Option<Rate> {
     if per_second < LOWEST_RATE {
         return None;
     }
-    let unit = 10f64.powf(per_second.log10().floor() - 2.0);
-    Rate::try_from((per_second / unit).round() * unit).ok()
+    Rate::try_from(significant(per_second, 3)).ok()
 }
 
 #[cfg(test)]

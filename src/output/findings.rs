@@ -10,7 +10,7 @@ use super::runs_table::runs_table;
 use super::table::{Row, text_table};
 use crate::analysis::{
     CatchUp, Comparison, Kind, ResultSet, RunContext, Sweep, cost_mark, failed_assertions,
-    interval_name, marked_requests,
+    interval_name, marked_requests, three_digits,
 };
 use crate::model::record::ComparedFigure;
 use crate::model::result::{RunInfo, StepReport};
@@ -227,10 +227,10 @@ fn main_figures(context: &RunContext, step: &StepReport, extra_columns: &ExtraCo
 /// The monthly cost of a rate or, if it has none, the estimate for Kafka.
 fn cost_cell(context: &RunContext, step: &StepReport) -> String {
     if let Some(usd) = step.usd_per_month() {
-        return format!("{}{usd:.2}", cost_mark(step));
+        return format!("{}{}", cost_mark(step), three_digits(usd));
     }
     match context.kafka_estimate(step) {
-        Some(estimate) => format!("{:.2} + machines", estimate.usd_per_month()),
+        Some(estimate) => format!("{} + machines", three_digits(estimate.usd_per_month())),
         None => UNKNOWN.to_owned(),
     }
 }

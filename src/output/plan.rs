@@ -10,8 +10,8 @@ use super::answer::text_width;
 use super::cost_table::{NO_NAT, billed_at};
 use super::table::{Row, text_table};
 use super::wrap::wrapped;
-use crate::analysis::Stored;
 use crate::analysis::plan::{Plan, RatePlan, Replay};
+use crate::analysis::{Stored, significant};
 use crate::model::units::grouped;
 use crate::model::variant::{COMMIT_INTERVAL, distinct};
 
@@ -174,7 +174,7 @@ impl Plan {
             "At {}/s{variant_note}, replaying {period} takes {time}, {} GETs and ${:.2} \
              (assumed: {} GETs and {} MB a second for each table).",
             rate.rate.grouped(),
-            grouped(rate.replay.gets),
+            grouped(significant(rate.replay.gets as f64, 3).round() as u64),
             rate.replay.usd,
             grouped(Replay::GETS_PER_SECOND as u64),
             Replay::BYTES_PER_SECOND / 1e6

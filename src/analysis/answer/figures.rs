@@ -3,6 +3,7 @@
 use std::fmt;
 
 use super::explain::Focus;
+use crate::analysis::figure::estimated_dollars;
 use crate::analysis::figure::{Figure, dollars, latency};
 use crate::analysis::marks::{cost_mark, interval, marked_cost, marked_latency, marked_requests};
 use crate::analysis::{CatchUp, RunContext, Stored, Traffic};
@@ -255,7 +256,7 @@ impl KeyFigure {
     /// didn't ask for an estimate.
     fn kafka_estimate(name: &str, step: &StepReport, context: &RunContext) -> Option<Self> {
         let cost = context.requested_estimate(step)?;
-        let value = format!("{} + machines", dollars(cost.usd_per_month()));
+        let value = format!("{} + machines", estimated_dollars(cost.usd_per_month()));
         let note = cost.parts() + &context.on_average(step);
         Some(Self::new(name, value, note))
     }

@@ -1,6 +1,7 @@
 //! The one table of an answer.
 
 use super::Side;
+use crate::analysis::figure::estimated_dollars;
 use crate::analysis::figure::{Figure, dollars, latency};
 use crate::analysis::marks::{marked_cost, marked_latency, marked_requests, range};
 use crate::analysis::{CatchUp, RunContext, Stored};
@@ -305,5 +306,5 @@ fn cost_cell(step: &StepReport, context: &RunContext) -> Option<String> {
 
 /// An estimate of Kafka's cost, in the form that [`Table::hide_estimates`] recognises.
 pub(super) fn estimate_cell(usd_per_month: f64) -> String {
-    format!("{} {ESTIMATE_SUFFIX}", dollars(usd_per_month))
+    format!("{} {ESTIMATE_SUFFIX}", estimated_dollars(usd_per_month))
 }

@@ -3,12 +3,12 @@
 
 use std::ops::Add;
 
-use indicatif::HumanBytes;
 use serde::Serialize;
 
 use super::time::{MONTH_SECONDS, TIME_UNITS};
 use super::{Deployment, Traffic};
 use crate::analysis::assessment::has_rough_traffic;
+use crate::analysis::figure::estimated_size;
 use crate::model::config::DELETED_FILE_RETENTION;
 use crate::model::cost::Load;
 use crate::model::result::{Outcome, StepReport};
@@ -55,7 +55,7 @@ impl Stored {
 
     /// The size as text: `1.17 GiB`.
     pub(crate) fn size(self) -> String {
-        HumanBytes(self.bytes as u64).to_string()
+        estimated_size(self.bytes)
     }
 
     /// The number of objects as text. A large number is rounded, since it is only an extrapolation.

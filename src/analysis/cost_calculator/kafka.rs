@@ -2,11 +2,10 @@
 //! Machines are left out, since topics share them. Clients and leaders are taken to be spread
 //! evenly over the zones. BENCHMARKS.md has the formula.
 
-use indicatif::HumanBytes;
 use serde::Serialize;
 
 use super::time::{MONTH_SECONDS, TIME_UNITS};
-use crate::analysis::figure::dollars;
+use crate::analysis::figure::{estimated_dollars, estimated_size};
 use crate::model::cost::{GIGABYTE, KafkaPrices, KafkaRules};
 use crate::model::kafka::KafkaInfo;
 use crate::model::result::RunInfo;
@@ -198,10 +197,10 @@ impl KafkaCost {
     pub(in crate::analysis) fn parts(&self) -> String {
         format!(
             "{} for {}/s between zones, {} for {} of disks",
-            dollars(self.traffic_usd_per_month),
-            HumanBytes(self.between_zones_bytes_per_second as u64),
-            dollars(self.disks_usd_per_month),
-            HumanBytes(self.disk_bytes as u64)
+            estimated_dollars(self.traffic_usd_per_month),
+            estimated_size(self.between_zones_bytes_per_second),
+            estimated_dollars(self.disks_usd_per_month),
+            estimated_size(self.disk_bytes)
         )
     }
 }
@@ -287,7 +286,7 @@ mod tests {
         let cost = topic("").cost(300.0 * MIB);
         assert_eq!(
             cost.parts(),
-            "$61,594 for 1.17 GiB/s between zones, $6,075 for 74.16 TiB of disks"
+            "$61,600 for 1.17 GiB/s between zones, $6,080 for 74.2 TiB of disks"
         );
         let halved = topic("between_zones_gb = 0.01\ndisk_gb_month = 0.04").cost(300.0 * MIB);
         assert!((cost.usd_per_month() / halved.usd_per_month() - 2.0).abs() < 1e-9);

@@ -4,6 +4,7 @@ use maud::{Markup, html};
 
 use super::chart::colour;
 use super::tables::share_cell;
+use crate::analysis::three_digits;
 use crate::analysis::{Sweep, cost_mark};
 use crate::model::cost::bill::{Bill, Charges};
 use crate::model::result::{Outcome, StepReport};
@@ -106,11 +107,11 @@ fn row(sweeps: &[Sweep], rate: &BilledRate, columns: &[Column]) -> Markup {
     html! {
         tr class={ "c" (colour(sweep)) } {
             th scope="row" { (sweep.name_of_run(sweeps, step.rate)) }
-            td { (cost_mark(step)) (format!("{:.2}", bill.usd_per_month)) }
-            td { (format!("{:.2}", bill.floor.total())) }
+            td { (cost_mark(step)) (three_digits(bill.usd_per_month)) }
+            td { (three_digits(bill.floor.total())) }
             @for column in columns {
                 @let usd = column.usd_in(bill);
-                (share_cell(&format!("{usd:.2}"), usd / bill.usd_per_month))
+                (share_cell(&three_digits(usd), usd / bill.usd_per_month))
             }
         }
     }
