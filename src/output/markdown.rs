@@ -1,8 +1,8 @@
 //! Answers and their tables as Markdown, for a pull request.
 
-use super::findings::{baseline_sections, comparison_rows, details, rate_rows, settings_lines};
+use super::findings::{baseline_sections, comparison_rows, settings_lines};
 use super::table::{Row, column_names, values};
-use crate::analysis::{Answer, Comparison, ExamplePrograms, Kind, ResultSet};
+use crate::analysis::{Answer, Comparison, Kind, ResultSet};
 
 /// GitHub refuses a comment of more than 65,536 characters. This limit leaves room for a few lines
 /// around the report.
@@ -12,10 +12,6 @@ const CUT_SHORT: &str = "The HTML report has further details, which don't fit in
 /// Renders the short answer, followed by a collapsed section with as many details as fit into a
 /// GitHub comment.
 pub(crate) fn render_results(results: &ResultSet, answer: &Answer) -> String {
-    let rows = match &results.kind {
-        Kind::Comparison(comparison) => comparison_rows(&comparison.figures()),
-        _ => rate_rows(&results.sweeps),
-    };
     let sentences = answer.sentences();
     let mut main_points = sentences.caveats;
     main_points.extend(sentences.remarks);
@@ -36,13 +32,9 @@ pub(crate) fn render_results(results: &ResultSet, answer: &Answer) -> String {
             &[table_of_rows(&section.rows), list(&section.notes)],
         ));
     }
-    blocks.extend([
-        list(&further_points),
-        table_of_rows(&rows),
-        code_block(&details(results)),
-    ]);
-    if let Some(examples) = &answer.example_programs {
-        blocks.push(production_section(examples));
+    blocks.push(list(&further_points));
+    if let Kind::Comparison(comparison) = &results.kind {
+        blocks.push(table_of_rows(&comparison_rows(&comparison.figures())));
     }
     let room = MAX_BYTES.saturating_sub(text.len());
     text + &folded(&blocks, room)
@@ -59,27 +51,6 @@ fn folded(blocks: &[String], max_bytes: usize) -> String {
         text.push_str(&format!("\n{}\n", block.trim_end()));
     }
     text + "\n</details>\n"
-}
-
-/// The example programs that use the measured settings.
-fn production_section(examples: &ExamplePrograms) -> String {
-    let mut text = format!("### In production\n\n{}\n", examples.introduction());
-    for (language, program) in examples.programs() {
-        text.push_str(&format!("\n{language}:\n\n{}", code_block(program)));
-    }
-    text
-}
-
-/// Makes an indented code block. A fenced block isn't used, because untrusted text could contain a
-/// fence and so end the block.
-fn code_block(text: &str) -> String {
-    let mut block = String::new();
-    for line in text.split(['\n', '\r']) {
-        let indented = format!("    {line}");
-        block.push_str(indented.trim_end());
-        block.push('\n');
-    }
-    block
 }
 
 /// The verdict of a comparison, its table and its notes.
@@ -110,8 +81,20 @@ fn document(headline: &str, blocks: &[String]) -> String {
 fn list(items: &[String]) -> String {
     items
         .iter()
-        .map(|item| format!("- {}\n", escaped(item)))
+        .map(|item| format!("- {}\n", as_paragraph(escaped(item.trim_start()))))
         .collect()
+}
+
+/// Escapes a beginning that would start a heading, a quote or a list, such as `#` or `1.`.
+fn as_paragraph(mut text: String) -> String {
+    let first_word = text.split_whitespace().next().unwrap_or_default();
+    let after_digits = first_word.trim_start_matches(|c: char| c.is_ascii_digit());
+    if matches!(after_digits, "." | ")") {
+        text.insert(first_word.len() - 1, '\\');
+    } else if first_word.starts_with(['#', '>']) || matches!(first_word, "-" | "+") {
+        text.insert(0, '\\');
+    }
+    text
 }
 
 fn table_of_rows(rows: &[Row]) -> String {
@@ -162,6 +145,15 @@ mod tests {
         assert!(folded(&blocks, 500).ends_with("long\n\n</details>\n"));
         let cut = format!("short\n\n{CUT_SHORT}\n\n</details>\n");
         assert!(folded(&blocks, 400).ends_with(&cut));
+    }
+
+    #[test]
+    fn a_name_starts_no_list_or_heading() {
+        let items = ["1. before", "# after", "- a", "    2) b", "1.5 s"].map(str::to_owned);
+        assert_eq!(
+            list(&items),
+            "- 1\\. before\n- \\# after\n- \\- a\n- 2\\) b\n- 1.5 s\n"
+        );
     }
 
     #[test]

@@ -25,7 +25,6 @@ fn results_say_that_rows_were_sent() {
     assert_eq!(result["result"]["producer"]["data_bytes"], 6_400);
 
     let beside = |arguments: &str| s3mq(arguments).in_directory_of(&rows).run();
-    let report = beside("report rows --markdown");
 
     let bytes = beside(&format!(
         "{BENCH} --arrival burst --output-dir bytes --payload-file orders"
@@ -38,7 +37,7 @@ fn results_say_that_rows_were_sent() {
     let said = [&*compared.stdout, &*compared.stderr].concat();
     snapshot!([
         lines_with(&rows.stderr, "records"),
-        lines_with(&report.exits(0).stdout, "rows of orders"),
+        lines_with(&rows.said(), "rows of orders"),
         lines_with(&said, "rows:")
     ]);
 }

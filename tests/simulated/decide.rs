@@ -2,6 +2,7 @@
 
 use crate::support::benches::{headline, json_lines, recompute, without_figures};
 use crate::support::excerpts::lines_with;
+use crate::support::harness::Finished;
 use crate::support::harness::s3mq;
 
 #[test]
@@ -100,13 +101,11 @@ fn group_commit_is_tried_where_several_producers_keep_a_table_busy() {
     let busy = tune("");
     busy.exits(0).read("tune-results/400ms-group/60.json");
 
-    let report = s3mq("report --markdown tune-results")
-        .in_directory_of(&busy)
-        .run();
+    let report = Finished::report_text(&busy.path("tune-results"));
     let texts = [
         busy.verdict(),
         lines_with(&busy.stdout, "s3mq bench"),
-        lines_with(&report.exits(0).stdout, "ommit every"),
+        lines_with(&report, "ommit every"),
     ];
     snapshot!(texts.map(|text| without_figures(&text)));
     for flags in ["--group-commit=false", "--average-rate 4.5"] {
@@ -161,10 +160,8 @@ fn an_undecided_choice_is_confirmed_by_a_longer_run() {
             "{name}"
         );
     }
-    let report = s3mq("report --markdown tune-results")
-        .in_directory_of(&tune)
-        .run();
-    texts.push(lines_with(&report.exits(0).stdout, "ommit every"));
+    let report = Finished::report_text(&tune.path("tune-results"));
+    texts.push(lines_with(&report, "ommit every"));
     snapshot!(texts.iter().map(|text| without_figures(text)));
 }
 

@@ -53,7 +53,7 @@ fn a_report_has_the_answer_and_the_figures_of_the_results() {
         .run();
     markdown
         .exits(0)
-        .check(markdown.stdout.contains("\n| 1000 | sustained | "), "a row");
+        .check(markdown.stdout.contains("\n| 1,000 | "), "a row");
     texts.push(lines_with(&markdown.stdout, "producers: 1"));
 
     // With a second sweep, the report has both answers.
@@ -132,19 +132,8 @@ fn a_report_has_the_commands_for_production() {
         ));
         write_rows(&bench);
         let bench = bench.run();
-        let markdown = s3mq("report --markdown")
-            .in_directory_of(bench.exits(0))
-            .run();
-        let code = markdown
-            .exits(0)
-            .stdout
-            .lines()
-            .filter_map(|line| line.strip_prefix("    "));
-        assert_eq!(
-            Vec::from_iter(code.filter(|line| line.contains("--lake-path"))),
-            case.commands
-        );
-        let page = bench.read("benchmark-results/report.html");
+        let page = bench.exits(0).read("benchmark-results/report.html");
+        assert_eq!(page.matches("--lake-path").count(), case.commands.len());
         bench.check(
             page.contains(&case.commands.join("\n")),
             "the page has other commands",

@@ -8,12 +8,12 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::support::common::python::interpreter;
-use crate::support::harness::s3mq;
+use crate::support::harness::Finished;
 
 /// What a bench on the embedded store left behind.
 pub(crate) struct Results {
     directory: TempDir,
-    /// The standard output of the bench and of `report --markdown`.
+    /// The standard output of the bench, and the text of its report.
     pub(crate) stdout: String,
 }
 
@@ -32,8 +32,7 @@ impl Results {
             .unwrap();
         assert!(output.status.success(), "{command:?}: {output:?}");
 
-        let report = s3mq("report --markdown").arg(directory.path()).run();
-        let details = report.exits(0).stdout.replace("\n    ", "\n");
+        let details = Finished::report_text(directory.path());
         let results = Self {
             directory,
             stdout: String::from_utf8(output.stdout).unwrap() + &details,

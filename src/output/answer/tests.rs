@@ -580,7 +580,7 @@ fn waiting_for_messages_is_no_remark() {
             is_remark,
             "{answer}"
         );
-        assert!(markdown::render_results(&study, &answer).contains("100 % of the waiting"));
+        assert!(crate::output::findings::details(&study).contains("100 % of the waiting"));
     }
 }
 
@@ -596,11 +596,11 @@ fn markdown_has_what_the_short_answer_leaves_out() {
         short.contains(" bytes, commit interval 100 ms, Kafka's linger 5 ms."),
         "{short}"
     );
+    assert_eq!(long.matches("verdict").count(), 1, "one table: {long}");
+    assert!(!long.contains("import s3mq"), "{long}");
     for words in [
         "those of 250,000 messages/s",
         "4.10 TiB",
-        "log age:",
-        "commits found: 966",
         "Measured on MinIO",
     ] {
         assert!(

@@ -74,8 +74,7 @@ impl Finished {
         s3mq(arguments).in_directory_of(self).run()
     }
 
-    /// The command's standard output, and all that `report --markdown` says of its results, without
-    /// Markdown's escapes and indentation.
+    /// The command's standard output, and the [text of its report](Self::report_text).
     #[track_caller]
     pub(crate) fn said(&self) -> String {
         let report = self
@@ -86,17 +85,34 @@ impl Finished {
             self.fail("it names no report");
         };
 
-        let markdown = s3mq("report --markdown")
-            .arg(results_directory)
-            .in_directory_of(self)
-            .run();
-        let plain = markdown
+        self.stdout.clone() + &Self::report_text(&self.path("").join(results_directory))
+    }
+
+    /// The Markdown of these results, and the details and programs of their HTML report, without
+    /// escapes.
+    #[track_caller]
+    pub(crate) fn report_text(directory: &Path) -> String {
+        let markdown = s3mq("report --markdown").arg(directory).run();
+        let html = s3mq("report")
+            .arg(directory)
+            .run()
             .exits(0)
-            .stdout
-            .replace("&lt;", "<")
-            .replace("\n    ", "\n")
-            .replace('\\', "");
-        self.stdout.clone() + &plain
+            .read("report.html");
+
+        let mut text = markdown.exits(0).stdout.replace('\\', "");
+        let preformatted = Regex::new("<pre[^>]*>([^<]*)</pre>").unwrap();
+        for block in preformatted.captures_iter(&html) {
+            text += &format!("\n{}\n", &block[1]);
+        }
+        for (entity, character) in [
+            ("&lt;", "<"),
+            ("&gt;", ">"),
+            ("&quot;", "\""),
+            ("&amp;", "&"),
+        ] {
+            text = text.replace(entity, character);
+        }
+        text
     }
 
     /// The lines of standard error, without progress and the warnings that a slow machine or build

@@ -12,10 +12,9 @@ fn exact_bill(run: &Run) -> String {
     format!("{:.2}", run.reported.number("/result/bill/usd_per_month"))
 }
 
-/// Whether the report's table of rates marks the bill as rough.
+/// Whether the report's details mark the bill as rough.
 pub(super) fn is_bill_marked(run: &Run) -> bool {
-    let marked_cell = format!("~{} |", exact_bill(run));
-    run.shown.markdown.contains(&marked_cell)
+    run.shown.html.contains(&format!(" ~{} ", exact_bill(run)))
 }
 
 pub(super) fn rough_figures(run: &Run) -> Ruling {
@@ -36,10 +35,10 @@ fn bill_marks(run: &Run) -> Ruling {
         "the answer must have dollars exactly if the cost is limited"
     );
     if !is_bill_marked(run) {
-        let plain_cell = format!("| {} |", exact_bill(run));
+        let plain_cell = format!(" {} ", exact_bill(run));
         require!(
-            shown.markdown.contains(&plain_cell),
-            "the table of rates doesn't show the bill"
+            shown.html.contains(&plain_cell),
+            "the report's details don't show the bill"
         );
         return Ok(());
     }
@@ -50,12 +49,13 @@ fn bill_marks(run: &Run) -> Ruling {
         // The requests end the row, because a rough run doesn't say what the store would keep.
         require_mark("answer", &shown.answer, r"requests/s\n.* (~)?[\d.]+\n")?;
     }
-    require_mark("report", &shown.html, &format!("</th><td>(~)?{bill}<"))?;
+    let first_cell = r#"aria-label="Bill.*?</th><td>(~)?\d"#;
+    require_mark("report", &shown.html, first_cell)?;
     let key_figure = r#"a month</dt><dd class="value">(~)?\$"#;
     require_mark("report", &shown.html, key_figure)?;
     // In the table of the bill's parts, two columns follow the sum.
     let sum_of_parts = format!(r" (~)?{bill} +[\d.]+ +[\d.]+\n");
-    require_mark("Markdown", &shown.markdown, &sum_of_parts)?;
+    require_mark("report", &shown.html, &sum_of_parts)?;
     require_mark("comparison", &shown.comparison, r" cost +(~)?\$")
 }
 
