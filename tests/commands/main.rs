@@ -15,6 +15,7 @@ mod support;
 mod advice;
 mod architecture;
 mod assertions;
+mod break_even;
 mod checkpoints;
 mod clocks;
 mod compare;

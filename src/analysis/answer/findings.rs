@@ -24,6 +24,8 @@ pub(super) struct Findings {
     pub(super) assumptions: Option<String>,
     /// The reasons that prevent a better verdict, such as why the next rate fails.
     pub(super) reasons: FindingList<String>,
+    /// The rate from which a planned workload is cheaper on the store than on Kafka.
+    pub(super) break_even: FindingList<String>,
     /// Where the latency comes from.
     pub(super) delays: FindingList<String>,
     pub(super) saving: Option<Saving>,
@@ -78,7 +80,7 @@ impl Findings {
 
     /// The sentences that may become remarks, grouped by kind of finding. The most important kind
     /// comes first.
-    fn possible_remarks(&self) -> [Vec<String>; 5] {
+    fn possible_remarks(&self) -> [Vec<String>; 6] {
         let costs = match (&self.costs, &self.assumptions) {
             (Some(costs), _) => vec![sentence(&costs.to_string())],
             (None, Some(assumptions)) => vec![sentence(assumptions)],
@@ -87,6 +89,7 @@ impl Findings {
         [
             costs,
             self.reasons.sentences(&self.sides),
+            self.break_even.sentences(&self.sides),
             self.delays.sentences(&self.sides),
             self.saving.iter().map(Saving::to_string).collect(),
             self.hints.sentences(&self.sides),

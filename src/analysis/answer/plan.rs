@@ -146,6 +146,18 @@ fn findings_of_variants(plans: &[Plan], objective: &[Assertion]) -> Option<Findi
         }
         findings.sides.push(name);
     }
+
+    // The short answer has room for one break-even, which is that of the cheapest variant.
+    let mut by_expense: Vec<_> = plans.iter().collect();
+    by_expense.sort_by(|a, b| a.expense().total_cmp(&b.expense()));
+    for plan in by_expense {
+        if let Some(break_even) = plan.break_even {
+            let name = plan.variant.to_string();
+            findings
+                .break_even
+                .add_about(Some(name.as_str()), break_even.to_string());
+        }
+    }
     Some(findings)
 }
 
@@ -271,6 +283,9 @@ impl Plan {
         };
         if self.shows_dollars {
             findings.saving = highest.saving;
+        }
+        if let Some(break_even) = self.break_even {
+            findings.break_even.add(break_even.to_string());
         }
         findings
             .conditions

@@ -94,12 +94,8 @@ impl KafkaAssumptions {
     /// Lists the assumptions that decide whether Kafka or the store is cheaper. `bytes` is the size
     /// of `messages` after compression.
     pub(in crate::analysis) fn main_assumptions(&self, messages: u64, bytes: u64) -> String {
-        let hosting = match self.prices.rules {
-            KafkaRules::Ec2 => "EC2",
-            KafkaRules::Msk => "MSK",
-        };
         let mut assumptions = vec![
-            hosting.to_owned(),
+            self.prices.rules.name().to_owned(),
             counted(self.prices.zones.get(), "zone"),
             counted(self.replicas(), "replica"),
         ];

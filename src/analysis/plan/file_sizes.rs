@@ -15,8 +15,7 @@ use s3mq_queue::Batch;
 
 /// The shortest interval at which a producer hands messages over, in microseconds.
 const HAND_OVER_US: i64 = 1_000;
-/// Files share a cached sample only if their message rates and their message counts each differ by
-/// less than this factor.
+/// In a long sweep, files share a sample if they differ by less than this factor.
 const BUCKET_RATIO: f64 = 1.01;
 /// A plan with up to this many rates shares no samples, because nearly equal rates can compress
 /// very differently.
@@ -26,11 +25,13 @@ const MAX_EXACT_RATES: usize = 100;
 pub(super) struct FileSizes<'a> {
     info: &'a RunInfo,
     records: Option<&'a Records>,
-    shares_samples: bool,
+    /// Files share a sample if their rates and their message counts each differ by less than this
+    /// factor. `None` if no files do.
+    bucket_ratio: Option<f64>,
     samples: RefCell<HashMap<Bucket, Sample>>,
 }
 
-/// The cache key of a sample. Both fields are logarithms to the base [`BUCKET_RATIO`], so that
+/// The cache key of a sample. Both fields are logarithms to the base of the bucket ratio, so that
 /// similar files get the same key.
 #[derive(PartialEq, Eq, Hash)]
 struct Bucket {
@@ -40,10 +41,10 @@ struct Bucket {
 }
 
 impl Bucket {
-    fn new(rate: Rate, messages: f64) -> Self {
+    fn new(rate: Rate, messages: f64, ratio: f64) -> Self {
         Self {
-            rate: rate.per_second().log(BUCKET_RATIO).floor() as i32,
-            messages: messages.log(BUCKET_RATIO).floor() as i32,
+            rate: rate.per_second().log(ratio).floor() as i32,
+            messages: messages.log(ratio).floor() as i32,
         }
     }
 }
@@ -57,10 +58,19 @@ struct Sample {
 impl<'a> FileSizes<'a> {
     /// Creates an empty cache. `records` are the messages of the user's payload file, if any.
     pub(super) fn new(info: &'a RunInfo, records: Option<&'a Records>, rate_count: usize) -> Self {
+        let is_long_sweep = rate_count > MAX_EXACT_RATES;
+        Self::with_buckets(info, records, is_long_sweep.then_some(BUCKET_RATIO))
+    }
+
+    pub(super) fn with_buckets(
+        info: &'a RunInfo,
+        records: Option<&'a Records>,
+        bucket_ratio: Option<f64>,
+    ) -> Self {
         Self {
             info,
             records,
-            shares_samples: rate_count > MAX_EXACT_RATES,
+            bucket_ratio,
             samples: RefCell::default(),
         }
     }
@@ -68,16 +78,20 @@ impl<'a> FileSizes<'a> {
     /// Estimates the size of a file with this many messages at `rate`. If a similar file is cached,
     /// its size is scaled. Otherwise a sample is encoded.
     pub(super) fn bytes(&self, rate: Rate, messages: f64) -> Result<f64, PlanError> {
-        let bucket = Bucket::new(rate, messages);
+        let bucket = self
+            .bucket_ratio
+            .map(|ratio| Bucket::new(rate, messages, ratio));
         let mut samples = self.samples.borrow_mut();
-        if let Some(sample) = samples.get(&bucket) {
+        if let Some(bucket) = &bucket
+            && let Some(sample) = samples.get(bucket)
+        {
             return Ok(sample.bytes * messages / sample.messages);
         }
 
         let batch = self.sample_batch(rate, messages as u64)?;
         let format = self.info.message.data_format();
         let bytes = batch.file_bytes(format).map_err(PlanError::Encoding)? as f64;
-        if self.shares_samples {
+        if let Some(bucket) = bucket {
             samples.insert(bucket, Sample { messages, bytes });
         }
         Ok(bytes)

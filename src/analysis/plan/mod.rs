@@ -2,10 +2,12 @@
 //! size of the data files, it encodes one as a producer would. The number of requests is that of a
 //! store that keeps up.
 
+mod break_even;
 mod file_sizes;
 
 use serde::Serialize;
 
+pub(crate) use self::break_even::BreakEven;
 use self::file_sizes::FileSizes;
 use super::cost_calculator::commits::CrowdedTable;
 use super::cost_calculator::deployment::{ENTRY_BYTES, MISSES_PER_INTERVAL, PRODUCER_MISSES};
@@ -48,6 +50,8 @@ pub(crate) struct Plan {
     pub(crate) average_rate: Option<Rate>,
     pub(crate) has_kms: bool,
     pub(crate) kafka: KafkaAssumptions,
+    /// `None` unless the plan is compared with the estimate of Kafka's cost.
+    pub(crate) break_even: Option<BreakEven>,
     pub(super) workload: Workload,
 }
 
@@ -220,6 +224,7 @@ impl Plan {
             average_rate: info.average_rate,
             has_kms: info.kms_per_million.is_some(),
             kafka: KafkaAssumptions::new(info),
+            break_even: None,
             workload: Workload::new(info),
             preload_usd: preload_puts as f64 * info.prices.put_list_per_million / 1e6,
             retention_seconds: info.run.retention.map(Seconds::as_f64),
@@ -289,7 +294,7 @@ impl Planner<'_> {
                 deployment.tables.into(),
                 &info.prices,
             ),
-            kafka: self.kafka_cost(billed_rate, files),
+            kafka: KafkaAssumptions::new(info).cost(self.kafka_ingress(billed_rate, files)),
             autocommit_duration_ms: info.run.commit_interval,
             variant: info.variant.to_text(),
         })
@@ -401,9 +406,9 @@ impl Planner<'_> {
         Some(share_of_interval * self.deployment.commit_seconds + store_seconds)
     }
 
-    /// The estimated cost on Kafka. It is based on the size of the messages, or on the size of the
-    /// data `files` if compression makes the files smaller.
-    fn kafka_cost(&self, rate: Rate, files: Stored) -> KafkaCost {
+    /// The bytes a second that Kafka would get. They follow from the size of the messages, or from
+    /// the size of the data `files` if compression makes the files smaller.
+    fn kafka_ingress(&self, rate: Rate, files: Stored) -> f64 {
         let info = self.info;
         let mut ingress = rate.per_second() * (info.mean_message_bytes() + info.mean_key_bytes());
         // For uncompressed rows, the size of the data files is ignored. Kafka would get the rows as
@@ -413,6 +418,6 @@ impl Planner<'_> {
         if !has_uncompressed_rows {
             ingress = ingress.min(files.bytes);
         }
-        KafkaAssumptions::new(info).cost(ingress)
+        ingress
     }
 }

@@ -17,6 +17,21 @@ pub(crate) enum KafkaRules {
 }
 
 impl KafkaRules {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Ec2 => "EC2",
+            Self::Msk => "MSK",
+        }
+    }
+
+    /// The price of a gigabyte of disk for a month.
+    fn disk_gb_month(self) -> f64 {
+        match self {
+            Self::Ec2 => 0.08,
+            Self::Msk => 0.1,
+        }
+    }
+
     fn is_default(&self) -> bool {
         *self == Self::default()
     }
@@ -50,6 +65,19 @@ pub(crate) struct KafkaPrices {
 impl KafkaPrices {
     pub(crate) const REPLICAS: NonZeroU16 = NonZeroU16::new(3).unwrap();
 
+    /// The same cluster under these rules. Other rules than its own come with their list prices.
+    pub(crate) fn hosted_on(&self, rules: KafkaRules) -> Self {
+        if rules == self.rules {
+            return self.clone();
+        }
+        Self {
+            rules,
+            free_replication: rules == KafkaRules::Msk,
+            disk_gb_month: rules.disk_gb_month(),
+            ..self.clone()
+        }
+    }
+
     /// Whether the user described a Kafka topic, with a profile or a price file. Setting only
     /// `--retention` doesn't count as a description.
     pub(crate) fn are_given(&self) -> bool {
@@ -71,7 +99,7 @@ impl Default for KafkaPrices {
             fetch_from_followers: false,
             free_replication: false,
             between_zones_gb: 0.02,
-            disk_gb_month: 0.08,
+            disk_gb_month: KafkaRules::Ec2.disk_gb_month(),
         }
     }
 }

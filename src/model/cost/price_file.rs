@@ -11,9 +11,6 @@ use crate::model::store::StoreKind;
 /// AWS's price for a million KMS calls in `PRICED_REGION`, in US dollars.
 const KMS_PER_MILLION: f64 = 3.0;
 
-/// MSK's monthly price for a gigabyte of disk in `PRICED_REGION`, in US dollars.
-const MSK_DISK_GB_MONTH: f64 = 0.1;
-
 /// All prices that can be set with `--prices`.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
@@ -82,11 +79,12 @@ impl PriceFile {
 
     /// Uses MSK's values for the keys that `kafka_table` doesn't set.
     fn apply_msk_defaults(&mut self, kafka_table: &DeValue) {
+        let msk = KafkaPrices::default().hosted_on(KafkaRules::Msk);
         if kafka_table.get("free_replication").is_none() {
-            self.kafka.free_replication = true;
+            self.kafka.free_replication = msk.free_replication;
         }
         if kafka_table.get("disk_gb_month").is_none() {
-            self.kafka.disk_gb_month = MSK_DISK_GB_MONTH;
+            self.kafka.disk_gb_month = msk.disk_gb_month;
         }
     }
 

@@ -1,8 +1,10 @@
 //! `s3mq plan`, and `s3mq bench --dry-run`.
 
+use serde::Serialize;
+
 use super::Args;
 use super::setup::Setup;
-use crate::analysis::plan::{Place, Plan};
+use crate::analysis::plan::{BreakEven, Place, Plan, RatePlan};
 use crate::analysis::{Answer, RunContext};
 use crate::bench::{Config, duration};
 use crate::cli::parsing::given_options::GivenOptions;
@@ -10,6 +12,14 @@ use crate::exit::{Exit, Failure};
 use crate::model::store::StoreKind;
 use crate::output::console::{self, eprint_warning, print_verbatim, print_wrapped};
 use crate::output::{PlanDetails, short_answer};
+
+/// What `--json` prints for each rate.
+#[derive(Serialize)]
+struct JsonLine<'a> {
+    #[serde(flatten)]
+    rate: &'a RatePlan,
+    break_even: Option<BreakEven>,
+}
 
 /// Makes a plan for each variant, and prints the plans with one answer.
 ///
@@ -53,14 +63,23 @@ pub(crate) fn plan(args: Args, given: &GivenOptions) -> Result<Exit, Failure> {
         )
         .map_err(Failure::usage_from)?;
         plan.shows_dollars = shows_dollars;
+        if !args.dry_run && plan.broker_usd.is_none() {
+            let break_even = BreakEven::find(&variant.config.info, records.as_ref());
+            plan.break_even = Some(break_even.map_err(Failure::usage_from)?);
+        }
         plans.push(plan);
     }
     setup.warn_of_repeated_rows();
 
     if output.json {
         console::reserve_stdout_for_json();
-        for rate in plans.iter().flat_map(|plan| &plan.rates) {
-            console::print_json(rate);
+        for plan in &plans {
+            for rate in &plan.rates {
+                console::print_json(&JsonLine {
+                    rate,
+                    break_even: plan.break_even,
+                });
+            }
         }
     } else {
         print_verbatim(PlanDetails(&plans).to_string().trim_end());
