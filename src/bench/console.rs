@@ -184,7 +184,7 @@ impl Console {
         let Some(progress) = &mut self.progress else {
             return;
         };
-        progress.set_time_left(&self.remaining.time_left());
+        progress.set_detail(&self.remaining.time_left());
         let text = match last {
             Some(row) => describe_interval(row, interval_seconds),
             None => format!(

@@ -1,6 +1,5 @@
 //! The warnings and the summary that a role prints for people when it runs without a bench.
 
-use std::io::stderr;
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -9,7 +8,7 @@ use crate::analysis::latency;
 use crate::measure::LatencySummary;
 use crate::model::events::{ConsumerSummary, Event, ProducerSummary, ReceivedInterval};
 use crate::model::units::grouped;
-use crate::output::console::{eprint_warning, eprint_wrapped, is_terminal};
+use crate::output::console::{eprint_warning, eprint_wrapped};
 
 /// A message may predate the consumer's start by this much without causing a warning. The tolerance
 /// is for roles that are launched together, but don't start at the same instant.
@@ -32,12 +31,12 @@ pub(super) struct Commentary {
 }
 
 impl Commentary {
-    pub(super) fn new(older_messages: OlderMessages, quiet: bool) -> Self {
+    pub(super) fn new(older_messages: OlderMessages, prints_summary: bool) -> Self {
         Self {
             older_messages,
             started: Instant::now(),
             has_older_messages: false,
-            prints_summary: !quiet && is_terminal(&stderr()),
+            prints_summary,
         }
     }
 
@@ -71,6 +70,18 @@ impl Commentary {
             ));
         }
     }
+}
+
+/// The times of an interval that has just ended, for the progress line.
+pub(super) fn describe_interval(event: &Event) -> Option<String> {
+    let (subject, times) = match event {
+        Event::Sent(interval) => ("commit", &interval.commit_times),
+        Event::Received(interval) => ("latency", &interval.latencies),
+        _ => return None,
+    };
+    let p50 = latency(times.percentile_us(50.0)? as f64 / 1e6);
+    let max = latency(times.percentile_us(100.0)? as f64 / 1e6);
+    Some(format!("{subject} p50 {p50}, max {max}"))
 }
 
 fn describe_producer(summary: &ProducerSummary) -> String {

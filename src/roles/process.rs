@@ -1,6 +1,7 @@
 //! Runs a role as a process, which shuts down gracefully after a signal and writes its events to
 //! standard output.
 
+use std::io::{stderr, stdout};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -9,13 +10,15 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use super::bench_link::{self, BenchLink, EarlyEnd, InstructionSender};
-use super::commentary::{Commentary, OlderMessages};
+use super::commentary::{Commentary, OlderMessages, describe_interval};
 use super::producer::Start;
 use super::{consumer, producer};
 use crate::exit::{Exit, Failure, interrupted};
 use crate::model::events::Event;
 use crate::model::settings::{ConsumerSettings, ProducerSettings};
-use crate::output::console::{Progress, eprint_warning, print_json};
+use crate::output::console::{
+    Progress, eprint_warning, eprint_wrapped, hide_events, is_terminal, print_event,
+};
 use crate::system::machine::watch_pauses;
 use crate::system::signals;
 use crate::transport::Topic;
@@ -33,6 +36,8 @@ pub(crate) type Connect<'a, T> = BoxFuture<'a, Result<T, Failure>>;
 #[derive(Clone, Copy)]
 pub(crate) struct StandaloneOptions {
     pub(crate) quiet: bool,
+    /// Whether progress and a summary take the place of the events.
+    pub(crate) progress: bool,
     pub(crate) exit_on_stdin_eof: bool,
     pub(crate) start_on_stdin: bool,
 }
@@ -47,6 +52,7 @@ pub(crate) struct Process {
     /// How a standalone producer learns its start time. Unused in a bench.
     own_start: Start,
     older_messages: OlderMessages,
+    prints_summary: bool,
 }
 
 impl Process {
@@ -66,11 +72,20 @@ impl Process {
             bench: Some(bench),
             own_start: Start::WhenReady,
             older_messages: OlderMessages::Ignore,
+            prints_summary: false,
         })
     }
 
     /// Sets up the process for `s3mq producer` or `s3mq consumer`.
     pub(crate) fn standalone(options: StandaloneOptions) -> Result<Self, Failure> {
+        if options.progress {
+            hide_events();
+        } else if !options.quiet && is_terminal(&stdout()) {
+            eprint_wrapped(
+                "note: --progress shows progress and a summary instead of the JSON below",
+            );
+        }
+
         let mut own_start = Start::WhenReady;
         let stop = if options.start_on_stdin {
             let (line_sender, lines) = mpsc::unbounded_channel();
@@ -90,6 +105,7 @@ impl Process {
             bench: None,
             own_start,
             older_messages,
+            prints_summary: options.progress || (!options.quiet && is_terminal(&stderr())),
         })
     }
 
@@ -144,8 +160,11 @@ impl Process {
     /// and warnings to people.
     fn reporter(&self, label: &str, messages: Option<u64>) -> impl FnMut(Event) + use<> {
         let mut progress = Progress::new(label, messages, "messages", self.quiet);
-        let mut commentary = Commentary::new(self.older_messages, self.quiet);
+        let mut commentary = Commentary::new(self.older_messages, self.prints_summary);
         move |event| {
+            if let Some(figures) = describe_interval(&event) {
+                progress.set_detail(&figures);
+            }
             progress.report(&event);
             commentary.observe(&event);
         }
@@ -215,7 +234,7 @@ pub(crate) async fn until_stopped<T>(
 
 /// Prints `failure` as an [`Event::Failed`], and returns it unchanged.
 pub(crate) fn report_failure(failure: Failure) -> Failure {
-    print_json(&Event::Failed {
+    print_event(&Event::Failed {
         error: failure.message.clone(),
         exit_code: failure.exit.code(),
         requests: None,

@@ -280,3 +280,21 @@ fn an_epoch_that_was_left_open_before_is_a_warning() {
         .run();
     snapshot!([ended.exits(0).errors()]);
 }
+
+#[test]
+fn progress_and_a_summary_can_replace_the_events() {
+    let store = Store::start();
+    for (role, summary) in [
+        (
+            "producer --rate 4k --messages 200",
+            "Sent 200 of 200 messages",
+        ),
+        ("consumer", "Received 200 messages."),
+    ] {
+        let role = store
+            .s3mq(&format!("{role} --lake-path shown --progress"))
+            .run();
+        assert_eq!(role.exits(0).stdout, "");
+        role.check(role.stderr.contains(summary), summary);
+    }
+}

@@ -38,7 +38,13 @@ fn a_line_has_no_bar_before_it() {
     shown.exits(0);
     shown.check(shown.stdout.contains("producer 0: "), "there is no bar");
     // What is logged begins with the year.
-    let starts = ["{\"event\":", "20", "Sent ", "Commit time: "];
+    let starts = [
+        "{\"event\":",
+        "20",
+        "note: --progress ",
+        "Sent ",
+        "Commit time: ",
+    ];
     let is_whole =
         |line: &str| line.is_empty() || starts.iter().any(|start| line.starts_with(start));
     for line in lines(&shown) {

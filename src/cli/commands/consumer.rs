@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Args as ClapArgs;
 
-use crate::cli::flags::role::{Location, RoleArgs};
+use crate::cli::flags::role::{Location, ProgressArgs, RoleArgs};
 use crate::cli::flags::transport::TransportArgs;
 use crate::cli::storage::StorageArgs;
 use crate::compat::flags::{PercentileArgs, PollArgs, TimelineArgs};
@@ -42,6 +42,9 @@ pub(crate) struct Args {
 
     #[command(flatten)]
     role: RoleArgs,
+
+    #[command(flatten)]
+    output: ProgressArgs,
 }
 
 pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
@@ -51,6 +54,7 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
         transport,
         storage,
         role,
+        output,
     } = args;
     let location = Location::new(&transport, lake_path)?;
     consumer.check()?;
@@ -71,7 +75,7 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
                 }
                 Ok(table)
             });
-            let process = Process::standalone(role.process_options())?;
+            let process = Process::standalone(role.process_options(output))?;
             process.consume(&settings, &path.to_string(), connect).await
         }
         Location::Kafka { cluster, topic } => {
@@ -79,7 +83,7 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
             consumer.commit = CommitArgs::AUTO;
             let settings = consumer.resolve(anchor)?;
             let connect = Box::pin(async { cluster.topic(&topic) });
-            let process = Process::standalone(role.process_options())?;
+            let process = Process::standalone(role.process_options(output))?;
             process.consume(&settings, &topic, connect).await
         }
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use clap::Args as ClapArgs;
 
 use crate::cli::flags::checkpoints::CheckpointFlags;
-use crate::cli::flags::role::{Location, RoleArgs};
+use crate::cli::flags::role::{Location, ProgressArgs, RoleArgs};
 use crate::cli::flags::schema::SchemaArgs;
 use crate::cli::flags::stored_payload;
 use crate::cli::flags::transport::TransportArgs;
@@ -50,6 +50,9 @@ pub(crate) struct Args {
 
     #[command(flatten)]
     role: RoleArgs,
+
+    #[command(flatten)]
+    output: ProgressArgs,
 }
 
 pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
@@ -60,6 +63,7 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
         transport,
         storage,
         role,
+        output,
     } = args;
     let rows = schema.read(&producer.keying, &mut TextFiles::default())?;
     let _copy = stored_payload::localize(&mut producer.payload_file, rows.as_ref(), &storage)?;
@@ -67,7 +71,7 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     producer.check()?;
     role.serve_metrics()?;
     let anchor = role.anchor();
-    let mut options = role.process_options();
+    let mut options = role.process_options(output);
     options.start_on_stdin = producer.start_on_stdin;
 
     match location {

@@ -44,6 +44,15 @@ pub(crate) struct RoleArgs {
     pub exit_on_stdin_eof: bool,
 }
 
+/// What a producer or a consumer prints.
+#[derive(Clone, Copy, Debug, ClapArgs)]
+#[command(next_help_heading = "Output")]
+pub(crate) struct ProgressArgs {
+    /// Show live progress and a summary on standard error, and print no JSON events
+    #[arg(long)]
+    progress: bool,
+}
+
 impl RoleArgs {
     pub(crate) fn anchor(&self) -> Anchor {
         match &self.clock_anchor {
@@ -60,9 +69,10 @@ impl RoleArgs {
         Ok(())
     }
 
-    pub(crate) fn process_options(&self) -> StandaloneOptions {
+    pub(crate) fn process_options(&self, output: ProgressArgs) -> StandaloneOptions {
         StandaloneOptions {
             quiet: self.quiet,
+            progress: output.progress,
             exit_on_stdin_eof: self.exit_on_stdin_eof,
             start_on_stdin: false,
         }

@@ -22,6 +22,7 @@ const COMMIT: Summary = ("commit-interval", "Time between commits");
 const START: Summary = ("start", "earliest, latest, snapshot, version, time");
 const SLO: Summary = ("slo", "The objective: 'p99<1s', 'cost<50'");
 const OUTPUT: Summary = ("output-dir", "Where results go");
+const PROGRESS: Summary = ("progress", "Show progress and a summary instead of JSON");
 const MODEL: Summary = (
     "store-model",
     "Imitate s3-standard, s3-express or minio-lan",
@@ -149,11 +150,12 @@ const PAGES: [Page; 8] = [
                 COMMIT,
                 ("rate", "Messages a second: 500, 20k, or max"),
                 ("messages", "How many to send, instead of a duration"),
+                PROGRESS,
                 ("keys", "Give messages one of this many keys"),
             ],
         ],
         examples: &[
-            "s3mq producer --lake-path s3://my-bucket/test --rate 10k --duration 1m",
+            "s3mq producer --lake-path s3://my-bucket/test --rate 10k --duration 1m --progress",
             "s3mq producer --lake-path s3://my-bucket/test --rate max --messages 1M",
         ],
     },
@@ -164,6 +166,8 @@ const PAGES: [Page; 8] = [
             &[
                 TABLE,
                 START,
+                PROGRESS,
+                ("commit-interval", "The producers' time between commits"),
                 ("output-path", "Write latency percentiles to this CSV file"),
                 ("expected-messages", "Stop after this many messages"),
                 ("producers", "Or after this many producers have ended"),
@@ -174,7 +178,7 @@ const PAGES: [Page; 8] = [
             ],
         ],
         examples: &[
-            "s3mq consumer --lake-path s3://my-bucket/test --output-path latency.csv",
+            "s3mq consumer --lake-path s3://my-bucket/test --output-path latency.csv --progress",
             "s3mq consumer --lake-path s3://my-bucket/test --start latest --producers 3",
         ],
     },

@@ -18,6 +18,7 @@ pub(crate) use self::escape::EscapedFields;
 use self::escape::escaped;
 pub(crate) use self::progress::{Progress, can_redraw_stderr};
 use self::progress::{clear_bar, with_bar_hidden};
+use crate::model::events::Event;
 use crate::model::result::FaultCount;
 use crate::model::units::grouped;
 use crate::output::wrap::{terminal_width, wrapped};
@@ -27,6 +28,21 @@ static STDOUT_FAILURE: OnceLock<ErrorKind> = OnceLock::new();
 
 /// Whether standard output is reserved for JSON.
 static IS_STDOUT_FOR_JSON: AtomicBool = AtomicBool::new(false);
+
+/// Whether the events of a role are left out.
+static ARE_EVENTS_HIDDEN: AtomicBool = AtomicBool::new(false);
+
+/// From now on, [`print_event`] prints nothing.
+pub(crate) fn hide_events() {
+    ARE_EVENTS_HIDDEN.store(true, Relaxed);
+}
+
+/// Writes an event of a role as a line of JSON to standard output.
+pub(crate) fn print_event(event: &Event) {
+    if !ARE_EVENTS_HIDDEN.load(Relaxed) {
+        print_json(event);
+    }
+}
 
 /// From now on, lines for people go to standard error, and only [`print_json`] writes to standard
 /// output.

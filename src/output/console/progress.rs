@@ -5,10 +5,12 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle, WeakProgressBar};
+use rustix::process::getpgrp;
+use rustix::termios::tcgetpgrp;
 use tokio::time::Instant;
 
 use super::escape::escaped;
-use super::{eprint_wrapped, is_terminal, print_json, wrap_if_terminal};
+use super::{eprint_wrapped, is_terminal, print_event, wrap_if_terminal};
 use crate::model::events::Event;
 use crate::model::units::grouped;
 use crate::output::metrics;
@@ -27,7 +29,7 @@ pub(crate) struct Progress {
     label: String,
     total: Option<u64>,
     unit: &'static str,
-    time_left: String,
+    detail: String,
 }
 
 /// Whether lines on standard error can be overwritten. This is false in CI, because a job's log
@@ -35,7 +37,12 @@ pub(crate) struct Progress {
 pub(crate) fn can_redraw_stderr() -> bool {
     let is_dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
     let is_ci = std::env::var_os("CI").is_some_and(|value| !value.is_empty());
-    is_terminal(&stderr()) && !is_dumb && !is_ci
+    is_terminal(&stderr()) && !is_dumb && !is_ci && !is_in_background()
+}
+
+/// Whether another job has the terminal. Its output would be erased along with our lines.
+fn is_in_background() -> bool {
+    tcgetpgrp(stderr()).is_ok_and(|foreground| foreground != getpgrp())
 }
 
 impl Progress {
@@ -70,7 +77,7 @@ impl Progress {
             label: label.to_owned(),
             total,
             unit,
-            time_left: String::new(),
+            detail: String::new(),
         }
     }
 
@@ -83,15 +90,15 @@ impl Progress {
         }
         if self.next_line_at.is_some_and(|next| Instant::now() >= next) {
             self.next_line_at = Some(Instant::now() + LINE_INTERVAL);
-            eprint_wrapped(&format!("{}: {text}{}", self.label, self.time_left));
+            eprint_wrapped(&format!("{}: {text}{}", self.label, self.detail));
         }
     }
 
-    /// Sets the remaining time, in words.
-    pub(crate) fn set_time_left(&mut self, text: &str) {
-        self.time_left = format!(", {text}");
+    /// Sets the text that follows the progress, such as the remaining time.
+    pub(crate) fn set_detail(&mut self, text: &str) {
+        self.detail = format!(", {text}");
         if let Some(bar) = &self.bar {
-            bar.set_prefix(self.time_left.clone());
+            bar.set_prefix(self.detail.clone());
         }
     }
 
@@ -102,7 +109,7 @@ impl Progress {
             self.set_done(*messages);
         }
         metrics::observe(event);
-        print_json(event);
+        print_event(event);
     }
 
     /// Shows that `done` units are finished.

@@ -11,7 +11,7 @@ use crate::launch::WorkerEvent;
 use crate::launch::child::Child;
 use crate::model::events::{Event, Requests};
 use crate::model::units::Seconds;
-use crate::output::console::{eprint_warning, print_json};
+use crate::output::console::{eprint_warning, print_event};
 use s3mq_queue::command::MakeCheckpoint;
 use s3mq_queue::{CheckpointOptions, RetentionOptions};
 
@@ -129,7 +129,7 @@ async fn run_retention_round(arguments: &[String]) -> std::io::Result<()> {
             WorkerEvent::Event(Event::Failed { error, .. }) => {
                 eprint_warning(&format!("--retention: {error}"))
             }
-            WorkerEvent::Event(event) => print_json(&event),
+            WorkerEvent::Event(event) => print_event(&event),
             WorkerEvent::Ended(_) => return Ok(()),
         }
     }

@@ -248,7 +248,7 @@ fn is_noise(line: &str) -> bool {
     static PROGRESS: LazyLock<Regex> = LazyLock::new(|| {
         let patterns = [
             "^[0-9]+ runs? of .* will take ",
-            "^(producer |consumer: |preload|rate ).*[0-9] (messages|versions)$",
+            "^(producer |consumer: |preload|rate ).*[0-9] (messages|versions)(, .* p50 .*)?$",
             "^rate .*[0-9][smh] (left|for all rates)$",
             "^rate .*: (sustained|degrading|collapsed|lossy)",
         ];
