@@ -148,11 +148,15 @@ impl Process {
         let files = consumer::Files::create(settings, report)
             .map_err(|error| Failure::usage(format!("cannot write results: {error}")))?;
 
+        let is_standalone = self.bench.is_none();
         let work = async {
             let topic = connect.await?;
             consumer::run(settings, &topic, &self.stop, self.bench, files).await
         };
         let summary = until_stopped(&self.stop, work).await?;
+        if is_standalone {
+            consumer::warn_of_unchecked_messages(&summary);
+        }
         consumer::outcome(settings, topic_name, self.quiet, &summary)
     }
 

@@ -30,7 +30,7 @@ use crate::transport::{Delivery, Health, Received, Receiver, Seen, Topic, Until}
 
 pub(crate) use files::{Files, Sink};
 use opening::EmptyIntervals;
-pub(crate) use outcome::outcome;
+pub(crate) use outcome::{outcome, warn_of_unchecked_messages};
 use tally::Tally;
 
 /// Runs a consumer of `topic` to its end.

@@ -38,6 +38,7 @@ pub(crate) fn outcome(
             grouped(summary.unstamped)
         ));
     }
+
     check_integrity(summary)?;
 
     let (sending, silent): (Vec<_>, Vec<_>) = summary
@@ -74,6 +75,27 @@ pub(crate) fn outcome(
                 summary.received
             )))
         }
+    }
+}
+
+/// Warns of messages whose latency or whose completeness is unknown. A bench has its own
+/// findings for these.
+pub(crate) fn warn_of_unchecked_messages(summary: &ConsumerSummary) {
+    if summary.negative_latencies > 0 {
+        eprint_warning(&format!(
+            "{} messages are stamped in the future, so their latency is not measured; stamp them \
+             in Unix seconds, and check the writer's clock",
+            grouped(summary.negative_latencies)
+        ));
+    }
+    let streams = &summary.integrity.streams;
+    let numbered: u64 = streams.iter().map(|stream| stream.received).sum();
+    if summary.received > numbered {
+        eprint_warning(&format!(
+            "{} messages of other writers aren't numbered, so s3mq could not check for loss; \
+             compare that count with what was sent",
+            grouped(summary.received - numbered)
+        ));
     }
 }
 
