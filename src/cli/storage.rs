@@ -38,8 +38,8 @@ pub enum BackendArg {
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Store")]
 pub struct StorageArgs {
-    /// Kind of store [default: minio if MINIO_S3_ENDPOINT is set, s3 if a bucket is given, else
-    /// embedded]
+    /// Kind of store [default: minio if MINIO_S3_ENDPOINT is set, s3 if a bucket is given. A bench
+    /// with neither starts the embedded store]
     #[arg(long, value_enum)]
     pub s3_backend: Option<BackendArg>,
 

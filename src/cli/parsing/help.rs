@@ -4,6 +4,8 @@
 
 use clap::{Arg, Command};
 
+use super::options::option_named;
+
 /// The help of one command.
 struct Page {
     command: &'static str,
@@ -60,7 +62,7 @@ const STORE: &[Summary] = &[
     ("endpoint", "URL of MinIO or another S3-compatible server"),
 ];
 
-const PAGES: [Page; 8] = [
+const PAGES: [Page; 17] = [
     Page {
         command: "bench",
         options: &[
@@ -226,6 +228,125 @@ const PAGES: [Page; 8] = [
             "s3mq receive --lake-path s3://my-bucket/orders --subscription billing >> \
              billing.jsonl",
         ],
+    },
+    Page {
+        command: "check",
+        options: &[
+            STORE,
+            KAFKA,
+            &[
+                ("prefix", "Where to write test objects"),
+                ("create-bucket", "Create the bucket if it doesn't exist"),
+                ("config", "Read options from a TOML file"),
+            ],
+        ],
+        examples: &["s3mq check --bucket my-bucket"],
+    },
+    Page {
+        command: "report",
+        options: &[&[
+            ("output", "The file to write: .html, .svg or .md"),
+            ("markdown", "Print Markdown for a pull request"),
+        ]],
+        examples: &[
+            "s3mq report minio-results s3-results",
+            "s3mq report --output latency.svg",
+        ],
+    },
+    Page {
+        command: "compare",
+        options: &[&[
+            ("fail-on", "Exit with 4 if a figure got worse: 'p99>10%'"),
+            ("force", "Also compare runs with different settings"),
+            ("markdown", "Print Markdown for a pull request"),
+        ]],
+        examples: &["s3mq compare before after --fail-on 'p99>10%'"],
+    },
+    Page {
+        command: "stats",
+        options: &[
+            STORE,
+            &[
+                TABLE,
+                ("subscription", "Show only this subscription"),
+                ("watch", "Print the figures every second"),
+                ("json", "Print a line of JSON for each subscription"),
+            ],
+        ],
+        examples: &["s3mq stats --lake-path s3://my-bucket/orders --watch"],
+    },
+    Page {
+        command: "subscription",
+        options: &[
+            STORE,
+            &[
+                TABLE,
+                ("subscription", "The subscription to move or delete"),
+                ("to", "earliest, latest, snapshot, version, time"),
+            ],
+        ],
+        examples: &[
+            "s3mq subscription list --lake-path s3://my-bucket/orders",
+            "s3mq subscription seek --lake-path orders --subscription billing --to 2h",
+        ],
+    },
+    Page {
+        command: "maintain",
+        options: &[
+            STORE,
+            &[
+                TABLE,
+                ("retention", "How long messages are kept: 1h, 7d"),
+                ("dry-run", "Only say what would expire"),
+                (
+                    "keep-unacknowledged",
+                    "Keep what a subscription hasn't acknowledged",
+                ),
+                ("compact", "Merge small data files, for faster queries"),
+                ("every", "Keep running, with this pause between rounds"),
+            ],
+        ],
+        examples: &[
+            "s3mq maintain --lake-path s3://my-bucket/orders --retention 7d --dry-run",
+            "s3mq maintain --lake-path s3://my-bucket/orders --retention 7d --every 1h",
+        ],
+    },
+    Page {
+        command: "clean",
+        options: &[
+            STORE,
+            &[
+                TABLE,
+                ("prefix", "Delete all of s3mq's tables below this prefix"),
+                ("run", "Delete what a bench with workers has left"),
+                ("yes", "Don't prompt for confirmation"),
+            ],
+        ],
+        examples: &["s3mq clean --lake-path s3://my-bucket/orders"],
+    },
+    Page {
+        command: "worker",
+        options: &[
+            STORE,
+            &[
+                ("run", "The path that the bench was given"),
+                ("role", "Take only this role: producer or consumer"),
+                ("name", "Name of this worker in results"),
+            ],
+        ],
+        examples: &["s3mq worker --run s3://my-bucket/runs/1"],
+    },
+    Page {
+        command: "preload",
+        options: &[
+            STORE,
+            &[
+                TABLE,
+                ("versions", "How many versions to add"),
+                ("producers", "Imitate this many producers"),
+            ],
+        ],
+        examples: &["s3mq preload --lake-path s3://my-bucket/test --versions 10k"],
     },
 ];
 
@@ -452,10 +573,18 @@ pub(crate) fn arranged(command: Command) -> Command {
         "`s3mq {} --help` lists all options and their environment variables.",
         page.command
     );
-    command
+    let command = command
         .after_help(format!("{pointer}\n\n{examples}"))
-        .after_long_help(examples)
-        .mut_args(with_heading)
+        .after_long_help(examples);
+    // The groups are those of a workload. `clean --prefix`, for example, means something else.
+    let has_workload = ["commit-interval", "start"]
+        .iter()
+        .any(|name| option_named(&command, name).is_some());
+    if has_workload {
+        command.mut_args(with_heading)
+    } else {
+        command
+    }
 }
 
 /// Puts an option under the heading of its group, if it is in one of the [`GROUPS`].
@@ -481,6 +610,9 @@ pub(crate) fn shortened(definition: Command) -> Command {
 
 /// Reduces an option's short help to its summary on the `page`. Hides an option that has none.
 fn summarized(option: Arg, page: &Page) -> Arg {
+    if option.is_positional() {
+        return option;
+    }
     let mut summaries = page.options.iter().copied().flatten();
     let Some((_, summary)) = summaries.find(|(name, _)| option.get_long() == Some(name)) else {
         return option.hide_short_help(true);
@@ -508,13 +640,23 @@ mod tests {
     use crate::cli::Cli;
     use crate::model::config::SubscriptionArgs;
 
+    fn short_help(command: &str) -> String {
+        let help = shortened(Cli::definition()).try_get_matches_from(["s3mq", command, "-h"]);
+        help.unwrap_err().to_string()
+    }
+
     #[test]
-    fn the_short_help_fits_a_screen_and_ends_with_examples() {
-        for page in &PAGES {
-            let help =
-                shortened(Cli::definition()).try_get_matches_from(["s3mq", page.command, "-h"]);
-            let help = help.unwrap_err().to_string();
+    fn every_short_help_fits_a_screen() {
+        for (command, _) in COMMANDS.iter().flat_map(|(_, commands)| *commands) {
+            let help = short_help(command);
             assert!(help.lines().count() <= 45, "{help}");
+        }
+    }
+
+    #[test]
+    fn a_short_help_has_its_options_and_ends_with_examples() {
+        for page in &PAGES {
+            let help = short_help(page.command);
             assert!(
                 help.trim_end().ends_with(page.examples.last().unwrap()),
                 "{help}"
