@@ -134,3 +134,17 @@ fn an_objective_with_the_wrong_sign_gets_a_warning() {
             .errors()
     }));
 }
+
+#[test]
+fn a_misread_list_or_a_shortened_name_gets_a_hint() {
+    let from_file = s3mq("plan --config topic.toml");
+    std::fs::write(from_file.path("topic.toml"), r#"rates = ["2,500", "10"]"#).unwrap();
+    let plans = [
+        from_file,
+        s3mq("plan --rates").arg("2,500, 7,500"),
+        s3mq("plan --rate 10 --commit-interval").arg("1s 100ms"),
+        s3mq("plan --rate 1k,2k"),
+        s3mq("plan --rate 1k --warmup 5s"),
+    ];
+    snapshot!(plans.map(|plan| plan.run().stderr));
+}

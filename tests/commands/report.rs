@@ -258,5 +258,6 @@ fn the_name_of_a_report_chooses_its_format_unless_a_flag_does() {
         let report = s3mq(&format!("report -o {file} {flag}")).arg(results).run();
         let text = report.exits(0).read(file);
         report.check(text.starts_with(start), start);
+        assert_eq!(report.stderr.contains("contains HTML"), file == "a.txt");
     }
 }

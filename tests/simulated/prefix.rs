@@ -8,7 +8,6 @@ use tempfile::{TempDir, tempdir};
 use crate::support::common::TestStore;
 use crate::support::contents::{has_data, keys, queue};
 use crate::support::harness::Finished;
-use crate::support::snapshots::masked;
 use crate::world::{self, Running};
 
 fn bench(store: &TestStore, results: &TempDir, prefix: &str, seconds: u32) -> Running {
@@ -28,12 +27,6 @@ async fn sending(store: &TestStore, results: &TempDir, prefix: &str, seconds: u3
         bench.finish().await
     );
     bench
-}
-
-/// The error of a command that found its prefix locked, with the time masked.
-#[track_caller]
-fn locked_out(command: &Finished) -> String {
-    masked(&command.failure(1), r"since \d+", "since [TIME]")
 }
 
 async fn short_bench(store: &TestStore, prefix: &str) -> Finished {
@@ -80,7 +73,7 @@ async fn a_second_bench_on_one_prefix_is_refused_and_told_who_is_there() {
             .contains(&format!("process {} ", std::process::id())),
         "the holder's id",
     );
-    snapshot!([locked_out(&second)]);
+    snapshot!([second.failure(1)]);
     // Another prefix is free.
     short_bench(&store, "shared-not").await.exits(0);
 
@@ -108,9 +101,8 @@ async fn clean_refuses_a_prefix_in_use() {
     ] {
         let bench = sending(&store, &results, prefix, 50).await;
         for place in places {
-            errors.push(locked_out(
-                &store.run(&format!("clean {place} --yes")).await,
-            ));
+            let clean = store.run(&format!("clean {place} --yes")).await;
+            errors.push(clean.failure(1));
         }
         bench.terminate();
         bench.finish().await.exits(130);

@@ -28,7 +28,10 @@ pub(crate) fn redacted(text: &str) -> String {
                 "[UUID]",
             ),
             (r"\d{4}-\d\d-\d\dT[\d:]{8}\.\d+Z", "[TIME]"),
-            (r"(begun|committed at|commit: ) [0-9T:-]+Z", "$1 [TIME]"),
+            (
+                r"(begun|since|committed at|commit: ) [0-9T:-]+Z",
+                "$1 [TIME]",
+            ),
             (r" in [0-9]+\.[0-9]+[mµ]?s", " in [TIME]"),
             (
                 r"[0-9]{20}_[[:xdigit:]]{8}_[^ ]+\.parquet",

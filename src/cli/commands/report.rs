@@ -62,6 +62,12 @@ pub(super) async fn run(mut args: Args) -> Result<Exit, Failure> {
             _ => page::page(&results, &answer).map_err(Failure::usage_from)?,
         };
         write_text(&output, &text)?;
+        if !matches!(extension.to_str(), Some("" | "htm" | "html" | "md" | "svg")) {
+            eprint_warning(&format!(
+                "{} contains HTML; give a name that ends in .html, .svg or .md",
+                output.display()
+            ));
+        }
         print_verbatim(&short_answer(&answer, Some(&output)));
     }
     Ok(Exit::Ok)

@@ -338,6 +338,13 @@ pub(super) fn flags_of_value(option: &Arg, value: &Value) -> Result<Vec<String>,
         value => vec![text_of(value)?],
     };
     if texts.len() > 1 && !is_repeatable(option) {
+        if let Some(item) = texts.iter().find(|text| text.contains(','))
+            && list_separator(option) == Some(",")
+        {
+            eprint_warning(&format!(
+                "the item \"{item}\" of `{name}` counts as several items; write it without a comma"
+            ));
+        }
         let separator = list_separator(option).ok_or("takes one value, not a list")?;
         texts = vec![texts.join(separator)];
     }

@@ -1,6 +1,7 @@
 //! Likely mistakes in the input: mistyped names, stray characters in paths, and numbers whose unit
 //! isn't the expected one.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
@@ -8,7 +9,7 @@ use clap::{ArgMatches, Command};
 
 use super::definition::{RENAMED_OPTIONS, variable_of};
 use super::given_options::{GivenOptions, OptionOrigin, OptionValues, option_values};
-use super::options::command_in;
+use super::options::{command_in, name_in, option_named};
 use super::values::is_destination;
 use crate::analysis::Assertion;
 use crate::cli::storage;
@@ -24,11 +25,19 @@ pub(crate) fn intended_name<'a>(
 ) -> Option<&'a str> {
     let typed = typed.to_lowercase().replace('_', "-");
     let max_edits = if typed.len() < 8 { 1 } else { 2 };
+    let names: BTreeSet<_> = names.into_iter().collect();
     let (edits, name) = names
-        .into_iter()
-        .map(|name| (strsim::osa_distance(&typed, name), name))
+        .iter()
+        .map(|name| (strsim::osa_distance(&typed, name), *name))
         .min()?;
-    (edits <= max_edits).then_some(name)
+    if edits <= max_edits {
+        return Some(name);
+    }
+    // The name may lack its unit, as `--warmup` does.
+    ["seconds", "ms"]
+        .iter()
+        .find_map(|unit| names.get(format!("{typed}-{unit}").as_str()))
+        .copied()
 }
 
 /// The names of the options that a command's help shows.
@@ -52,6 +61,12 @@ pub(crate) fn with_suggestion(
             let flag = format!("--{name}");
             error.insert(ContextKind::SuggestedArg, ContextValue::String(flag));
         }
+    } else if let Some(flag) = option_for_list(&error, command) {
+        let tip = format!("for several values, use '{flag}'");
+        error.insert(
+            ContextKind::Suggested,
+            ContextValue::StyledStrs(vec![tip.into()]),
+        );
     } else if let Some(ContextValue::Strings(values)) = error.get(ContextKind::ValidValue) {
         let names = values.iter().map(String::as_str);
         if let Some(name) = correction(error.get(ContextKind::InvalidValue), names) {
@@ -67,6 +82,18 @@ pub(crate) fn with_suggestion(
         }
     }
     error
+}
+
+/// The option that takes the list which an option for one value has rejected, such as `--rates`.
+fn option_for_list(error: &clap::Error, command: &Command) -> Option<String> {
+    let value = error.get(ContextKind::InvalidValue)?.to_string();
+    let usage = error.get(ContextKind::InvalidArg)?.to_string();
+    let name = name_in(usage.split(' ').next()?)?;
+    let plural = format!("{name}s");
+    if value.contains(',') && option_named(command, &plural).is_some() {
+        return Some(format!("--{plural}"));
+    }
+    None
 }
 
 /// The name that the user probably meant by the word that clap has `rejected`.
@@ -215,6 +242,46 @@ pub(crate) fn warn_of_missing_unit(name: &str, value: &str) {
              or {first}s"
         ));
     }
+}
+
+/// Warns of a list whose items are separated in another way than s3mq reads them.
+pub(super) fn warn_of_misread_lists(given: &GivenOptions) {
+    for OptionValues { option, values } in option_values(&given.matches, &given.command) {
+        let name = option.get_long().unwrap_or_default();
+        let text = values.join(",");
+        let is_interval = name.starts_with("commit-interval");
+        if (name == "rates" || name == "commit-intervals")
+            && let Some(number) = grouped_item(&text)
+        {
+            eprint_warning(&format!(
+                "--{name} reads {number} as several values, since every comma separates two; \
+                 write {} if you mean one",
+                number.replace(',', "")
+            ));
+        }
+        if is_interval && let Some(sum) = text.split(',').find(|item| has_several_durations(item)) {
+            eprint_warning(&format!(
+                "--{name} adds up '{sum}' to one interval; separate several intervals with commas"
+            ));
+        }
+    }
+}
+
+/// A number with grouped digits, in a list that separates its other items with a space too.
+fn grouped_item(list: &str) -> Option<&str> {
+    if !list.contains(", ") {
+        return None;
+    }
+    list.split(", ")
+        .find(|item| item.contains(',') && !item.contains(char::is_alphabetic))
+}
+
+/// Whether spaces separate several numbers, as in `1s 100ms`.
+fn has_several_durations(text: &str) -> bool {
+    let numbers = text
+        .split_whitespace()
+        .filter(|word| word.starts_with(|c: char| c.is_ascii_digit()));
+    numbers.count() > 1
 }
 
 /// The seconds of a `--retention` that has no unit and is under an hour. The user may have meant

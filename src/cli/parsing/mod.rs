@@ -54,6 +54,7 @@ pub(super) fn parse_command(typed: &[OsString]) -> Result<Job, Failure> {
 
     mistakes::warn_of_misreadings(typed, &definition);
     mistakes::warn_of_odd_paths(&given);
+    mistakes::warn_of_misread_lists(&given);
     mistakes::warn_of_reversed_objectives(&given.matches);
     mistakes::warn_of_short_retention(&given.matches);
     advice::remember_options(given.flags_by_option());

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
+use chrono::{DateTime, SecondsFormat};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
@@ -105,10 +106,11 @@ impl Transport for Tables {
 
         let mut lock = self.lock.lock().await;
         if lock.is_none() {
+            let now = DateTime::from_timestamp_micros(s3mq_clock::wall_us()).unwrap_or_default();
             let holder = format!(
-                "process {} since {} s Unix time",
+                "process {} since {}",
                 std::process::id(),
-                s3mq_clock::wall_us() / 1_000_000
+                now.to_rfc3339_opts(SecondsFormat::Secs, true)
             );
             *lock = Some(root.lock_prefix(&holder).await?);
         }
