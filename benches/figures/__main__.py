@@ -168,10 +168,7 @@ PARTS = {
     "bills": Part(bills.measure, {README: bills.render_headline, MEASUREMENTS: bills.render}, {"seconds": 27}),
     "code-cost": Part(code_cost.measure, {BENCHMARKS: code_cost.render}, {"batches": 20, "runs": 3}, {"batches": 2}),
     "confidence": Part(confidence.measure, {BENCHMARKS: confidence.render}),
-    "reference": Part(beside_kafka.reference, {}, {"seconds": 32}, servers=(MINIO, KAFKA)),
 }
-# The reference sweep is on no page, and tests read it. So it is only measured when it is named.
-DEFAULT_PARTS = [name for name in PARTS if name != "reference"]
 SMOKE = {"seconds": 2, "runs": 1, "repeats": 1}
 
 
@@ -273,7 +270,7 @@ def parse() -> argparse.Namespace:
         prog="just figures", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     add = parser.add_argument
-    add("parts", nargs="*", metavar="PART", help=f"{', '.join(PARTS)} [default: all but reference, in this order]")
+    add("parts", nargs="*", metavar="PART", help=f"{', '.join(PARTS)} [default: all, in this order]")
     add("--binary", type=program, help="the s3mq to measure [default: builds the checkout]")
     add("--dry", action="store_true", help="print the figures, and change no file")
     add("--smoke", "--small", action="store_true", help="the same with very short runs, to see that the parts work")
@@ -294,7 +291,7 @@ def parse() -> argparse.Namespace:
             kind = {"action": "store_true"} if isinstance(one, bool) else kind
             add(f"--{key.replace('_', '-')}", default=argparse.SUPPRESS, help=f"[{users}]", **kind)
     options = parser.parse_args()
-    options.parts = options.parts or DEFAULT_PARTS
+    options.parts = options.parts or list(PARTS)
     if unknown := [name for name in options.parts if name not in PARTS]:
         parser.error(f"there is no part {unknown[0]}; choose from {', '.join(PARTS)}")
     for key in settings:

@@ -1,9 +1,8 @@
-"""MinIO beside Kafka: repeated runs at one rate, the search for each one's capacity, and the reference sweep."""
+"""MinIO beside Kafka: repeated runs at one rate, and the search for each one's capacity."""
 
 import csv
 import json
 import os
-import shutil
 from collections import Counter
 from pathlib import Path
 from statistics import median
@@ -11,9 +10,8 @@ from statistics import median
 from . import kafka_tools
 from .kafka import kafka_version
 from .markdown import PERCENTILES, command, goal, ms, origin, percentiles, runs_of, table, thousands
-from .run import ROOT, SCRIPTS, Json, Run, check, latency, output, read_result, unless_failed, verdict
+from .run import SCRIPTS, Json, Run, check, latency, output, read_result, unless_failed, verdict
 
-KEPT = ROOT / "benchmark-results"
 SIDES = {"delta": "MinIO", "kafka": "Kafka"}
 # Low enough that servers and clients don't wait for the processors that they share.
 RATE = 10_000
@@ -41,12 +39,6 @@ def warm_up(run: Run) -> str:
     return servers
 
 
-def keep(run: Run, results: Path, name: str) -> None:
-    if not run.is_dry:
-        shutil.rmtree(KEPT / name, ignore_errors=True)
-        shutil.copytree(results, KEPT / name, ignore=shutil.ignore_patterns(".*", "*.html"))
-
-
 def row(directory: Path, side: str) -> Json:
     result = read_result(directory / side, RATE)
     return {"side": SIDES[side], "rate": RATE, **latency(result), "verdict": verdict(result)}
@@ -58,20 +50,8 @@ def headline(run: Run) -> Json:
     directories = [run.scratch / str(number) for number in range(run["runs"])]
     for directory in directories:
         print(run.s3mq(f"{arguments} --quiet --output-dir {directory.name}"), flush=True)
-    # The files of a typical run are kept. Kafka's p99 varies most, so its median chooses that run.
-    by_tail = sorted(directories, key=lambda directory: row(directory, "kafka")["p99_us"] or 0)
-    keep(run, by_tail[len(by_tail) // 2], "headline")
     rows = [row(directory, side) for directory in directories for side in SIDES]
     return {"servers": servers, "arguments": arguments, "rows": rows}
-
-
-def reference(run: Run) -> None:
-    warm_up(run)
-    first, last, step = (2_000, 4_000, 2_000) if run.is_smoke else (10_000, 250_000, 120_000)
-    print(
-        run.s3mq(f"{BENCH} --range-start {first} --range-end {last} --range-step {step} --duration {run['seconds']}s")
-    )
-    keep(run, run.scratch / "benchmark-results", "reference")
 
 
 def capacity(side: str, run: Run) -> Json:

@@ -1,8 +1,6 @@
 """The runs of Pathway's article on MinIO."""
 
-import shutil
-
-from .beside_kafka import keep, server
+from .beside_kafka import server
 from .markdown import command, ms, origin, table
 from .run import Json, Run, check, latency, read_result, unless_failed, verdict
 
@@ -27,12 +25,8 @@ def arguments(rate: int, interval: str, seconds: int) -> str:
 
 def bench(run: Run, interval_ms: int, rate: int) -> Json:
     interval = f"{interval_ms}ms"
-    results, kept = run.scratch / "benchmark-results", run.scratch / "kept" / interval
     print(run.s3mq(f"{arguments(rate, interval, run['seconds'])} --quiet"), flush=True)
-    kept.mkdir(parents=True, exist_ok=True)
-    for kind in ("csv", "intervals.csv"):
-        shutil.copy(results / f"{rate}.{kind}", kept)
-    result = read_result(results, rate)
+    result = read_result(run.scratch / "benchmark-results", rate)
     return latency(result) | {"verdict": verdict(result)}
 
 
@@ -46,7 +40,6 @@ def measure(run: Run) -> Json:
     ]
     failures = [row["verdict"] == "failed" for row in rows]
     check(not all(failures), "every run failed")
-    keep(run, run.scratch / "kept", "pathway")
     return {"servers": server("delta"), "rows": rows, "failed": any(failures)}
 
 

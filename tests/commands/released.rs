@@ -250,7 +250,7 @@ fn the_reference_results_are_reported() {
     s3mq("report")
         .arg(concat!(
             env!("CARGO_MANIFEST_DIR"),
-            "/benchmark-results/reference"
+            "/tests/results/reference"
         ))
         .run()
         .exits(0);

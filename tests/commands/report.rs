@@ -123,7 +123,7 @@ fn a_price_file_replaces_the_assumptions_of_kafkas_estimate() {
 
 #[test]
 fn the_chosen_rate_is_named_once_in_a_chart_of_two_sides() {
-    let reference = concat!(env!("CARGO_MANIFEST_DIR"), "/benchmark-results/reference");
+    let reference = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/results/reference");
     // A rate is chosen only if the store is surely cheaper than the broker.
     let report = s3mq("report -o page.html copy/delta copy/kafka");
     for side in ["delta", "kafka"] {
@@ -153,7 +153,7 @@ fn the_chosen_rate_is_named_once_in_a_chart_of_two_sides() {
 
 #[test]
 fn a_report_beside_kafka_has_one_name_for_each_side_and_no_green_for_the_dearer() {
-    let reference = concat!(env!("CARGO_MANIFEST_DIR"), "/benchmark-results/reference");
+    let reference = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/results/reference");
     let report = s3mq("report -o page.html copy/kafka copy/delta");
     for side in ["delta", "kafka"] {
         fs::create_dir_all(report.path(&format!("copy/{side}"))).unwrap();
@@ -214,10 +214,7 @@ fn the_commands_for_production_work_as_pasted() {
 
 #[test]
 fn an_unknown_upper_bound_is_an_arrow_and_no_area() {
-    let results = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/benchmark-results/reference/delta"
-    );
+    let results = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/results/reference/delta");
     let report = s3mq("report -o page.html copy");
     fs::create_dir(report.path("copy")).unwrap();
     for file in fs::read_dir(results)
@@ -246,7 +243,7 @@ fn an_unknown_upper_bound_is_an_arrow_and_no_area() {
 
 #[test]
 fn the_name_of_a_report_chooses_its_format_unless_a_flag_does() {
-    let results = concat!(env!("CARGO_MANIFEST_DIR"), "/benchmark-results/headline");
+    let results = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/results/headline");
     for (file, flag, start) in [
         ("a.svg", "", "<svg"),
         ("a.SVG", "", "<svg"),

@@ -34,7 +34,7 @@ fn stored(directories: &[&str]) -> ResultSet {
 }
 
 fn reference() -> ResultSet {
-    stored(&["benchmark-results/reference"])
+    stored(&["tests/results/reference"])
 }
 
 /// A copy of `sweep` under another name, with `change` applied to each rate.
@@ -649,7 +649,7 @@ fn what_a_store_keeps_is_absent_unless_the_run_can_tell() {
 
 #[test]
 fn a_store_beside_kafka_has_dollars() {
-    let results = stored(&["benchmark-results/headline"]);
+    let results = stored(&["tests/results/headline"]);
     assert!(results.sweeps[STORE_SWEEP].context.shows_dollars());
     let text = within_limits(&results.answer().unwrap());
     assert!(text.contains("at S3 Standard prices"), "{text}");
@@ -681,7 +681,7 @@ fn a_store_keeps_the_copies_of_hedges_but_not_the_times_of_a_bench() {
 
 #[test]
 fn a_bill_charges_for_the_bytes_that_the_store_keeps() {
-    let mut results = stored(&["benchmark-results/headline"]);
+    let mut results = stored(&["tests/results/headline"]);
     let mut rate = results.sweeps[STORE_SWEEP].rates.remove(0);
     let rows = &mut rate.result.producer.running_requests.rows;
     let uploads = rows.iter_mut().find(|row| row.purpose == Purpose::DataPut);

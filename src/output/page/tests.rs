@@ -9,7 +9,7 @@ use crate::model::result::Outcome;
 /// The rates 10,000, 130,000 and 250,000 on MinIO (`delta`), or also on Kafka (`.`).
 fn reference(directory: &str) -> ResultSet {
     let root = PathBuf::from(env!("CARGO_MANIFEST_DIR"));
-    let path = root.join("benchmark-results/reference").join(directory);
+    let path = root.join("tests/results/reference").join(directory);
     ResultSet::read(&[path], upgrade).unwrap()
 }
 
