@@ -50,10 +50,10 @@ impl Child {
         };
         let (sender, events) = mpsc::unbounded_channel();
         if let Some(stdout) = stdout {
-            tokio::spawn(read_events(stdout, sender));
+            s3mq_seam::spawn(read_events(stdout, sender));
         }
         if let Some(stderr) = stderr {
-            tokio::spawn(s3mq_seam::in_this_process(forward_log(name, stderr)));
+            s3mq_seam::spawn(s3mq_seam::in_this_process(forward_log(name, stderr)));
         }
         Ok(Self {
             process: child,

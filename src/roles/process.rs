@@ -65,7 +65,7 @@ impl Process {
         let stop = signals::watch_and_read(exit_on_stdin_eof, Some(line_sender))?;
 
         let (instructions, bench) = bench_link::channel();
-        tokio::spawn(read_instructions(lines, instructions));
+        s3mq_seam::spawn(read_instructions(lines, instructions));
         Ok(Self {
             stop,
             quiet: true,
@@ -185,7 +185,7 @@ fn read_schedule(mut lines: UnboundedReceiver<String>, options: StandaloneOption
         line,
         early_end: early_end.clone(),
     };
-    tokio::spawn(async move {
+    s3mq_seam::spawn(async move {
         let _ = start_sender.send(lines.recv().await.unwrap_or_default());
         if options.exit_on_stdin_eof
             && let Some(line) = lines.recv().await

@@ -69,7 +69,7 @@ pub(crate) fn watch_and_read(
             .spawn(move || watch_stdin(stop_at_eof, lines))
             .map_err(cannot_watch)?;
     }
-    tokio::spawn(handle_signals(signals, stop.clone()));
+    s3mq_seam::spawn(handle_signals(signals, stop.clone()));
     Ok(stop)
 }
 
@@ -100,7 +100,7 @@ fn watch_simulated(
 ) -> CancellationToken {
     let stop = CancellationToken::new();
     let token = stop.clone();
-    tokio::spawn(async move {
+    s3mq_seam::spawn(async move {
         let forward_lines = async {
             let Some(lines) = lines else { return };
             loop {

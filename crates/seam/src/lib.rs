@@ -152,6 +152,13 @@ pub fn in_this_process(task: impl Future<Output = ()> + Send + 'static) -> BoxFu
     }
 }
 
+/// Like tokio's `spawn`. The future is boxed, so that tokio's task is compiled once for each type
+/// of result, and not four times for each caller.
+pub fn spawn<T: Send + 'static>(task: impl Future<Output = T> + Send + 'static) -> JoinHandle<T> {
+    let boxed: BoxFuture<'static, T> = Box::pin(task);
+    tokio::spawn(boxed)
+}
+
 /// Like tokio's `spawn_blocking`. In a simulation, the work is interleaved deterministically with
 /// the tasks instead of running in parallel.
 pub fn spawn_blocking<T: Send + 'static>(

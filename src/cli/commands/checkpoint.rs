@@ -57,7 +57,7 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     let line_sender = args.exit_on_stdin_eof.then_some(line_sender);
     let stop = signals::watch_and_read(args.exit_on_stdin_eof, line_sender)?;
     // The task drops the receiver after one line, so that no further input piles up.
-    let first_line = tokio::spawn(async move { lines.recv().await.unwrap_or_default() });
+    let first_line = s3mq_seam::spawn(async move { lines.recv().await.unwrap_or_default() });
 
     let version = args.at_version;
     let work = async {

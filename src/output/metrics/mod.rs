@@ -62,7 +62,7 @@ fn spawn_server(
     page: impl Fn() -> String + Clone + Send + 'static,
 ) -> Result<(), ListenError> {
     let listener = bind(address).map_err(|cause| ListenError { address, cause })?;
-    tokio::spawn(serve(listener, page));
+    s3mq_seam::spawn(serve(listener, page));
     Ok(())
 }
 
@@ -86,7 +86,7 @@ async fn serve(listener: TcpListener, page: impl Fn() -> String + Clone + Send +
             continue;
         };
         let connection = http.serve_connection(TokioIo::new(stream), service.clone());
-        tokio::spawn(connection);
+        s3mq_seam::spawn(connection);
     }
 }
 

@@ -88,7 +88,7 @@ impl FetchTask {
     pub(super) fn spawn(fetch: FileFetch) -> Self {
         Self {
             waits_for_room: fetch.room.is_waiting.clone(),
-            task: tokio::spawn(fetch.run()),
+            task: s3mq_seam::spawn(fetch.run()),
         }
     }
 }

@@ -50,7 +50,7 @@ impl<T: LeaseState> Taken<T> {
             version: self.version,
             status: status.clone(),
         };
-        tokio::spawn(renewer.run(every, state, requested));
+        s3mq_seam::spawn(renewer.run(every, state, requested));
         Lease {
             key,
             generation,

@@ -78,7 +78,7 @@ impl<I: Iterator<Item = u64>> Entries<I> {
             && let Some(version) = self.versions.next()
         {
             let lake = self.lake.clone();
-            let request = tokio::spawn(async move { read_twice(&lake, version).await });
+            let request = s3mq_seam::spawn(async move { read_twice(&lake, version).await });
             self.requested.push_back(request);
         }
         let Some(first) = self.requested.front_mut() else {

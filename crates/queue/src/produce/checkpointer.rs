@@ -160,7 +160,7 @@ impl CheckpointWriter {
         let started_us = begun.started_us;
         let is_busy = self.is_busy.clone();
 
-        let task = tokio::spawn(async move {
+        let task = s3mq_seam::spawn(async move {
             let (requests, made) = match hook {
                 None => make_checkpoint(&lake, version, options).await,
                 Some(CheckpointHook(make)) => make(version, options).await,

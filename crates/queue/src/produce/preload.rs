@@ -167,7 +167,7 @@ fn start_checkpoint(
         requests_at_once: AT_ONCE,
         append_to_existing: options.append_to_existing,
     };
-    tokio::spawn(async move { make_checkpoint(&lake, version, options).await })
+    s3mq_seam::spawn(async move { make_checkpoint(&lake, version, options).await })
 }
 
 /// Commits a data file from each of `epochs`. Returns the version and its log entry.

@@ -106,7 +106,7 @@ impl Producer {
         let committed = pipeline.committed.subscribe();
         let has_collided = pipeline.has_collided.clone();
         let totals = pipeline.totals.subscribe();
-        let pipeline = tokio::spawn(pipeline.run(FileCommitter { committer, group }, incoming));
+        let pipeline = s3mq_seam::spawn(pipeline.run(FileCommitter { committer, group }, incoming));
         Self {
             by,
             columns,

@@ -72,7 +72,7 @@ impl Store {
             self.state.has_listened.store(true, Relaxed);
             let store = self.clone();
             let directory = directory.directory();
-            tokio::spawn(async move {
+            s3mq_seam::spawn(async move {
                 tokio::select! {
                     biased;
                     () = events.closed() => {}
@@ -112,7 +112,7 @@ impl Store {
         if !was_asked {
             let store = self.clone();
             let directory = directory.directory();
-            tokio::spawn(async move { store.probe_stream(&directory).await });
+            s3mq_seam::spawn(async move { store.probe_stream(&directory).await });
         }
     }
 

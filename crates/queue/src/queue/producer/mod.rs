@@ -233,7 +233,7 @@ impl QueueProducer {
         let guard = TaskGuard {
             shared: shared.clone(),
         };
-        tokio::spawn(async move {
+        s3mq_seam::spawn(async move {
             let outcome = guard.shared.run(epochs).await;
             if let Some(rounds) = rounds {
                 // A producer that has failed doesn't wait for retention to finish.

@@ -143,7 +143,7 @@ impl SessionSigner {
             && let Ok(renewing) = self.renewing.clone().try_lock_owned()
         {
             let signer = self.clone();
-            tokio::spawn(async move {
+            s3mq_seam::spawn(async move {
                 let _renewing = renewing;
                 if signer.renew().await.is_err() {
                     tokio::time::sleep(RENEW_AGAIN_AFTER).await;

@@ -117,7 +117,7 @@ pub(super) async fn fetch(
     provider: SharedCredentialsProvider,
     turn: Option<RenewalLock>,
 ) -> provider::Result {
-    let asking = tokio::spawn(async move {
+    let asking = s3mq_seam::spawn(async move {
         let _turn = turn;
         let given = timeout(LONGEST_RENEWAL, provider.provide_credentials()).await;
         given.map_err(|_| CredentialsError::provider_timed_out(LONGEST_RENEWAL))?

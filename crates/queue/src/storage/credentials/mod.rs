@@ -301,7 +301,7 @@ impl Keys {
             return;
         };
         let keys = self.clone();
-        tokio::spawn(async move {
+        s3mq_seam::spawn(async move {
             let _renewing = renewing;
             // An error means that the credentials have expired meanwhile. The next request then
             // tries again, and gets the error itself.

@@ -135,12 +135,12 @@ impl Hedging {
     fn finish_losers(&self, hedge: Hedge, losers: BoxFuture<'static, ()>) {
         if hedge == Hedge::Put {
             let running = self.losing_puts.subscribe();
-            tokio::spawn(async move {
+            s3mq_seam::spawn(async move {
                 losers.await;
                 drop(running);
             });
         } else {
-            tokio::spawn(async move {
+            s3mq_seam::spawn(async move {
                 let _ = timeout(LOSER_GRACE, losers).await;
             });
         }

@@ -117,7 +117,7 @@ impl RetryingStore {
 
         // Spawn the GET to avoid a deadlock. The kernel may start one GET and not poll it again
         // until it has read another file, whose GET would wait for the first GET's permit.
-        let task = tokio::spawn(with_outcome(async move {
+        let task = s3mq_seam::spawn(with_outcome(async move {
             let _permit = permits.acquire_owned().await;
             get.await
         }));

@@ -89,7 +89,7 @@ impl Subscription {
         }
 
         let (stop, stopped) = oneshot::channel();
-        let task = tokio::spawn(self.run(queues, queue_size, stopped));
+        let task = s3mq_seam::spawn(self.run(queues, queue_size, stopped));
         (Dispatcher { stop, task }, receivers)
     }
 

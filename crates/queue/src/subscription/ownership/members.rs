@@ -108,7 +108,7 @@ impl Membership {
         member.has_joined = true;
         Ok(Self {
             stop,
-            task: tokio::spawn(member.run(stopped)),
+            task: s3mq_seam::spawn(member.run(stopped)),
             settled,
         })
     }

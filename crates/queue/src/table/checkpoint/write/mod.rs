@@ -78,7 +78,7 @@ pub(crate) async fn make_checkpoint_without(
     };
     let work = Box::pin(write_and_answer(lake.clone(), job, done));
     if s3mq_seam::is_simulated() {
-        tokio::spawn(work);
+        s3mq_seam::spawn(work);
     } else if let Err(error) = on_own_runtime(work, is_beside_commits).await {
         return failed(error.to_string());
     }
