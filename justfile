@@ -10,6 +10,10 @@ build:
 test:
     cargo test-quick
 
+# Run the simulations of whole commands and of the queue
+test-simulated:
+    cargo test-simulated
+
 # Run the tests that need real time, and so an idle machine
 test-system:
     cargo test-quick --test system
@@ -20,7 +24,7 @@ test-portable:
     cargo test-quick -p s3mq --features s3mq-system/portable --test commands
 
 # Run the ignored tests too, with what they need set up
-test-all dir="target/venv": test test-system
+test-all dir="target/venv": test test-simulated test-system
     scripts/with-minio.sh scripts/checks/test-ignored.sh {{dir}}
 
 # Build the Python package's wheel, with the command and Kafka in it, into target/wheels
@@ -89,6 +93,7 @@ chaos *flags="":
 # The queue in one process on a paused clock, with freezes, outages, retention and clean
 simulate seeds="0..10000":
     S3MQ_SIMULATION_SEEDS={{seeds}} cargo test-quick --tests seeds_ -- --nocapture
+    S3MQ_SIMULATION_SEEDS={{seeds}} cargo test-simulated seeds_ -- --nocapture
 
 # Kill the processes of examples/timezones and see that each event comes through once; --rounds, --kills, --seed
 timezones-chaos *flags="":

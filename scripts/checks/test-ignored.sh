@@ -27,4 +27,5 @@ export RUST_TEST_THREADS=${RUST_TEST_THREADS:-4}
 # Some tests run the examples, which `--tests` doesn't build.
 cargo test-quick --no-run
 cargo test-quick --no-fail-fast --tests -- "${arguments[@]}"
+cargo test-simulated --no-fail-fast -- "${arguments[@]}"
 cargo test-quick --test system -- "${arguments[@]}"

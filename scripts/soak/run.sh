@@ -42,6 +42,7 @@ all_steps() {
 
 step_cargo-test() {
   cargo test
+  cargo test --test simulated --test histories
 }
 
 step_properties() {
@@ -50,6 +51,7 @@ step_properties() {
 
 step_simulation() {
   S3MQ_SIMULATION_SEEDS=$SOAK_SEED..$((SOAK_SEED + 3000)) cargo test-quick --no-fail-fast --tests seeds_
+  S3MQ_SIMULATION_SEEDS=$SOAK_SEED..$((SOAK_SEED + 3000)) cargo test-simulated --no-fail-fast seeds_
 }
 
 step_test-ignored() {

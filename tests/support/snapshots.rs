@@ -1,4 +1,4 @@
-//! Whole texts as snapshots. After a rewording, `INSTA_UPDATE=always cargo test-quick` writes them
+//! Whole texts as snapshots. After a rewording, a run with `INSTA_UPDATE=always` writes them
 //! again.
 
 use std::sync::LazyLock;
