@@ -12,8 +12,8 @@ from .markdown import ms, table
 from .old import YOUNG_VERSIONS, Log, stream
 from .run import Json, Run, check
 
-# Regular checkpoints are 10,000 versions apart in such a log.
-VERSIONS = 200_000
+# This version has a regular checkpoint, and the next one comes 11,000 versions later.
+VERSIONS = 201_000
 # With a day of retention, the store has the files of two days and of three hourly rounds.
 STORED_SECONDS = 51 * 3_600
 
