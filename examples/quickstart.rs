@@ -1,4 +1,4 @@
-//! The README's example. It needs the variables of a store, such as `s3mq serve` prints:
+//! A first queue in Rust. It needs the variables of a store, such as `s3mq serve` prints:
 //! `cargo run --release --example quickstart`.
 
 use s3mq_queue::{Error, Queue};

@@ -68,8 +68,6 @@ class Part:
     settings: dict[str, Any] = field(default_factory=dict)
     smoke: dict[str, Any] = field(default_factory=dict)
     servers: tuple[str, ...] = ()
-    # Other parts whose stored figures this part's pages show too. The document has each under the part's name.
-    includes: tuple[str, ...] = ()
 
 
 SEARCH = {"seconds": 5, "max_seconds": 360}
@@ -103,8 +101,8 @@ PARTS = {
         {"messages": 10_000},
         servers=(KAFKA,),
     ),
-    "sample": Part(small.sample, {README: small.render_sample}, {"seconds": 30}),
-    "models": Part(small.models, {MEASUREMENTS: small.render_models}, {"seconds": 30}, includes=("sample",)),
+    "sample": Part(small.sample, {README: small.render_sample}, {"seconds": 7}),
+    "models": Part(small.models, {MEASUREMENTS: small.render_models}, {"seconds": 30}),
     "deltalake": Part(plain_deltalake.measure, {BENCHMARKS: plain_deltalake.render}, {"seconds": 20}),
     "pathway": Part(
         pathway.measure, {BENCHMARKS: pathway.render}, {"seconds": 60, "whole_range": False}, servers=(MINIO,)
@@ -176,7 +174,7 @@ def stored(name: str) -> Json:
     file = RESULTS / f"{name}.json"
     if not file.exists():
         return None
-    return json.loads(file.read_text()) | {other: stored(other) for other in PARTS[name].includes}
+    return json.loads(file.read_text())
 
 
 def rewritten(page: str) -> str:
@@ -191,7 +189,9 @@ def rewritten(page: str) -> str:
         begin, name = match.groups()
         if not (document := stored(name)):
             return f"{begin}\n"
-        machine = None if document["machine"] == last_machine else document["machine"]
+        # The stored name ends with the kernel's version, which no reader needs.
+        processors = document["machine"].rpartition(", ")[0]
+        machine = None if processors == last_machine else processors
         blocks = PARTS[name].pages[page](document | {"machine": machine})
         if machine and any(machine in one for one in blocks):
             last_machine = machine
@@ -203,7 +203,7 @@ def rewritten(page: str) -> str:
 
 def pages(names: list[str]) -> list[str]:
     """The pages that show something of these parts."""
-    showing = [part for name, part in PARTS.items() if {name, *part.includes} & set(names)]
+    showing = [part for name, part in PARTS.items() if name in names]
     return sorted({page for part in showing for page in part.pages})
 
 

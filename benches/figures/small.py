@@ -1,32 +1,34 @@
 """The small parts: a first bench, the store models, and the layers."""
 
-from .markdown import PERCENTILES, command, origin, percentiles, release, table
-from .run import Json, Run, latency, output, read_result, seaweedfs
+from .markdown import PERCENTILES, command, origin, percentiles, table
+from .run import Json, Run, latency, output, seaweedfs
 
 RATE = 10_000
 MODELLED = "--commit-interval 100ms --store-model"
+MODELS = {"s3-standard": "S3 Standard", "s3-express": "S3 Express One Zone"}
 
 
 def sample(run: Run) -> Json:
-    """The README's first bench. Its first rate is also the row for S3 Standard in the table of the models."""
-    printed = run.s3mq(f"bench --rates {RATE},30k,50k --duration {run['seconds']}s {MODELLED} s3-standard --quiet")
-    return {"printed": printed, **latency(read_result(run.scratch / "benchmark-results", RATE))}
+    """The README's first bench."""
+    rates = "--range-start 10k --range-end 50k --range-step 20k"
+    return {"printed": run.s3mq(f"bench {rates} --duration {run['seconds']}s {MODELLED} s3-standard --quiet")}
 
 
 def render_sample(document: Json) -> list[str]:
-    printed = document["printed"].replace(document["version"], release(document))
+    # The first paragraph names the build and the server's port.
+    _, _, printed = document["printed"].partition("\n\n")
     return [f"```text\n{printed}\n```", origin(document)]
 
 
 def models(run: Run) -> Json:
-    return latency(run.bench(RATE, f"{MODELLED} s3-express"))
+    return {model: latency(run.bench(RATE, f"{MODELLED} {model}")) for model in MODELS}
 
 
 def render_models(document: Json) -> list[str]:
-    runs = {"`s3-standard` (S3 Standard)": document.get("sample"), "`s3-express` (S3 Express One Zone)": document}
+    rows = [[f"`{model}` ({name})", *percentiles(document[model])] for model, name in MODELS.items()]
     return [
-        command(f"bench --rate {RATE} --duration {document['seconds']}s {MODELLED} s3-express"),
-        table(["store model", *PERCENTILES], ([model, *percentiles(one)] for model, one in runs.items() if one)),
+        command(f"bench --rate {RATE} --duration {document['seconds']}s {MODELLED} s3-standard"),
+        table(["store model", *PERCENTILES], rows),
         origin(document),
     ]
 

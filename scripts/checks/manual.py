@@ -137,7 +137,7 @@ def shortened(code: str) -> Iterator[str]:
     commands = code.replace("\\\n", " ").replace("cargo run --release -- ", "s3mq ")
     for name, flags in re.findall(rf"^s3mq ({'|'.join(SHORT_RUNS)})([^#\n]*)", commands, re.MULTILINE):
         kept = re.sub(r"--(duration|commit-intervals|transport|kafka-bootstrap) \S+", "", flags)
-        kept = re.sub(r"--rates \S+", "--rates 1k", kept)
+        kept = re.sub(r"--rates \S+|--range-start .* --range-step \S+", "--rates 1k", kept)
         yield f"s3mq {name} {kept} {SHORT_RUNS[name]} || [ $? = 4 ]\n"
 
 

@@ -377,12 +377,7 @@ fn a_lost_file_is_reported_and_the_rest_is_printed() {
 }
 
 #[test]
-fn the_example_in_the_readme_sends_receives_and_acknowledges() {
-    let code = include_str!("../../examples/quickstart.rs")
-        .split_once("\n\n")
-        .unwrap()
-        .1;
-    assert!(include_str!("../../README.md").contains(&format!("```rust\n{code}```")));
+fn the_quickstart_sends_receives_and_acknowledges() {
     let example =
         std::path::Path::new(env!("CARGO_BIN_EXE_s3mq")).with_file_name("examples/quickstart");
     assert!(
