@@ -90,31 +90,31 @@ PARTS = {
     ),
     "capacity-minio": Part(
         partial(beside_kafka.capacity, "delta"),
-        {BENCHMARKS: beside_kafka.render_minio_capacity},
+        {MEASUREMENTS: beside_kafka.render_minio_capacity},
         SEARCH,
         servers=(MINIO,),
     ),
     "capacity-kafka": Part(
         beside_kafka.kafka_capacity,
-        {BENCHMARKS: beside_kafka.render_kafka_capacity},
+        {MEASUREMENTS: beside_kafka.render_kafka_capacity},
         SEARCH | {"messages": 8_000_000},
         {"messages": 10_000},
         servers=(KAFKA,),
     ),
     "sample": Part(small.sample, {README: small.render_sample}, {"seconds": 7}),
     "models": Part(small.models, {MEASUREMENTS: small.render_models}, {"seconds": 30}),
-    "deltalake": Part(plain_deltalake.measure, {BENCHMARKS: plain_deltalake.render}, {"seconds": 20}),
+    "deltalake": Part(plain_deltalake.measure, {MEASUREMENTS: plain_deltalake.render}, {"seconds": 20}),
     "pathway": Part(
-        pathway.measure, {BENCHMARKS: pathway.render}, {"seconds": 60, "whole_range": False}, servers=(MINIO,)
+        pathway.measure, {MEASUREMENTS: pathway.render}, {"seconds": 60, "whole_range": False}, servers=(MINIO,)
     ),
     "floor": Part(
         floor.measure,
-        {BENCHMARKS: floor.render},
+        {MEASUREMENTS: floor.render},
         {"seconds": P99_SECONDS, "runs": 1, "nodes": [1, 4], "beside": ""},
         {"nodes": [1]},
     ),
-    "many": Part(many.measure, {BENCHMARKS: many.render}, {"seconds": 30, "producers": [4, 16]}, {"producers": [2]}),
-    "subscriptions": Part(subscriptions.measure, {BENCHMARKS: subscriptions.render}, {"seconds": 10}),
+    "many": Part(many.measure, {MEASUREMENTS: many.render}, {"seconds": 30, "producers": [4, 16]}, {"producers": [2]}),
+    "subscriptions": Part(subscriptions.measure, {MEASUREMENTS: subscriptions.render}, {"seconds": 10}),
     "short": Part(short.measure, {MEASUREMENTS: short.render}, {"runs": 25, "wheel": "", "beside": ""}),
     "tip": Part(tip.measure, {}, {"seconds": 60, "runs": 3, "beside": ""}),
     "catch-up": Part(
@@ -151,7 +151,7 @@ PARTS = {
     ),
     "rows": Part(
         rows.measure,
-        {BENCHMARKS: rows.render},
+        {MEASUREMENTS: rows.render},
         {"seconds": 8, "runs": 3, "messages": 1_000_000, "versions": 2_000, "wheel": "", "only": [*rows.WORKS]},
         {"messages": 5_000, "versions": 1_000},
         servers=(MINIO,),
