@@ -10,7 +10,7 @@ use super::{Committer, Found, MAX_READS_AT_ONCE};
 use crate::error::CoreError;
 use crate::log::backlog::Backlog;
 use crate::log::damage::refuse_gap;
-use crate::log::entries::{Entries, search};
+
 use crate::log::entry::Entry;
 use crate::table::identity::check_entry;
 use crate::table::open::open;
@@ -197,50 +197,6 @@ impl Committer {
             let opened = open(&self.lake).await?;
             self.access
                 .check(&self.lake, Some(&opened.protocol), Some(&opened.metadata))?;
-        }
-        Ok(())
-    }
-
-    /// Tells the proposal about the versions `unread..next`, of which a cleanup has deleted some.
-    ///
-    /// Another producer may have committed our files in a version that still exists. So the last
-    /// few versions are read, and all that are recent enough for the proposal to depend on them.
-    pub(super) async fn pass_remaining<P: Proposal>(
-        &self,
-        unread: u64,
-        proposal: &mut P,
-    ) -> Result<(), P::Error> {
-        let needed_since_ms = self.needed_since_ms(proposal.depends_on());
-        let mut first = self.next.saturating_sub(MAX_READS_AT_ONCE);
-        if let Some(since_ms) = needed_since_ms {
-            let first_needed = search(&self.lake, unread..first, |read| {
-                read.written_ms >= since_ms
-            })
-            .await?;
-            // The date of the entry before shows that no earlier entry is needed.
-            first = first_needed.saturating_sub(1);
-        }
-
-        let mut entries = Entries::new(&self.lake, first.max(unread)..self.next);
-        let mut remaining = Vec::new();
-        while let Some(read) = entries.next().await? {
-            match read.parse()? {
-                None => remaining.clear(),
-                Some(entry) => remaining.push((read, entry)),
-            }
-        }
-
-        // An entry without a date has the time 0.
-        let unneeded_ms = 1..needed_since_ms.unwrap_or(0);
-        match remaining.first() {
-            Some((oldest, _)) if unneeded_ms.contains(&oldest.written_ms) => {
-                proposal.fast_forwarded(oldest.version);
-            }
-            Some((oldest, _)) => proposal.skipped(oldest.version)?,
-            None => proposal.skipped(self.next)?,
-        }
-        for (read, entry) in &remaining {
-            proposal.passed(read.version, entry)?;
         }
         Ok(())
     }

@@ -12,6 +12,7 @@ use super::{
     Committed, Committer, FIRST_PAUSE, Found, MAX_PAUSE_AFTER_A_CONFLICT, MAX_READS_AT_ONCE, stray,
 };
 use crate::error::CoreError;
+use crate::log::cleaned::has_expired_before;
 use crate::log::data_files::{restrict_stats, store_again_if_old};
 use crate::log::entry::{Entry, with_table_info};
 use crate::log::requests::Written;
@@ -56,6 +57,15 @@ enum Outcome {
     Unreadable,
 }
 
+/// What has become of an entry that the store has accepted.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Standing {
+    /// Readers can find the entry.
+    Committed,
+    /// The entry was [late](super::late) and is deleted, so the commit can be made again.
+    TakenBack,
+}
+
 impl Committer {
     /// Tries version after version until the proposal is committed.
     pub(super) async fn compete<P: Proposal>(
@@ -73,10 +83,10 @@ impl Committer {
         };
         loop {
             let entry = self.win_version(proposal, &mut attempts, asking).await?;
-            if self
+            let standing = self
                 .confirm_commit(attempts.first_put, attempts.retries)
-                .await?
-            {
+                .await?;
+            if standing == Standing::Committed {
                 return Ok(self.finish_commit(entry, &attempts));
             }
             tracing::debug!(version = self.next, "the log was cleaned under the commit");
@@ -282,13 +292,12 @@ impl Committer {
         Ok(())
     }
 
-    /// Checks that readers can find the entry that was just written as the version `next`. Returns
-    /// `false` if the entry was [late](super::late), and is certainly not committed.
+    /// Checks that readers can find the entry that was just written as the version `next`.
     pub(super) async fn confirm_commit(
         &mut self,
         first_put: BootInstant,
         retries: u32,
-    ) -> Result<bool, CoreError> {
+    ) -> Result<Standing, CoreError> {
         let version = self.next;
         // After a long pause, a retry may have replaced our own committed entry, which had expired.
         let may_have_expired = first_put.elapsed() > LONG_PAUSE;
@@ -298,12 +307,13 @@ impl Committer {
             may_be_cleaned = is_cleaned(&self.lake, version).await?;
         }
         if !may_be_cleaned {
-            return Ok(true);
+            return Ok(Standing::Committed);
         }
 
         let was_late = take_back_if_late(&self.lake, version).await?;
-        if was_late && !may_have_expired {
-            return Ok(false);
+        // Without retention's note, a consumer may have taken the entry for a real one.
+        if was_late && !may_have_expired && has_expired_before(&self.lake, version + 1).await? {
+            return Ok(Standing::TakenBack);
         }
         let detail = "the log was cleaned up to this version meanwhile; readers may never see it";
         Err(failed(version, first_put, retries + 1, detail))

@@ -5,12 +5,13 @@
 //! moves on to a later version in only two cases: it has read another writer's entry for this
 //! version, or none of its PUTs can have been applied and the log is seen to have later versions.
 //!
-//! The work of a [`Committer`] is divided among four submodules:
+//! The work of a [`Committer`] is divided among five submodules:
 //!
 //! - `compete` PUTs version after version until the commit succeeds.
 //! - `catch_up` reads the entries of other writers.
 //! - `fast_forward` skips those entries after a long pause.
 //! - `tip` checks that the end of the log hasn't been cleaned away.
+//! - `remaining` reads what such a cleanup has left.
 //!
 //! Four more submodules deal with writers that compete or are suspended:
 //!
@@ -28,6 +29,7 @@ mod catch_up;
 mod compete;
 mod fast_forward;
 mod late;
+mod remaining;
 mod stray;
 mod tip;
 mod turns;

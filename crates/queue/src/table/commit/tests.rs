@@ -295,40 +295,61 @@ async fn a_commit_that_may_have_been_cleaned_away_is_not_sent_again() {
     assert_eq!(committer.next, 5);
 }
 
+/// A proposal that notes the versions that it is told of.
+#[derive(Default)]
+struct Noting {
+    fixed: Fixed,
+    passed: Vec<u64>,
+    /// The version at which it ends the commit, as a group commit does if it finds its files.
+    ends_at: Option<u64>,
+}
+
+impl Proposal for Noting {
+    type Error = CoreError;
+
+    fn commit_id(&self) -> Uuid {
+        self.fixed.commit_id()
+    }
+
+    fn entry(&self) -> Bytes {
+        self.fixed.entry()
+    }
+
+    fn passed(&mut self, version: u64, _entry: &Entry) -> Result<(), CoreError> {
+        self.passed.push(version);
+        if self.ends_at == Some(version) {
+            return Err(CoreError::Checkpoint("any error".to_owned()));
+        }
+        Ok(())
+    }
+}
+
 /// Another producer may have committed this one's files in what is left of the log.
 #[s3mq_testkit::test]
-async fn versions_that_a_cleanup_left_are_read_before_a_commit() {
-    struct Noting(Fixed, Vec<u64>);
-    impl Proposal for Noting {
-        type Error = CoreError;
-        fn commit_id(&self) -> Uuid {
-            self.0.commit_id()
-        }
-        fn entry(&self) -> Bytes {
-            self.0.entry()
-        }
-        fn passed(&mut self, version: u64, _entry: &Entry) -> Result<(), CoreError> {
-            self.1.push(version);
-            Ok(())
-        }
-    }
+async fn versions_that_a_cleanup_left_are_all_read_before_a_commit() {
     let (_server, lake) = table().await;
-    let mut committer = Committer {
-        stale_after: Duration::ZERO,
-        ..Committer::after(lake.clone(), 1, BootInstant::now())
-    };
+    let lake = lake.bound();
+    crate::table::open::open(&lake).await.unwrap();
+    let mut committer = Committer::after(lake.clone(), 1, BootInstant::now());
     cleaned_meanwhile(&lake).await;
+    crate::log::cleaned::note_before(&lake, 0, 4).await.unwrap();
+    tokio::time::sleep(2 * LONG_PAUSE).await;
+    // The entry of version 3 is late, and so no part of the table.
+    for version in [3, 5] {
+        let (commit_id, bytes) = entry();
+        lake.write_entry(version, bytes, commit_id).await.unwrap();
+    }
+
     let (commit_id, entry) = entry();
-    let mut noting = Noting(Fixed { commit_id, entry }, Vec::new());
-    assert_eq!(
-        committer
-            .commit_proposal(&mut noting)
-            .await
-            .unwrap()
-            .version,
-        5
-    );
-    assert_eq!(noting.1, [4]);
+    let mut noting = Noting {
+        fixed: Fixed { commit_id, entry },
+        ends_at: Some(4),
+        ..Noting::default()
+    };
+    committer.commit_proposal(&mut noting).await.unwrap_err();
+    let committed = committer.commit_proposal(&mut noting).await.unwrap();
+    assert_eq!(noting.passed, [4, 5]);
+    assert_eq!(committed.version, 6);
 }
 
 #[s3mq_testkit::test]
