@@ -127,6 +127,10 @@ fn is_minor(head: &[String], name: &str) -> bool {
         // The column that marks the cheapest interval takes the place of the cost.
         return head.iter().any(|other| other == "choice");
     }
+    if name == "verdict" {
+        // Only a sustained rate meets an objective.
+        return head.iter().any(|other| other == "objective");
+    }
     MINOR_COLUMNS.contains(&name) && name != head[0]
 }
 
