@@ -317,7 +317,7 @@ const PAGES: [Page; 17] = [
             STORE,
             &[
                 TABLE,
-                ("prefix", "Delete all of s3mq's tables below this prefix"),
+                ("prefix", "Delete all s3mq tables below it, real queues too"),
                 ("run", "Delete what a bench with workers has left"),
                 ("yes", "Don't prompt for confirmation"),
             ],
