@@ -65,7 +65,8 @@ pub(crate) struct KafkaPrices {
 impl KafkaPrices {
     pub(crate) const REPLICAS: NonZeroU16 = NonZeroU16::new(3).unwrap();
 
-    /// The same cluster under these rules. Other rules than its own come with their list prices.
+    /// The same cluster on EC2 or on MSK. If that changes the hosting, disks and replication get
+    /// its list prices.
     pub(crate) fn hosted_on(&self, rules: KafkaRules) -> Self {
         if rules == self.rules {
             return self.clone();

@@ -79,8 +79,8 @@ pub(super) fn wrap_if_terminal(text: &str, stream: impl IsTerminal + AsFd) -> St
     }
 }
 
-/// Whether a stream is a terminal. This is always false in a unit test or a simulated process, whose
-/// streams count as pipes even if the test runs in a terminal.
+/// Whether a stream is a terminal. This is always false in a unit test or a simulated process,
+/// whose streams count as pipes even if the test runs in a terminal.
 pub(crate) fn is_terminal(stream: &impl IsTerminal) -> bool {
     !cfg!(test) && !s3mq_seam::is_simulated() && stream.is_terminal()
 }

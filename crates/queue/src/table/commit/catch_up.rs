@@ -10,7 +10,6 @@ use super::{Committer, Found, MAX_READS_AT_ONCE};
 use crate::error::CoreError;
 use crate::log::backlog::Backlog;
 use crate::log::damage::refuse_gap;
-
 use crate::log::entry::Entry;
 use crate::table::identity::check_entry;
 use crate::table::open::open;

@@ -299,7 +299,8 @@ impl Committer {
         retries: u32,
     ) -> Result<Standing, CoreError> {
         let version = self.next;
-        // After a long pause, a retry may have replaced our own committed entry, which had expired.
+        // During a long pause, an earlier PUT of ours may have been committed and then cleaned
+        // away. Committing again would duplicate its messages.
         let may_have_expired = first_put.elapsed() > LONG_PAUSE;
         // The process may have been suspended between the last check and the PUT.
         let mut may_be_cleaned = !self.tip_exists().await? && self.log_continues().await?;

@@ -4,7 +4,6 @@ use std::io;
 use std::sync::Arc;
 
 use arrow_array::RecordBatch;
-
 use delta_kernel::{Engine, SnapshotRef};
 use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
