@@ -222,7 +222,7 @@ def report(compared, binary, directory):
             elif name.endswith((" low", " high")):
                 compared.close(f"{name} at {row[0]}", number(said), end_ms(found[min(found)], float(row[0].rstrip("%")), name.split()[-1]))
             elif number(said) is not None:
-                exact = whole[float(name.split("/s")[0])].get_value_at_percentile(float(row[0].rstrip("%"))) / 1e3
+                exact = whole[number(name.split("/s")[0])].get_value_at_percentile(float(row[0].rstrip("%"))) / 1e3
                 compared.close(f"{name} at {row[0]}", number(said), exact)
     title = "Cost against rate" if "$ a month" in tables["Rates"][0] else "The same traffic on S3"
     for row in tables[f"Values: {title}, $ a month"][1:] if len(found) > 1 else []:
@@ -230,7 +230,8 @@ def report(compared, binary, directory):
         compared.close(f"{row[0]}/s cost", number(row[1]), usd_a_month(result) if result["verdict"]["outcome"] == "sustained" else None)
     for rate in found:
         intervals = list(csv.DictReader((Path(directory) / f"{rate:.15g}.intervals.csv").open()))
-        head, *rest = tables[f"Values: Latency, ms, at {rate:.15g}/s"]
+        grouped = f"{rate:.15g}" if rate % 1 else f"{rate:,.0f}"
+        head, *rest = tables[f"Values: Latency, ms, at {grouped}/s"]
         # The highest of the intervals that end within each place.
         ends, before = [float(row[0]) for row in rest], 0.0
         for end, row in zip(ends, rest):

@@ -187,7 +187,7 @@ pub(super) fn latency_by_percentile(curves: &Curves, rate: Rate) -> Chart {
             qualities.push(curves.quality(curve.sweep_index, curve.rate, percentile));
         }
 
-        let name = format!("{}/s", curve.rate);
+        let name = format!("{}/s", curve.rate.grouped());
         let mut line = latency_line(sweeps, sweep, &name, series.latencies);
         if qualities.contains(&Quality::Unsustained) {
             // A cross at each percentile would take the place of all the line's markers.

@@ -107,7 +107,7 @@ impl<'a> RateTimelines<'a> {
             lag.colour = GREY;
             lines.extend([p50, p99, max, lag]);
         }
-        let title = format!("Latency, ms, at {}/s", self.rate);
+        let title = format!("Latency, ms, at {}/s", self.rate.grouped());
         self.chart(title, Scale::Auto, lines)
     }
 
@@ -118,7 +118,7 @@ impl<'a> RateTimelines<'a> {
             .iter()
             .map(|timeline| self.line(timeline, "backlog", backlog))
             .collect();
-        let title = format!("Backlog, messages, at {}/s", self.rate);
+        let title = format!("Backlog, messages, at {}/s", self.rate.grouped());
         self.chart(title, Scale::Linear, lines)
     }
 
