@@ -297,7 +297,7 @@ fn request_cost_note(step: &StepReport, context: &RunContext) -> String {
         note += ", not counting the requests of retention";
     }
     if context.bill_lacks_polls(step) {
-        note += ", plus the polling that a cloud store needs";
+        note += "; polling on a cloud store would cost extra";
     }
     note
 }

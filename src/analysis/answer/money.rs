@@ -533,7 +533,7 @@ mod tests {
         for words in [
             "cloud stores need polling",
             "Polling adds up to $21",
-            "plus the polling",
+            "would cost extra",
         ] {
             assert!(notified.contains(words), "{words}: {notified}");
             assert!(!polled.contains(words), "{words}: {polled}");

@@ -241,6 +241,10 @@ fn method() -> Markup {
                      much the sections of this run differ."
                 }
                 li {
+                    "Stored objects and bytes are given only for runs that were sustained and \
+                     steady, since a month would multiply the error of any other run."
+                }
+                li {
                     "The floor is roughly the lowest latency possible. It is the wait for the \
                      next commit plus half of a message's four round trips to the store, which \
                      were measured before the run."
