@@ -203,7 +203,7 @@ def report(compared, binary, directory):
     head, *rest = tables["Values: Latency against rate, ms"] if len(found) > 1 else [[]]
     for row in rest:
         for name, said in zip(head[1:], row[1:]):
-            if name.startswith("floor"):
+            if name.startswith("best case"):
                 compared.close(f"{row[0]}/s {name}", number(said), floor_ms(found[number(row[0])], float(name.split("p")[1])))
                 continue
             if name.endswith((" low", " high")):
@@ -217,7 +217,7 @@ def report(compared, binary, directory):
     head, *rest = tables["Values: Latency by percentile, ms"]
     for row in rest:
         for name, said in zip(head[1:], row[1:]):
-            if name == "floor":
+            if name == "best case":
                 compared.close(f"floor at {row[0]}", number(said), floor_ms(found[min(found)], float(row[0].rstrip("%"))))
             elif name.endswith((" low", " high")):
                 compared.close(f"{name} at {row[0]}", number(said), end_ms(found[min(found)], float(row[0].rstrip("%")), name.split()[-1]))

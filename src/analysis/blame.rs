@@ -145,7 +145,7 @@ impl fmt::Display for Blame {
                 stage_us,
             } => write!(
                 f,
-                "the {figure} is far above its floor of {}: {} takes {} (stage `{}`)",
+                "the {figure} is far above its best case of {}: {} takes {} (stage `{}`)",
                 latency(floor_us / 1e6),
                 cause(stage),
                 latency(stage_us / 1e6),
@@ -216,7 +216,7 @@ mod tests {
         let healthy = causes_in_words(100.0, &[(50, 5, 9_000)]);
         assert!(
             healthy.contains("91 % of the mean latency is waiting for the next")
-                && !healthy.contains("floor"),
+                && !healthy.contains("best case"),
             "{healthy}"
         );
         let outage = causes_in_words(100.0, &[(50, 5, 6_000), (3_000, 5, 3_000)]);
@@ -241,7 +241,7 @@ mod tests {
         let slow = causes_in_words(100.0, &[(50, 120, 9_000)]);
         assert!(
             slow.contains("the mean is")
-                && slow.contains("floor of 53")
+                && slow.contains("best case of 53")
                 && slow.contains("`discovered`"),
             "{slow}"
         );

@@ -50,7 +50,7 @@ fn check_takes_the_store_from_the_file_of_a_bench() {
     };
     let checked = check(String::new());
     checked.exits(0).check(
-        checked.stdout.contains("\nfloor: "),
+        checked.stdout.contains("\nbest case: "),
         "the store was not checked",
     );
     check(format!("endpoint = '{}'", gateway.endpoint())).exits(0);

@@ -29,7 +29,7 @@ fn a_report_has_the_answer_and_the_figures_of_the_results() {
         "would cost a month",
         "broker: $400",
         "objective: p50 &lt; 60 s",
-        "floor of p50",
+        "best case of p50",
         "in production, after a month",
     ] {
         report.check(page.contains(words), words);
@@ -223,7 +223,7 @@ fn two_intervals_have_one_picture_and_a_table_for_the_owner() {
         .in_directory_of(&bench)
         .run();
     let page = report.exits(0).read("report.html");
-    for words in ["later, 100 ms: p99 of 2 runs", "later, 200 ms: floor"] {
+    for words in ["later, 100 ms: p99 of 2 runs", "later, 200 ms: best case"] {
         report.check(page.contains(words), words);
     }
 }

@@ -80,8 +80,8 @@ impl Caveat {
                 "the store was too slow for the commit interval, so the run made fewer commits"
             }
             Self::ShortRun(_) => "the run is too short",
-            Self::UnevenCost(_) => "the cost is rough (~), since the run was uneven",
-            Self::UnevenRequests => "the requests are rough (~), since the run was uneven",
+            Self::UnevenCost(_) => "the cost is uncertain (~), since the run was uneven",
+            Self::UnevenRequests => "the requests are uncertain (~), since the run was uneven",
             Self::Unconfirmed => "the capacity is unconfirmed",
         }
     }

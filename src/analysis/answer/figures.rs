@@ -129,7 +129,7 @@ impl KeyFigure {
             note += &format!("95% CI: {interval}; ");
         }
         if let Some(floor) = context.floor_seconds(step, 99.0) {
-            note += &format!("floor about {}; ", latency(floor));
+            note += &format!("best case about {}; ", latency(floor));
         }
         note += &format!("median {p50}");
         if let Some(interval) = confidence_interval(step, 50.0) {

@@ -142,7 +142,9 @@ impl CostComparison {
                  {broker} costs {broker_cost}"
             )
         } else if self.is_too_close {
-            format!("{store_cost} a month is too rough to compare with {broker}'s {broker_cost}")
+            format!(
+                "{store_cost} a month is too uncertain to compare with {broker}'s {broker_cost}"
+            )
         } else if self.store_usd == self.broker_usd {
             format!("{store} {} the same as {broker}", self.verb())
         } else {
@@ -163,7 +165,7 @@ impl CostComparison {
             )
         } else if self.is_too_close {
             format!(
-                "{store_cost} a month is too rough to compare with \
+                "{store_cost} a month is too uncertain to compare with \
                  Kafka's estimated {estimate} + machines"
             )
         } else if self.costs_more() {
@@ -544,7 +546,7 @@ mod tests {
     fn the_cheaper_side_is_named_only_if_polling_would_not_change_it() {
         for (broker_usd, words) in [
             (70.0, "at least $9 a month more than the broker"),
-            (90.0, "$79 to $100 a month is too rough to compare"),
+            (90.0, "$79 to $100 a month is too uncertain to compare"),
             (110.0, "at least $10 a month less than the broker"),
         ] {
             let info = RunInfo {

@@ -205,8 +205,8 @@ impl Suitability {
 fn findings(trips: &[RoundTrip], why_no_notifications: Option<String>) -> Option<Vec<String>> {
     let floor_ms = floor::floor_us(trips)? as f64 / 1e3;
     let floor = format!(
-        "floor: a message waits for its commit, then {floor_ms:.2} ms for two PUTs and two GETs, \
-         or half if they overlap"
+        "best case: a message waits for its commit, then {floor_ms:.2} ms for two PUTs and two \
+         GETs, or half if they overlap"
     );
     let lock = if writes_delay_reads(trips)? {
         "writes delay reads of the same object (`colliding GET`); consumers avoid the delay by \

@@ -510,7 +510,7 @@ fn a_rough_bill_decides_only_what_is_far_from_it() {
             rate.result.polling_usd_per_month = None;
             rate.run.broker_usd_per_month = Some(factor * rate.result.total_usd());
         });
-        let said = ["too rough to compare", "than the broker"]
+        let said = ["too uncertain to compare", "than the broker"]
             .map(|words| within_limits(&compared).contains(words));
         assert_eq!(said, [mark == '?', mark != '?'], "{compared}");
     }
@@ -641,7 +641,7 @@ fn what_a_store_keeps_is_absent_unless_the_run_can_tell() {
     let uneven = for_owner(|rate| rate.result.thirds_usd_per_month = Some([1.0, 288.0, 288.0]));
     let unrecorded = for_owner(|rate| rate.result.producer.file_bytes = 0);
     assert!(short.contains("the requests (~)"), "{short}");
-    assert!(uneven.contains("requests are rough (~)"), "{uneven}");
+    assert!(uneven.contains("requests are uncertain (~)"), "{uneven}");
     for text in [short, uneven, unrecorded, for_owner(grow_backlog)] {
         assert!(!text.contains("objects") && !text.contains('$'), "{text}");
     }

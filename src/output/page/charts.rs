@@ -37,7 +37,7 @@ pub(super) fn latency_over_rates(curves: &Curves) -> Chart {
     if let [sweep] = curves.sweeps {
         let rates = all_rates(curves.sweeps);
         let series = series_over_rates(curves, 0, &rates, curves.main_percentile);
-        let name = format!("floor of p{}", curves.main_percentile);
+        let name = format!("best case of p{}", curves.main_percentile);
         chart
             .lines
             .push(floor_line(curves.sweeps, sweep, &name, series.floors));
@@ -202,7 +202,7 @@ pub(super) fn latency_by_percentile(curves: &Curves, rate: Rate) -> Chart {
             chart.lines.push(line);
         }
         if shows_one_rate && sweeps.len() <= MAX_SWEEPS_WITH_FLOORS {
-            let floor = floor_line(sweeps, sweep, "floor", series.floors);
+            let floor = floor_line(sweeps, sweep, "best case", series.floors);
             chart.lines.push(floor);
         }
     }

@@ -247,7 +247,7 @@ fn add_trial_lines(chart: &mut Chart, curves: &Curves, trials: &[Trial], rate: R
         .iter()
         .map(|trial| curves.main_reading(trial.sweep_index, rate).floor_ms)
         .collect();
-    let floor = Line::dotted("floor".to_owned(), GREY, floors);
+    let floor = Line::dotted("best case".to_owned(), GREY, floors);
     chart.lines.push(floor);
 }
 
@@ -334,7 +334,11 @@ fn add_set_of_runs(chart: &mut Chart, curves: &Curves, sweep_indices: &[usize], 
     for (quality, &sweep_index) in latency.qualities.iter_mut().zip(sweep_indices) {
         *quality = curves.quality(sweep_index, rate, curves.main_percentile);
     }
-    let floor = Line::dotted(format!("{name}: floor"), colour(first_run), series.floors);
+    let floor = Line::dotted(
+        format!("{name}: best case"),
+        colour(first_run),
+        series.floors,
+    );
     chart.add_line_with_band(latency, series.intervals);
     chart.lines.push(floor);
 }

@@ -245,7 +245,7 @@ fn method() -> Markup {
                      steady, since a month would multiply the error of any other run."
                 }
                 li {
-                    "The floor is roughly the lowest latency possible. It is the wait for the \
+                    "The best case is about the lowest latency possible. It is the wait for the \
                      next commit plus half of a message's four round trips to the store, which \
                      were measured before the run."
                 }

@@ -44,7 +44,7 @@ const ABOUT_BARS: &str = "\
     A message passes these stages from left to right. Each bar shows their shares of a run's mean \
     latency, which stands beside it.";
 const ABOUT_TABLE: &str = "\
-    Each cell is the mean time in milliseconds. The floor is roughly the lowest mean latency \
+    Each cell is the mean time in milliseconds. The best case is about the lowest mean latency \
     possible: the wait for the next commit, plus half the time of two PUTs and two GETs on the \
     idle store, since these requests can overlap.";
 
@@ -123,7 +123,7 @@ fn header_row() -> Markup {
         tr {
             th scope="col" { "run" }
             th scope="col" { "mean" }
-            th scope="col" { "floor" }
+            th scope="col" { "best case" }
             @for &stage in Stage::VARIANTS {
                 th scope="col" { (<&str>::from(stage).replace('_', " ")) }
             }

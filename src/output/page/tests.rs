@@ -57,7 +57,7 @@ fn a_picture_has_the_figures_and_the_marks_of_the_answer() {
         bounds.high_us = None;
     }
     let svg = picture_of(&results);
-    assert_has(&svg, &[">~", "rough (~)"]);
+    assert_has(&svg, &[">~", "uncertain (~)"]);
 
     let table = results.answer().unwrap().table;
     assert_eq!(table.head[1..3], ["p50", "p99"]);

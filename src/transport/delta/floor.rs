@@ -49,7 +49,7 @@ pub(crate) async fn measure(
         Ok(None) if stop.is_cancelled() => return None,
         Ok(None) => {
             eprint_warning(
-                "the store's round trips take too long to measure the floor; run the bench nearer \
+                "the store's round trips take too long to measure; run the bench nearer \
                  to the store",
             );
             return None;

@@ -49,7 +49,7 @@ impl Chart {
         }
         if self.has_quality(Quality::Rough) {
             let hollow = Pen::NEUTRAL.marker(Quality::Rough);
-            add(&mut entries, hollow, "rough (~): needs a longer run");
+            add(&mut entries, hollow, "uncertain (~): needs a longer run");
         }
         if self.intervals().any(|interval| interval.high.is_none()) {
             add(
