@@ -65,7 +65,7 @@ impl Commentary {
             eprint_warning(&format!(
                 "messages are older than this consumer, so their latencies (up to {}) include the \
                  time before it started; to measure a new run, give --start latest or use a new \
-                 table or topic",
+                 queue or topic",
                 latency(longest.as_secs_f64())
             ));
         }

@@ -19,13 +19,13 @@ use crate::transport::delta::connect_store;
 use s3mq_queue::storage::LakePath;
 use s3mq_queue::{CheckpointOptions, Queue};
 
-/// Make the checkpoint of one version of a table
+/// Make the checkpoint of one version of a queue
 ///
 /// A producer starts this command for each checkpoint, so that checkpoints don't add to the
 /// producer's own memory. Writes one JSON event to standard output (checkpointed or failed).
 #[derive(Debug, ClapArgs)]
 pub(crate) struct Args {
-    /// The table: s3://BUCKET/PATH, or a PATH within the configured bucket
+    /// The queue: s3://BUCKET/PATH, or a PATH within the configured bucket
     #[arg(long, value_name = "PATH")]
     lake_path: LakePath,
 

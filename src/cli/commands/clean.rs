@@ -20,19 +20,19 @@ use crate::transport::delta::connect_store;
 use s3mq_queue::storage::{LakePath, Prefix};
 use s3mq_queue::{Lease, Queue};
 
-/// Delete what s3mq wrote: one table, or everything below a prefix
+/// Delete what s3mq wrote: one queue, or everything below a prefix
 ///
-/// Objects and tables that s3mq didn't create are left alone, and tables that a bench is using are
-/// refused. Producers and consumers of a deleted table stop with an error, and what they write
+/// Objects and tables that s3mq didn't create are left alone, and queues that a bench is using are
+/// refused. Producers and consumers of a deleted queue stop with an error, and what they write
 /// until then is deleted too. The command also works on a store that is full.
 #[derive(Debug, ClapArgs)]
 #[command(group = ArgGroup::new("place").args(["lake_path", "prefix"]))]
 pub(crate) struct Args {
-    /// The table: s3://BUCKET/PATH, or a PATH within the configured bucket
+    /// The queue: s3://BUCKET/PATH, or a PATH within the configured bucket
     #[arg(long, value_name = "PATH")]
     lake_path: Option<LakePath>,
 
-    /// Delete all of s3mq's tables below this prefix of the bucket, including real queues
+    /// Delete all of s3mq's queues below this prefix of the bucket, including real ones
     #[arg(long, value_name = "PREFIX")]
     prefix: Option<Prefix>,
 

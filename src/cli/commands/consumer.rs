@@ -20,14 +20,14 @@ use s3mq_clock::Anchor;
 use s3mq_queue::StartAt;
 use s3mq_queue::storage::{LakePath, Needs};
 
-/// Measure the latency of a table's messages, and discard them
+/// Measure the latency of a queue's messages, and discard them
 ///
-/// May be started before the table exists. With --subscription it acknowledges the messages that it
+/// May be started before the queue exists. With --subscription it acknowledges the messages that it
 /// discards; `s3mq receive` prints them. Writes one JSON event a line to standard output (ready,
 /// progress, received, subscription, consumed, failed).
 #[derive(Debug, ClapArgs)]
 pub(crate) struct Args {
-    /// The table: s3://BUCKET/PATH, or a PATH within the configured bucket
+    /// The queue: s3://BUCKET/PATH, or a PATH within the configured bucket
     #[arg(long, value_name = "PATH", required_unless_present = "transport")]
     lake_path: Option<LakePath>,
 
@@ -130,7 +130,7 @@ struct ConsumerArgs {
     #[arg(long, value_name = "SECONDS", hide = true)]
     measured_seconds: Option<Seconds>,
 
-    /// Stop once for this long, then reopen the table as a restarted consumer would. Latency is not
+    /// Stop once for this long, then reopen the queue as a restarted consumer would. Latency is not
     /// measured until it has caught up
     #[arg(
         long,

@@ -27,17 +27,17 @@ use s3mq_queue::{ErrorKind, Queue, RetentionOptions};
 /// The pause after the warning about a retention that lacks its unit.
 const TIME_TO_INTERRUPT: Duration = Duration::from_secs(5);
 
-/// Delete messages that are older than the retention from a table, its log and the store
+/// Delete messages that are older than the retention from a queue, its log and the store
 ///
 /// Runs one round, or with --every keeps running until it is interrupted. Producers and consumers
 /// can stay running. A consumer that is further behind than the retention reports what it missed,
-/// and stops unless it has a subscription. Only one process maintains a table at a time.
+/// and stops unless it has a subscription. Only one process maintains a queue at a time.
 ///
 /// Writes the JSON event `maintained` to standard output after each round, or `failed` if the first
 /// round fails.
 #[derive(Debug, ClapArgs)]
 pub(crate) struct Args {
-    /// The table: s3://BUCKET/PATH, or a PATH within the configured bucket
+    /// The queue: s3://BUCKET/PATH, or a PATH within the configured bucket
     #[arg(long, value_name = "PATH")]
     lake_path: LakePath,
 

@@ -16,9 +16,9 @@ use crate::transport::delta::Preload;
 use s3mq_queue::storage::{LakePath, Needs};
 use s3mq_queue::{OptionalColumn, PreloadOptions, Writers};
 
-/// Age a table: add many versions to it, with data files of one message each
+/// Age a queue: add many versions to it, with data files of one message each
 ///
-/// No other process may read or write the table meanwhile. Each version takes about 4 KB.
+/// No other process may read or write the queue meanwhile. Each version takes about 4 KB.
 /// Checkpoints are written as a producer would write them, and also at the last version, unless
 /// --checkpoint-interval is 0. To skip the preloaded messages, give a consumer --start with the
 /// printed `last_version` + 1.
@@ -27,7 +27,7 @@ use s3mq_queue::{OptionalColumn, PreloadOptions, Writers};
 /// failed).
 #[derive(Debug, ClapArgs)]
 pub(crate) struct Args {
-    /// The table: s3://BUCKET/PATH, or a PATH within the configured bucket. It is created if it
+    /// The queue: s3://BUCKET/PATH, or a PATH within the configured bucket. It is created if it
     /// doesn't exist
     #[arg(long, value_name = "PATH")]
     lake_path: LakePath,
@@ -54,7 +54,7 @@ pub(crate) struct Args {
     #[command(flatten)]
     checkpoint: CheckpointArgs,
 
-    /// Optional columns that the table is created with, for producers that need them
+    /// Optional columns that the queue is created with, for producers that need them
     #[arg(long, value_enum, value_name = "LIST", value_delimiter = ',')]
     columns: Vec<OptionalColumn>,
 

@@ -26,13 +26,13 @@ use crate::roles::process::Process;
 use s3mq_clock::Anchor;
 use s3mq_queue::storage::{LakePath, Needs};
 
-/// Send test messages at a rate into a table
+/// Send test messages at a rate into a queue
 ///
 /// Writes one JSON event a line to standard output (ready, progress, sent, mark, maintained,
 /// produced, failed).
 #[derive(Debug, ClapArgs)]
 pub(crate) struct Args {
-    /// The table: s3://BUCKET/PATH, or a PATH within the configured bucket
+    /// The queue: s3://BUCKET/PATH, or a PATH within the configured bucket
     #[arg(long, value_name = "PATH", required_unless_present = "transport")]
     lake_path: Option<LakePath>,
 

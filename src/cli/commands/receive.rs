@@ -9,13 +9,13 @@ use crate::transport::delta::connect_offering_creation;
 use s3mq_queue::storage::{LakePath, Needs};
 use s3mq_queue::{Queue, StartAt};
 
-/// Print a table's messages to standard output
+/// Print a queue's messages to standard output
 ///
 /// A table without a column `data` is printed as rows of JSON. Without --subscription it only reads
 /// from the store. Exits with 3 if committed messages are lost.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// The table: s3://BUCKET/PATH, or a PATH within the configured bucket
+    /// The queue: s3://BUCKET/PATH, or a PATH within the configured bucket
     #[arg(long, value_name = "PATH")]
     lake_path: LakePath,
 

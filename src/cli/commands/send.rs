@@ -14,18 +14,18 @@ use crate::transport::delta::Table;
 use s3mq_queue::Schema;
 use s3mq_queue::storage::{LakePath, Needs};
 
-/// Send your own messages from standard input to a table
+/// Send your own messages from standard input to a queue
 ///
-/// Creates the table if it doesn't exist. Old messages stay until `s3mq maintain` deletes them. The
+/// Creates the queue if it doesn't exist. Old messages stay until `s3mq maintain` deletes them. The
 /// input may be compressed with gzip. The exit code is 0 only if every message was committed, or
 /// saved by --rejected. Otherwise the error says how many messages were committed.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// The table: s3://BUCKET/PATH, or a PATH within the configured bucket
+    /// The queue: s3://BUCKET/PATH, or a PATH within the configured bucket
     #[arg(long, value_name = "PATH")]
     lake_path: LakePath,
 
-    /// Create a table of rows with this schema, in Delta's JSON form. Each message for such a table
+    /// Create a queue of rows with this schema, in Delta's JSON form. Each message for such a queue
     /// is a JSON object
     #[arg(long, value_name = "FILE", conflicts_with = "key_delimiter")]
     schema: Option<PathBuf>,

@@ -17,14 +17,14 @@ use crate::transport::delta::connect_store;
 use s3mq_queue::storage::LakePath;
 use s3mq_queue::{ErrorKind, Position, Queue, SubscriptionName, SubscriptionStats};
 
-/// Show the backlog and the consumers of each subscription of a table
+/// Show the backlog and the consumers of each subscription of a queue
 ///
 /// The counts are exact. They are read from the store, so no consumer has to be running.
 /// Without --json, --watch and --subscription, it also describes the whole queue, for which it
 /// reads the last checkpoint and the log entries after it.
 #[derive(Debug, ClapArgs)]
 pub(crate) struct Args {
-    /// The table: s3://BUCKET/PATH, or a PATH within the configured bucket
+    /// The queue: s3://BUCKET/PATH, or a PATH within the configured bucket
     #[arg(long, value_name = "PATH")]
     lake_path: LakePath,
 

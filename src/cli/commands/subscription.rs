@@ -12,14 +12,14 @@ use crate::transport::delta::{connect_store, resolve_start};
 use s3mq_queue::storage::LakePath;
 use s3mq_queue::{Position, Queue, StartAt, SubscriptionName};
 
-/// List, move or delete the subscriptions of a table
+/// List, move or delete the subscriptions of a queue
 #[derive(Debug, ClapArgs)]
 pub(crate) struct Args {
     /// What to do
     #[arg(value_enum, value_name = "ACTION")]
     action: Action,
 
-    /// The table: s3://BUCKET/PATH, or a PATH within the configured bucket
+    /// The queue: s3://BUCKET/PATH, or a PATH within the configured bucket
     #[arg(long, value_name = "PATH")]
     lake_path: LakePath,
 
@@ -47,9 +47,9 @@ pub(crate) struct Args {
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum Action {
-    /// Print the names of the table's subscriptions
+    /// Print the names of the queue's subscriptions
     List,
-    /// Delete a subscription that has no running consumer. The messages stay in the table
+    /// Delete a subscription that has no running consumer. The messages stay in the queue
     Delete,
     /// Move the cursor of a subscription that has no running consumer
     Seek,

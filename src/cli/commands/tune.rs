@@ -18,7 +18,7 @@ use crate::output::console::print_verbatim;
 /// Find the cheapest commit interval that meets an objective at one rate
 ///
 /// A shorter interval lowers the latency, but takes more requests and so costs more. This command
-/// runs each interval, both with and without group commit if several producers share a table. It
+/// runs each interval, both with and without group commit if several producers share a queue. It
 /// then runs the cheapest promising interval until the objective is clearly met or missed. At the
 /// end it prints a bench command with the winner.
 #[derive(Debug, ClapArgs)]

@@ -122,7 +122,7 @@ impl Location {
         }
         match path {
             Some(path) => Ok(Self::Table(path)),
-            None => Err(Failure::usage("give --lake-path, the place of the table")),
+            None => Err(Failure::usage("give --lake-path, the path of the queue")),
         }
     }
 }

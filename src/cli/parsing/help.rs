@@ -17,7 +17,7 @@ struct Page {
 /// The name of an option or a command, and the line that describes it.
 type Summary = (&'static str, &'static str);
 
-const TABLE: Summary = ("lake-path", "The table: s3://BUCKET/PATH, or PATH");
+const TABLE: Summary = ("lake-path", "The queue: s3://BUCKET/PATH, or PATH");
 const RATE: Summary = ("rate", "Messages a second: 500, 20k, 2M");
 const DURATION: Summary = ("duration", "Length of a run");
 const COMMIT: Summary = ("commit-interval", "Time between commits");
@@ -193,8 +193,8 @@ const PAGES: [Page; 17] = [
                 COMMIT,
                 ("format", "lines or length-prefixed"),
                 ("key-delimiter", "Split each message into key and data here"),
-                ("schema", "Create a table of rows with these columns"),
-                ("add-columns", "Add the columns that the table lacks"),
+                ("schema", "Create a queue of rows with these columns"),
+                ("add-columns", "Add the columns that the queue lacks"),
                 ("rejected", "Save lines that don't fit here, and go on"),
                 ("data-compression", "none, lz4 or zstd"),
                 ("group-commit", "Share commits with other senders"),
@@ -317,7 +317,7 @@ const PAGES: [Page; 17] = [
             STORE,
             &[
                 TABLE,
-                ("prefix", "Delete all s3mq tables below it, real queues too"),
+                ("prefix", "Delete all queues in this prefix, real ones too"),
                 ("run", "Delete what a bench with workers has left"),
                 ("yes", "Don't prompt for confirmation"),
             ],
@@ -482,11 +482,11 @@ const COMMANDS: [(&str, &[Summary]); 6] = [
     (
         "Use a queue",
         &[
-            ("send", "Send messages from standard input to a table"),
-            ("receive", "Print a table's messages"),
+            ("send", "Send messages from standard input to a queue"),
+            ("receive", "Print a queue's messages"),
             (
                 "schema",
-                "Propose the columns of a table from a sample of JSON",
+                "Propose the columns of a queue from a sample of JSON",
             ),
         ],
     ),
@@ -495,11 +495,11 @@ const COMMANDS: [(&str, &[Summary]); 6] = [
         &[
             (
                 "stats",
-                "Show the backlogs and consumers of a table's subscriptions",
+                "Show the backlogs and consumers of a queue's subscriptions",
             ),
             ("subscription", "List, move or delete subscriptions"),
             ("maintain", "Delete old messages"),
-            ("clean", "Delete whole tables"),
+            ("clean", "Delete whole queues"),
         ],
     ),
     (
@@ -511,7 +511,7 @@ const COMMANDS: [(&str, &[Summary]); 6] = [
                 "worker",
                 "Run producers and consumers for a bench on another host",
             ),
-            ("preload", "Age a table by adding many versions"),
+            ("preload", "Age a queue by adding many versions"),
             ("serve", "Run the embedded S3 server"),
         ],
     ),

@@ -53,7 +53,7 @@ pub(crate) fn outcome(
         }
         Ended::StillSending => Err(Failure::runtime(format!(
             "{} had not ended its stream when the {} expected by --producers had: not all of the \
-             table was read; give --producers {}",
+             queue was read; give --producers {}",
             producer_names(&sending),
             settings.producers,
             settings.producers + sending.len()

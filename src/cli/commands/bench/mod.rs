@@ -40,9 +40,9 @@ pub(super) use start::Purpose;
 
 /// Measure latency, cost and losses at one message rate or several
 ///
-/// For each rate, a bench empties its test tables, starts producers and consumers (one of each by
+/// For each rate, a bench empties its test queues, starts producers and consumers (one of each by
 /// default), and sends messages for --duration. It waits until the consumers have caught up, writes
-/// {rate}.csv and {rate}.json, and deletes the tables. At the end it prints a verdict, and writes
+/// {rate}.csv and {rate}.json, and deletes the queues. At the end it prints a verdict, and writes
 /// summary.csv, report.html and latency.svg.
 #[derive(Debug, ClapArgs)]
 #[command(override_usage = "s3mq bench [OPTIONS] --rate <PER_SECOND>

@@ -60,8 +60,8 @@ pub(crate) struct RunFlags {
     #[command(flatten)]
     retention: RetentionArgs,
 
-    /// Before each run, add this many versions of one message each to the table, to simulate an old
-    /// table. These messages are not measured
+    /// Before each run, add this many versions of one message each to the queue, to simulate an old
+    /// queue. These messages are not measured
     #[arg(long, value_name = "COUNT", default_value_t = 0,
           value_parser = count::<u64>(0..=MAX_PRELOADED_VERSIONS))]
     pub(super) preload_versions: u64,
