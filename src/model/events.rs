@@ -562,6 +562,13 @@ impl ConsumerSummary {
         }
     }
 
+    /// The received messages that other Delta clients wrote. They can't be checked for loss.
+    pub(crate) fn unnumbered(&self) -> u64 {
+        let streams = &self.integrity.streams;
+        let numbered: u64 = streams.iter().map(|stream| stream.received).sum();
+        self.received.saturating_sub(numbered)
+    }
+
     /// Whether [`Self::lost`] may be too low, because the consumer didn't see all versions.
     pub(crate) fn lost_is_incomplete(&self) -> bool {
         self.removed_versions() > 0 || !self.ended.has_all()

@@ -6,7 +6,7 @@ use tokio::time::Instant;
 
 use crate::analysis::latency;
 use crate::measure::LatencySummary;
-use crate::model::events::{ConsumerSummary, Event, ProducerSummary, ReceivedInterval};
+use crate::model::events::{ConsumerSummary, Ended, Event, ProducerSummary, ReceivedInterval};
 use crate::model::units::grouped;
 use crate::output::console::{eprint_warning, eprint_wrapped};
 
@@ -100,10 +100,12 @@ fn describe_producer(summary: &ProducerSummary) -> String {
 
 fn describe_consumer(summary: &ConsumerSummary, has_older_messages: bool) -> String {
     // Don't say how many messages are affected, because the error that is printed next does.
-    let damage = if summary.is_whole() {
-        ""
-    } else {
+    let integrity = if !summary.is_whole() {
         ", but some are missing, duplicated or out of order"
+    } else if has_all_messages(summary) {
+        ", which is all that their producers committed"
+    } else {
+        ""
     };
     let subject = if has_older_messages {
         "Latency, with the time before this consumer started"
@@ -112,9 +114,18 @@ fn describe_consumer(summary: &ConsumerSummary, has_older_messages: bool) -> Str
     };
     let latencies = percentile_line(subject, summary.latency.as_ref());
     format!(
-        "Received {} messages{damage}.{latencies}",
+        "Received {} messages{integrity}.{latencies}",
         grouped(summary.received)
     )
+}
+
+/// Whether the consumer got as many messages from each producer as that producer's end announced.
+/// A consumer that began late, ended early or shared the messages didn't.
+fn has_all_messages(summary: &ConsumerSummary) -> bool {
+    let mut streams = summary.integrity.streams.iter();
+    let are_complete = streams.all(|stream| stream.ended_with == Some(stream.received));
+    let is_at_end = summary.ended == Ended::EndOfStream && summary.open_streams.is_empty();
+    are_complete && is_at_end && summary.received > 0 && summary.unnumbered() == 0
 }
 
 /// Formats the mean, p50, p99 and maximum as a line that begins with a line break. A percentile

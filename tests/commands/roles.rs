@@ -289,7 +289,8 @@ fn progress_and_a_summary_can_replace_the_events() {
             "producer --rate 4k --messages 200",
             "Sent 200 of 200 messages",
         ),
-        ("consumer", "Received 200 messages."),
+        ("consumer", "Received 200 messages, which is all that"),
+        ("consumer --expected-messages 1", " messages.\n"),
     ] {
         let role = store
             .s3mq(&format!("{role} --lake-path shown --progress"))

@@ -68,7 +68,7 @@ fn a_role_ends_with_a_summary_for_people() {
             "producer --rate 4k --messages 2k",
             ["Sent 2,000 of 2,000 messages in ", "Commit time: mean "],
         ),
-        ("consumer", ["Received 2,000 messages.", "Latency"]),
+        ("consumer", ["Received 2,000 messages, ", "Latency"]),
     ] {
         let line = format!(
             "stty rows 24 cols 200; {} {role} --lake-path summed",

@@ -88,13 +88,11 @@ pub(crate) fn warn_of_unchecked_messages(summary: &ConsumerSummary) {
             grouped(summary.negative_latencies)
         ));
     }
-    let streams = &summary.integrity.streams;
-    let numbered: u64 = streams.iter().map(|stream| stream.received).sum();
-    if summary.received > numbered {
+    if summary.unnumbered() > 0 {
         eprint_warning(&format!(
             "{} messages of other writers aren't numbered, so s3mq could not check for loss; \
              compare that count with what was sent",
-            grouped(summary.received - numbered)
+            grouped(summary.unnumbered())
         ));
     }
 }
