@@ -145,6 +145,8 @@ fn a_misread_list_or_a_shortened_name_gets_a_hint() {
         s3mq("plan --rate 10 --commit-interval").arg("1s 100ms"),
         s3mq("plan --rate 1k,2k"),
         s3mq("plan --rate 1k --warmup 5s"),
+        s3mq("plan --rate 1k --commit-intervals 200,400"),
+        s3mq("plan --rate 1k --commit-interval 200,400"),
     ];
     snapshot!(plans.map(|plan| plan.run().stderr));
 }

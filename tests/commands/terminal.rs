@@ -59,6 +59,23 @@ fn a_line_has_no_bar_before_it() {
     );
 }
 
+/// A bar would erase what the job in the foreground prints.
+#[test]
+#[ignore = "needs script (util-linux)"]
+fn a_background_job_erases_no_line() {
+    let store = Store::start();
+    for (ending, has_bar) in [("", true), ("& wait $!", false)] {
+        let line = format!(
+            "set -m; {} producer --lake-path job --rate 200 --messages 200 --progress {ending}",
+            env!("CARGO_BIN_EXE_s3mq")
+        );
+        let producer = store.reached_by(on_a_terminal(&line));
+        let shown = producer.env("TERM", "xterm").run();
+        let erases = shown.exits(0).stdout.contains("\u{1b}[2K");
+        assert_eq!(erases, has_bar, "{shown}");
+    }
+}
+
 #[test]
 #[ignore = "needs script (util-linux)"]
 fn a_role_ends_with_a_summary_for_people() {

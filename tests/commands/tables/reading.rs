@@ -19,6 +19,7 @@ use crate::support::tables::s3mq_on;
 on_every_store!(
     a_column_that_was_added_later_is_null_in_older_files,
     a_foreign_table_read_to_its_end_is_no_loss,
+    stamps_in_the_future_are_reported,
     files_elsewhere_are_refused_by_name,
     lost_files_count_towards_the_expected_messages,
     #[ignore = "slow"]
@@ -91,6 +92,17 @@ async fn a_foreign_table_read_to_its_end_is_no_loss(store: &TestStore) {
         "{consumed}"
     );
     snapshot_of_every_store!([consumed.errors()]);
+}
+
+async fn stamps_in_the_future_are_reported(store: &TestStore) {
+    let lake = foreign(store, "foreign-future", &FIELDS).await;
+    let in_2100: ArrayRef = Arc::new(StringArray::from(vec!["4102444800.000000 paid"; 10]));
+    let file = parquet(vec![("data", in_2100)], Compression::UNCOMPRESSED);
+    put_file(store, &lake, "early.parquet", file).await;
+    put(store, &entry(&lake, 1), &add("early.parquet", 10)).await;
+
+    let consumed = consumer(store, &lake, EXPECTS_TEN);
+    snapshot_of_every_store!([consumed.exits(0).errors()]);
 }
 
 /// Delta allows a log to name files by absolute URIs. Files that this reader can't reach are
