@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::figures::{Comparison, Metric, PairedRatio, Row};
 use super::job::Layer;
-use super::report::{Build, JobInfo, Report, RoundTripRow};
+use super::report::{Build, JobInfo, Report};
 use s3mq::machine::Machine;
 use s3mq::units::grouped;
 
@@ -62,7 +62,6 @@ pub(super) fn tables(report: &Report) -> String {
     if !report.comparisons.is_empty() {
         text += &comparisons_table(&report.comparisons);
     }
-    text += &round_trips_table(&report.round_trip);
     text
 }
 
@@ -117,40 +116,10 @@ fn comparisons_table(comparisons: &[Comparison]) -> String {
     )
 }
 
-/// The table with a line for each kind and size of request.
-fn round_trips_table(rows: &[RoundTripRow]) -> String {
-    let rows_before = rows.iter().filter(|row| row.when == "before");
-    let rows_after = rows.iter().filter(|row| row.when != "before");
-    let mut lines = Vec::new();
-    for (before, after) in rows_before.zip(rows_after) {
-        let request = &before.request;
-        let body_bytes = match request.as_str() {
-            "conditional PUT" => "1".to_owned(),
-            "absent GET" => "none".to_owned(),
-            _ => grouped(before.body_bytes as u64),
-        };
-        let before_ms = ms(before.p50_us);
-        let after_ms = ms(after.p50_us);
-        lines.push(format!(
-            "| {request} | {body_bytes} | {before_ms} | {after_ms} |"
-        ));
-    }
-    table(
-        "Single requests took these times on the idle store, before and after the rounds:",
-        "| request | body, bytes | p50 before, ms | p50 after, ms |",
-        &lines,
-    )
-}
-
 /// Whether the tables show this metric. The p99 appears only in the results file, because a paced
 /// job is too short to measure it reliably.
 fn is_shown(metric: Metric) -> bool {
     metric != Metric::LatencyP99Us
-}
-
-/// Formats microseconds as milliseconds.
-pub(super) fn ms(us: u64) -> String {
-    format!("{:.2}", us as f64 / 1e3)
 }
 
 fn table(title: &str, header: &str, lines: &[String]) -> String {

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use super::args::Args;
 use super::clients::{Client, Library};
 use super::job::{Job, Layer, Load, Outcome};
-use super::page::ms;
 use super::report::{Report, RoundTripRow, Rounds};
 use super::{queue_loop, raw_loop, service, single_calls};
 use s3mq::cli::{Failure, say};
@@ -269,6 +268,11 @@ impl Bench<'_> {
         }
         Ok(rows)
     }
+}
+
+/// Formats microseconds as milliseconds.
+fn ms(us: u64) -> String {
+    format!("{:.2}", us as f64 / 1e3)
 }
 
 /// The main figures of a run, for its line of progress.
