@@ -1,4 +1,8 @@
 //! Asynchronous operations, which Python either blocks on or polls from an event loop.
+//!
+//! A thread polls for a short time, checks for signals, and polls again. Under gevent, background
+//! work runs in the main thread's hub, since a thread of gevent's pool runs no greenlets between
+//! its tasks.
 
 use std::io::{Read, Write};
 use std::os::fd::{AsRawFd, RawFd};

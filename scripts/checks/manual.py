@@ -1,6 +1,20 @@
 """Checks the manual: its links lead somewhere, its commands exist, and its examples print what they show.
 
-CONTRIBUTING.md says how to write an example. python/tests/test_manual.py runs the examples that are in Python.
+All `console` blocks of a page run in order in one bash session, which starts in an empty directory. `s3mq` is on the
+`PATH`, and the `MINIO_S3_*` variables name a new embedded store with the bucket `s3mq`. The README and the other pages
+of `FIRST_PATH` share one session. The `sh` blocks of the README and the guide run there too, for a few seconds each.
+
+- A command begins with `$` and a space. It may continue after a backslash, or with a here-document that ends with
+  `EOF`.
+- A command must succeed. If the output that you show contains `error:`, the command must fail instead.
+- Each line that you show must match a whole line of standard output or standard error, in the same order. You may leave
+  lines out, and `…` stands for any text within a line.
+- Show only output that stays the same on a busy machine. Use only `s3mq` and coreutils, without `sleep` or fixed ports,
+  and keep a page under about 20 seconds.
+- For Kafka, use the broker `$KAFKA_BOOTSTRAP`, and run the check under `scripts/with-kafka.sh`. If that variable isn't
+  set, all examples of such a page are skipped.
+
+python/tests/test_manual.py runs the examples that are in Python.
 """
 
 import argparse

@@ -5,6 +5,10 @@
 //!   and the child ends too.
 //! - The child has its own process group, so that Ctrl-C only reaches the parent, which then shuts
 //!   its children down gracefully.
+//!
+//! Linux's parent-death signal can't replace that pipe, since the signal also comes when only the
+//! forking thread ends. On Linux, a child runs the same executable as its parent, even if another
+//! build has replaced the file.
 
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;

@@ -1,5 +1,14 @@
 //! The findings that accompany an answer's verdict. The short answer shows at most the first
 //! finding of each kind, and the report shows the rest.
+//!
+//! After the settings and the caveats, the short answer makes at most three remarks. It takes the
+//! kinds in this order:
+//!
+//! 1. the cost beside Kafka
+//! 2. why a rate fails
+//! 3. in a plan, the break-even with Kafka; otherwise, where the latency comes from
+//! 4. what would save money, if the answer has dollars
+//! 5. a hint on the method
 
 use super::caveat::Caveat;
 use super::finding_list::FindingList;

@@ -3,6 +3,24 @@
 //!
 //! Nothing here fails, or calls anything missing. In any doubt the result is `None`, and the caller
 //! lists the log.
+//!
+//! # Gaps
+//!
+//! If somebody deletes entries after the last checkpoint, a short log refuses to open. A log of
+//! 10,000 or more entries is opened by GETs. A listing then confirms its end, unless the last entry
+//! that the GETs found was written within the last 5 s. So opening can miss a gap in only two
+//! cases:
+//!
+//! - The entry just before the gap is at most 5 s old, and the gap has 16 or more entries, with
+//!   fewer after it. For that, somebody must delete entries within seconds of their commits, or be
+//!   copying or restoring the log just then. A producer that opens in those seconds commits into
+//!   the gap, and a consumer that is already past the gap misses those commits.
+//! - The gap lies among the entries that opening skips. No further message is lost: producers go on
+//!   at the true end of the log, and consumers report the gap when they reach it. The next
+//!   checkpoint or round reports it too.
+//!
+//! Neither retention nor another client's log cleanup leaves such a gap, since both stop at a
+//! checkpoint.
 
 use futures::future::{try_join, try_join_all, try_join3};
 use s3mq_seam::scaled;

@@ -1,6 +1,11 @@
 //! Determines the age of messages. The log records commit times by the writer's clock, which may be
 //! minutes behind the store's clock. So before a file near the cutoff expires, its modification
 //! time on the store is checked too.
+//!
+//! A data file's age counts from the first attempt to commit it. If the commit had to wait for
+//! other writers, the file leaves the table that much sooner, so queries and snapshots no longer
+//! see it. Consumers that follow the log still get its messages for the whole retention, because a
+//! log entry's age counts from when it was written.
 
 use std::collections::BTreeMap;
 

@@ -12,6 +12,10 @@
 //!
 //! A snapshot places another client's file among ours by its time. So no merged file has batches
 //! from both before and after that time.
+//!
+//! A file over 4 MiB, a damaged file or another client's file isn't rewritten. The small files
+//! before and after it are merged separately, to keep the order. For another client's file, the
+//! clocks of that client, the producers and the store must agree.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;

@@ -2,9 +2,18 @@
 //! reader of an earlier version.
 //!
 //! The `remove` actions of retention say when their files were stored, so a round can delete those
-//! files by name. Only a listing finds the other files: those that killed producers never
-//! committed, and those that another client or a release up to 0.1.6 has removed. A young table is
-//! listed in each round, and an old table once a day.
+//! files by name. Only a listing finds the other files. A young table is listed in each round, and
+//! an old table once a day.
+//!
+//! These files wait for the daily listing:
+//!
+//! - files that were never committed
+//! - files that compaction wrote or replaced
+//! - files of dead letters
+//! - files that had left the table when Spark wrote a checkpoint, since Spark drops the tags of
+//!   their `remove` actions
+//! - files that another client, or a release up to 0.1.6, removed from the table
+//! - all files, if `--deleted-file-retention` is 7 days or more
 
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;

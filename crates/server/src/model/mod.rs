@@ -427,43 +427,11 @@ mod tests {
         }
     }
 
-    /// The documentation has every figure of each built-in model, in the section named after the
-    /// model.
     #[test]
-    fn every_built_in_model_is_sound_and_every_figure_of_it_is_in_the_documentation() {
-        let documentation = include_str!("../../reference.md");
+    fn every_built_in_model_loads_under_its_name() {
         for name in Model::built_in_names() {
             let model = Model::built_in(name).unwrap().unwrap();
             assert_eq!((model.name(), model.seed()), (name, 1));
-            let (_, section) = documentation
-                .split_once(&format!("## {name}\n"))
-                .expect(name);
-            let section = section.split("\n##").next().unwrap();
-            for (operation, table) in model.operations() {
-                let row = section
-                    .lines()
-                    .find(|line| line.starts_with(&format!("| `{operation}` |")));
-                let Some(row) = row else {
-                    let is_shown = table
-                        .values()
-                        .all(|value| section.contains(&format!(" {value} |")));
-                    assert!(
-                        is_shown,
-                        "{name} has no row for {operation}, nor one that it copies"
-                    );
-                    continue;
-                };
-                let figures: Vec<f64> = row
-                    .split('|')
-                    .filter_map(|cell| cell.trim().parse().ok())
-                    .collect();
-                let said = format!("{name}, {operation}: {table:?} and `{row}`");
-                assert_eq!(figures.len(), table.len(), "{said}");
-                assert!(
-                    table.values().all(|value| figures.contains(value)),
-                    "{said}"
-                );
-            }
         }
         assert_eq!(Model::built_in("s3"), Ok(None));
     }

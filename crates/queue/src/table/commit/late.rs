@@ -2,6 +2,10 @@
 //! a version that was already deleted, and the store accepts it. Such an entry isn't part of the
 //! table. Its writer deletes it again, and until then other writers must not mistake it for the end
 //! of the log. Nor may a consumer mistake it for the version that was deleted.
+//!
+//! A consumer that had stopped at such a version recognizes the late entry, and reports the deleted
+//! versions as lost. A running consumer checks for that only after a pause of more than 5 s and two
+//! poll intervals.
 
 use std::time::Duration;
 
