@@ -2,6 +2,9 @@
 //!
 //! Each row is reduced to its [`Shape`], which is merged into the shape of the rows before it. No
 //! value is kept. A `void` column is never proposed, since not all readers know that type.
+//!
+//! A field becomes a map if its keys look like data, are not valid names, or vary widely. Mixed
+//! types become JSON text, and numbers that a `long` or a `double` would change become decimals.
 
 mod scalars;
 mod shape;
