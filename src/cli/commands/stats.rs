@@ -22,6 +22,11 @@ use s3mq_queue::{ErrorKind, Position, Queue, SubscriptionName, SubscriptionStats
 /// The counts are exact. They are read from the store, so no consumer has to be running.
 /// Without --json, --watch and --subscription, it also describes the whole queue, for which it
 /// reads the last checkpoint and the log entries after it.
+///
+/// `backlog` counts the messages that aren't acknowledged, and `unacknowledged` counts those of
+/// them that were passed to handlers or are next in line. These lie between the positions
+/// `acknowledged until` and `read until`. `versions behind` counts from `acknowledged until` to the
+/// end of the queue. `ack holes` are the gaps that unacknowledged messages leave in the cursor.
 #[derive(Debug, ClapArgs)]
 pub(crate) struct Args {
     /// The queue: s3://BUCKET/PATH, or a PATH within the configured bucket
