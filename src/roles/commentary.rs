@@ -81,7 +81,7 @@ pub(super) fn describe_interval(event: &Event) -> Option<String> {
     };
     let p50 = latency(times.percentile_us(50.0)? as f64 / 1e6);
     let max = latency(times.percentile_us(100.0)? as f64 / 1e6);
-    Some(format!("{subject} p50 {p50}, max {max}"))
+    Some(format!("latest {subject} p50 {p50}, max {max}"))
 }
 
 fn describe_producer(summary: &ProducerSummary) -> String {

@@ -59,6 +59,21 @@ fn a_line_has_no_bar_before_it() {
     );
 }
 
+#[test]
+#[ignore = "needs script (util-linux)"]
+fn a_consumer_shows_its_latency_without_knowing_the_total() {
+    let store = Store::start();
+    let producer = store.s3mq("producer --lake-path live --rate 4k --messages 200");
+    producer.run().exits(0);
+    let line = format!(
+        "{} consumer --lake-path live --progress",
+        env!("CARGO_BIN_EXE_s3mq")
+    );
+    let consumer = store.reached_by(on_a_terminal(&line));
+    let shown = consumer.env("TERM", "xterm").run();
+    assert!(shown.exits(0).stdout.contains("latency p50"), "{shown}");
+}
+
 /// A bar would erase what the job in the foreground prints.
 #[test]
 #[ignore = "needs script (util-linux)"]

@@ -140,12 +140,12 @@ fn new_bar(notes: &[String], label: &str, total: Option<u64>) -> ProgressBar {
         template.push('\n');
     }
 
+    // The prefix holds the detail, which ends the line.
     let bar = if let Some(total) = total {
-        // The prefix is the remaining time, shown after the elapsed time.
         template.push_str("{wide_msg}\n{wide_bar} {elapsed}{prefix}");
         ProgressBar::new(total)
     } else {
-        template.push_str("{spinner} {elapsed} {wide_msg}");
+        template.push_str("{spinner} {elapsed} {msg}{prefix}");
         ProgressBar::new_spinner()
     };
     if let Ok(style) = ProgressStyle::with_template(&template) {
