@@ -41,8 +41,9 @@ const SEGMENTS: [Segment; 5] = [
 ];
 
 const ABOUT_BARS: &str = "\
-    A message passes these stages from left to right. Each bar shows their shares of a run's mean \
-    latency, which stands beside it.";
+    A message passes these stages from left to right. Each bar divides a run's mean latency \
+    among the stages. In an overloaded run, a batch closes late because earlier batches are still \
+    waiting for the store.";
 const ABOUT_TABLE: &str = "\
     Each cell is the mean time in milliseconds. The best case is about the lowest mean latency \
     possible: the wait for the next commit, plus half the time of two PUTs and two GETs on the \
@@ -100,6 +101,15 @@ fn mean_us(step: &StepReport, stages: &[Stage]) -> f64 {
     summaries.map(|summary| summary.mean_us).sum()
 }
 
+/// A run's mean latency. The stages can add up to more, because a stage leaves out the negative
+/// times that the clocks of two hosts can give it.
+fn mean_latency_us(step: &StepReport) -> f64 {
+    match &step.consumer.latency {
+        Some(summary) => summary.mean_us,
+        None => mean_us(step, Stage::VARIANTS),
+    }
+}
+
 /// A run's stacked bar, and its mean latency. All bars are equally long, since one overloaded run
 /// would otherwise make the others invisible.
 fn bar(step: &StepReport) -> Markup {
@@ -114,7 +124,7 @@ fn bar(step: &StepReport) -> Markup {
                     title={ (segment.name) ": " (latency(us / 1e6)) } {}
             }
         }
-        b { (latency(total_us / 1e6)) }
+        b { (latency(mean_latency_us(step) / 1e6)) }
     }
 }
 
@@ -137,7 +147,7 @@ fn row(sweeps: &[Sweep], sweep: &Sweep, step: &StepReport) -> Markup {
     html! {
         tr class={ "c" (colour(sweep)) } {
             th scope="row" { (sweep.name_of_run(sweeps, step.rate)) }
-            td { (number(total_us / 1e3)) }
+            td { (number(mean_latency_us(step) / 1e3)) }
             td { (floor_ms.unwrap_or_default()) }
             @for &stage in Stage::VARIANTS {
                 @if let Some(summary) = stage_summary(step, stage) {

@@ -154,3 +154,12 @@ fn each_chart_has_a_picture_and_comes_before_the_example_programs() {
     );
     assert!(html.rfind("<figure").unwrap() < html.find("<h2>In production").unwrap());
 }
+
+#[test]
+fn a_bar_of_stages_is_labelled_with_the_measured_mean() {
+    let mut results = reference("delta");
+    let consumer = &mut results.sweeps[0].rates[0].result.consumer;
+    consumer.latency.as_mut().unwrap().mean_us = 42_000.0;
+    let html = super::stages::stages(&results.sweeps).into_string();
+    assert_has(&html, &["<b>42 ms</b>"]);
+}
