@@ -53,6 +53,8 @@ from .run import KAFKA, MINIO, ROOT, Json, Run, check, output, within
 
 RESULTS = ROOT / "benches" / "results"
 README, MEASUREMENTS, BENCHMARKS = "README.md", "docs/measurements.md", "BENCHMARKS.md"
+# Stands for the page of a part whose tables are only printed.
+NO_PAGE = ""
 # s3mq-layers writes the block of the part `layers` itself.
 BLOCK = re.compile(r"(<!-- begin: written by `just figures (?!layers`)(\S+)` -->).*?(?=<!-- end -->)", re.DOTALL)
 # These variables would choose another store or change an option.
@@ -96,7 +98,7 @@ PARTS = {
     ),
     "capacity-kafka": Part(
         beside_kafka.kafka_capacity,
-        {MEASUREMENTS: beside_kafka.render_kafka_capacity},
+        {NO_PAGE: beside_kafka.render_kafka_capacity},
         SEARCH | {"messages": 8_000_000},
         {"messages": 10_000},
         servers=(KAFKA,),
@@ -151,18 +153,18 @@ PARTS = {
     ),
     "rows": Part(
         rows.measure,
-        {MEASUREMENTS: rows.render},
+        {NO_PAGE: rows.render},
         {"seconds": 8, "runs": 3, "messages": 1_000_000, "versions": 2_000, "wheel": "", "only": [*rows.WORKS]},
         {"messages": 5_000, "versions": 1_000},
         servers=(MINIO,),
     ),
     "java-client": Part(
-        java_client.measure, {BENCHMARKS: java_client.render}, {"seconds": P99_SECONDS}, servers=(KAFKA,)
+        java_client.measure, {NO_PAGE: java_client.render}, {"seconds": P99_SECONDS}, servers=(KAFKA,)
     ),
     "layers": Part(small.layers, {}, {"seconds": 1, "rounds": 6}),
-    "calibration": Part(calibration.measure, {BENCHMARKS: calibration.render}, {"seconds": 4, "repeats": 2}),
-    "kafka": Part(kafka.measure, {BENCHMARKS: kafka.render}, servers=(KAFKA,)),
-    "fleet": Part(fleet.measure, {BENCHMARKS: fleet.render}, {"seconds": 5, "runs": 3}, {"seconds": 3}),
+    "calibration": Part(calibration.measure, {NO_PAGE: calibration.render}, {"seconds": 4, "repeats": 2}),
+    "kafka": Part(kafka.measure, {NO_PAGE: kafka.render}, servers=(KAFKA,)),
+    "fleet": Part(fleet.measure, {NO_PAGE: fleet.render}, {"seconds": 5, "runs": 3}, {"seconds": 3}),
     "bills": Part(bills.measure, {README: bills.render_headline, MEASUREMENTS: bills.render}, {"seconds": 27}),
     "code-cost": Part(code_cost.measure, {BENCHMARKS: code_cost.render}, {"batches": 20, "runs": 3}, {"batches": 2}),
     "confidence": Part(confidence.measure, {BENCHMARKS: confidence.render}),
@@ -204,7 +206,7 @@ def rewritten(page: str) -> str:
 def pages(names: list[str]) -> list[str]:
     """The pages that show something of these parts."""
     showing = [part for name, part in PARTS.items() if name in names]
-    return sorted({page for part in showing for page in part.pages})
+    return sorted({page for part in showing for page in part.pages} - {NO_PAGE})
 
 
 def write(names: list[str]) -> None:
@@ -245,7 +247,7 @@ def measure(name: str, binary: Path, options: argparse.Namespace) -> bool:
     if figures is None:
         return True
     text = json.dumps({"machine": machine(), "version": version} | settings | figures, indent=2)
-    if not is_dry:
+    if not is_dry and pages([name]):
         (RESULTS / f"{name}.json").write_text(f"{text}\n")
     try:
         for render in part.pages.values():
@@ -306,7 +308,7 @@ def main() -> None:
         if options.stored:
             write(options.parts)
         for name in options.parts:
-            check(stored(name) or not PARTS[name].pages, f"{name} has no stored figures: run `just figures {name}`")
+            check(stored(name) or not pages([name]), f"{name} has no stored figures: run `just figures {name}`")
         for page in pages(options.parts):
             is_current = (ROOT / page).read_text() == rewritten(page)
             check(is_current, f"{page} differs from the stored figures: run `just figures --stored`")
