@@ -30,11 +30,22 @@ pub(crate) fn expense(step: &StepReport) -> Expense {
     }
 }
 
-/// The cheapest candidate that is sustained and meets the objective. An interrupted candidate
-/// counts only if no finished one passes.
+/// The cheapest candidate that is sustained and meets the objective. A candidate that was cut
+/// short counts only if no other one passes.
 pub(crate) fn cheapest(sweeps: &[Sweep]) -> Option<&Sweep> {
-    let rank = |sweep: &Sweep| (sweep.first().producer.interrupted, expense(sweep.first()));
+    let rank = |sweep: &Sweep| (is_cut_short(sweep, sweeps), expense(sweep.first()));
     passing(sweeps).reduce(|best, next| if rank(next) < rank(best) { next } else { best })
+}
+
+/// Whether a candidate was interrupted before it had run as long as any finished one. A confirming
+/// run that is interrupted later than that says more than the trials do.
+fn is_cut_short(sweep: &Sweep, sweeps: &[Sweep]) -> bool {
+    let producer = &sweep.first().producer;
+    let mut finished = sweeps
+        .iter()
+        .map(|other| &other.first().producer)
+        .filter(|other| !other.interrupted);
+    producer.interrupted && finished.all(|other| producer.sending_seconds < other.sending_seconds)
 }
 
 impl Answer {

@@ -133,6 +133,7 @@ const PAGES: [Page; 17] = [
                 OUTPUT,
                 MODEL,
                 ("commit-intervals", "What to try"),
+                ("max-seconds", "Time limit of each confirming run"),
             ],
         ],
         examples: &[

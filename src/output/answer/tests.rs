@@ -710,3 +710,21 @@ fn two_names_are_quoted_if_one_is_a_list() {
     );
     assert!(!text.contains("producer and group"), "{text}");
 }
+
+#[test]
+fn an_interrupted_run_can_be_the_cheapest_once_it_has_outlasted_a_trial() {
+    let trial = &reference().sweeps[STORE_SWEEP];
+    for (length, winner) in [(0.5, "finished"), (3.0, "interrupted")] {
+        let dearer = changed(trial, "finished", |rate| {
+            rate.run.objective.clear();
+            rate.result.polling_usd_per_month = Some(1_000.0);
+        });
+        let cheaper = changed(trial, "interrupted", |rate| {
+            rate.run.objective.clear();
+            rate.result.producer.interrupted = true;
+            rate.result.producer.sending_seconds *= length;
+        });
+        let sweeps = [dearer, cheaper];
+        assert_eq!(crate::analysis::cheapest(&sweeps).unwrap().name, winner);
+    }
+}
