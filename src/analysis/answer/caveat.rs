@@ -120,6 +120,11 @@ impl Caveat {
         }
     }
 
+    /// The caveat and its evidence, without advice.
+    pub(super) fn statement(&self) -> String {
+        format!("{}{}", self.summary(), self.evidence())
+    }
+
     /// What the user can do, in words that end the sentence.
     fn remedy(&self) -> String {
         let remedy = match self {
@@ -162,7 +167,7 @@ impl Caveat {
 
 impl Display for Caveat {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{}{}", self.summary(), self.evidence(), self.remedy())
+        write!(f, "{}{}", self.statement(), self.remedy())
     }
 }
 
@@ -181,6 +186,19 @@ impl FindingList<Caveat> {
             sentences.push(group.sentence(&clause, sides));
         }
         sentences
+    }
+
+    /// The caveats for the report, each with its evidence. Short runs share one sentence, since a
+    /// command has only one `--duration`.
+    pub(super) fn full_sentences(&self, sides: &[String]) -> Vec<String> {
+        let is_short = |entry: &Entry<Caveat>| matches!(entry.finding, Caveat::ShortRun(_));
+        let mut entries = self.entries().to_vec();
+        entries.retain(|entry| !is_short(entry));
+        entries.extend(self.grouped_by_kind().into_iter().filter(is_short));
+        entries
+            .iter()
+            .map(|entry| entry.sentence(&entry.finding.to_string(), sides))
+            .collect()
     }
 
     fn grouped_by_kind(&self) -> Vec<Entry<Caveat>> {

@@ -186,7 +186,7 @@ impl Focus<'_> {
 
 impl Findings {
     /// Adds the doubts that come from a short or uneven run. If a better run wouldn't change the
-    /// answer, the doubts appear only in the report.
+    /// answer, the doubts appear only in the report, and without advice.
     pub(super) fn add_doubts(
         &mut self,
         subject: &Subject,
@@ -225,7 +225,7 @@ impl Findings {
             if may_change_answer || is_too_low {
                 self.caveats.add_about(subject.clone(), caveat);
             } else {
-                self.details.add_about(subject.clone(), caveat.to_string());
+                self.details.add_about(subject.clone(), caveat.statement());
             }
         }
     }

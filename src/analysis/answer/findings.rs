@@ -59,7 +59,7 @@ impl Findings {
     /// Puts the findings into words, and divides them between the short answer and the report.
     pub(super) fn sentences(&self) -> Sentences {
         let brief_caveats = self.caveats.brief_sentences(&self.sides);
-        let mut report_only = self.caveats.sentences(&self.sides);
+        let mut report_only = self.caveats.full_sentences(&self.sides);
         report_only.retain(|sentence| !brief_caveats.contains(sentence));
 
         let mut remarks = Vec::new();
