@@ -123,13 +123,16 @@ impl Sweep {
         if sweeps.len() == 1 {
             return format!("{rate}/s");
         }
-        if self
-            .name
-            .starts_with(&interval_name(self.context.commit_interval()))
-        {
-            return format!("{rate}/s, commit interval {}", self.name);
+        format!("{rate}/s, {}", self.full_name())
+    }
+
+    /// The name for places where a bare "100 ms" would look like a latency.
+    pub(crate) fn full_name(&self) -> String {
+        let interval = interval_name(self.context.commit_interval());
+        if self.name.starts_with(&interval) {
+            return format!("commit interval {}", self.name);
         }
-        format!("{rate}/s, {}", self.name)
+        self.name.clone()
     }
 
     /// `name`, with the name of this sweep before it if there are several sweeps.

@@ -48,14 +48,16 @@ impl Answer {
         let findings = &mut answer.findings;
         if found.is_confirmed {
             let seconds = step.producer.sending_seconds;
-            findings
-                .details
-                .add(format!("a run of {seconds:.0} s has confirmed it"));
+            findings.details.add(format!(
+                "this rate has passed a longer run of {seconds:.0} s"
+            ));
         } else {
             findings.caveats.add(Caveat::Unconfirmed);
         }
         if let Some(reason) = lower_bound_reason {
-            findings.reasons.add(format!("it may be higher: {reason}"));
+            findings
+                .reasons
+                .add(format!("the capacity may be higher: {reason}"));
         }
         Some(answer)
     }

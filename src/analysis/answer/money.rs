@@ -241,11 +241,9 @@ impl Findings {
     /// Moves the cost-saving advice from the short answer to the report's details.
     pub(super) fn leave_saving_to_report(&mut self) {
         if let Some(saving) = self.saving.take() {
-            let advice = saving.to_string();
-            self.details.add_about(
-                Some("For the same traffic on S3"),
-                advice.trim_end_matches('.'),
-            );
+            self.details.add(format!(
+                "{saving} That saving is for the same traffic on S3"
+            ));
         }
     }
 

@@ -231,7 +231,7 @@ fn ranking(sweeps: &[Sweep], rate: Rate) -> String {
 
     match passing.as_slice() {
         [] => format!("none {passes}"),
-        [only] => format!("only {} {passes}", only.sweep.name),
+        [only] => format!("only {} {passes}", only.sweep.full_name()),
         some if some.len() < sweeps.len() => {
             format!("{} of {} sweeps pass", some.len(), sweeps.len())
         }
@@ -257,7 +257,7 @@ fn ranking_by_p99(passing: &[Pass]) -> Option<String> {
     } else if intervals_overlap(best.step, second.step, 99.0) {
         format!("these runs are too short to tell {both} apart in p99")
     } else {
-        format!("{} has the lowest p99", best.sweep.name)
+        format!("{} has the lowest p99", best.sweep.full_name())
     };
     Some(clause)
 }

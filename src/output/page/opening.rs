@@ -58,6 +58,7 @@ fn verdict(results: &ResultSet, answer: &Answer) -> Markup {
         .sweeps
         .iter()
         .filter_map(|sweep| sweep.first().producer.store_server.as_ref())
+        .filter(|server| !answer.measured.contains(server.as_str()))
         .collect();
     let is_missed = answer.decision == Some(Decision::Missed);
     html! {

@@ -19,7 +19,7 @@ struct Segment {
 
 const SEGMENTS: [Segment; 5] = [
     Segment {
-        name: "waiting for the batch to close",
+        name: "waiting for the next commit",
         stages: &[Stage::HandedOver, Stage::Sealed],
     },
     Segment {
@@ -42,8 +42,8 @@ const SEGMENTS: [Segment; 5] = [
 
 const ABOUT_BARS: &str = "\
     A message passes these stages from left to right. Each bar divides a run's mean latency \
-    among the stages. In an overloaded run, a batch closes late because earlier batches are still \
-    waiting for the store.";
+    among the stages. In an overloaded run, the first stage also includes the wait behind earlier \
+    batches.";
 const ABOUT_TABLE: &str = "\
     Each cell is the mean time in milliseconds. The best case is about the lowest mean latency \
     possible: the wait for the next commit, plus half the time of two PUTs and two GETs on the \
