@@ -9,10 +9,11 @@ use super::chart::COLOURS;
 use crate::analysis::{Answer, CostBars, Decision, Kind, ResultSet, Sentences, Table};
 
 /// The columns of the answer's table that a phone has no room for.
-const MINOR_COLUMNS: [&str; 7] = [
+const MINOR_COLUMNS: [&str; 8] = [
     "p50",
     "95% CI",
     "clocks",
+    "requests/s",
     "objects/month",
     "objects kept",
     "bytes/month",
@@ -124,7 +125,7 @@ fn body_row(head: &[String], cells: &[String]) -> Markup {
 
 /// Whether a phone hides this column. The first column always stays, because it names the rows.
 fn is_minor(head: &[String], name: &str) -> bool {
-    if matches!(name, "requests/s" | "a month") {
+    if name == "a month" {
         // The column that marks the cheapest interval takes the place of the cost.
         return head.iter().any(|other| other == "choice");
     }
