@@ -21,7 +21,7 @@ const LINE_INTERVAL: Duration = Duration::from_secs(10);
 static CURRENT_BAR: Mutex<Option<WeakProgressBar>> = Mutex::new(None);
 
 /// Shows progress as a bar on a terminal, and otherwise as a plain line every [`LINE_INTERVAL`]. A
-/// quiet `Progress` shows nothing. Only one bar is shown at a time.
+/// quiet `Progress` shows nothing, nor does a background job's. Only one bar is shown at a time.
 pub(crate) struct Progress {
     bar: Option<ProgressBar>,
     /// When the next plain line is due; `None` if no plain lines are written.
@@ -62,7 +62,7 @@ impl Progress {
     ) -> Self {
         let mut bar = None;
         let mut next_line_at = None;
-        if !quiet {
+        if !quiet && !is_in_background() {
             if can_redraw_stderr() {
                 bar = Some(new_bar(notes, label, total));
             } else {
