@@ -35,8 +35,8 @@ pub(crate) struct BandwidthLimit {
     pub(crate) direction: Direction,
     /// The throughput of all those transfers together.
     pub(crate) bytes_per_second: f64,
-    /// The throughput of one upload, if the speed of each connection was the limit; `None` if the
-    /// limit was the bandwidth that the connections share.
+    /// The throughput of one upload at the end of the run; `None` unless the last uploads were
+    /// about equally fast, however many of them ran at once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) connection_bytes_per_second: Option<f64>,
 }
@@ -85,17 +85,18 @@ pub(crate) enum ClientLimit {
 
 impl fmt::Display for BandwidthLimit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let total = format_speed(self.bytes_per_second);
         match self.connection_bytes_per_second {
+            // This speed comes from the last few uploads, so it doesn't prove what limited the run.
             Some(speed) => write!(
                 f,
-                "each upload carried only {}, however many ran at once",
+                "the uploads carried only {total} together, and {} a connection at the end",
                 format_speed(speed)
             ),
             None => write!(
                 f,
-                "the {} reached a bandwidth of {}, which is too little for this rate",
-                self.direction,
-                format_speed(self.bytes_per_second)
+                "the {} reached a bandwidth of {total}, which is too little for this rate",
+                self.direction
             ),
         }
     }
@@ -106,5 +107,22 @@ fn format_speed(bytes_per_second: f64) -> String {
         format!("{:.0} kB/s", bytes_per_second / 1e3)
     } else {
         format!("{:.1} MB/s", bytes_per_second / 1e6)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_limit_names_the_whole_bandwidth_beside_that_of_a_connection() {
+        let limit = BandwidthLimit {
+            direction: Direction::Uploads,
+            bytes_per_second: 188e6,
+            connection_bytes_per_second: Some(7.3e6),
+        };
+        let text = limit.to_string();
+        assert!(text.contains("188.0 MB/s together"), "{text}");
+        assert!(text.contains("7.3 MB/s a connection"), "{text}");
     }
 }

@@ -17,7 +17,7 @@ pub(super) const LATENCY_ROSE: &str = "latency rose by";
 pub(super) const LATENCY_FELL: &str = "latency fell by";
 pub(super) const UPLOAD_BANDWIDTH: &str = "uploads reached a bandwidth";
 pub(super) const DOWNLOAD_BANDWIDTH: &str = "downloads reached a bandwidth";
-pub(super) const CONNECTION_SPEED: &str = "each upload";
+pub(super) const CONNECTION_SPEED: &str = "a connection at the end";
 
 /// The texts of a bench in which the judge looks for phrases.
 struct Texts {
