@@ -80,7 +80,7 @@ PARTS = {
     "sweep": Part(
         sweep.measure,
         {README: sweep.render},
-        {"seconds": 30, "rates": [10_000, 30_000, 70_000, 150_000, 250_000]},
+        {"seconds": 30, "rates": [10_000, 25_000, 50_000, 100_000, 150_000, 250_000]},
         {"rates": [1_000, 2_000]},
         servers=(MINIO,),
     ),

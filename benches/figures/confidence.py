@@ -14,7 +14,7 @@ SETTINGS = [(store, interval_ms) for store in ("light", "medium", "heavy") for i
 def measure(run: Run) -> Json:
     file = run.scratch / "rows.jsonl"
     with patch.dict(os.environ, {} if run.is_smoke else {"S3MQ_CALIBRATION": str(file)}):
-        output("cargo", "test-quick", "--package=s3mq", "--lib", "simulation::confidence", "--", "--include-ignored")
+        output("cargo", "test-quick", "--lib", "simulation::confidence", "--", "--include-ignored")
     if run.is_smoke:
         return None
     # The tests run side by side, and each has its own table.

@@ -1,4 +1,4 @@
-"""The README's picture: latency against rate on MinIO, for a short and a long commit interval."""
+"""The README's picture: latency against rate on MinIO, up to overload. Its results stay as an example."""
 
 import shutil
 
@@ -6,13 +6,12 @@ from .beside_kafka import server
 from .markdown import origin
 from .run import ROOT, Json, Run, latency, read_result, verdict
 
-PICTURE = "docs/latency.svg"
-INTERVALS_MS = {"100ms": 100, "1s": 1_000}
+EXAMPLE = "benchmark-results/example"
 
 
 def arguments(run: Run) -> str:
     rates = ",".join(f"{rate / 1e3:g}k" for rate in run["rates"])
-    return f"bench --rates {rates} --commit-interval {','.join(INTERVALS_MS)} --duration {run['seconds']}s"
+    return f"bench --rates {rates} --message-size 1kB --commit-interval 100ms --duration {run['seconds']}s"
 
 
 def measure(run: Run) -> Json:
@@ -20,12 +19,12 @@ def measure(run: Run) -> Json:
     print(run.s3mq(arguments(run)), flush=True)
     results = run.scratch / "benchmark-results"
     rows = []
-    for interval, interval_ms in INTERVALS_MS.items():
-        for rate in run["rates"]:
-            result = read_result(results / f"interval-{interval}", rate)
-            rows.append({"interval_ms": interval_ms, "rate": rate, **latency(result), "verdict": verdict(result)})
+    for rate in run["rates"]:
+        result = read_result(results, rate)
+        rows.append({"rate": rate, **latency(result), "verdict": verdict(result)})
     if not run.is_dry:
-        shutil.copyfile(results / "latency.svg", ROOT / PICTURE)
+        shutil.rmtree(ROOT / EXAMPLE, ignore_errors=True)
+        shutil.copytree(results, ROOT / EXAMPLE)
     return {"servers": servers, "arguments": arguments(run), "rows": rows}
 
 
@@ -35,6 +34,6 @@ def render(document: Json) -> list[str]:
         "The producer, the consumer and one MinIO node shared a machine. "
     )
     return [
-        f"![The p50 and p99 latency on MinIO against the rate, for two commit intervals]({PICTURE})",
+        f"![The p50 and p99 latency on MinIO against the rate]({EXAMPLE}/latency.svg)",
         method + origin(document, f" and {document['servers']}"),
     ]
