@@ -7,7 +7,7 @@
 # from which an upgrade is tried; without it, the last release is built.
 set -euo pipefail
 
-LAST_RELEASE=32eef515
+LAST_RELEASE=c52a1b1b
 
 all_steps() {
   step cargo-test      # plain `cargo test`, which compiles the dependencies again

@@ -7,8 +7,9 @@ use serde_json::Value;
 
 use super::harness::{S3mq, files_below, s3mq};
 
-pub(crate) const RELEASES: [&str; 8] = [
+pub(crate) const RELEASES: [&str; 9] = [
     "4b0107a", "47941dd", "1f31d85", "4ea5684", "a9120da", "1fa03e05", "dba122c7", "32eef515",
+    "c52a1b1b",
 ];
 
 pub(crate) fn released(release: &str, name: &str) -> PathBuf {
