@@ -229,8 +229,9 @@ impl CommitPredictor {
     pub(super) fn miss(&mut self, asked: RequestTimes) -> u64 {
         let now_ns = asked.answered_ns as f64;
         let answer_ns = self.answered(asked);
+        // A GET is planned in whole nanoseconds, so the fraction must not make it count as early.
         if let Some(aim) = self.aim
-            && aim.at_ns > asked.at_ns as f64
+            && aim.at_ns as u64 > asked.at_ns
         {
             return self.within_reach(aim.at_ns, now_ns);
         }

@@ -416,3 +416,22 @@ fn gets_come_soon_after_the_lock_whatever_the_clock_of_the_producer() {
         }
     }
 }
+
+#[test]
+fn a_miss_at_the_planned_time_is_followed_by_a_pause() {
+    let answered_at_once = |at_ns| RequestTimes {
+        at_ns,
+        answered_ns: at_ns,
+    };
+    let mut predictor = CommitPredictor::new(100.0 * MS);
+    predictor.aim = Some(PollTarget {
+        at_ns: MS + 0.5,
+        margin_ns: 0.0,
+        eager_ns: 0.0,
+    });
+
+    let planned_ns = predictor.miss(answered_at_once(0));
+    let next_ns = predictor.miss(answered_at_once(planned_ns));
+
+    assert!(next_ns > planned_ns);
+}
