@@ -6,6 +6,7 @@ mod analysis;
 mod bench;
 pub mod cli;
 mod compat;
+mod cost;
 pub mod exit;
 #[doc(hidden)]
 pub mod fuzz;

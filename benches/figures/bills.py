@@ -1,14 +1,15 @@
 """Where S3 is cheaper than Kafka. The bills are those of `s3mq plan`, and a bench checks each promised latency."""
 
 import json
+import shutil
 
 from .markdown import command, release, table
-from .run import Json, Run
+from .run import ROOT, Json, Run
 
 MESSAGE_BYTES = 1000
 # At 200 MB/s, two processors are the limit of the bench, and not the model.
 RATES = (100, 1_000, 10_000, 50_000)
-HEADLINE_RATES = (100, 50_000)
+CHART = "benches/results/cost.svg"
 # The latencies that one can afford, each with the commit intervals that are tried for it, the cheapest first.
 INTERVALS_MS = {600: (100,), 1_000: (500, 250), 5_000: (4_500, 4_000)}
 TOPIC = (
@@ -16,8 +17,8 @@ TOPIC = (
     "--lease-seconds 45 --ack-interval-ms 5000 --retention 1d"
 )
 PRODUCERS = "--producers 3"
-# The defaults, and what makes the estimate lowest.
-KAFKAS = {"on EC2": 'rules = "ec2"', "on MSK, fetching from followers": 'rules = "msk"\nfetch_from_followers = true'}
+# Each cluster with its field in a plan.
+KAFKAS = {"tuned": "kafka_tuned", "default": "kafka"}
 # The cell of the table whose assumptions are then changed one at a time. S3 Express is given the same latency.
 USUAL_RATE, USUAL_MS = 10_000, 1_000
 CHANGES = {
@@ -39,12 +40,8 @@ def highest_bill(planned: Json) -> float:
 
 
 def kafka_bills(run: Run, flags: str, rate: int) -> dict[str, float]:
-    def bill(assumptions: str) -> float:
-        (run.scratch / "prices.toml").write_text(f"[kafka]\n{assumptions}\n")
-        estimate = plan(run, f"{flags} --rate {rate} --prices prices.toml", USUAL_MS)["kafka"]
-        return float(estimate["traffic_usd_per_month"] + estimate["disks_usd_per_month"])
-
-    return {name: bill(assumptions) for name, assumptions in KAFKAS.items()}
+    planned = plan(run, f"{flags} --rate {rate}", USUAL_MS)
+    return {name: planned[field]["usd_per_month"] for name, field in KAFKAS.items()}
 
 
 def cell(run: Run, flags: str, rate: int, latency_ms: int, model: str = "s3-standard") -> Json:
@@ -94,8 +91,12 @@ def measure(run: Run) -> Json:
     rows = {rate: row(run, rate) for rate in RATES}
     changes = [changed(run, name, flags) for name, flags in CHANGES.items()]
     interval_ms = usual_cell(rows[USUAL_RATE])["tried"][-1]["interval_ms"]
+    arguments = f"plan {TOPIC} {PRODUCERS} --rate {USUAL_RATE} --commit-interval {interval_ms}ms"
+    run.s3mq(f"{arguments} --chart cost.svg")
+    if not run.is_dry:
+        shutil.copy(run.scratch / "cost.svg", ROOT / CHART)
     return {
-        "arguments": f"plan {TOPIC} {PRODUCERS} --rate {USUAL_RATE} --commit-interval {interval_ms}ms",
+        "arguments": arguments,
         "rows": list(rows.values()),
         "changes": [*changes, behind_nat(rows[USUAL_RATE])],
     }
@@ -129,7 +130,7 @@ def rate_cells(row: Json) -> list[str]:
 def render(document: Json) -> list[str]:
     first, usual = document["rows"][0], f"within {USUAL_MS / 1e3:g} s"
     s3 = [f"S3, within {one['latency_ms'] / 1e3:g} s" for one in first["s3"]]
-    kafka = [f"Kafka {name}" for name in first["kafka"]]
+    kafka = [f"Kafka, {name}" for name in first["kafka"]]
     changes = [cells(one["name"], [one["s3"]], one["kafka"]) for one in document["changes"]]
     return [
         table(["$ a month", *s3, f"S3 Express, {usual}", *kafka], map(rate_cells, document["rows"])),
@@ -148,16 +149,5 @@ def render_command(document: Json) -> list[str]:
     return [caption, command(document["arguments"])]
 
 
-def render_headline(document: Json) -> list[str]:
-    rows = [
-        [
-            f"{row['bytes_per_second'] / 1e6:g} MB/s",
-            f"${dollars(usual_cell(row)['usd'])}",
-            " to ".join(f"${dollars(usd)}" for usd in sorted(row["kafka"].values())),
-        ]
-        for row in document["rows"]
-        if row["bytes_per_second"] / MESSAGE_BYTES in HEADLINE_RATES and usual_cell(row)["usd"] is not None
-    ]
-    return [
-        table(["after compression", "S3 through a VPC endpoint, a month", "Kafka's disks and traffic, a month"], rows)
-    ]
+def render_headline(_document: Json) -> list[str]:
+    return [f"![The monthly cost of S3 and of two Kafka clusters against the throughput]({CHART})"]

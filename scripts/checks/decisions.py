@@ -96,6 +96,17 @@ def usd_with_all_commits(result):
     return result["fewer_commits"]["usd_per_month"] if result.get("fewer_commits") else usd_a_month(result)
 
 
+def high_usd(result: dict) -> float:
+    """The bill with all commits, or that of an uneven run's dearest third, plus the polls."""
+    usd, thirds = usd_with_all_commits(result), result.get("thirds_usd_per_month")
+    if thirds and result["verdict"]["outcome"] == "sustained" and result["cost"]["requests_usd_per_month"]:
+        ratios = [third / usd_a_month(result) for third in thirds]
+        ratios.append((result["producer"]["achieved_rate"] or result["rate"]) / result["rate"])
+        if max(thirds) > 1.1 * min(thirds) or any(abs(ratio - 1) > 0.08 for ratio in ratios):
+            usd = max(usd, *thirds)
+    return usd + result.get("polling_usd_per_month", 0)
+
+
 def sum_of_cost(result):
     cost = result["cost"]
     names = ("requests_usd_per_month", "storage_usd_per_month", "retention_usd_per_month", "machines_usd_per_month")
@@ -171,7 +182,9 @@ def report(compared, binary, directory):
         compared.close("achieved", number(row["achieved/s"]), result["producer"]["achieved_rate"], 0, 0.051)
         for name in ("p50", "p99", "max"):
             compared.close(name, number(row[f"{name} ms"]), latency[f"{name}_us"] / 1e3, 0, 0.051)
-        compared.close("cost", number(row.get("$ a month") or row["$ a month on S3"]), usd_a_month(result), 0.005, 0.0051)
+        ends = (row.get("$ a month") or row["$ a month on S3"]).split(" to ")
+        for said, usd in ((ends[0], usd_a_month(result)), (ends[-1], high_usd(result))):
+            compared.close("cost", number(said), usd, 0, 0.51 if usd >= 10 else 0.0051)
     head, *rest = tables["Answer"]
     for document, row in zip(found.values(), rest, strict=True):
         growth(compared, document, dict(zip(head, row)))
@@ -227,7 +240,7 @@ def report(compared, binary, directory):
     title = "Cost against rate" if "$ a month" in tables["Rates"][0] else "The same traffic on S3"
     for row in tables[f"Values: {title}, $ a month"][1:] if len(found) > 1 else []:
         result = found[number(row[0])]["result"]
-        compared.close(f"{row[0]}/s cost", number(row[1]), usd_a_month(result) if result["verdict"]["outcome"] == "sustained" else None)
+        compared.close(f"{row[0]}/s cost", number(row[1]), high_usd(result) if result["verdict"]["outcome"] == "sustained" else None)
     for rate in found:
         intervals = list(csv.DictReader((Path(directory) / f"{rate:.15g}.intervals.csv").open()))
         grouped = f"{rate:.15g}" if rate % 1 else f"{rate:,.0f}"

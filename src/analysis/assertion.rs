@@ -5,8 +5,8 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-use super::assessment::{cost_may_cross, uneven_excess_usd};
 use super::figure::{Figure, SENT_NOT_CARRIED, Unit, latency};
+use crate::cost::{LatencyLimit, MonthlyCost};
 use crate::measure::{Bounds, Percentiles};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;
@@ -124,16 +124,18 @@ impl FigureLimit {
         }
 
         match figure.value(step) {
-            Ok(usd) if figure == Figure::Cost => self.cost_failure(step, usd),
+            Ok(_) if figure == Figure::Cost => self.cost_failure(step),
             Ok(value) => self.value_failure(step, value),
             Err(no_value) => Some(no_value.to_string()),
         }
     }
 
-    /// Checks the monthly cost `usd`. If the cost varied during the run, the most expensive third
+    /// Checks the monthly cost. If the cost varied during the run, the most expensive third
     /// of the run has to meet the limit too.
-    fn cost_failure(self, step: &StepReport, usd: f64) -> Option<String> {
-        let includes_polling = step.polling_usd() > 0.0;
+    fn cost_failure(self, step: &StepReport) -> Option<String> {
+        let cost = MonthlyCost::of_run(step);
+        let usd = cost.ranked_usd();
+        let includes_polling = cost.polling_usd > 0.0;
         if !self.allows(usd) {
             let shown = self.show(usd);
             if step.fewer_commits.is_some() {
@@ -144,8 +146,8 @@ impl FigureLimit {
                 };
                 return Some(format!("with all commits{polling}, it would be {shown}"));
             }
-            if includes_polling && !self.allows(step.total_usd()) {
-                return Some(format!("it is at least {}", self.show(step.total_usd())));
+            if includes_polling && !self.allows(cost.low_usd) {
+                return Some(format!("it is at least {}", self.show(cost.low_usd)));
             }
             if includes_polling {
                 return Some(format!("with polling, it is up to {shown}"));
@@ -153,8 +155,7 @@ impl FigureLimit {
             return Some(format!("it is {shown}"));
         }
 
-        let dearest_third_usd = usd + uneven_excess_usd(step);
-        if self.allows(dearest_third_usd) {
+        if self.allows(cost.high_usd()) {
             return None;
         }
         let polling = if includes_polling {
@@ -162,7 +163,7 @@ impl FigureLimit {
         } else {
             ""
         };
-        let shown = self.show(dearest_third_usd);
+        let shown = self.show(cost.high_usd());
         Some(format!(
             "{polling}the dearest third of the run would cost {shown}"
         ))
@@ -388,7 +389,10 @@ impl Assertion {
     /// Whether the assertion limits the cost, and the measured cost is too rough to compare with
     /// the limit.
     pub(super) fn is_near_rough_cost(&self, step: &StepReport) -> bool {
-        self.applies_to(step.rate) && self.max_usd().is_some_and(|usd| cost_may_cross(step, usd))
+        self.applies_to(step.rate)
+            && self
+                .max_usd()
+                .is_some_and(|usd| MonthlyCost::of_run(step).may_cross(usd))
     }
 
     /// Whether the assertion is on a percentile that has too few samples above it to be estimated.
@@ -442,27 +446,24 @@ impl Assertion {
     /// Whether the commit interval alone takes up about all of the latency that the assertion
     /// allows: a message that is sent right after a commit waits for a whole interval.
     pub(crate) fn is_below_commit_wait(&self, commit_interval: Duration) -> bool {
-        /// Adds 10 % to the wait, to allow for the store's own latency.
-        const HEADROOM: f64 = 1.1;
-
-        let Some(max_seconds) = self.max_seconds() else {
-            return false;
-        };
-        let Some(share) = self.share_of_interval() else {
-            return false;
-        };
-        max_seconds < share * commit_interval.as_secs_f64() * HEADROOM
+        let limit = self.latency_limit();
+        limit.is_some_and(|limit| limit.rules_out(commit_interval.as_secs_f64()))
     }
 
-    /// The fraction of a commit interval that the asserted latency spends waiting for the next
-    /// commit. For example, the mean latency includes half an interval.
-    pub(super) fn share_of_interval(&self) -> Option<f64> {
-        match self.upper_limit()?.figure {
-            Figure::Percentile(percentile) => Some(percentile / 100.0),
-            Figure::Mean => Some(0.5),
-            Figure::Max => Some(1.0),
-            _ => None,
-        }
+    /// The assertion as the cost model takes it; `None` unless it is an upper limit on a latency.
+    pub(crate) fn latency_limit(&self) -> Option<LatencyLimit> {
+        let limit = self.upper_limit()?;
+        let share_of_interval = match limit.figure {
+            Figure::Percentile(percentile) => percentile / 100.0,
+            Figure::Mean => 0.5,
+            Figure::Max => 1.0,
+            _ => return None,
+        };
+        Some(LatencyLimit {
+            rate: self.rate,
+            max_seconds: limit.threshold,
+            share_of_interval,
+        })
     }
 
     /// A pessimistic estimate of the asserted latency, in seconds: the upper confidence bound (or

@@ -1,15 +1,13 @@
 //! The settings of a run that its answer depends on, and how the answer's sentences name them.
 
 use super::answer::currency::Currency;
-use super::assessment::is_uneven;
-use super::cost_calculator::kafka::{KafkaAssumptions, codec, compresses};
+use super::costs::KafkaRun;
 use super::workload::Workload;
-use super::{Assertion, Deployment, ExamplePrograms};
+use super::{Assertion, ExamplePrograms};
+use crate::cost::{Deployment, KafkaSide};
 use crate::model::config::CommitInterval;
-use crate::model::cost::PRICED_REGION;
 use crate::model::kafka::KafkaInfo;
-use crate::model::result::{PayloadFile, RunInfo, StepReport, TransportKind};
-use crate::model::store::StoreKind;
+use crate::model::result::{RunInfo, StepReport, TransportKind};
 use crate::model::store::StoreTraits;
 use crate::model::variant::{GROUP_COMMIT, Variant};
 use crate::model::workload::Arrival;
@@ -24,34 +22,21 @@ pub(crate) struct RunContext {
     /// conditions, one of several alternatives is enough.
     pub(crate) asserted: Vec<Assertion>,
     pub(crate) variant: Variant,
-    /// The user's price for a Kafka broker, in US dollars a month.
-    pub(crate) broker_usd: Option<f64>,
     /// Describes the Kafka cluster and client; `None` if the run didn't use Kafka.
     pub(crate) kafka: Option<KafkaInfo>,
     /// The name of the price table.
     pub(crate) prices: String,
-    /// Whether the prices belong to the store that was measured. Always true if the user supplied
-    /// the prices.
-    pub(super) is_billed: bool,
-    /// Whether the run was on the priced store or on its model, in whichever region.
-    pub(super) is_on_priced_store: bool,
     pub(super) currency: Currency,
     pub(super) store: StoreTraits,
     pub(super) region: Option<String>,
     /// The store's region, if the prices are for another region of the same provider.
     pub(super) other_region: Option<String>,
-    pub(super) topic: KafkaAssumptions,
     pub(super) workload: Workload,
-    pub(super) key_bytes: f64,
-    /// The mean size of a message as JSON, in bytes, if the messages are rows.
-    pub(super) json_bytes: Option<f64>,
-    /// Whether Kafka's client or the data files compress messages.
-    pub(super) compresses: bool,
-    /// A warning if these messages compress better than real ones.
-    pub(super) compression_warning: Option<String>,
-    /// How long messages are kept; `None` if they are kept forever.
-    pub(super) retention_seconds: Option<f64>,
-    pub(super) deployment: Deployment,
+    pub(crate) deployment: Deployment,
+    /// The same topic on Kafka, as this run's options describe it.
+    pub(crate) kafka_side: KafkaSide,
+    /// The runs of the same workload on Kafka. If there are any, they replace `kafka_side`.
+    pub(super) kafka_runs: Vec<KafkaRun>,
     /// The commit interval; `None` for `auto`.
     pub(super) interval_ms: Option<u64>,
     /// Whether messages come in bursts, instead of being spread over a commit interval.
@@ -66,10 +51,9 @@ pub(crate) struct RunContext {
 
 impl RunContext {
     pub(crate) fn new(info: &RunInfo) -> Self {
-        let kind = info.store_traits.kind;
-        let has_own_prices = info.priced_store == Some(kind);
-        let is_in_other_region =
-            has_own_prices && kind.is_aws() && info.region.as_deref() != Some(PRICED_REGION);
+        let deployment = Deployment::new(info);
+        let has_own_prices = info.priced_store == Some(info.store_traits.kind);
+        let is_in_other_region = has_own_prices && !deployment.is_billed;
         let other_region = if is_in_other_region {
             info.region.clone()
         } else {
@@ -80,23 +64,16 @@ impl RunContext {
             objective: parse_conditions(&info.objective),
             asserted: parse_conditions(&info.asserted),
             variant: info.variant.clone(),
-            broker_usd: info.broker_usd_per_month,
             kafka: info.kafka.clone(),
             prices: info.prices.name.clone(),
-            is_billed: info.priced_store.is_none() || (has_own_prices && !is_in_other_region),
-            is_on_priced_store: is_on_priced_store(info),
             currency: Currency::of(info, None),
             store: info.store_traits,
             region: info.region.clone(),
             other_region,
-            topic: KafkaAssumptions::new(info),
             workload: Workload::new(info),
-            key_bytes: info.mean_key_bytes(),
-            json_bytes: info.rows.as_ref().map(|_| info.mean_message_bytes()),
-            compresses: compresses(info),
-            compression_warning: compression_warning(info),
-            retention_seconds: info.run.retention.map(|kept| kept.as_f64()),
-            deployment: Deployment::new(info),
+            deployment,
+            kafka_side: KafkaSide::new(info),
+            kafka_runs: Vec::new(),
             interval_ms: match info.run.commit_interval {
                 CommitInterval::Ms(ms) => Some(ms),
                 CommitInterval::Auto => None,
@@ -166,40 +143,6 @@ impl RunContext {
         self.assess(step).passes().then(|| programs.clone())
     }
 
-    /// Whether the bill lacks the cost of polling. That is so if the measured store notified the
-    /// consumers, but the prices are those of another store, where consumers would have to poll.
-    pub(super) fn bill_lacks_polls(&self, step: &StepReport) -> bool {
-        let Some(discovery) = &step.consumer.discovery else {
-            return false;
-        };
-        !self.is_billed && discovery.notified > 0
-    }
-
-    /// Estimates the monthly cost of polling if the bill doesn't include it, for
-    /// [`StepReport::polling_usd_per_month`].
-    pub(crate) fn polling_usd(&self, step: &StepReport) -> Option<f64> {
-        if !self.bill_lacks_polls(step) || step.producer.files == 0 {
-            return None;
-        }
-        Some(self.deployment.polling_usd(step))
-    }
-
-    /// Adds what the priced store would charge beyond the measured bill, unless `step` has that.
-    pub(crate) fn add_unmeasured_costs(&self, step: &mut StepReport) {
-        if step.polling_usd_per_month.is_none() {
-            step.polling_usd_per_month = self.polling_usd(step);
-        }
-
-        // An undisturbed run on the priced store shows what that store really takes.
-        let is_disturbed = self.store.has_faults
-            || step.producer.store_stalls.count > 0
-            || step.latency_shift.is_some()
-            || is_uneven(step);
-        if step.fewer_commits.is_none() && (is_disturbed || !self.is_on_priced_store) {
-            step.fewer_commits = self.deployment.fewer_commits(step);
-        }
-    }
-
     pub(crate) fn commit_interval(&self) -> CommitInterval {
         self.interval_ms
             .map_or(CommitInterval::Auto, CommitInterval::Ms)
@@ -229,28 +172,9 @@ impl RunContext {
     }
 }
 
-fn is_on_priced_store(info: &RunInfo) -> bool {
-    let measured = match info.store_model.as_ref().map(|model| model.name.as_str()) {
-        Some("s3-standard") => StoreKind::Aws,
-        Some("s3-express") => StoreKind::Express,
-        _ => info.store_traits.kind,
-    };
-    info.priced_store.is_none_or(|priced| priced == measured)
-}
-
 /// Parses stored conditions. Reading a record has already checked them.
 pub(super) fn parse_conditions(texts: &[String]) -> Vec<Assertion> {
     texts.iter().filter_map(|text| text.parse().ok()).collect()
-}
-
-/// Returns a warning if the run compresses messages that compress better than real ones.
-fn compression_warning(info: &RunInfo) -> Option<String> {
-    let records = info.payload_file.as_ref().map(PayloadFile::stats);
-    let Some(kafka) = &info.kafka else {
-        return info.message.data_file_warning(records);
-    };
-    let setting = format!("Kafka's compression.type={}", codec(kafka)?);
-    info.message.compression_warning(&setting, records)
 }
 
 /// A commit interval with its unit: `500 ms`, `auto`.

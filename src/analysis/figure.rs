@@ -3,7 +3,9 @@
 use std::fmt;
 use std::str::FromStr;
 
+use crate::cost::MonthlyCost;
 use crate::measure::LatencySummary;
+use crate::model::amounts::dollars;
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::{Rate, Seconds, grouped, parse_count, parse_number};
 
@@ -143,8 +145,10 @@ impl Figure {
             Self::Max => Ok(measured_latency(step)?.max_us as f64 / 1e6),
             Self::Mean => Ok(measured_latency(step)?.mean_us / 1e6),
             Self::Achieved => step.producer.achieved_rate.ok_or(NoValue::NothingSent),
-            Self::Cost if step.usd_per_month().is_none() => Err(NoValue::UnknownBrokerCost),
-            Self::Cost => Ok(step.usd_with_polling()),
+            Self::Cost => match MonthlyCost::if_known(step) {
+                Some(cost) => Ok(cost.ranked_usd()),
+                None => Err(NoValue::UnknownBrokerCost),
+            },
             Self::Lost => Ok(step.consumer.lost() as f64),
             Self::Duplicated => Ok(step.consumer.integrity.duplicated() as f64),
             Self::Unsent => Ok(step.unsent as f64),
@@ -282,74 +286,6 @@ pub(crate) fn latency(seconds: f64) -> String {
         ..9.995 => format!("{seconds:.2} s"),
         ..99.95 => format!("{seconds:.1} s"),
         _ => format!("{seconds:.0} s"),
-    }
-}
-
-/// Rounds US dollars for display: to cents below $10, and to whole dollars otherwise.
-pub(super) fn rounded_usd(usd: f64) -> f64 {
-    if usd < 10.0 {
-        (usd * 100.0).round() / 100.0
-    } else {
-        usd.round()
-    }
-}
-
-/// US dollars as text: `$3.66`, `$5`, `$1,250`.
-pub(crate) fn dollars(usd: f64) -> String {
-    let usd = rounded_usd(usd);
-    if usd.fract() == 0.0 {
-        format!("${}", grouped(usd as u64))
-    } else {
-        format!("${usd:.2}")
-    }
-}
-
-/// Rounds a positive number to this many significant digits.
-pub(crate) fn significant(value: f64, digits: i32) -> f64 {
-    if value <= 0.0 {
-        return value;
-    }
-    let unit = 10f64.powi(value.log10().floor() as i32 + 1 - digits);
-    (value / unit).round() * unit
-}
-
-/// An estimate with at most three significant digits: `0.04`, `32.6`, `9,120`.
-pub(crate) fn three_digits(value: f64) -> String {
-    let rounded = significant(value, 3);
-    match rounded {
-        ..10.0 => format!("{value:.2}"),
-        ..100.0 => format!("{rounded:.1}"),
-        _ => grouped(rounded.round() as u64),
-    }
-}
-
-/// An estimated cost: `$9,120`.
-pub(super) fn estimated_dollars(usd: f64) -> String {
-    if usd < 1_000.0 {
-        return dollars(usd);
-    }
-    dollars(significant(usd, 3))
-}
-
-/// An estimated size: `429 GiB`.
-pub(super) fn estimated_size(bytes: f64) -> String {
-    const UNITS: [&str; 6] = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
-    let power = (bytes.log(1024.0) as usize).min(UNITS.len() - 1);
-    if power == 0 {
-        return format!("{bytes:.0} B");
-    }
-    let amount = bytes / 1024f64.powi(power as i32);
-    format!("{} {}", three_digits(amount), UNITS[power])
-}
-
-/// A range of dollars, or one amount if both ends read the same.
-pub(super) fn dollars_between(low_usd: f64, high_usd: f64) -> String {
-    let low = dollars(low_usd);
-    let high = dollars(high_usd);
-    if low == high {
-        low
-    } else {
-        format!("{low} to {high}")
     }
 }
 

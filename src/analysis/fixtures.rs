@@ -2,12 +2,17 @@
 
 use std::time::Duration;
 
+use crate::cost::plan::{Plan, RatePlan};
 use crate::measure::{Bounds, Integrity, Latencies, Percentiles};
 use crate::model::cost::{Cost, Prices, Usage};
 use crate::model::events::{
     Consumed, ConsumerSummary, PauseSummary, Produced, ProducerEpoch, ProducerSummary, Requests,
 };
-use crate::model::result::{Outcome, Process, RssGrowth, StepReport, TransportKind, Verdict};
+use crate::model::result::{
+    Outcome, Process, RssGrowth, RunInfo, StepReport, TransportKind, Verdict,
+};
+use crate::model::units::Rate;
+use crate::model::workload::Records;
 
 impl Default for Integrity<ProducerEpoch> {
     fn default() -> Self {
@@ -155,4 +160,17 @@ pub(crate) fn paused(messages: u64, seconds: f64, usual_latency_ms: u64) -> Step
         });
     }
     step
+}
+
+/// The plan of one rate, within the objective of `info`.
+pub(crate) fn plan_of(info: &RunInfo, records: Option<&Records>, rate: Rate) -> RatePlan {
+    let objective = super::context::parse_conditions(&info.objective);
+    let limits: Vec<_> = objective
+        .iter()
+        .filter_map(super::Assertion::latency_limit)
+        .collect();
+    Plan::new(info, records, &[rate], &limits)
+        .unwrap()
+        .rates
+        .remove(0)
 }

@@ -3,19 +3,11 @@
 use std::ops::RangeInclusive;
 
 use super::RunContext;
-use super::assessment::{cost_doubts, has_rough_cost, percentile_doubt};
-use super::figure::{Figure, Unit, dollars, latency};
+use super::assessment::percentile_doubt;
+use super::figure::{Figure, Unit, latency};
+use crate::cost::MonthlyCost;
 use crate::measure::Bounds;
 use crate::model::result::StepReport;
-
-/// Returns the prefix `~` if the bill is unreliable, and otherwise an empty string.
-pub(crate) fn cost_mark(step: &StepReport) -> &'static str {
-    if cost_doubts(step).is_empty() {
-        ""
-    } else {
-        "~"
-    }
-}
 
 /// Returns the prefix `~` if a latency percentile is unreliable.
 pub(crate) fn latency_mark(step: &StepReport, percentile: f64) -> &'static str {
@@ -36,21 +28,20 @@ impl Figure {
     pub(super) fn mark(self, step: &StepReport) -> &'static str {
         match self {
             Self::Percentile(percentile) => latency_mark(step, percentile),
-            Self::Cost => cost_mark(step),
+            Self::Cost => MonthlyCost::of_run(step).mark(),
             _ => "",
         }
     }
 }
 
-/// Formats the monthly bill, with a leading `~` if it is in doubt.
-pub(super) fn marked_cost(step: &StepReport) -> String {
-    format!("{}{}", cost_mark(step), dollars(step.total_usd()))
-}
-
 /// Formats the requests a second, with a leading `~` if they are in doubt.
 pub(crate) fn marked_requests(step: &StepReport, context: &RunContext) -> String {
     let requests = context.deployment.measured_load(step).requests();
-    let mark = if has_rough_cost(step) { "~" } else { "" };
+    let mark = if MonthlyCost::of_run(step).is_rough() {
+        "~"
+    } else {
+        ""
+    };
     format!("{mark}{requests:.1}")
 }
 

@@ -9,8 +9,7 @@ mod blame;
 mod catch_up;
 mod compare;
 mod context;
-pub(crate) mod cost_calculator;
-mod estimates;
+mod costs;
 mod example_programs;
 mod experiment;
 mod figure;
@@ -23,7 +22,6 @@ mod naming;
 mod notes;
 mod objective;
 pub(crate) mod ownership;
-pub(crate) mod plan;
 mod rate_result;
 mod read_error;
 mod result_set;
@@ -34,22 +32,21 @@ mod variants;
 mod welch;
 mod workload;
 
-pub(crate) use answer::{Answer, CostBars, Sentences, Table, cheapest, expense};
+pub(crate) use answer::{
+    Answer, CostBars, PlanAnswer, PlannedRate, Sentences, Table, cheapest, cost_basis,
+};
 pub(crate) use assertion::{Assertion, misleading_pass, objective_in_words, parse_objective};
 pub(crate) use assessment::{Assessment, Check, Decision, failed_assertions};
 pub(crate) use catch_up::CatchUp;
 pub(crate) use compare::{Comparison, Limit, RunCount, RunSet, fail_on_message};
 pub(crate) use context::{RunContext, interval_name};
-pub(crate) use cost_calculator::{Change, Deployment, Footprint, Saving, Stored, Traffic};
 pub(crate) use example_programs::ExamplePrograms;
 pub(crate) use experiment::{
     Completion, Experiment, Figures, Finder, StoredSweep, Unfinished, read_record,
 };
-pub(crate) use figure::{dollars, latency, significant, three_digits};
+pub(crate) use figure::latency;
 pub(crate) use machine::machine_limits;
-pub(crate) use marks::{
-    cost_mark, interval_in_words, latency_mark, marked_latency, marked_requests,
-};
+pub(crate) use marks::{interval_in_words, latency_mark, marked_latency, marked_requests};
 pub(crate) use naming::MAX_NAME_CHARS;
 pub(crate) use notes::notes;
 pub(crate) use ownership::rates_in;

@@ -8,7 +8,8 @@ use serde_json::Value;
 
 use super::ownership::{Origin, RateFile};
 use super::settings::{differing_settings, quoted_name, refit_note};
-use super::{MissingFields, ReadError, RunContext, Settings};
+use super::{MissingFields, ReadError, Settings};
+use crate::cost::add_unmeasured_costs;
 use crate::input;
 use crate::model::record::InvocationKey;
 use crate::model::result::{FormatError, RunInfo, StepReport};
@@ -71,7 +72,7 @@ impl RateResult {
 
         // Older results lack these fields, but have everything to calculate them.
         rate.result.lost_is_incomplete = rate.result.consumer.lost_is_incomplete();
-        RunContext::new(&rate.run).add_unmeasured_costs(&mut rate.result);
+        add_unmeasured_costs(&mut rate.result, &rate.run);
         Ok(rate)
     }
 

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use super::answer::{RowNames, Side, currency};
+use super::costs::pair_with_kafka;
 use super::naming::name_by_settings;
 use super::settings::{Settings, differing_settings, is_same_workload};
 use super::variants::{group_by_variant, one_sweep_for_each, span_variants};
@@ -329,6 +330,7 @@ impl ResultSet {
             Kind::Tuning | Kind::Sweep | Kind::Capacity(_) | Kind::Runs | Kind::Variants => {}
         }
         assign_colours(&mut sweeps, &kind);
+        pair_with_kafka(&mut sweeps);
 
         let mut completion = Completion::of(experiments);
         if given.len() > 1 {
@@ -480,10 +482,6 @@ fn arrange_transports(sweeps: &mut [Sweep]) {
         std::mem::swap(store, kafka);
     }
 
-    // Older results record the retention only in the store's sweep.
-    if kafka.context.topic.retention_seconds.is_none() {
-        kafka.context.topic.retention_seconds = store.context.retention_seconds;
-    }
     for sweep in [store, kafka] {
         sweep.name = sweep.context.label(sweep.first()).to_owned();
     }

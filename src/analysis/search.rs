@@ -13,10 +13,10 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize, Serializer};
 
-use super::figure::significant;
 use super::ownership::is_ours;
 use super::rate_result::read_csv;
 use super::{ReadError, RunContext};
+use crate::model::amounts::significant;
 use crate::model::result::StepReport;
 use crate::model::units::Rate;
 
@@ -112,7 +112,7 @@ pub(crate) struct Attempt {
     usd_per_month: f64,
     /// Why the rate doesn't meet the objective; empty if it does.
     unmet: String,
-    /// The total monthly bill. A limit on the cost is checked against this value.
+    /// The whole monthly bill of the requests that the run has counted.
     #[serde(default)]
     bill_usd_per_month: Option<f64>,
     /// Whether the run may have failed because of s3mq, its machine or a quota.

@@ -135,13 +135,15 @@ impl Settings {
             kafka.settings.remove(STICKY_MS);
         }
 
-        // How well zstd compresses follows from the messages.
+        // How well a codec compresses follows from the messages.
         info.zstd_share = None;
+        info.sampled_compression_ratio = None;
         // The prices themselves are compared, so it doesn't matter where they come from.
         info.priced_store = None;
         info.prices_given = false;
         // Kafka's prices are used only for an estimate, and affect none of a rate's figures.
         info.kafka_prices = Default::default();
+        info.kafka_prices_given = false;
 
         // These three settings follow from the store, and older results lack them.
         info.region = None;

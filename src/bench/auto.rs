@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::analysis::Assertion;
+use crate::cost::FILES_FOR_A_BILL;
 use crate::measure::{Sections, Trend};
 use crate::model::units::Rate;
 
@@ -17,9 +18,9 @@ const CONFIDENCE: f64 = 0.99;
 /// A limit on the cost needs a run of this many seconds. The bill of a shorter run is often rough,
 /// and a single outage can lower all of its thirds.
 const SECONDS_FOR_A_BILL: f64 = 60.0;
-/// A limit on the cost also needs this many commit intervals, since a bill of fewer than 15 data
-/// files is rough.
-const INTERVALS_FOR_A_BILL: f64 = 17.0;
+/// A limit on the cost also needs this many commit intervals, since a bill of too few data files
+/// is rough. The first and the last interval may have no file.
+const INTERVALS_FOR_A_BILL: f64 = FILES_FOR_A_BILL + 2.0;
 
 /// Decides when a rate has run for long enough.
 pub(super) struct StoppingRule {

@@ -8,8 +8,8 @@ use tokio::time::Instant;
 
 use super::Config;
 use crate::analysis::marked_latency;
-use crate::analysis::plan::run_seconds;
 use crate::analysis::timeline::TimelineRow;
+use crate::cost::plan::run_seconds;
 use crate::model::result::{FaultCount, StepReport};
 use crate::model::units::grouped;
 use crate::output::console::{

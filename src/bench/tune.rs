@@ -4,7 +4,8 @@
 use std::cmp::Ordering;
 
 use super::{Config, Session};
-use crate::analysis::{Deployment, ResultSet, RunContext, cheapest, expense, interval_name};
+use crate::analysis::{ResultSet, RunContext, cheapest, interval_name};
+use crate::cost::{Deployment, expense};
 use crate::exit::Failure;
 use crate::model::config::CommitInterval;
 use crate::model::result::StepReport;

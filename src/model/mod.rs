@@ -1,6 +1,7 @@
 //! The data model: a run's configuration, the instructions and reports of its roles, and its
 //! results. Each of these has a single type, which is used both to write and to read it.
 
+pub(crate) mod amounts;
 pub(crate) mod bandwidth;
 pub(crate) mod cause;
 pub(crate) mod config;

@@ -205,6 +205,10 @@ pub(crate) struct RunInfo {
     /// records or from `compression_ratio`; `None` if it is unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) zstd_share: Option<f64>,
+    /// The factor by which the codec of `data_compression` shrinks the first MiB of the messages,
+    /// for the estimate of Kafka's cost. `None` without a codec, or if `compression_ratio` is set.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) sampled_compression_ratio: Option<f64>,
     /// How the consumer polled.
     pub(crate) poll: PollPolicy,
     /// Pause between two polls of the fixed policy; the expected commit interval of the adaptive
@@ -234,6 +238,9 @@ pub(crate) struct RunInfo {
     /// What the estimate of Kafka's cost assumes.
     #[serde(default)]
     pub(crate) kafka_prices: KafkaPrices,
+    /// Whether `kafka_prices` describes the user's own cluster, from a `[kafka]` section.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) kafka_prices_given: bool,
     /// The conditions that rates should meet, as `--assert` and `--slo` take them.
     pub(crate) objective: Vec<String>,
     /// The conditions of `objective` that `--assert` gave. Every variant must meet them.
@@ -377,11 +384,6 @@ impl RunInfo {
             rate.per_second() * self.mean_bytes_in_batch() / f64::from(self.run.producers);
         let ms = MAX_BATCH_BYTES as f64 / bytes_per_second * 1e3;
         (ms < interval_ms as f64).then_some(ms)
-    }
-
-    /// The rate from which storage and cost are calculated for a run at `rate`.
-    pub(crate) fn billed_rate(&self, rate: Rate) -> Rate {
-        self.average_rate.map_or(rate, |average| average.min(rate))
     }
 
     /// Mean size of a message's key, in bytes.
@@ -560,48 +562,6 @@ impl StepReport {
             // exclude.
             summary.received == 0 || summary.steady_load.is_some()
         })
-    }
-
-    /// The total monthly cost. It is taken from `bill`, or from `cost` if the result has no bill.
-    pub(crate) fn total_usd(&self) -> f64 {
-        match &self.bill {
-            Some(bill) => bill.usd_per_month,
-            None => self.cost.usd_per_month(),
-        }
-    }
-
-    /// The monthly cost with all commits that the settings ask for.
-    pub(crate) fn usd_with_all_commits(&self) -> f64 {
-        match self.fewer_commits {
-            Some(fewer) => fewer.usd_per_month,
-            None => self.total_usd(),
-        }
-    }
-
-    /// What polling would add to the cost of a month at most.
-    pub(crate) fn polling_usd(&self) -> f64 {
-        self.polling_usd_per_month.unwrap_or(0.0)
-    }
-
-    /// The monthly cost with all commits, plus the most that polling would add. This figure is
-    /// compared with a cost limit, a broker's price or another run.
-    pub(crate) fn usd_with_polling(&self) -> f64 {
-        self.usd_with_all_commits() + self.polling_usd()
-    }
-
-    /// Whether `usd` lies between the monthly cost without polling and the cost with it.
-    pub(crate) fn polling_may_cross(&self, usd: f64) -> bool {
-        (self.usd_with_all_commits()..self.usd_with_polling()).contains(&usd)
-    }
-
-    /// Like `total_usd`, but `None` for a broker whose price wasn't given.
-    pub(crate) fn usd_per_month(&self) -> Option<f64> {
-        let usd = self.total_usd();
-        if self.has_store() || usd > 0.0 {
-            Some(usd)
-        } else {
-            None
-        }
     }
 
     /// The processor time of the roles, in seconds. The whole duration of each checkpoint is

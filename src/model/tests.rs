@@ -72,6 +72,8 @@ pub(crate) fn info_of(flags: &str) -> RunInfo {
         payload_file: None,
         rows: None,
         zstd_share: None,
+        sampled_compression_ratio: None,
+        kafka_prices_given: false,
         poll: poll.policy(),
         hedging: true,
         unsigned_payload: true,

@@ -2,9 +2,9 @@
 
 use super::cells::or_dash;
 use super::table::{Row, text_table};
-use crate::analysis::{Deployment, Footprint, Stored, cost_mark};
+use crate::cost::{Deployment, Footprint, MonthlyCost, Stored};
 use crate::model::config::DELETED_FILE_RETENTION;
-use crate::model::result::{Outcome, RunInfo, StepReport};
+use crate::model::result::{RunInfo, StepReport};
 use crate::model::units::{Rate, Seconds};
 
 pub(super) const NO_NAT: &str =
@@ -86,13 +86,14 @@ fn cost_row(info: &RunInfo, step: &StepReport) -> Row {
         }
     }
 
+    let cost = MonthlyCost::of_run(step);
     let minimum = step.bill.map(|bill| format!("{:.2}", bill.floor.total()));
     let per_million = step
         .cost
         .requests_usd_per_million_messages
         .map(|usd| format!("{usd:.6}"));
     row.extend([
-        ("all", format!("{}{:.2}", cost_mark(step), step.total_usd())),
+        ("all", format!("{}{:.2}", cost.mark(), cost.low_usd)),
         ("minimum cost", or_dash(minimum)),
         ("requests $/million messages", or_dash(per_million)),
     ]);
@@ -102,6 +103,15 @@ fn cost_row(info: &RunInfo, step: &StepReport) -> Row {
 /// Lines on the requests that the costs were calculated from.
 fn request_notes(info: &RunInfo, steps: &[StepReport]) -> String {
     let mut text = String::new();
+    for step in steps {
+        let cost = MonthlyCost::of_run(step);
+        if cost.high_usd() > cost.low_usd {
+            text.push_str(&format!(
+                "rate {}: these are the counted requests; the bill is {cost}\n",
+                step.rate
+            ));
+        }
+    }
     for step in steps.iter().filter(|step| !step.retention.is_empty()) {
         let seconds: f64 = step.retention.iter().map(|round| round.seconds).sum();
         let mean_seconds = seconds / step.retention.len() as f64;
@@ -135,8 +145,7 @@ fn request_notes(info: &RunInfo, steps: &[StepReport]) -> String {
     text
 }
 
-/// Formats notes on the other cost factors in production: retention, machines, a broker and
-/// clients.
+/// Formats notes on the other cost factors in production: retention, machines and clients.
 fn deployment_notes(info: &RunInfo, steps: &[StepReport]) -> String {
     let Some(last_step) = steps.last() else {
         return String::new();
@@ -156,11 +165,6 @@ fn deployment_notes(info: &RunInfo, steps: &[StepReport]) -> String {
             "the machines of the store cost {usd:.2} $/month, whatever their load\n"
         ));
     }
-    if let Some(broker_usd) = info.broker_usd_per_month
-        && let Some(line) = broker_line(broker_usd, steps)
-    {
-        text.push_str(&line);
-    }
     if info.run.producers == 1 && info.run.all_consumers() == 1 {
         text.push_str("to measure the cost of more clients, give --producers and --consumers\n");
     }
@@ -171,43 +175,4 @@ fn deployment_notes(info: &RunInfo, steps: &[StepReport]) -> String {
         ));
     }
     text
-}
-
-/// A line that names the sustained rates at which the store costs more than a broker. Returns
-/// `None` if no rate is sustained, or if the cost of polling could change which side is cheaper.
-fn broker_line(broker_usd: f64, steps: &[StepReport]) -> Option<String> {
-    let mut cheaper_rates = Vec::new();
-    let mut costlier_rates = Vec::new();
-    for step in steps {
-        if step.verdict.outcome != Outcome::Sustained {
-            continue;
-        }
-        if step.polling_may_cross(broker_usd) {
-            return None;
-        }
-        if step.usd_with_polling() > broker_usd {
-            costlier_rates.push(step.rate);
-        } else {
-            cheaper_rates.push(step.rate);
-        }
-    }
-
-    let comparison = match (cheaper_rates.last(), costlier_rates.first()) {
-        (None, None) => return None,
-        (Some(_), None) => "less at every sustained rate".to_owned(),
-        (None, Some(_)) => "more at every sustained rate".to_owned(),
-        (Some(last_cheaper), Some(first_costlier)) if last_cheaper < first_costlier => {
-            format!("less up to {last_cheaper} messages/s, and more from {first_costlier} on")
-        }
-        (Some(_), Some(_)) => {
-            let rates: Vec<_> = costlier_rates.iter().map(ToString::to_string).collect();
-            format!(
-                "more at {} messages/s, and less at the others",
-                rates.join(", ")
-            )
-        }
-    };
-    Some(format!(
-        "a broker for {broker_usd:.2} $/month: these prices come to {comparison}\n"
-    ))
 }

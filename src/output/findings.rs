@@ -9,9 +9,10 @@ use super::rate_table::{kafka_settings, rate_table};
 use super::runs_table::runs_table;
 use super::table::{Row, text_table};
 use crate::analysis::{
-    CatchUp, Comparison, Kind, ResultSet, RunContext, Sweep, cost_mark, failed_assertions,
-    interval_name, marked_requests, three_digits,
+    CatchUp, Comparison, Kind, ResultSet, RunContext, Sweep, failed_assertions, interval_name,
+    marked_requests,
 };
+use crate::cost::MonthlyCost;
 use crate::model::record::ComparedFigure;
 use crate::model::result::{RunInfo, StepReport};
 use crate::model::variant::{COMMIT_INTERVAL, varied_names};
@@ -224,13 +225,13 @@ fn main_figures(context: &RunContext, step: &StepReport, extra_columns: &ExtraCo
     row
 }
 
-/// The monthly cost of a rate or, if it has none, the estimate for Kafka.
+/// The monthly cost of a rate, on the store or on Kafka.
 fn cost_cell(context: &RunContext, step: &StepReport) -> String {
-    if let Some(usd) = step.usd_per_month() {
-        return format!("{}{}", cost_mark(step), three_digits(usd));
+    if step.has_store() {
+        return MonthlyCost::of_run(step).to_string();
     }
-    match context.kafka_estimate(step) {
-        Some(estimate) => format!("{} + machines", three_digits(estimate.usd_per_month())),
+    match context.kafka_cost(step) {
+        Some(cost) => cost.to_string(),
         None => UNKNOWN.to_owned(),
     }
 }

@@ -6,6 +6,7 @@ mod answer;
 mod cells;
 pub(crate) mod console;
 mod cost_table;
+mod dry_run;
 pub(crate) mod findings;
 mod hlog;
 mod intervals_csv;
@@ -14,7 +15,6 @@ pub(crate) mod markdown;
 pub(crate) mod metrics;
 pub(crate) mod page;
 mod partial;
-mod plan;
 mod process_table;
 pub(crate) mod queue_text;
 mod rate_csv;
@@ -27,7 +27,8 @@ mod table;
 mod tests;
 mod wrap;
 
-pub(crate) use answer::short_answer;
+pub(crate) use answer::{plan_answer, short_answer};
+pub(crate) use dry_run::DryRun;
 pub(crate) use hlog::{Hlog, HlogRun, HlogSum, read_run_comment};
 pub(crate) use intervals_csv::intervals_csv;
 pub use partial::{PartialFile, prepare_file};
@@ -35,7 +36,6 @@ pub(crate) use partial::{
     finish_partial, lock_directory, partial_name, prepare_directory, remove_if_exists,
     remove_with_partial,
 };
-pub(crate) use plan::PlanDetails;
 pub(crate) use rate_csv::RateCsv;
 pub(crate) use rate_json::{rate_json, rate_json_of};
 pub(crate) use summary_csv::{SummedSweep, summary_csv, summary_json, summary_of_variants};

@@ -3,8 +3,8 @@
 use chrono::{DateTime, SecondsFormat};
 use indicatif::HumanBytes;
 
-use crate::analysis::Stored;
-use crate::model::units::grouped;
+use crate::cost::Stored;
+use crate::model::amounts::counted;
 use s3mq_queue::RetentionOptions;
 use s3mq_queue::command::{CommitSummary, FileTotals, QueueSummary, RoundPreview};
 
@@ -61,11 +61,6 @@ fn totals_text(totals: FileTotals) -> String {
         "{bound}{messages} ({} in {files})",
         HumanBytes(totals.bytes)
     )
-}
-
-fn counted(count: u64, noun: &str) -> String {
-    let ending = if count == 1 { "" } else { "s" };
-    format!("{} {noun}{ending}", grouped(count))
 }
 
 fn commit_text(commit: CommitSummary) -> String {

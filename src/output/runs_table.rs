@@ -2,6 +2,7 @@
 
 use super::cells::{Percentile, UNSURE_MARK};
 use super::table::{Row, text_table};
+use crate::cost::MonthlyCost;
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;
 
@@ -30,13 +31,12 @@ fn row(runs: &[Vec<StepReport>], rate: Rate) -> Row {
 
     // The figures leave out collapsed runs, because their latencies lack the slow messages.
     steps.retain(|step| step.verdict.outcome != Outcome::Collapsed);
-    let costs = steps.iter().filter_map(|step| step.usd_per_month());
     vec![
         ("rate/s", rate.to_string()),
         ("sustained", format!("{sustained} of {attempted}")),
         ("p50 ms", latency_cell(&steps, Percentile::P50)),
         ("p99 ms", latency_cell(&steps, Percentile::P99)),
-        ("$/month", median_and_range(costs.collect())),
+        ("$/month", cost_cell(&steps)),
     ]
 }
 
@@ -53,6 +53,18 @@ fn latency_cell(steps: &[&StepReport], percentile: Percentile) -> String {
         .map(|latency| percentile.us_in(latency) as f64 / 1e3)
         .collect();
     format!("{mark}{}", median_and_range(values_ms))
+}
+
+/// The cell for the high ends of the runs' costs. It is marked with `~` if any cost is in doubt.
+fn cost_cell(steps: &[&StepReport]) -> String {
+    let costs: Vec<_> = steps
+        .iter()
+        .filter_map(|step| MonthlyCost::if_known(step))
+        .collect();
+    let is_unsure = costs.iter().any(|cost| !cost.doubts.is_empty());
+    let mark = if is_unsure { UNSURE_MARK } else { "" };
+    let amounts = costs.iter().map(MonthlyCost::high_usd).collect();
+    format!("{mark}{}", median_and_range(amounts))
 }
 
 fn median_and_range(mut values: Vec<f64>) -> String {

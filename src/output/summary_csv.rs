@@ -5,6 +5,7 @@ use serde_json::{Map, Value};
 
 use super::cells::{attempts_of_both_roles, stage_summary};
 use crate::analysis::{CatchUp, RunContext};
+use crate::cost::{ClusterName, MonthlyCost};
 use crate::measure::Stage;
 use crate::model::config::{CommitInterval, value_name};
 use crate::model::events::Purpose;
@@ -121,12 +122,21 @@ impl SummaryRow {
         add_transport(&mut row, info, step);
         add_catch_up(&mut row, step);
         add_confidence(&mut row, step);
-        add_bill_and_objective(&mut row, info, step);
+        let context = RunContext::new(info);
+        add_bill_and_objective(&mut row, info, &context, step);
         row.text("variant", &info.variant.to_text());
         row.flag("lost_is_incomplete", step.consumer.lost_is_incomplete());
         row.usd(
             "bill_with_all_commits_usd_per_month",
             step.fewer_commits.map(|fewer| fewer.usd_per_month),
+        );
+        let high_usd = step
+            .has_store()
+            .then(|| MonthlyCost::of_run(step).high_usd());
+        row.usd("bill_high_usd_per_month", high_usd);
+        row.usd(
+            "kafka_tuned_usd_per_month",
+            kafka_usd(&context, step, ClusterName::Tuned),
         );
         row
     }
@@ -355,21 +365,28 @@ fn add_confidence(row: &mut SummaryRow, step: &StepReport) {
     row.flag("tentative", step.tentative);
 }
 
-fn add_bill_and_objective(row: &mut SummaryRow, info: &RunInfo, step: &StepReport) {
+/// The estimate of a run's topic on a cluster, in dollars a month.
+fn kafka_usd(context: &RunContext, step: &StepReport, cluster: ClusterName) -> Option<f64> {
+    Some(context.kafka_cost(step)?.on(cluster)?.usd_per_month)
+}
+
+fn add_bill_and_objective(
+    row: &mut SummaryRow,
+    info: &RunInfo,
+    context: &RunContext,
+    step: &StepReport,
+) {
     let subscriptions = info.run.subscription.names().count();
-    let billed_rate = info.billed_rate(step.rate).per_second();
+    let billed_rate = context.deployment.billed_rate(step.rate).per_second();
     row.count("subscriptions", subscriptions as u64);
     row.rate("billed_rate", Some(billed_rate));
 
-    let context = RunContext::new(info);
     match context.assess(step).objective_word() {
         Some(word) => row.text("objective", word),
         None => row.empty("objective"),
     }
 
-    let kafka_usd = context
-        .kafka_estimate(step)
-        .map(|cost| cost.usd_per_month());
+    let kafka_usd = kafka_usd(context, step, context.kafka_side.cluster.name);
     let bill_usd = step.bill.map(|bill| bill.usd_per_month);
     let floor_usd = step.bill.map(|bill| bill.floor.total());
     row.usd("kafka_estimate_usd_per_month", kafka_usd);

@@ -89,6 +89,7 @@ fn what_was_not_measured_is_empty_null_or_a_dash() {
             "megabytes_per_second",
             "objective",
             "kafka_estimate_usd_per_month",
+            "kafka_tuned_usd_per_month",
             "bill_usd_per_month",
             "bill_floor_usd_per_month",
             "variant",

@@ -5,8 +5,9 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Range;
 
 use super::{OffsetTime, ReadLimit, Record, RecordRange, Source, length, nonempty_partitions};
+use crate::cost::compression_ratio;
 use crate::input::MAX_MESSAGE_BYTES;
-use s3mq_queue::{Batch, DataCompression, DataEncoding, DataFormat};
+use s3mq_queue::DataCompression;
 
 const STRETCHES: i64 = 100;
 const RECORDS_PER_STRETCH: usize = 200;
@@ -227,18 +228,7 @@ impl Sample {
     /// Measures the compression ratio of the sampled records in a data file, with their keys and
     /// headers. Returns `None` if all records are empty.
     pub(super) fn compression_ratio(&self, compression: DataCompression) -> Option<f64> {
-        let messages = self.messages_to_compress();
-        let bytes: usize = messages.iter().map(Vec::len).sum();
-        if bytes == 0 {
-            return None;
-        }
-        let bytes = bytes as f64;
-
-        // Subtract the file's overhead, which is everything but the messages and their lengths.
-        let length_bytes = 4.0 * messages.len() as f64;
-        let overhead = file_bytes(&messages, DataCompression::None)? - bytes - length_bytes;
-        let compressed = file_bytes(&messages, compression)? - overhead;
-        Some(bytes / compressed.clamp(1.0, bytes))
+        compression_ratio(&self.messages_to_compress(), compression)
     }
 
     /// The first [`COMPRESSED_BYTES`] of the sample, with each whole record as one message.
@@ -344,20 +334,6 @@ impl Sample {
         }
         Some(file)
     }
-}
-
-/// The size of a data file that has these messages.
-fn file_bytes(messages: &[Vec<u8>], compression: DataCompression) -> Option<f64> {
-    let mut batch = Batch::with_capacity(messages.len(), messages.iter().map(Vec::len).sum());
-    for message in messages {
-        batch.push(message);
-    }
-    let format = DataFormat {
-        encoding: DataEncoding::Plain,
-        compression,
-    };
-    let bytes = batch.file_bytes(format).ok()?;
-    Some(bytes as f64)
 }
 
 /// Concatenates the offset ranges of all partitions, and divides them into `parts` equal ranges. A

@@ -32,9 +32,10 @@ fn the_harness_reaches_tables_and_brokers_only_through_a_transport() {
     for (folder, above) in [
         (
             "measure",
-            "cli bench launch roles transport output analysis model s3mq_queue",
+            "cli bench launch roles transport output analysis cost model s3mq_queue",
         ),
         ("model", "cli bench launch roles transport output analysis"),
+        ("cost", "cli bench launch roles transport output analysis"),
         ("analysis", "cli bench launch roles transport output"),
         ("output", "cli bench launch roles transport"),
         ("roles", "cli bench launch s3mq_queue"),

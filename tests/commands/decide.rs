@@ -43,7 +43,7 @@ fn a_dry_run_warns_of_a_bench_that_is_too_short_for_its_objective() {
 #[test]
 fn a_dry_run_names_the_average_rate_of_its_amounts() {
     let dry_run = s3mq("bench --dry-run --rate 1k --average-rate 17").run();
-    let is_named = dry_run.stdout.contains("17/s");
+    let is_named = dry_run.stdout.contains("17 messages/s");
     dry_run.exits(0).check(is_named, "the average rate");
 }
 
@@ -130,13 +130,16 @@ fn a_plan_has_the_time_and_the_cost_of_a_replay() {
         "{bytes} {seconds}"
     );
 
-    let plan = s3mq("plan --rate 100 --retention 7d --commit-interval 500ms").run();
+    let plan = s3mq(
+        "bench --dry-run --prices s3-standard --rate 100 --retention 7d --commit-interval 500ms",
+    )
+    .run();
     snapshot!([plan.exits(0).transcript()]);
 }
 
 #[test]
-fn a_plan_prints_the_parts_of_its_bill_in_one_table_before_the_answer() {
-    let options = "plan --rate 1k --retention 7d --subscription a";
+fn a_dry_run_prints_the_parts_of_its_bill_in_one_table_before_the_answer() {
+    let options = "bench --dry-run --prices s3-standard --rate 1k --retention 7d --subscription a";
     let (plan, json) = (s3mq(options).run(), s3mq(options).arg("--json").run());
     let parts = json_lines(json.exits(0)).remove(0)["bill"][0]["parts"].take();
     let cells = |line| {
@@ -150,7 +153,7 @@ fn a_plan_prints_the_parts_of_its_bill_in_one_table_before_the_answer() {
                 .split("  "),
         )
     };
-    let [head, row] = [1, 2].map(|line| {
+    let [head, row] = [4, 5].map(|line| {
         cells(line)
             .into_iter()
             .map(str::trim)
@@ -165,7 +168,7 @@ fn a_plan_prints_the_parts_of_its_bill_in_one_table_before_the_answer() {
     }
     plan.check(
         plan.stdout.matches("rate/s").count() == 2,
-        "more tables than the bill and the answer",
+        "more tables than the resources and the bill",
     );
 }
 
@@ -272,9 +275,9 @@ fn a_plan_takes_more_processes_than_one_host_runs() {
         "plan --consumers 100",
         "plan --tables 50 --producers 50",
         "plan --subscription a --subscription b --subscription-type shared --consumers 50",
-        "bench --dry-run --producers 100",
+        "bench --producers 100",
     ] {
-        let plan = s3mq(&format!("{command} --rate 10k")).run();
+        let plan = s3mq(&format!("{command} --dry-run --rate 10k")).run();
         plan.exits(0)
             .check(plan.stdout.contains("needs --workers"), command);
     }

@@ -87,10 +87,7 @@ fn a_profile_or_a_price_file_brings_kafka_into_the_answer() {
         fs::write(bench.path("topic.toml"), "kafka-replication-factor = 3").unwrap();
         fs::write(bench.path("kafka.toml"), "[kafka]").unwrap();
         let bench = bench.run();
-        let is_compared = bench
-            .exits(0)
-            .said()
-            .contains("uncompressed, kept for a month");
+        let is_compared = bench.exits(0).said().contains("3 zones and 3 replicas");
         bench.check(is_compared != flags.is_empty(), "whether Kafka is compared");
     }
 }

@@ -6,10 +6,9 @@ use strum::EnumDiscriminants;
 
 use super::finding_list::{Entry, FindingList};
 use super::short_run::ShortRun;
-use crate::analysis::assessment::BillRange;
-use crate::analysis::cost_calculator::commits::CrowdedTable;
-use crate::analysis::figure::{dollars, dollars_between};
 use crate::analysis::search::AtLeast;
+use crate::cost::BillRange;
+use crate::model::amounts::{dollars, dollars_between};
 use crate::model::result::FewerCommits;
 
 /// The short answer gives the evidence for its caveats only if it has at most this many.
@@ -38,7 +37,6 @@ pub(super) enum Caveat {
     },
     /// A search found only a lower bound of the capacity.
     AtLeast(AtLeast),
-    CrowdedTable(CrowdedTable),
     /// The run made too few commits. Here and below, figures are `None` if several runs differ.
     FewerCommits(Option<FewerCommits>),
     /// Like `FewerCommits`, for an answer without dollars.
@@ -70,9 +68,6 @@ impl Caveat {
             } => "the cluster may not be the limit",
             Self::Kafka { .. } => "not all of the latency is the cluster's",
             Self::AtLeast(_) => "the capacity may be higher",
-            Self::CrowdedTable(_) => {
-                "a table on S3 can't commit this often, so messages would wait longer"
-            }
             Self::FewerCommits(_) => {
                 "the run made fewer commits than planned, so the higher bill counts"
             }
@@ -101,10 +96,6 @@ impl Caveat {
             Self::Machine(Some(evidence)) => format!(": {evidence}"),
             Self::Kafka { limits, .. } => format!(": {limits}"),
             Self::AtLeast(reason) => format!(": {reason}"),
-            Self::CrowdedTable(table) => format!(
-                ". It can take about {:.0} commits a second, not {:.0}",
-                table.max_per_second, table.asked_per_second
-            ),
             Self::FewerCommits(Some(fewer)) => format!(
                 ". With {:.1} commits a second instead of {:.1}, a month costs {}",
                 fewer.expected_per_second,
@@ -133,7 +124,6 @@ impl Caveat {
                 ..
             } => "give s3mq a machine of its own",
             Self::BusyMachine { .. } => "repeat the run",
-            Self::CrowdedTable(_) => "use a longer interval, or group commit for several producers",
             Self::UnevenCost(_) | Self::UnevenRequests => "repeat the run",
             Self::ShortRun(run) => &run.remedy(),
             _ => return String::new(),
@@ -150,9 +140,6 @@ impl Caveat {
                     cpu_percent: other, ..
                 },
             ) => *cpu_percent = cpu_percent.max(*other),
-            (Self::CrowdedTable(table), Self::CrowdedTable(other)) => {
-                table.asked_per_second = table.asked_per_second.max(other.asked_per_second)
-            }
             (Self::Machine(evidence), Self::Machine(_)) => *evidence = None,
             (Self::FewerCommits(fewer), Self::FewerCommits(_)) => *fewer = None,
             (Self::UnevenCost(bills), Self::UnevenCost(_)) => *bills = None,

@@ -2,6 +2,7 @@
 //! store, so the answer reports the requests and storage that it needs instead.
 
 use crate::analysis::{RunContext, Sweep};
+use crate::cost::KafkaSide;
 use crate::model::result::RunInfo;
 use crate::model::store::{StoreKind, model_in_header};
 
@@ -29,9 +30,7 @@ impl Currency {
             || model.is_some_and(|name| AMAZON_MODELS.contains(&name));
         // Older results lack `prices_given`, but prices other than the default must have been given.
         let has_prices = info.prices_given || info.priced_store != Some(StoreKind::Aws);
-        let has_broker = info.kafka.is_some()
-            || info.broker_usd_per_month.is_some()
-            || info.kafka_prices.are_given();
+        let has_broker = info.kafka.is_some() || KafkaSide::new(info).is_asked_for();
 
         if is_amazons || has_prices || has_broker {
             Self::Dollars

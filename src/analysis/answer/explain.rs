@@ -11,6 +11,7 @@ use crate::analysis::blame::{Blame, blame};
 use crate::analysis::figure::latency;
 use crate::analysis::notes::obstacles;
 use crate::analysis::{Decision, RunContext};
+use crate::cost::{CostDoubt, MonthlyCost};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::store::StoreKind;
 use crate::model::units::grouped;
@@ -203,20 +204,20 @@ impl Findings {
 
         let mut caveats = Vec::new();
         caveats.extend(ShortRun::new(step, context).map(Caveat::ShortRun));
-        for doubt in assessment.doubts {
+        for doubt in MonthlyCost::of_run(step).doubts {
             match doubt {
                 // The missing commits explain the unevenness.
-                Doubt::UnevenBill(_) if step.fewer_commits.is_some() && context.shows_dollars() => {
+                CostDoubt::Uneven(_) if step.fewer_commits.is_some() && context.shows_dollars() => {
                 }
-                Doubt::UnevenBill(bills) if context.shows_dollars() => {
+                CostDoubt::Uneven(bills) if context.shows_dollars() => {
                     caveats.push(Caveat::UnevenCost(bills))
                 }
-                Doubt::UnevenBill(_) => caveats.push(Caveat::UnevenRequests),
-                Doubt::FewerCommits(fewer) if context.shows_dollars() => {
+                CostDoubt::Uneven(_) => caveats.push(Caveat::UnevenRequests),
+                CostDoubt::FewerCommits(fewer) if context.shows_dollars() => {
                     caveats.push(Caveat::FewerCommits(Some(fewer)));
                 }
-                Doubt::FewerCommits(_) => caveats.push(Caveat::StretchedInterval),
-                _ => {}
+                CostDoubt::FewerCommits(_) => caveats.push(Caveat::StretchedInterval),
+                CostDoubt::TooShort => {}
             }
         }
         for caveat in caveats {

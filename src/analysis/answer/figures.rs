@@ -3,10 +3,13 @@
 use std::fmt;
 
 use super::explain::Focus;
-use crate::analysis::figure::estimated_dollars;
-use crate::analysis::figure::{Figure, dollars, latency};
-use crate::analysis::marks::{cost_mark, interval, marked_cost, marked_latency, marked_requests};
-use crate::analysis::{CatchUp, RunContext, Stored, Traffic};
+use super::money::basis::{storage_in_words, storage_of_run};
+use super::money::clusters;
+use crate::analysis::figure::{Figure, latency};
+use crate::analysis::marks::{interval, marked_latency, marked_requests};
+use crate::analysis::{CatchUp, RunContext};
+use crate::cost::{KafkaCost, MonthlyCost, Stored, Traffic};
+use crate::model::amounts::dollars;
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::grouped;
 
@@ -32,15 +35,6 @@ pub(crate) struct CostBars {
     pub(crate) broker_usd: f64,
 }
 
-/// Selects which list of key figures shows the broker's cost.
-#[derive(Clone, Copy)]
-pub(super) enum BrokerCost {
-    /// The store's figures include the broker's price, or the estimate for Kafka.
-    BesideStore,
-    /// Kafka was measured too, so its cost is among its own figures.
-    OnKafkaSide,
-}
-
 impl KeyFigure {
     pub(super) fn new(name: impl Into<String>, value: String, note: String) -> Self {
         Self {
@@ -53,11 +47,7 @@ impl KeyFigure {
     }
 
     /// The figures of a rate.
-    pub(super) fn of_rate(
-        step: &StepReport,
-        context: &RunContext,
-        broker_cost: BrokerCost,
-    ) -> Vec<Self> {
+    pub(super) fn of_rate(step: &StepReport, context: &RunContext) -> Vec<Self> {
         let mut figures = Vec::new();
         figures.extend(Self::latency(step, context));
         for percentile in context.percentiles(step) {
@@ -73,7 +63,7 @@ impl KeyFigure {
             return figures;
         }
         if !step.has_store() {
-            figures.push(Self::kafka_cost(step, context));
+            figures.extend(Self::kafka_cost(step, context));
             return figures;
         }
 
@@ -82,23 +72,16 @@ impl KeyFigure {
             figures.push(Self::stored(stored, step, context));
         }
 
-        let store_cost = Self::store_cost(step, context);
-        match broker_cost {
-            BrokerCost::BesideStore => {
-                figures.push(store_cost.with_broker_price(step, context));
-                figures.extend(Self::kafka_estimate("on Kafka, estimated", step, context));
-            }
-            BrokerCost::OnKafkaSide => figures.push(store_cost),
-        }
+        figures.extend(Self::costs_beside_kafka(step, context));
         figures
     }
 
     /// The figures of several sides, each prefixed with the name of its side.
-    pub(super) fn by_side(sides: &[Focus], broker_cost: BrokerCost) -> Vec<Self> {
+    pub(super) fn by_side(sides: &[Focus]) -> Vec<Self> {
         let mut figures = Vec::new();
         for (index, focus) in sides.iter().enumerate() {
             let side_name = focus.side.name().unwrap_or_default();
-            for mut figure in Self::of_rate(focus.shown, focus.side.context, broker_cost) {
+            for mut figure in Self::of_rate(focus.shown, focus.side.context) {
                 figure.name = format!("{side_name}: {}", figure.name);
                 figure.side = Some(index);
                 figures.push(figure);
@@ -182,7 +165,7 @@ impl KeyFigure {
         let mut note = format!(
             "{} objects, {}{}; includes {} of checkpoints",
             stored.count(),
-            Stored::retention_phrase(context.retention_seconds),
+            Stored::retention_phrase(context.deployment.retention_seconds()),
             context.on_average(step),
             checkpoints.size()
         );
@@ -205,13 +188,14 @@ impl KeyFigure {
     fn store_cost(step: &StepReport, context: &RunContext) -> Self {
         let name = if !context.shows_dollars() {
             "the same traffic on S3, a month"
-        } else if context.is_billed {
+        } else if context.deployment.is_billed {
             "cost a month"
         } else {
             "would cost a month"
         };
 
         let mut note = format!("on {}{}", context.prices, context.on_average(step));
+        note += &format!(", {}", storage_of_run(step, context));
         if !step.has_steady_state() {
             note += ", with the run's start and end";
         }
@@ -224,41 +208,65 @@ impl KeyFigure {
         if let Some(region) = &context.other_region {
             note += &format!("; {region} has prices of its own");
         }
-        Self::new(name, marked_cost(step), note)
+        Self::new(name, MonthlyCost::of_run(step).to_string(), note)
     }
 
-    /// Adds the broker's price to the figure of the store's cost, if the user gave a price.
-    fn with_broker_price(mut self, step: &StepReport, context: &RunContext) -> Self {
-        if let Some(broker_usd) = context.broker_usd {
-            self.note += &format!("; the broker costs {}", dollars(broker_usd));
-            self.bars = Some(CostBars {
+    /// The store's cost, followed by Kafka's unless Kafka has run and so has figures of its own.
+    fn costs_beside_kafka(step: &StepReport, context: &RunContext) -> Vec<Self> {
+        let mut store = Self::store_cost(step, context);
+        let Some(costs) = context.cost_comparison(step) else {
+            return vec![store];
+        };
+        if !costs.is_fair() || !context.kafka_runs.is_empty() {
+            return vec![store];
+        }
+
+        if let Some(broker_usd) = costs.kafka.given_usd {
+            store.note += &format!("; the broker costs {}", dollars(broker_usd));
+            store.bars = Some(CostBars {
                 store_name: context.label(step),
-                store_usd: step.usd_with_polling(),
+                store_usd: costs.store.cost.high_usd(),
                 broker_usd,
             });
         }
-        self
+        let mut figures = vec![store];
+        figures.extend(Self::estimates("on Kafka", step, context));
+        figures
     }
 
-    /// The cost of a rate that ran on Kafka: the estimate, or the price that the user gave.
-    fn kafka_cost(step: &StepReport, context: &RunContext) -> Self {
-        if let Some(estimate) = Self::kafka_estimate("cost a month, estimated", step, context) {
-            return estimate;
-        }
-        let (value, note) = match context.broker_usd {
-            Some(usd) => (dollars(usd), "from --broker-cost-per-month"),
+    /// The cost of a rate that ran on Kafka: the estimates, or the price that the user gave.
+    fn kafka_cost(step: &StepReport, context: &RunContext) -> Vec<Self> {
+        const NAME: &str = "cost a month";
+        let (value, note) = match context.kafka_cost(step) {
+            Some(KafkaCost::Estimated(_)) => return Self::estimates(NAME, step, context),
+            Some(KafkaCost::Given(usd)) => (dollars(usd), "from --broker-cost-per-month"),
             None => ("unknown".to_owned(), "give --broker-cost-per-month"),
         };
-        Self::new("cost a month", value, note.to_owned())
+        vec![Self::new(NAME, value, note.to_owned())]
     }
 
-    /// The estimated cost of the topic on Kafka; `None` if the user gave the broker's price, or
-    /// didn't ask for an estimate.
-    fn kafka_estimate(name: &str, step: &StepReport, context: &RunContext) -> Option<Self> {
-        let cost = context.requested_estimate(step)?;
-        let value = format!("{} + machines", estimated_dollars(cost.usd_per_month()));
-        let note = cost.parts() + &context.on_average(step);
-        Some(Self::new(name, value, note))
+    /// A figure for each cluster on which the run's topic is estimated.
+    fn estimates(name: &str, step: &StepReport, context: &RunContext) -> Vec<Self> {
+        let Some(side) = context.kafka_side.as_sent_in(step) else {
+            return Vec::new();
+        };
+        let storage = storage_in_words(&side.topic, side.retention_seconds);
+        let average = context.on_average(step);
+
+        let mut figures = Vec::new();
+        for cost in side
+            .cost(context.deployment.billed_rate(step.rate))
+            .estimates()
+        {
+            let value = format!("{} + machines", dollars(cost.usd_per_month));
+            let note = format!("estimated{average}, {storage}; {}", clusters::parts(cost));
+            figures.push(Self::new(
+                format!("{name}, {}", cost.cluster.name),
+                value,
+                note,
+            ));
+        }
+        figures
     }
 }
 
@@ -289,15 +297,23 @@ fn request_cost_note(step: &StepReport, context: &RunContext) -> String {
         Some(bill) => bill.parts.storage,
         None => step.cost.storage_usd_per_month,
     };
-    let requests_usd = step.total_usd() - storage_usd - step.cost.machines_usd_per_month;
-    let mut note = format!("{}{} for requests", cost_mark(step), dollars(requests_usd));
+    let cost = MonthlyCost::of_run(step);
+    let requests_usd = cost.low_usd - storage_usd - step.cost.machines_usd_per_month;
+    let mut note = format!(
+        "{}{} for the counted requests",
+        cost.mark(),
+        dollars(requests_usd)
+    );
 
     let counts_retention = step.bill.is_some() || !step.retention.is_empty();
-    if context.retention_seconds.is_some() && !counts_retention {
+    if context.deployment.retention_seconds().is_some() && !counts_retention {
         note += ", not counting the requests of retention";
     }
-    if context.bill_lacks_polls(step) {
-        note += "; polling on a cloud store would cost extra";
+    if context.deployment.bill_lacks_polls(step) {
+        note += &format!(
+            "; up to {} for polling on a cloud store",
+            dollars(cost.polling_usd)
+        );
     }
     note
 }

@@ -4,17 +4,18 @@
 //! After the settings and the caveats, the short answer makes at most three remarks. It takes the
 //! kinds in this order:
 //!
-//! 1. the cost beside Kafka
+//! 1. which side is cheaper
 //! 2. why a rate fails
-//! 3. in a plan, the break-even with Kafka; otherwise, where the latency comes from
-//! 4. what would save money, if the answer has dollars
-//! 5. a hint on the method
+//! 3. Kafka's cost, and both costs at Kafka's default retention if none was given
+//! 4. where the latency comes from
+//! 5. what would save money, if the answer has dollars
+//! 6. a hint on the method
 
 use super::caveat::Caveat;
 use super::finding_list::FindingList;
-use super::money::CostComparison;
+use super::money::CostFinding;
 use super::wording::sentence;
-use crate::analysis::Saving;
+use crate::cost::Saving;
 
 const MAX_REMARKS: usize = 3;
 
@@ -28,13 +29,11 @@ pub(super) struct Findings {
     /// short answer shows all of these conditions.
     pub(super) conditions: FindingList<String>,
     pub(super) caveats: FindingList<Caveat>,
-    pub(super) costs: Option<CostComparison>,
-    /// The assumptions behind the table's costs, shown if `costs` is `None`.
+    pub(super) costs: Option<CostFinding>,
+    /// The assumptions behind the cost of a run on Kafka, shown if `costs` is `None`.
     pub(super) assumptions: Option<String>,
     /// The reasons that prevent a better verdict, such as why the next rate fails.
     pub(super) reasons: FindingList<String>,
-    /// The rate from which a planned workload is cheaper on the store than on Kafka.
-    pub(super) break_even: FindingList<String>,
     /// Where the latency comes from.
     pub(super) delays: FindingList<String>,
     pub(super) saving: Option<Saving>,
@@ -89,16 +88,19 @@ impl Findings {
 
     /// The sentences that may become remarks, grouped by kind of finding. The most important kind
     /// comes first.
-    fn possible_remarks(&self) -> [Vec<String>; 6] {
+    fn possible_remarks(&self) -> [Vec<String>; 7] {
         let costs = match (&self.costs, &self.assumptions) {
-            (Some(costs), _) => vec![sentence(&costs.to_string())],
+            (Some(costs), _) => vec![costs.remark()],
             (None, Some(assumptions)) => vec![sentence(assumptions)],
             (None, None) => Vec::new(),
         };
+        let kafka = self.costs.as_ref().and_then(CostFinding::kafka_clause);
+        let week = self.costs.as_ref().and_then(CostFinding::week_clause);
         [
             costs,
             self.reasons.sentences(&self.sides),
-            self.break_even.sentences(&self.sides),
+            kafka.iter().map(|clause| sentence(clause)).collect(),
+            week.iter().map(|clause| sentence(clause)).collect(),
             self.delays.sentences(&self.sides),
             self.saving.iter().map(Saving::to_string).collect(),
             self.hints.sentences(&self.sides),

@@ -36,20 +36,21 @@ use super::{Completion, Decision, ExamplePrograms};
 use crate::model::units::Rate;
 use crate::model::variant::distinct;
 use findings::Findings;
-use money::CostComparison;
-use wording::headline;
+use wording::{headline, mark};
 
 pub(crate) use figures::{CostBars, KeyFigure};
 pub(crate) use findings::Sentences;
+pub(crate) use money::basis::cost_basis;
+pub(crate) use plan::{PlanAnswer, PlannedRate};
 pub(crate) use side::Side;
 pub(super) use table::RowNames;
 pub(crate) use table::Table;
-pub(crate) use tune::{cheapest, expense};
+pub(crate) use tune::cheapest;
 
 const NO_OBJECTIVE: &str =
     "latency didn't count, since no objective was given: add one, such as --slo 'p99<1s'";
-const NO_POLLS: &str = "the real bill would be higher: this store notified consumers of commits, \
-                        but cloud stores need polling. Measure that with --poll adaptive";
+const NO_POLLS: &str = "the higher amount includes an estimate of polling, since cloud stores don't \
+                        notify consumers as this store did. Measure it with --poll adaptive";
 
 #[derive(Clone, Debug)]
 pub(crate) struct Answer {
@@ -91,12 +92,7 @@ impl Answer {
 
     /// The symbol that stands before the headline.
     pub(crate) fn mark(&self) -> char {
-        match self.decision {
-            Some(Decision::Met) => '✓',
-            Some(Decision::Missed) => '✗',
-            Some(Decision::Undecided) => '?',
-            None => '•',
-        }
+        mark(self.decision)
     }
 
     /// Whether the store costs more than the broker, or may do so.
@@ -104,16 +100,7 @@ impl Answer {
         self.findings
             .costs
             .as_ref()
-            .is_some_and(CostComparison::costs_more)
-    }
-
-    /// Whether the first remark lists the assumptions behind the estimate of Kafka's cost. This is
-    /// meaningful only if the table shows such an estimate.
-    pub(crate) fn explains_estimate(&self) -> bool {
-        match &self.findings.costs {
-            Some(costs) => costs.is_against_estimate(),
-            None => self.findings.assumptions.is_some(),
-        }
+            .is_some_and(|finding| finding.costs.may_cost_more())
     }
 
     /// Whether the objective is met, and the store costs no more than the broker.
@@ -150,15 +137,15 @@ impl Answer {
             self.table = Table::from_sides(naming, sides);
         }
 
-        if !sides.iter().any(|side| side.context.shows_dollars()) {
+        let shows_dollars = sides.iter().any(|side| side.context.shows_dollars());
+        let runs = sides.iter().flat_map(Side::runs);
+        if shows_dollars && let Some(basis) = cost_basis(runs) {
+            self.findings.conditions.add(basis);
+        }
+        if !shows_dollars {
             self.findings.leave_saving_to_report();
         } else if sides.iter().any(Side::relies_on_a_bill_without_polls) {
-            if self.findings.costs.is_some() {
-                // The comparison of costs already mentions the polls in the short answer.
-                self.findings.details.add(NO_POLLS);
-            } else {
-                self.findings.hints.add(NO_POLLS);
-            }
+            self.findings.hints.add(NO_POLLS);
         }
 
         if completion.covers_all_runs() && sides.iter().all(Side::has_delivered_everything) {

@@ -6,6 +6,7 @@ use super::finding_list::FindingList;
 use super::wording::{place_and_duration, sentence};
 use crate::analysis::workload::Workload;
 use crate::analysis::{ResultSet, Sweep};
+use crate::model::amounts::counted;
 use crate::model::result::RunInfo;
 
 impl ResultSet {
@@ -73,7 +74,7 @@ fn workload(sweeps: &[Sweep]) -> String {
 
     let mut all_roles: Vec<_> = sweeps
         .iter()
-        .map(|sweep| roles(&sweep.rates[0].run))
+        .map(|sweep| roles_in_words(&sweep.rates[0].run))
         .collect();
     all_roles.dedup();
     if let [roles] = all_roles.as_slice() {
@@ -91,7 +92,7 @@ fn workload(sweeps: &[Sweep]) -> String {
     sentence(&clause)
 }
 
-fn roles(info: &RunInfo) -> String {
+pub(super) fn roles_in_words(info: &RunInfo) -> String {
     let producers = counted(info.run.producers.into(), "producer");
     let consumers = counted(info.run.all_consumers().into(), "consumer");
     format!("{producers}, {consumers}")
@@ -106,11 +107,6 @@ fn origin(info: &RunInfo) -> String {
     if let Some(workers) = info.workers {
         return format!("{text} on {}.", counted(workers.into(), "worker"));
     }
-    let processors = counted(info.machine.processors, "processor");
+    let processors = counted(info.machine.processors as u64, "processor");
     format!("{text} on {processors} ({}).", info.machine.cpu)
-}
-
-fn counted(count: usize, noun: &str) -> String {
-    let plural = if count == 1 { "" } else { "s" };
-    format!("{count} {noun}{plural}")
 }

@@ -4,7 +4,6 @@
 use std::cmp::Reverse;
 
 use super::explain::{Focus, store_conditions};
-use super::figures::BrokerCost;
 use super::findings::Findings;
 use super::table::Row;
 use super::verdict::success_phrase;
@@ -125,7 +124,7 @@ impl Answer {
         // A ranking is neither good nor bad news.
         let decision = None;
         let mut answer = Self::new(decision, &verdict, focuses.first()?.shown.rate);
-        answer.figures = KeyFigure::by_side(&focuses, BrokerCost::BesideStore);
+        answer.figures = KeyFigure::by_side(&focuses);
         answer.measured = place_and_duration_at(sweeps, answer.rate);
 
         let findings = &mut answer.findings;

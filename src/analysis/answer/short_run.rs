@@ -3,6 +3,7 @@
 use crate::analysis::assessment::Doubt;
 use crate::analysis::marks::range;
 use crate::analysis::{Decision, RunContext};
+use crate::cost::CostDoubt;
 use crate::model::config::MAX_UNTIL_DECIDED;
 use crate::model::result::{Outcome, StepReport};
 
@@ -55,10 +56,10 @@ impl ShortRun {
                 {
                     run.add_rough(Some(percentile), None);
                 }
-                Doubt::TooShortForBill if context.shows_dollars() => {
+                Doubt::Cost(CostDoubt::TooShort) if context.shows_dollars() => {
                     run.rough_bill = Some("the cost")
                 }
-                Doubt::TooShortForBill => run.rough_bill = Some("the requests"),
+                Doubt::Cost(CostDoubt::TooShort) => run.rough_bill = Some("the requests"),
                 _ => {}
             }
         }

@@ -20,6 +20,11 @@ impl<'a> Side<'a> {
         self.name.as_deref()
     }
 
+    /// Each result with its settings.
+    pub(super) fn runs(&self) -> impl Iterator<Item = (&'a StepReport, &'a RunContext)> {
+        self.steps.iter().map(|&step| (step, self.context))
+    }
+
     pub(super) fn step_at(&self, rate: Rate) -> Option<&'a StepReport> {
         self.steps.iter().copied().find(|step| step.rate == rate)
     }
@@ -67,12 +72,12 @@ impl<'a> Side<'a> {
     pub(super) fn relies_on_a_bill_without_polls(&self) -> bool {
         let context = self.context;
         if let Some(step) = self.highest_passed()
-            && context.bill_lacks_polls(step)
+            && context.deployment.bill_lacks_polls(step)
         {
             return true;
         }
         self.first_failed().is_some_and(|step| {
-            context.assess(step).is_too_expensive() && context.bill_lacks_polls(step)
+            context.assess(step).is_too_expensive() && context.deployment.bill_lacks_polls(step)
         })
     }
 

@@ -1,9 +1,8 @@
 //! The answer of a sweep or a single rate. Most other answers build on it.
 
 use super::explain::Focus;
-use super::figures::BrokerCost;
 use super::findings::Findings;
-use super::money::{Broker, CostComparison};
+use super::money::CostFinding;
 use super::wording::place_and_duration;
 use super::{Answer, KeyFigure, Side};
 
@@ -24,13 +23,8 @@ impl Answer {
         let step = focus.shown;
         let context = focus.side.context;
 
-        let broker = Broker {
-            name: "the broker",
-            step,
-            context,
-        };
         let mut findings = Findings {
-            costs: CostComparison::new(step, context, &broker),
+            costs: CostFinding::of_run(step, focus.side),
             saving: context.savings(step).first().copied(),
             ..Findings::default()
         };
@@ -46,7 +40,7 @@ impl Answer {
         Self {
             findings,
             failed_rate: focus.failed.map(|step| step.rate),
-            figures: KeyFigure::of_rate(step, context, BrokerCost::BesideStore),
+            figures: KeyFigure::of_rate(step, context),
             example_programs: context.example_programs(step),
             measured: place_and_duration(&[(step, context)]),
             ..Self::new(Some(decision), verdict, step.rate)
@@ -60,6 +54,7 @@ mod tests {
     use crate::analysis::RunContext;
     use crate::analysis::answer::RowNames;
     use crate::analysis::fixtures::nothing_measured;
+    use crate::cost::KafkaSide;
     use crate::model::result::{Outcome, RunInfo, StepReport};
     use crate::model::store::{StoreKind, StoreTraits};
     use crate::model::tests::info_of;
@@ -155,7 +150,10 @@ mod tests {
             .into();
         let context = &RunContext {
             objective,
-            broker_usd: Some(400.0),
+            kafka_side: KafkaSide {
+                given_usd: Some(400.0),
+                ..KafkaSide::default()
+            },
             ..RunContext::default()
         };
         let [low, mut high] = ["1k", "20k"].map(|rate| step(rate, Outcome::Sustained));

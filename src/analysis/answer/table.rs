@@ -1,10 +1,10 @@
 //! The one table of an answer.
 
 use super::Side;
-use crate::analysis::figure::estimated_dollars;
-use crate::analysis::figure::{Figure, dollars, latency};
-use crate::analysis::marks::{marked_cost, marked_latency, marked_requests, range};
-use crate::analysis::{CatchUp, RunContext, Stored};
+use crate::analysis::figure::{Figure, latency};
+use crate::analysis::marks::{marked_latency, marked_requests, range};
+use crate::analysis::{CatchUp, RunContext};
+use crate::cost::{MonthlyCost, Stored};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;
 use crate::model::variant::{
@@ -12,8 +12,6 @@ use crate::model::variant::{
 };
 
 const RATE_HEADING: &str = "rate/s";
-/// What follows the dollars in a cell with Kafka's estimate.
-const ESTIMATE_SUFFIX: &str = "+ machines (estimate)";
 
 /// A table with one row for each rate, side or candidate. The text of a cell includes its unit.
 #[derive(Clone, Debug, Default)]
@@ -63,7 +61,7 @@ impl Row {
     }
 
     /// Adds a cell that stays empty if there is no text.
-    fn push_optional(&mut self, heading: &str, text: Option<String>) {
+    pub(super) fn push_optional(&mut self, heading: &str, text: Option<String>) {
         self.push(heading, text.unwrap_or_default());
     }
 }
@@ -102,15 +100,6 @@ impl Table {
         }
     }
 
-    /// Replaces each estimate of Kafka's cost with a pointer to the report.
-    pub(crate) fn hide_estimates(&mut self) {
-        for cell in self.rows.iter_mut().flatten() {
-            if cell.ends_with(ESTIMATE_SUFFIX) {
-                *cell = "see the report".to_owned();
-            }
-        }
-    }
-
     /// Builds a row for each rate of each side.
     pub(super) fn from_sides(naming: RowNames, sides: &[Side]) -> Self {
         Self::with_cheapest(naming, sides, |_, _| false)
@@ -133,10 +122,12 @@ impl Table {
         let columns = Columns::new(naming, &steps);
         let mut rows = Vec::new();
         for (side, step) in steps {
-            let choice = if is_cheapest(side, step) {
+            let choice = if !is_cheapest(side, step) {
+                ""
+            } else if side.context.kafka_runs.is_empty() {
                 "cheapest"
             } else {
-                ""
+                "the store's cheapest"
             };
             let mut row = columns.row(side, step);
             row.push("choice", choice.to_owned());
@@ -239,7 +230,7 @@ fn push_resources(row: &mut Row, step: &StepReport, context: &RunContext) {
     );
 
     let stored = Stored::predicted(step, &context.deployment);
-    let (kept, growth) = match context.retention_seconds {
+    let (kept, growth) = match context.deployment.retention_seconds() {
         Some(_) => (stored, None),
         None => (None, stored),
     };
@@ -288,23 +279,12 @@ fn cost_cell(step: &StepReport, context: &RunContext) -> Option<String> {
         return None;
     }
     if !step.has_store() {
-        return match context.kafka_estimate(step) {
-            Some(estimate) => Some(estimate_cell(estimate.usd_per_month())),
-            None => context.broker_usd.map(dollars),
-        };
+        return context.kafka_cost(step).map(|cost| cost.to_string());
     }
 
-    let mut cell = marked_cost(step);
-    if let Some(fewer) = step.fewer_commits {
-        cell += &format!(" to {}", dollars(fewer.usd_per_month));
-    }
-    if !context.is_billed {
+    let mut cell = MonthlyCost::of_run(step).to_string();
+    if !context.deployment.is_billed {
         cell += &format!(" at {} prices", context.price_list());
     }
     Some(cell)
-}
-
-/// An estimate of Kafka's cost, in the form that [`Table::hide_estimates`] recognises.
-pub(super) fn estimate_cell(usd_per_month: f64) -> String {
-    format!("{} {ESTIMATE_SUFFIX}", estimated_dollars(usd_per_month))
 }

@@ -1,9 +1,7 @@
 //! The answer that compares a store with Kafka.
 
 use super::explain::Focus;
-use super::figures::BrokerCost;
 use super::findings::Findings;
-use super::money::{Broker, CostComparison};
 use super::wording::{headline, place_and_duration};
 use super::{Answer, KeyFigure, NO_OBJECTIVE, Side};
 use crate::analysis::Decision;
@@ -53,15 +51,8 @@ impl Answer {
         let detail = format!("the figures are those of {} messages/s", rate.grouped());
         findings.details.add(detail);
 
-        // Kafka's estimate uses the bytes that Kafka's own run sent.
-        let broker = Broker {
-            name: "Kafka",
-            step: on_kafka.shown,
-            context: kafka.context,
-        };
-        findings.costs = CostComparison::new(on_store.shown, store.context, &broker);
         if let Some(costs) = &findings.costs
-            && costs.surely_costs_more()
+            && costs.is_surely_lost()
         {
             answer.headline += " Kafka costs less.";
         }
@@ -70,7 +61,7 @@ impl Answer {
             (on_store.shown, store.context),
             (on_kafka.shown, kafka.context),
         ]);
-        answer.figures = KeyFigure::by_side(&[on_store, on_kafka], BrokerCost::OnKafkaSide);
+        answer.figures = KeyFigure::by_side(&[on_store, on_kafka]);
         Some(answer)
     }
 }
@@ -105,8 +96,10 @@ fn add_differences(findings: &mut Findings, on_store: &Focus, kafka: &Side) {
     let store = on_store.side;
     let store_name = store.context.name(on_store.shown);
 
-    if store.context.compresses != kafka.context.compresses {
-        let name = if store.context.compresses {
+    if store.context.deployment.topic.is_compressed()
+        != kafka.context.deployment.topic.is_compressed()
+    {
+        let name = if store.context.deployment.topic.is_compressed() {
             store_name
         } else {
             "Kafka"
@@ -175,6 +168,7 @@ mod tests {
     use super::*;
     use crate::analysis::RunContext;
     use crate::analysis::fixtures::{costing, nothing_measured, paused};
+    use crate::cost::KafkaSide;
     use crate::model::result::{Outcome, StepReport, TransportKind};
 
     fn named_side<'a>(steps: &'a [StepReport], context: &'a RunContext) -> Side<'a> {
@@ -186,7 +180,11 @@ mod tests {
     }
 
     fn compared(store: &[StepReport], kafka: &[StepReport], context: &RunContext) -> Answer {
-        let store = named_side(store, context);
+        let mut paired = context.clone();
+        for step in kafka {
+            paired.add_kafka_run(step, context);
+        }
+        let store = named_side(store, &paired);
         let kafka = named_side(kafka, context);
         let is_lower_bound = false;
         Answer::from_transports(&store, &kafka, is_lower_bound).unwrap()
@@ -291,7 +289,7 @@ mod tests {
                 None,
                 true,
                 "so does Kafka.",
-                "Kafka: cost a month, estimated: $",
+                "Kafka: cost a month, tuned: $",
             ),
             (
                 "p99<280ms",
@@ -304,8 +302,10 @@ mod tests {
         ] {
             let context = &RunContext {
                 objective: vec![limit.parse().unwrap()],
-                broker_usd,
-                is_billed: true,
+                kafka_side: KafkaSide {
+                    given_usd: broker_usd,
+                    ..KafkaSide::default()
+                },
                 ..RunContext::default()
             };
             let answer = compared(&[costing(usd)], std::slice::from_ref(&kafka), context);

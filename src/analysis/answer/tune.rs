@@ -7,28 +7,10 @@ use super::wording::headline;
 use super::{Answer, NO_OBJECTIVE, Side};
 use crate::analysis::marks::intervals_overlap;
 use crate::analysis::notes::obstacles;
-use crate::analysis::{Change, Decision, Sweep, Traffic};
+use crate::analysis::{Decision, Sweep};
+use crate::cost::{Change, expense};
 use crate::model::config::CommitInterval;
-use crate::model::result::{Outcome, StepReport};
-
-/// The key for sorting runs by cost. Dollars are compared first. The number of requests breaks a
-/// tie, as on a store whose requests are free.
-#[derive(Clone, Copy, Debug, PartialEq, PartialOrd)]
-pub(crate) struct Expense {
-    usd_per_month: f64,
-    requests_per_second: f64,
-}
-
-pub(crate) fn expense(step: &StepReport) -> Expense {
-    let mut requests_per_second = Traffic::measured(step).load().requests();
-    if let Some(fewer) = step.fewer_commits {
-        requests_per_second *= fewer.expected_per_second / fewer.measured_per_second;
-    }
-    Expense {
-        usd_per_month: step.usd_with_polling(),
-        requests_per_second,
-    }
-}
+use crate::model::result::Outcome;
 
 /// The cheapest candidate that is sustained and meets the objective. A candidate that was cut
 /// short counts only if no other one passes.

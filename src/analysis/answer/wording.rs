@@ -4,6 +4,16 @@ use crate::analysis::{Decision, RunContext};
 use crate::model::result::StepReport;
 use crate::model::units::grouped;
 
+/// The symbol that stands before a headline.
+pub(super) fn mark(decision: Option<Decision>) -> char {
+    match decision {
+        Some(Decision::Met) => '✓',
+        Some(Decision::Missed) => '✗',
+        Some(Decision::Undecided) => '?',
+        None => '•',
+    }
+}
+
 /// Turns the clause `verdict` into the first sentence of an answer.
 pub(super) fn headline(decision: Option<Decision>, verdict: &str) -> String {
     match decision {
@@ -21,6 +31,12 @@ pub(super) fn sentence(clause: &str) -> String {
         }
         _ => format!("{clause}."),
     }
+}
+
+/// Turns each clause into a sentence, and joins them.
+pub(super) fn paragraph(clauses: &[String]) -> String {
+    let sentences: Vec<_> = clauses.iter().map(|clause| sentence(clause)).collect();
+    sentences.join(" ")
 }
 
 /// Joins phrases as in `a, b and c`.

@@ -1,8 +1,8 @@
 //! The reasons why a figure of a run can't be taken as it stands.
 
 use super::Check;
-use super::cost::{BillRange, cost_doubts};
-use crate::model::result::{FewerCommits, StepReport};
+use crate::cost::{CostDoubt, MonthlyCost};
+use crate::model::result::StepReport;
 use crate::model::variant::distinct;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -26,24 +26,19 @@ pub(in crate::analysis) enum Doubt {
     },
     /// An interruption has cut off the slowest messages.
     CutOff,
-    TooShortForBill,
-    /// The cost varied during the run. Older results don't have the range of its thirds.
-    UnevenBill(Option<BillRange>),
-    FewerCommits(FewerCommits),
+    Cost(CostDoubt),
 }
 
 impl Doubt {
     pub(in crate::analysis) fn is_about_cost(&self) -> bool {
-        matches!(
-            self,
-            Self::TooShortForBill | Self::UnevenBill(_) | Self::FewerCommits(_)
-        )
+        matches!(self, Self::Cost(_))
     }
 }
 
 /// The doubts about the verdict, the cost, the p99, and the percentiles that `checks` limit.
 pub(super) fn doubts(step: &StepReport, checks: &[Check]) -> Vec<Doubt> {
-    let mut doubts = cost_doubts(step);
+    let cost = MonthlyCost::of_run(step);
+    let mut doubts: Vec<_> = cost.doubts.into_iter().map(Doubt::Cost).collect();
     if step.tentative {
         doubts.push(Doubt::UnknownTrend);
     }

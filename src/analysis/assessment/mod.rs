@@ -3,7 +3,6 @@
 
 mod causes;
 mod check;
-mod cost;
 mod doubt;
 
 use self::causes::{OtherLimit, causes, has_fallen_behind};
@@ -12,10 +11,6 @@ use crate::model::cause::{Cause, MachineSign};
 use crate::model::result::{Outcome, StepReport};
 
 pub(crate) use check::{Check, Decision};
-pub(super) use cost::{
-    BillRange, cost_doubts, cost_may_cross, has_rough_cost, has_rough_traffic, is_uneven,
-    uneven_excess_usd,
-};
 pub(super) use doubt::{Doubt, percentile_doubt};
 
 pub(crate) struct Assessment {

@@ -14,9 +14,9 @@ use std::collections::BTreeSet;
 
 use strum::Display;
 
-use super::cost_calculator::commits::COMMIT_TOLERANCE;
 use super::figure::Figure;
 use super::welch::{LEVEL, LogRatio, MIN_RUNS, holm};
+use crate::cost::COMMIT_TOLERANCE;
 use crate::model::record::{ComparedFigure, ComparisonRecord};
 use crate::model::result::StepReport;
 use crate::model::units::Rate;

@@ -5,6 +5,7 @@ use super::{RunSet, is_mixed};
 use crate::analysis::answer::currency::Currency;
 use crate::analysis::settings::later_kafka_defaults;
 use crate::analysis::welch::MIN_RUNS;
+use crate::cost::MonthlyCost;
 use crate::model::result::StepReport;
 use crate::model::units::Rate;
 
@@ -94,7 +95,10 @@ fn on_costs(before: &RunSet, after: &RunSet) -> Vec<&'static str> {
              older results lack",
         );
     }
-    if steps.iter().any(|step| step.polling_usd() > 0.0) {
+    if steps
+        .iter()
+        .any(|step| MonthlyCost::of_run(step).polling_usd > 0.0)
+    {
         notes.push("the cost includes an estimate of the polls that notifications saved");
     }
     notes

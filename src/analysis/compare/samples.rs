@@ -3,6 +3,7 @@
 use super::{Point, RunSet};
 use crate::analysis::figure::{Figure, NoValue, Unit};
 use crate::analysis::welch::MIN_RUNS;
+use crate::cost::MonthlyCost;
 use crate::model::result::{Outcome, StepReport};
 
 /// Why a figure can't be compared at a rate.
@@ -72,7 +73,7 @@ impl<'a> RateRuns<'a> {
         // Older results have no `bill`. If any run lacks it, all runs are compared by `cost` plus
         // polling.
         if figure == Figure::Cost && self.iter().any(|other| other.bill.is_none()) {
-            value = run.cost.usd_per_month() + run.polling_usd();
+            value = run.cost.usd_per_month() + MonthlyCost::of_run(run).polling_usd;
         }
         if value > 0.0 {
             Ok(value)

@@ -8,7 +8,7 @@ use s3mq_queue::{Delivery, Queue, storage};
 
 use super::tables::Bench;
 use super::*;
-use crate::analysis::Deployment;
+use crate::cost::Deployment;
 use crate::model::cost::Load;
 use crate::transport::delta::connect_store;
 

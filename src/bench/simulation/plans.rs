@@ -1,8 +1,8 @@
 //! What is planned is what a bench then counts.
 
 use super::tables::{Bench, Finished};
-use crate::analysis::plan::{Place, Plan, RatePlan};
-use crate::model::config::defaults;
+use crate::analysis::fixtures::plan_of;
+use crate::cost::plan::RatePlan;
 use crate::model::workload::Records;
 
 fn check(rate: u32, flags: &str) {
@@ -15,7 +15,7 @@ pub(super) fn check_bench(
     records: Option<&Records>,
     flags: &str,
 ) -> (RatePlan, Finished) {
-    let plan = plan_of(bench, records);
+    let plan = plan_of(&bench.info, records, bench.rate);
     let finished = bench.run();
 
     let puts = sum_of(&finished, &["data_puts", "commit_puts"]) as f64;
@@ -41,19 +41,6 @@ pub(super) fn check_bench(
         );
     }
     (plan, finished)
-}
-
-/// The plan for one run of a bench.
-fn plan_of(bench: &Bench, records: Option<&Records>) -> RatePlan {
-    let plan = Plan::new(
-        &bench.info,
-        records,
-        &[bench.rate],
-        1,
-        &defaults(),
-        Place::EmbeddedStore,
-    );
-    plan.unwrap().rates.remove(0)
 }
 
 /// The sum of these fields of the summary.
@@ -120,17 +107,7 @@ fn a_plan_knows_what_each_type_of_subscription_reads() {
             format!("--subscription a,b --subscription-type {kind} --consumers 2 --keys 100");
         let flags = "--seconds-to-stream 9 --autocommit-duration-ms 500 --message-size 8KiB";
         let bench = Bench::at(50, &format!("{roles} {flags}"));
-        let plan = Plan::new(
-            &bench.info,
-            None,
-            &[bench.rate],
-            1,
-            &defaults(),
-            Place::EmbeddedStore,
-        )
-        .unwrap()
-        .rates
-        .remove(0);
+        let plan = plan_of(&bench.info, None, bench.rate);
         let (finished, [least, most], bytes) = (
             bench.run(),
             plan.usd_per_month,

@@ -5,8 +5,7 @@ use tempfile::NamedTempFile;
 
 use super::plans::check_bench;
 use super::tables::Bench;
-use crate::analysis::plan::{Place, Plan};
-use crate::model::config::defaults;
+use crate::analysis::fixtures::plan_of;
 use crate::model::result::PayloadFile;
 use crate::model::workload::{KeyColumn, PayloadFormat, Records, RowTable};
 
@@ -120,22 +119,14 @@ fn kafka_is_estimated_from_the_json() {
     let orders = Orders::new(100, 1_000);
     let mut bench = orders.bench(100, "--seconds-to-stream 2");
     bench.info.kafka_prices.replicas = 3_u16.try_into().ok();
-    let plan = Plan::new(
-        &bench.info,
-        Some(&orders.records),
-        &[bench.rate],
-        1,
-        &defaults(),
-        Place::EmbeddedStore,
-    )
-    .unwrap();
-    let planned = json!(plan.rates[0].kafka);
+    let plan = plan_of(&bench.info, Some(&orders.records), bench.rate);
+    let planned = json!(plan.kafka);
     assert_near(
         planned["ingress_bytes_per_second"].as_f64().unwrap(),
         100.0 * orders.records.mean_bytes(),
         1e-9,
     );
-    bench.run().says(&crate::analysis::dollars(
-        plan.rates[0].kafka.usd_per_month(),
-    ));
+    bench
+        .run()
+        .says(&crate::model::amounts::dollars(plan.kafka.usd_per_month));
 }

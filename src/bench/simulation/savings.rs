@@ -1,9 +1,8 @@
 //! A change that a plan or an answer recommends saves as much as they predict.
 
 use super::tables::Bench;
-use crate::analysis::Change;
-use crate::analysis::plan::{Place, Plan};
-use crate::model::config::defaults;
+use crate::analysis::fixtures::plan_of;
+use crate::cost::Change;
 use crate::model::cost::Prices;
 use crate::model::result::PayloadFile;
 use crate::model::store::StoreKind;
@@ -41,16 +40,8 @@ fn check(
     assert_ne!(changed.summary["objective"], "missed");
     let saved = ran.number("/bill/usd_per_month") - changed.number("/bill/usd_per_month");
 
-    let plan = Plan::new(
-        &before.info,
-        records,
-        &[before.rate],
-        1,
-        &defaults(),
-        Place::EmbeddedStore,
-    )
-    .unwrap();
-    let planned = plan.rates[0].saving.unwrap();
+    let plan = plan_of(&before.info, records, before.rate);
+    let planned = plan.saving.unwrap();
     for predicted in [saving, planned] {
         // The plan may recommend another change than the one that was run.
         if predicted.change != saving.change {

@@ -9,7 +9,8 @@ use s3mq_testkit::{S3, run_seeded, set_round_trip};
 use serde_json::Value;
 
 use super::*;
-use crate::analysis::{RunContext, Saving};
+use crate::analysis::RunContext;
+use crate::cost::Saving;
 use crate::model::units::Seconds;
 use crate::transport::delta::{Table, Tables, connect_store};
 

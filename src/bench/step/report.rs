@@ -4,20 +4,18 @@ use std::time::Duration;
 
 use super::state::StepState;
 use super::{Measurement, Step};
-use crate::analysis::cost_calculator::steady_cost;
 use crate::analysis::timeline::WholeTimeline;
-use crate::analysis::{Deployment, RunContext};
 use crate::bench::growth::growth;
 use crate::bench::totals::{self, ConsumerTotals};
 use crate::bench::verdict::{Evidence, judge};
+use crate::cost::add_costs;
 use crate::measure::{Bounds, CONFIDENCE, Stage};
 use crate::model::bandwidth::{BandwidthLimit, ClientLimit, Direction};
 use crate::model::cause::Cause;
 use crate::model::cost::Cost;
-use crate::model::cost::bill::Loads;
 use crate::model::events::{CheckpointOutcome, ConsumerSummary, Mark, ProducerSummary};
 use crate::model::fleet::FleetReport;
-use crate::model::result::{Outcome, RssGrowth, RunInfo, StepReport, Verdict};
+use crate::model::result::{Outcome, RssGrowth, StepReport, Verdict};
 use crate::model::run::RunSettings;
 use crate::system::machine::LoadMeter;
 use s3mq_clock::Anchor;
@@ -175,17 +173,6 @@ fn rss_growth(timeline: &WholeTimeline, run: &RunSettings) -> RssGrowth {
 fn confidence_intervals(timeline: &WholeTimeline, run: &RunSettings) -> Vec<Bounds> {
     let percentiles = run.percentiles.with_defaults();
     timeline.sections.bounds(percentiles.iter(), CONFIDENCE)
-}
-
-/// Fills in the report's monthly costs.
-fn add_costs(step: &mut StepReport, info: &RunInfo, loads_in_thirds: Option<[Loads; 3]>) {
-    let deployment = Deployment::new(info);
-    step.cost = steady_cost(info, step);
-    step.bill = deployment.measured_bill(step);
-    if let Some(thirds) = loads_in_thirds {
-        step.thirds_usd_per_month = Some(thirds.map(|loads| deployment.usd_with(step, loads)));
-    }
-    RunContext::new(info).add_unmeasured_costs(step);
 }
 
 /// Finds the bottleneck of a step that wasn't sustained, and records it in the report. The client's

@@ -33,11 +33,12 @@ use super::parsing::given_options::GivenOptions;
 pub(super) enum Command {
     Profile(profile::Args),
     Bench(Box<bench::Args>),
-    /// Estimate what a bench would send, store and cost, without contacting a store
+    /// Estimate a topic's monthly cost on a store and on Kafka, without contacting either
     ///
-    /// It takes the options of `s3mq bench`.
+    /// It takes the options of `s3mq bench`, and --vary also takes `prices`. To see what a bench
+    /// itself would take, use `s3mq bench --dry-run`.
     #[command(override_usage = "s3mq plan [OPTIONS] --rate <PER_SECOND>")]
-    Plan(Box<bench::Args>),
+    Plan(Box<bench::PlanArgs>),
     Capacity(Box<capacity::Args>),
     Tune(Box<tune::Args>),
     Compare(compare::Args),

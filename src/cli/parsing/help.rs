@@ -94,10 +94,22 @@ const PAGES: [Page; 17] = [
     },
     Page {
         command: "plan",
-        options: &[WORKLOAD, RANGE, MESSAGES, &[RATE, COMMIT]],
+        options: &[
+            WORKLOAD,
+            RANGE,
+            MESSAGES,
+            &[
+                RATE,
+                COMMIT,
+                ("group-commit", "Let one producer commit for all"),
+                ("data-compression", "none, lz4 or zstd"),
+                ("compression-ratio", "How well your messages compress: 4"),
+                ("chart", "Draw the cost against the throughput"),
+            ],
+        ],
         examples: &[
             "s3mq plan --rate 20k --message-size 300B --retention 7d",
-            "s3mq plan --rate 20k --commit-interval 100ms --prices s3-express",
+            "s3mq plan --rate 20k --vary prices=s3-standard,s3-express",
         ],
     },
     Page {
@@ -457,7 +469,7 @@ const COMMANDS: [(&str, &[Summary]); 6] = [
             ),
             (
                 "plan",
-                "Estimate a bench's traffic and cost, without a store",
+                "Estimate the cost on S3 and on Kafka, without a store",
             ),
             (
                 "profile",

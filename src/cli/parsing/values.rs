@@ -18,7 +18,8 @@ use s3mq_queue::command::user_text;
 use s3mq_queue::storage::{LakePath, Prefix};
 
 /// The options that name a file or a directory to write.
-const OUTPUTS: [&str; 8] = [
+const OUTPUTS: [&str; 9] = [
+    "chart",
     "data-dir",
     "hlog-output-path",
     "output",

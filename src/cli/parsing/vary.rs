@@ -232,7 +232,9 @@ fn variable_option<'a>(command: &'a Command, name: &str) -> Result<&'a Arg, Stri
     if matches!(option.get_long(), Some("rate" | "rates")) {
         return Err("give several rates as --rates 1k,10k".to_owned());
     }
-    if !can_vary(option) {
+    // A bench runs on one store, but a plan needs none.
+    let is_planned_price = command.get_name() == "plan" && option.get_long() == Some("prices");
+    if !can_vary(option) && !is_planned_price {
         return Err(format!(
             "`{name}` can't vary, since all variants share it; run a bench for each value, and \
              name their directories in `s3mq report`"

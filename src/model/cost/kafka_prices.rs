@@ -56,6 +56,10 @@ pub(crate) struct KafkaPrices {
     pub(crate) fetch_from_followers: bool,
     /// Whether traffic between brokers is free.
     pub(crate) free_replication: bool,
+    /// Whether the disks keep only the last hour, and object storage keeps one copy of all messages.
+    // Like `rules`, it is written only if it is set.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) tiered_storage: bool,
     /// The price of a gigabyte (2^30 bytes) from one zone to another.
     pub(crate) between_zones_gb: f64,
     /// The price of a gigabyte of disk for a month.
@@ -78,16 +82,6 @@ impl KafkaPrices {
             ..self.clone()
         }
     }
-
-    /// Whether the user described a Kafka topic, with a profile or a price file. Setting only
-    /// `--retention` doesn't count as a description.
-    pub(crate) fn are_given(&self) -> bool {
-        let only_retention = Self {
-            retention_days: self.retention_days,
-            ..Self::default()
-        };
-        *self != only_retention
-    }
 }
 
 impl Default for KafkaPrices {
@@ -99,6 +93,7 @@ impl Default for KafkaPrices {
             retention_days: None,
             fetch_from_followers: false,
             free_replication: false,
+            tiered_storage: false,
             between_zones_gb: 0.02,
             disk_gb_month: KafkaRules::Ec2.disk_gb_month(),
         }

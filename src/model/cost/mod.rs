@@ -1,5 +1,5 @@
 //! Price tables, the load that they price, and the resulting cost, as result files store them.
-//! `analysis/cost_calculator` works out the figures.
+//! `src/cost` works out the figures.
 
 pub(crate) mod bill;
 mod kafka_prices;

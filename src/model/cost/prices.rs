@@ -41,6 +41,8 @@ pub struct Prices {
 
 /// The prefix of a `--prices` value for a self-hosted store, as in `own-machines=4x0.35`.
 const OWN_MACHINES: &str = "own-machines";
+/// The date of such prices. In a stored result, only this date tells them from a price file.
+const OWN_MACHINES_AS_OF: &str = "today, as given";
 
 /// The AWS region for which the built-in prices were looked up.
 pub(crate) const PRICED_REGION: &str = "us-east-1";
@@ -104,6 +106,11 @@ impl Prices {
         BuiltIn::named(name).map(|table| table.store)
     }
 
+    /// Whether these prices come from `--prices own-machines`.
+    pub(crate) fn are_own_machines(&self) -> bool {
+        self.as_of == OWN_MACHINES_AS_OF
+    }
+
     /// Parses `=4x0.35`: four machines at $0.35 an hour each.
     fn parse_own_machines(text: &str) -> Option<Self> {
         let (count, usd_per_hour) = text.strip_prefix('=')?.split_once('x')?;
@@ -115,7 +122,7 @@ impl Prices {
 
         Some(Self {
             name: format!("own machines ({count} at ${usd_per_hour} an hour)"),
-            as_of: "today, as given".to_owned(),
+            as_of: OWN_MACHINES_AS_OF.to_owned(),
             source: String::new(),
             put_list_per_million: 0.0,
             get_per_million: 0.0,

@@ -85,6 +85,19 @@ impl Keys {
         f64::from(digits) / f64::from(SAMPLES)
     }
 
+    /// The fraction of all messages that each producer sends if they are partitioned by key,
+    /// estimated from the first messages.
+    pub(crate) fn shares_of(&self, producers: u16) -> Vec<f64> {
+        const SAMPLES_PER_PRODUCER: u64 = 2_000;
+        let samples = SAMPLES_PER_PRODUCER * u64::from(producers);
+        let mut counts = vec![0.0; producers.into()];
+        for number in 0..samples {
+            let producer = producer_of(self.key_at(number), producers.into());
+            counts[producer as usize] += 1.0;
+        }
+        counts.iter().map(|count| count / samples as f64).collect()
+    }
+
     /// Sets the key of the last message in `batch`, as text. This function isn't inlined, because
     /// inlining would slow down messages without keys.
     #[inline(never)]

@@ -7,28 +7,37 @@ use std::path::Path;
 
 use super::table::Layout;
 use super::wrap::{terminal_width, wrapped};
-use crate::analysis::{Answer, MAX_NAME_CHARS, Table};
+use crate::analysis::{Answer, MAX_NAME_CHARS, PlanAnswer, Table};
 
 /// The limits of a short answer, without the rows of its table.
 const MAX_LINES: usize = 12;
 const MAX_COLUMNS: usize = 100;
 
 /// The columns that are dropped, in this order, while a table is too wide.
-const OPTIONAL_COLUMNS: [&str; 11] = [
+const OPTIONAL_COLUMNS: [&str; 13] = [
+    "between zones",
+    "requests",
+    "storage",
     "objects/month",
     "objects kept",
     "95% CI",
     "p50",
     "clocks",
     "catching up",
-    "objects",
     "bytes/month",
     "bytes kept",
     "requests/s",
     "objective",
 ];
 /// Columns of words are aligned left, while figures are aligned right.
-const WORD_COLUMNS: [&str; 5] = ["", "verdict", "objective", "a month", "on Kafka"];
+const WORD_COLUMNS: [&str; 6] = [
+    "",
+    "verdict",
+    "objective",
+    "a month",
+    "the store is cheaper",
+    "cheaper",
+];
 
 /// The width of sentences on standard output.
 pub(super) fn text_width() -> usize {
@@ -52,12 +61,6 @@ fn render(answer: &Answer, report: Option<&Path>, width: usize) -> String {
         remarks.pop();
     }
 
-    // Kafka's estimate is never shown without the remark that gives its assumptions.
-    let mut table = answer.table.clone();
-    if remarks.is_empty() || !answer.explains_estimate() {
-        table.hide_estimates();
-    }
-
     let mut closing_lines = Vec::new();
     for sentence in caveats.iter().chain(&remarks) {
         closing_lines.push(wrapped(sentence, width));
@@ -66,7 +69,20 @@ fn render(answer: &Answer, report: Option<&Path>, width: usize) -> String {
         closing_lines.push(format!("Report: {}", file.display()));
     }
 
-    let mut paragraphs = vec![wrapped(&verdict, width)];
+    lay_out(&verdict, answer.table.clone(), closing_lines, width)
+}
+
+/// The answer of a plan. It has no report, so all of its remarks are shown.
+pub(crate) fn plan_answer(answer: &PlanAnswer) -> String {
+    let width = text_width();
+    let verdict = format!("{} {}", answer.mark(), answer.headline());
+    let remarks = answer.remarks();
+    let lines = remarks.iter().map(|remark| wrapped(remark, width));
+    lay_out(&verdict, answer.table(), lines.collect(), width)
+}
+
+fn lay_out(verdict: &str, table: Table, closing_lines: Vec<String>, width: usize) -> String {
+    let mut paragraphs = vec![wrapped(verdict, width)];
     for lines in [table_lines(table, width), closing_lines] {
         if !lines.is_empty() {
             paragraphs.push(lines.join("\n"));
@@ -86,6 +102,9 @@ fn is_short(verdict: &str, caveats: &[String], remarks: &[String]) -> bool {
 }
 
 fn table_lines(table: Table, max_width: usize) -> Vec<String> {
+    if table.rows.is_empty() {
+        return Vec::new();
+    }
     let mut rows = vec![table.head];
     rows.extend(table.rows);
     for row in &mut rows {

@@ -3,20 +3,19 @@
 use std::path::PathBuf;
 
 use super::*;
-use crate::analysis::plan::{Place, Plan};
 use crate::analysis::{
-    Comparison, Completion, Deployment, Found, Kind, RateResult, ResultSet, RunContext, RunSet,
-    Sentences, Stored, Sweep, Unfinished,
+    Comparison, Completion, Found, Kind, RateResult, ResultSet, RunContext, RunSet, Sentences,
+    Sweep, Unfinished,
 };
 use crate::compat::formats::upgrade;
+use crate::cost::{Deployment, MonthlyCost, Stored};
 use crate::measure::Stage;
-use crate::model::config::{CommitInterval, defaults};
+use crate::model::config::CommitInterval;
 use crate::model::cost::GIGABYTE;
 use crate::model::events::{Purpose, SubscriptionSummary};
 use crate::model::kafka::KafkaLimits;
 use crate::model::result::Outcome;
 use crate::model::store::StoreKind;
-use crate::model::tests::info_of;
 use crate::model::variant::VariedOption;
 use crate::output::markdown;
 use crate::system::machine::MachineLoad;
@@ -330,7 +329,7 @@ fn the_results_of_each_release_have_a_short_answer() {
 }
 
 #[test]
-fn a_comparison_and_a_plan_have_a_short_answer() {
+fn a_comparison_has_a_short_answer() {
     let reference = reference();
     let sweeps =
         Vec::from_iter((0..10).map(|run| changed(&reference.sweeps[0], &run.to_string(), |_| ())));
@@ -345,32 +344,6 @@ fn a_comparison_and_a_plan_have_a_short_answer() {
         .answer()
         .unwrap(),
     );
-
-    let rates = ["100", "6000"].map(|rate| rate.parse().unwrap());
-    let plan = Plan::new(
-        &info_of("--producers 3 --retention 7d"),
-        None,
-        &rates,
-        1,
-        &defaults(),
-        Place::EmbeddedStore,
-    )
-    .unwrap();
-    for (objective, mark) in [
-        ("", '•'),
-        ("cost<9000", '✓'),
-        ("p99<9s cost<9000", '?'),
-        ("p99<1s max<1s cost<1", '✗'),
-    ] {
-        let objective =
-            Vec::from_iter(objective.split_whitespace().map(|one| one.parse().unwrap()));
-        let text = within_limits(&plan.answer(&objective).unwrap());
-        assert!(
-            text.starts_with(mark) && text.contains("would save"),
-            "{text}"
-        );
-        assert!(text.contains("uncompressed, kept for 7 d"), "{text}");
-    }
 }
 
 #[test]
@@ -503,15 +476,19 @@ fn a_rough_bill_decides_only_what_is_far_from_it() {
         let limited = first_rate(STORE_SWEEP, |rate| {
             rate.result.producer.files = files;
             rate.result.polling_usd_per_month = None;
-            rate.run.objective = vec![format!("cost<{:.0}", factor * rate.result.total_usd())];
+            rate.run.objective = vec![format!(
+                "cost<{:.0}",
+                factor * MonthlyCost::of_run(&rate.result).low_usd
+            )];
         });
         assert_eq!(limited.mark(), mark, "{limited}");
         let compared = first_rate(STORE_SWEEP, |rate| {
             (rate.result.producer.files, rate.run.objective) = (files, Vec::new());
             rate.result.polling_usd_per_month = None;
-            rate.run.broker_usd_per_month = Some(factor * rate.result.total_usd());
+            rate.run.broker_usd_per_month =
+                Some(factor * MonthlyCost::of_run(&rate.result).low_usd);
         });
-        let said = ["too uncertain to compare", "than the broker"]
+        let said = ["too close to tell", "than the broker"]
             .map(|words| within_limits(&compared).contains(words));
         assert_eq!(said, [mark == '?', mark != '?'], "{compared}");
     }
@@ -546,17 +523,14 @@ fn the_table_agrees_with_an_undecided_headline_without_an_objective() {
 }
 
 #[test]
-fn a_crowded_answer_drops_the_estimate_of_kafka_with_its_assumptions() {
+fn even_a_crowded_answer_says_what_kafkas_estimate_is_for() {
     let mut answer = first_rate(KAFKA_SWEEP, |rate| rate.run.broker_usd_per_month = None);
-    for is_shown in [true, false] {
-        let text = render(&answer, None, MAX_COLUMNS);
-        assert_eq!(
-            ["(estimate)", "3 zones"].map(|words| text.contains(words)),
-            [is_shown; 2],
-            "{text}"
-        );
-        answer.headline += &" word".repeat(200);
-    }
+    answer.headline += &" word".repeat(200);
+
+    let text = render(&answer, None, MAX_COLUMNS).replace("\n  ", " ");
+
+    assert!(text.contains("(tuned) to $"), "{text}");
+    assert!(text.contains("uncompressed, kept for"), "{text}");
 }
 
 #[test]

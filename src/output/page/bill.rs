@@ -4,15 +4,17 @@ use maud::{Markup, html};
 
 use super::chart::colour;
 use super::tables::share_cell;
-use crate::analysis::three_digits;
-use crate::analysis::{Sweep, cost_mark};
+use crate::analysis::Sweep;
+use crate::cost::MonthlyCost;
+use crate::model::amounts::three_digits;
 use crate::model::cost::bill::{Bill, Charges};
 use crate::model::result::{Outcome, StepReport};
 
 const INTRODUCTION: &str = "\
     Each cell is a part of the monthly bill in dollars, and its bar shows that part's share. The \
     minimum cost counts only what can't be avoided: writing, reading and storing the data files, \
-    and writing and reading one commit per commit interval.";
+    and writing and reading one commit per commit interval. If a bill is a range, the parts add up to \
+    its low end.";
 
 /// A sustained rate that costs money.
 struct BilledRate<'a> {
@@ -107,7 +109,7 @@ fn row(sweeps: &[Sweep], rate: &BilledRate, columns: &[Column]) -> Markup {
     html! {
         tr class={ "c" (colour(sweep)) } {
             th scope="row" { (sweep.name_of_run(sweeps, step.rate)) }
-            td { (cost_mark(step)) (three_digits(bill.usd_per_month)) }
+            td { (MonthlyCost::of_run(step)) }
             td { (three_digits(bill.floor.total())) }
             @for column in columns {
                 @let usd = column.usd_in(bill);

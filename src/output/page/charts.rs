@@ -1,11 +1,11 @@
-//! The charts of latency and cost.
+//! The charts of latency.
 
 use super::axis::{Scale, percentile_x};
 use super::chart::{Chart, Dash, GREY, Line, Place, Quality, colour};
+use super::costs::cost_over_rates;
 use super::curves::{Curve, Curves, SOURCE, Series};
-use super::limits::{ShownRates, cost_limits, latency_limits};
-use crate::analysis::{Sweep, cost_mark};
-use crate::model::result::Outcome;
+use super::limits::{ShownRates, latency_limits};
+use crate::analysis::Sweep;
 use crate::model::units::Rate;
 
 /// The maximum number of lines in one chart. A reader couldn't distinguish more lines.
@@ -16,10 +16,6 @@ const MAX_SWEEPS_WITH_BANDS: usize = 4;
 /// Floors are drawn only if there are at most this many sweeps, because a reader couldn't
 /// distinguish more floors.
 const MAX_SWEEPS_WITH_FLOORS: usize = 2;
-
-const COST_SOURCE: &str = "\
-    Requests, retention and storage of the sustained rates, from {rate}.json. A rate above \
-    --average-rate is billed at that average.";
 
 /// The charts that suit results of any kind. `rate` is the rate that the answer is about.
 pub(super) fn overview(curves: &Curves, rate: Rate) -> Vec<Chart> {
@@ -102,54 +98,6 @@ fn series_over_rates(
         series.push(curves.reading(sweep_index, rate, percentile));
     }
     series
-}
-
-fn cost_over_rates(sweeps: &[Sweep]) -> Chart {
-    let rates = all_rates(sweeps);
-    let title = if sweeps.iter().any(|sweep| sweep.context.shows_dollars()) {
-        "Cost against rate, $ a month"
-    } else {
-        "The same traffic on S3, $ a month"
-    };
-    let mut chart = empty_chart_over_rates(title, &rates, COST_SOURCE);
-    chart.limits = cost_limits(sweeps, ShownRates::All);
-    for sweep in sweeps {
-        let has_store = sweep.first().has_store();
-        // A broker's price that the user gave is drawn as a limit, so it needs no line.
-        if !has_store && sweep.context.broker_usd.is_some() {
-            continue;
-        }
-        let name = if has_store {
-            sweep.name_of(sweeps, &format!("on {}", sweep.context.prices))
-        } else {
-            sweep.name_of(sweeps, "estimated, without machines")
-        };
-        let values = rates.iter().map(|&rate| monthly_usd(sweep, rate)).collect();
-        let mut line = Line::solid(name, colour(sweep), values);
-        for (quality, &rate) in line.qualities.iter_mut().zip(&rates) {
-            if sweep
-                .step(rate)
-                .is_some_and(|step| !cost_mark(step).is_empty())
-            {
-                *quality = Quality::Rough;
-            }
-        }
-        chart.lines.push(line);
-    }
-    chart
-}
-
-/// The store's bill or the estimate for Kafka; `None` unless the sweep sustained this rate.
-fn monthly_usd(sweep: &Sweep, rate: Rate) -> Option<f64> {
-    let step = sweep.step(rate)?;
-    if step.verdict.outcome != Outcome::Sustained {
-        return None;
-    }
-    if step.has_store() {
-        return Some(step.usd_with_all_commits());
-    }
-    let estimate = sweep.context.kafka_estimate(step)?;
-    Some(estimate.usd_per_month())
 }
 
 /// The percentile plot of HdrHistogram's tools. If several sweeps all have `rate`, only that rate
@@ -265,7 +213,7 @@ pub(super) fn all_rates(sweeps: &[Sweep]) -> Vec<Rate> {
 }
 
 /// A chart with a place for each rate, and no lines yet.
-fn empty_chart_over_rates(title: &str, rates: &[Rate], source: &str) -> Chart {
+pub(super) fn empty_chart_over_rates(title: &str, rates: &[Rate], source: &str) -> Chart {
     let places: Vec<_> = rates
         .iter()
         .map(|rate| Place::new(rate.per_second(), rate))

@@ -4,13 +4,13 @@ use super::PageError;
 use super::axis::{Scale, number, percentile_x};
 use super::chart::{Chart, FIRST_COLOUR, GREY, Line, Pin, PinKind, Place, colour};
 use super::charts::{all_rates, latency_by_percentile, latency_over_rates};
+use super::costs::cost_assumptions;
 use super::curves::{Curves, SOURCE, Series};
 use super::limits::{ShownRates, cost_limits, latency_limits};
 use super::timelines::{MAX_PLACES, RateTimelines};
 use super::variants::latency_over_option;
-use crate::analysis::{
-    Answer, Decision, Deployment, Kind, ResultSet, Sweep, cheapest, interval_name,
-};
+use crate::analysis::{Answer, Decision, Kind, ResultSet, Sweep, cheapest, interval_name};
+use crate::cost::{Deployment, MonthlyCost};
 use crate::model::result::Outcome;
 use crate::model::units::Rate;
 
@@ -180,6 +180,7 @@ fn trade_off(curves: &Curves, rate: Rate) -> Chart {
         ..Chart::default()
     };
     if is_priced {
+        chart.assumptions = cost_assumptions(sweeps);
         for mut limit in cost_limits(sweeps, ShownRates::Only(rate)) {
             limit.is_vertical = true;
             chart.limits.push(limit);
@@ -202,7 +203,7 @@ fn trials_by_cost(sweeps: &[Sweep]) -> Vec<Trial<'_>> {
     let mut trials = Vec::new();
     for (sweep_index, sweep) in sweeps.iter().enumerate() {
         let cost = if is_priced {
-            sweep.first().usd_with_all_commits()
+            MonthlyCost::of_run(sweep.first()).ranked_usd()
         } else {
             Deployment::new(sweep.info())
                 .measured_load(sweep.first())

@@ -1,7 +1,8 @@
 //! The limits that are drawn across a chart: the objective, and the price of a broker.
 
 use super::chart::Limit;
-use crate::analysis::{Assertion, Sweep, dollars};
+use crate::analysis::{Assertion, Sweep};
+use crate::model::amounts::dollars;
 use crate::model::units::Rate;
 
 /// The rates that a chart shows. A limit is drawn only if it applies to all of them.
@@ -21,7 +22,10 @@ pub(super) fn latency_limits(sweeps: &[Sweep], rates: ShownRates) -> Vec<Limit> 
 /// The objective's limits of the cost, and the price of the broker.
 pub(super) fn cost_limits(sweeps: &[Sweep], rates: ShownRates) -> Vec<Limit> {
     let mut limits = objective_limits(sweeps, rates, Assertion::max_usd);
-    let Some(broker_usd) = sweeps.iter().find_map(|sweep| sweep.context.broker_usd) else {
+    let Some(broker_usd) = sweeps
+        .iter()
+        .find_map(|sweep| sweep.context.kafka_side.given_usd)
+    else {
         return limits;
     };
 

@@ -7,11 +7,13 @@ mod bill;
 mod caption;
 mod chart;
 mod charts;
+mod costs;
 mod curves;
 mod lead;
 mod limits;
 mod opening;
 mod palette;
+mod plan;
 mod quality;
 mod stages;
 mod tables;
@@ -32,6 +34,8 @@ use crate::analysis::{Answer, ExamplePrograms, Kind, ReadError, ResultSet};
 use caption::Caption;
 use chart::Chart;
 use curves::Curves;
+
+pub(crate) use plan::PlanChart;
 
 /// The usual name of a report.
 pub(crate) const FILE: &str = "report.html";

@@ -3,11 +3,13 @@
 //!
 //! A [`Scenario`] says what is done. `commands` and `roles` play it, `evidence` reads what really
 //! happened, and `judge` holds s3mq's results against that. `endings` draws the ways in which
-//! a command can end instead. `agreement` and `disturbances` draw objectives.
+//! a command can end instead. `agreement` and `disturbances` draw objectives, and `costs` draws
+//! topics to price.
 
 mod agreement;
 mod chance;
 mod commands;
+mod costs;
 mod disturbances;
 pub(crate) mod endings;
 mod evidence;

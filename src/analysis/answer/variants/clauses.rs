@@ -5,7 +5,7 @@ use crate::analysis::Decision;
 use crate::analysis::answer::Side;
 use crate::analysis::answer::wording::listed;
 use crate::model::result::{Outcome, StepReport};
-use crate::model::variant::{COMMIT_INTERVAL, distinct};
+use crate::model::variant::{COMMIT_INTERVAL, TRANSPORT, distinct};
 
 /// A headline lists at most this many cases. If there are more, only the table has them all.
 const MAX_LISTED: usize = 3;
@@ -14,6 +14,9 @@ const MAX_LISTED: usize = 3;
 fn noun_for(side: &Side) -> &'static str {
     if side.context.variant.has_only(COMMIT_INTERVAL) {
         "interval"
+    } else if side.context.variant.get(TRANSPORT).is_some() {
+        // Kafka's variants are only a reference, and aren't ranked.
+        "variant of the store"
     } else {
         "variant"
     }
@@ -24,6 +27,12 @@ fn noun_for(side: &Side) -> &'static str {
 pub(super) fn objective_clause(contests: &[Contest]) -> String {
     let workloads = distinct(contests.iter().map(|contest| &contest.workload)).len();
     if workloads == 1 {
+        // If only Kafka's options vary, the store has nothing to choose from.
+        if contests[0].alternatives == 1
+            && let Some(verdict) = contests[0].runs[0].side.verdict()
+        {
+            return verdict;
+        }
         return cheapest_clause(contests);
     }
 
@@ -125,6 +134,9 @@ fn sustained_rates(sides: &[&Side]) -> String {
     let groups: Vec<_> = sides
         .chunk_by(|a, b| sustained_rate(a) == sustained_rate(b))
         .collect();
+    if let [only] = sides {
+        return sustained_rate(only);
+    }
     if groups.len() == 1 {
         return format!(
             "{} with each {}",

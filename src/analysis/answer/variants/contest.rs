@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use crate::analysis::answer::Side;
 use crate::analysis::answer::finding_list::Subject;
 use crate::analysis::answer::findings::Findings;
-use crate::analysis::answer::{Side, expense};
 use crate::analysis::{Assertion, Decision};
+use crate::cost::expense;
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;
 use crate::model::variant::Variant;

@@ -7,8 +7,7 @@ mod contest;
 use self::clauses::{objective_clause, sustained_clause};
 use self::contest::Contest;
 use super::explain::{Focus, Relevance, store_conditions};
-use super::figures::BrokerCost;
-use super::money::{Broker, CostComparison};
+use super::money::CostFinding;
 use super::wording::{place_and_duration, sentence};
 use super::{Answer, KeyFigure, RowNames, Side, Table};
 use crate::analysis::Decision;
@@ -122,7 +121,7 @@ impl Answer {
             });
             runs.push((step, side.context));
         }
-        self.figures = KeyFigure::by_side(&focuses, BrokerCost::BesideStore);
+        self.figures = KeyFigure::by_side(&focuses);
         self.measured = place_and_duration(&runs);
 
         let findings = &mut self.findings;
@@ -134,17 +133,12 @@ impl Answer {
         let Some(winner) = contest.winner() else {
             return;
         };
-        let broker = Broker {
-            name: "the broker",
-            step: winner.step,
-            context: winner.side.context,
-        };
-        findings.costs = CostComparison::new(winner.step, winner.side.context, &broker);
+        findings.costs = CostFinding::of_run(winner.step, winner.side);
         if findings.costs.is_some() {
             let name = winner.name();
             findings
                 .conditions
-                .add(format!("costs are compared for {name} at {rate}/s"));
+                .add(format!("costs are compared for {name}"));
         }
     }
 }

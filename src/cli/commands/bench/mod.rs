@@ -32,7 +32,7 @@ use rates::RateArgs;
 
 pub(crate) use intervals::CommitIntervals;
 pub(super) use objective::ObjectiveArgs;
-pub(super) use plan::plan;
+pub(super) use plan::{PlanArgs, plan};
 pub(crate) use run_flags::{RunFlags, RunLength};
 pub(super) use setup::Setup;
 pub(super) use setup_args::SetupArgs;
@@ -87,6 +87,10 @@ pub(crate) struct Args {
 /// Runs `s3mq bench`: resolves the flags, connects to the store, and runs the rates.
 pub(super) async fn run(args: Args, given: &GivenOptions) -> Result<Exit, Failure> {
     if args.dry_run {
+        let args = PlanArgs {
+            chart: None,
+            bench: args,
+        };
         return plan(args, given);
     }
     let setup = args.resolve(given)?;

@@ -1,17 +1,33 @@
 //! `s3mq plan`, and `s3mq bench --dry-run`.
 
+use std::path::{Path, PathBuf};
+
 use serde::Serialize;
 
 use super::Args;
 use super::setup::Setup;
-use crate::analysis::plan::{BreakEven, Place, Plan, RatePlan};
-use crate::analysis::{Answer, RunContext};
-use crate::bench::{Config, duration};
+use crate::analysis::{Assertion, PlanAnswer, PlannedRate, RunContext};
+use crate::bench::duration;
 use crate::cli::parsing::given_options::GivenOptions;
+use crate::cost::Cheaper;
+use crate::cost::plan::{BreakEven, Plan, RatePlan};
 use crate::exit::{Exit, Failure};
+use crate::model::kafka::Property;
 use crate::model::store::StoreKind;
 use crate::output::console::{self, eprint_warning, print_verbatim, print_wrapped};
-use crate::output::{PlanDetails, short_answer};
+use crate::output::page::PlanChart;
+use crate::output::{DryRun, PartialFile, plan_answer};
+use s3mq_queue::DataCompression;
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct PlanArgs {
+    /// Draw the monthly cost of the store and of Kafka against the throughput
+    #[arg(long, value_name = "FILE.svg")]
+    pub(super) chart: Option<PathBuf>,
+
+    #[command(flatten)]
+    pub(super) bench: Args,
+}
 
 /// What `--json` prints for each rate.
 #[derive(Serialize)]
@@ -19,75 +35,140 @@ struct JsonLine<'a> {
     #[serde(flatten)]
     rate: &'a RatePlan,
     break_even: Option<BreakEven>,
+    cheaper: Option<Cheaper>,
 }
 
-/// Makes a plan for each variant, and prints the plans with one answer.
+/// Makes a plan for each variant, and prints one answer.
 ///
 /// `s3mq plan` asks what a workload would cost. `--dry-run` asks what a bench would do, so it
 /// warns of an objective that the bench refuses, and shows dollars only if the bench does.
-pub(crate) fn plan(args: Args, given: &GivenOptions) -> Result<Exit, Failure> {
+pub(crate) fn plan(args: PlanArgs, given: &GivenOptions) -> Result<Exit, Failure> {
+    let PlanArgs { chart, bench: args } = args;
+    if let Some(file) = &chart {
+        check_chart_name(file)?;
+    }
+    let setup = resolve(&args, given)?;
+    let objective = args.objective.all();
+    let plans = plan_each(&setup, &objective)?;
+    let Some(mut answer) = PlanAnswer::new(&plans, &objective) else {
+        return Err(Failure::usage(
+            "a plan is about Delta tables; give --transport delta",
+        ));
+    };
+    setup.warn_of_repeated_rows();
+    warn_of_kafkas_codec(&setup);
+    if let Some(file) = &chart {
+        write_chart(file, &answer, &setup)?;
+    }
+
+    if setup.config().output.json {
+        console::reserve_stdout_for_json();
+        for planned in PlannedRate::all(&plans, &objective) {
+            console::print_json(&JsonLine {
+                rate: planned.rate,
+                break_even: planned.plan.break_even,
+                cheaper: planned.cheaper(),
+            });
+        }
+    }
+    if args.dry_run {
+        answer.shows_dollars = bench_shows_dollars(&setup);
+        print_dry_run(&args, &setup, &plans);
+    }
+    print_verbatim(&plan_answer(&answer));
+    if let Some(file) = &chart {
+        print_verbatim(&format!("Chart: {}", file.display()));
+    }
+    Ok(Exit::Ok)
+}
+
+/// Makes the settings of all variants, with the prices that a bench would use.
+fn resolve(args: &Args, given: &GivenOptions) -> Result<Setup, Failure> {
     let mut setup = args.resolve(given)?;
     for variant in &mut setup.variants {
         variant.price_without_requests()?;
     }
-    let objective = args.objective.all();
     if args.dry_run
         && let Err(refusal) = args.check_objective(&setup)
     {
         eprint_warning(&format!("the bench would not start: {}", refusal.message));
     }
-    let Config { rates, output, .. } = setup.config();
+    let rates = &setup.config().rates;
     setup.check_each(|variant| duration::check_rates(rates, &variant.config.info.run))?;
-    if !setup.args().transport.has_delta() {
-        return Err(Failure::usage(
-            "a plan is about Delta tables; give --transport delta",
-        ));
-    }
+    Ok(setup)
+}
 
-    let place = if setup.args().is_embedded() {
-        Place::EmbeddedStore
-    } else {
-        Place::Bucket
-    };
-    let shows_dollars = !args.dry_run || bench_shows_dollars(&setup);
+fn plan_each(setup: &Setup, objective: &[Assertion]) -> Result<Vec<Plan>, Failure> {
+    let limits: Vec<_> = objective
+        .iter()
+        .filter_map(Assertion::latency_limit)
+        .collect();
     let mut plans = Vec::new();
     for variant in setup.on_delta() {
+        let config = &variant.config;
         let records = variant.records()?;
-        let mut plan = Plan::new(
-            &variant.config.info,
-            records.as_ref(),
-            rates,
-            args.repeat,
-            output,
-            place,
-        )
-        .map_err(Failure::usage_from)?;
-        plan.shows_dollars = shows_dollars;
-        if !args.dry_run && plan.broker_usd.is_none() {
-            let break_even = BreakEven::find(&variant.config.info, records.as_ref());
-            plan.break_even = Some(break_even.map_err(Failure::usage_from)?);
-        }
-        plans.push(plan);
+        let plan = Plan::new(&config.info, records.as_ref(), &config.rates, &limits);
+        plans.push(plan.map_err(Failure::usage_from)?);
     }
-    setup.warn_of_repeated_rows();
+    Ok(plans)
+}
 
-    if output.json {
-        console::reserve_stdout_for_json();
-        for plan in &plans {
-            for rate in &plan.rates {
-                console::print_json(&JsonLine {
-                    rate,
-                    break_even: plan.break_even,
-                });
-            }
-        }
-    } else {
-        print_verbatim(PlanDetails(&plans).to_string().trim_end());
+/// Warns if only Kafka's client is told to compress, since it takes a run to count those bytes.
+fn warn_of_kafkas_codec(setup: &Setup) {
+    let properties = &setup.args().transport.kafka.kafka_config;
+    let has_codec = properties
+        .iter()
+        .filter_map(Property::split)
+        .any(|(name, value)| {
+            matches!(name, "compression.type" | "compression.codec") && value != "none"
+        });
+    if has_codec && setup.config().info.message.data_compression == DataCompression::None {
+        eprint_warning(
+            "a plan ignores Kafka's compression.type; give --data-compression, which counts for both sides",
+        );
     }
-    if setup
-        .on_delta()
-        .any(|variant| variant.config.info.until_decided)
+}
+
+fn check_chart_name(file: &Path) -> Result<(), Failure> {
+    if file
+        .extension()
+        .is_some_and(|ending| ending.eq_ignore_ascii_case("svg"))
     {
+        return Ok(());
+    }
+    Err(Failure::usage(
+        "--chart writes SVG; give a name that ends in .svg",
+    ))
+}
+
+fn write_chart(file: &Path, answer: &PlanAnswer, setup: &Setup) -> Result<(), Failure> {
+    let mut chart = PlanChart::new(answer);
+    for planned in chart.variants() {
+        let mut variants = setup.on_delta();
+        let records =
+            match variants.find(|own| own.config.info.variant == planned.plan.info.variant) {
+                Some(own) => own.records()?,
+                None => None,
+            };
+        let costs = planned.plan.costs_at(records.as_ref(), &chart.rates);
+        chart.add(planned, &costs.map_err(Failure::usage_from)?);
+    }
+    PartialFile::write_whole(file, chart.picture().as_bytes())
+        .map_err(|error| Failure::runtime(format!("cannot write the chart: {error}")))
+}
+
+fn print_dry_run(args: &Args, setup: &Setup, plans: &[Plan]) {
+    let details = DryRun {
+        plans,
+        repeat: args.repeat,
+        is_embedded: setup.args().is_embedded(),
+        keeps_data: setup.config().output.keep_data,
+        shows_dollars: bench_shows_dollars(setup),
+    };
+    if !setup.config().output.json {
+        print_verbatim(details.to_string().trim_end());
+    }
+    if plans.iter().any(|plan| plan.info.until_decided) {
         print_wrapped(
             "the bench may take less: with --duration auto, a rate ends once it is decided",
         );
@@ -95,13 +176,7 @@ pub(crate) fn plan(args: Args, given: &GivenOptions) -> Result<Exit, Failure> {
     if setup.args().transport.has_kafka() {
         print_wrapped("this plan covers only the Delta side; the runs on Kafka take as long again");
     }
-    if let Some(answer) = Answer::from_plans(&plans, &objective) {
-        for sentence in &answer.sentences().report_only {
-            print_wrapped(sentence);
-        }
-        print_verbatim(&format!("\n{}", short_answer(&answer, None)));
-    }
-    Ok(Exit::Ok)
+    print_verbatim("");
 }
 
 /// Whether the answer of this bench would give its costs in dollars.

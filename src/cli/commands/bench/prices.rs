@@ -31,7 +31,7 @@ pub(super) struct PriceArgs {
     prices: Option<String>,
 
     /// What a broker such as Kafka would cost you, in US dollars a month, to compare with the
-    /// store's bill [default: an estimate of Kafka's disks and traffic between zones, shown by a
+    /// store's bill [default: estimates for a tuned and a default Kafka cluster, shown by a
     /// plan, with a topic's profile, or if Kafka is measured]
     #[arg(long, value_name = "USD", value_parser = parse_usd)]
     pub(super) broker_cost_per_month: Option<f64>,
@@ -61,8 +61,7 @@ impl PriceArgs {
         if file.kafka.replicas.is_none() {
             file.kafka.replicas = kafka.kafka_replication_factor.and_then(NonZeroU16::new);
         }
-        // If the price file has a Kafka section, `replicas` is always set. A report takes that as
-        // the sign that the user asked about Kafka, even if the section only repeats the defaults.
+        // Earlier builds compare a result with Kafka only if it names the replicas.
         if file.kafka.replicas.is_none() && file.has_kafka {
             file.kafka.replicas = Some(KafkaPrices::REPLICAS);
         }

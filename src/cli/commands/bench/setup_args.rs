@@ -21,6 +21,7 @@ use crate::cli::given_file::{self, TextFiles};
 use crate::cli::parsing::given_options::GivenOptions;
 use crate::cli::storage::{BackendArg, StorageArgs};
 use crate::compat::flags::PollArgs;
+use crate::cost::sampled_compression_ratio;
 use crate::exit::Failure;
 use crate::input::{MAX_MESSAGE_BYTES, Rereadable};
 use crate::model::config::{CompressibilityArgs, MessageArgs, OutputArgs, PayloadFileArgs};
@@ -125,6 +126,7 @@ struct OwnMessages {
     payload_file: Option<PayloadFile>,
     rows: Option<RowsInfo>,
     zstd_share: Option<f64>,
+    records: Option<Records>,
 }
 
 impl SetupArgs {
@@ -163,6 +165,7 @@ impl SetupArgs {
             payload_file,
             rows,
             zstd_share,
+            records,
         } = self.read_payload_file(table.as_ref(), inputs)?;
         let compression_ratio = self.compressibility.compression_ratio;
         let generated_share =
@@ -185,7 +188,7 @@ impl SetupArgs {
             .for_store(StoreKind::Other)
             .map_err(Failure::runtime_from)?;
 
-        let info = RunInfo {
+        let mut info = RunInfo {
             version: VERSION.to_owned(),
             deltalake_version: deltalake_version().to_owned(),
             build_profile: env!("S3MQ_BUILD_PROFILE").to_owned(),
@@ -215,6 +218,7 @@ impl SetupArgs {
             payload_file,
             rows,
             zstd_share: zstd_share.or(generated_share),
+            sampled_compression_ratio: None,
             poll: self.poll.policy(),
             poll_interval_ms: poll.interval().as_secs_f64() * 1e3,
             notifications: self.poll.uses_notifications(),
@@ -226,11 +230,13 @@ impl SetupArgs {
             priced_store,
             kms_per_million: None,
             kafka_prices: price_file.kafka.clone(),
+            kafka_prices_given: price_file.has_kafka,
             objective: Vec::new(),
             asserted: Vec::new(),
             broker_usd_per_month: self.prices.broker_cost_per_month,
             machine: Machine::this(),
         };
+        info.sampled_compression_ratio = sampled_compression_ratio(&info, records.as_ref());
         let config = Config {
             info,
             transport_index: 0,
@@ -317,6 +323,7 @@ impl SetupArgs {
             payload_file,
             rows,
             zstd_share: records.zstd_share(table),
+            records: Some(records),
         })
     }
 

@@ -60,6 +60,9 @@ impl Chart {
     fn notes(&self) -> Markup {
         html! {
             p { (self.source) }
+            @if let Some(assumptions) = &self.assumptions {
+                p { (assumptions) }
+            }
             @for limit in &self.limits {
                 p { (limit.name) }
             }

@@ -9,7 +9,8 @@ use crate::output::page::palette::{Ink, SOFT_TEXT};
 /// The width of an entry's symbol, in pixels.
 pub(super) const SYMBOL_WIDTH: f64 = 40.0;
 
-const PIN_NAMES: [(PinKind, &str); 3] = [
+const PIN_NAMES: [(PinKind, &str); 4] = [
+    (PinKind::BreakEven, "break-even"),
     (PinKind::Chosen, "passes"),
     (PinKind::Undecided, "undecided"),
     (PinKind::Failed, "misses the objective"),

@@ -59,6 +59,10 @@ pub(super) struct Chart {
     pub(super) pins: Vec<Pin>,
     /// Whether the values, which must be milliseconds, are written beside their markers.
     pub(super) has_latency_labels: bool,
+    /// Whether the vertical axis is labelled in dollars.
+    pub(super) has_dollar_labels: bool,
+    /// What the values assume, beyond what the caption of every chart says.
+    pub(super) assumptions: Option<String>,
     /// Where the values are from, and what was left out.
     pub(super) source: String,
 }
@@ -210,6 +214,7 @@ pub(super) enum PinKind {
     /// The point was chosen, but a longer run may miss the objective.
     Undecided,
     Failed,
+    BreakEven,
 }
 
 impl Chart {

@@ -38,7 +38,7 @@ impl Chart {
                 fill=(TEXT.light) { (self.title) }
         });
         sheet.bottom += 4.0;
-        for sentences in &caption.setting {
+        for sentences in caption.setting.iter().chain(&self.assumptions) {
             sheet.add_paragraph(sentences, BODY_SIZE);
         }
         sheet.bottom += 10.0;

@@ -5,6 +5,7 @@ use maud::{Markup, html};
 use super::canvas::{Canvas, Point};
 use super::symbols::{cross, with_halo};
 use super::{Band, Chart, Dash, Limit, Line, Mark, Pin, Quality};
+use crate::model::amounts::dollars;
 use crate::output::page::axis::{Axis, Scale, number};
 use crate::output::page::palette::{GRID, SOFT_TEXT, TEXT};
 
@@ -150,7 +151,9 @@ impl<'a> Plot<'a> {
     }
 
     fn y_label(&self, tick: f64) -> String {
-        if !self.chart.has_latency_labels {
+        if self.chart.has_dollar_labels {
+            dollars(tick)
+        } else if !self.chart.has_latency_labels {
             self.y_axis.label(tick)
         } else if tick < 1e3 {
             format!("{} ms", number(tick))

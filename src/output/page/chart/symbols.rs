@@ -110,7 +110,7 @@ pub(super) fn cross() -> Markup {
 impl PinKind {
     pub(super) fn ink(self) -> Ink {
         match self {
-            Self::Plain | Self::Undecided => SOFT_TEXT,
+            Self::Plain | Self::Undecided | Self::BreakEven => SOFT_TEXT,
             Self::Chosen => GOOD,
             Self::Failed => BAD,
         }
@@ -121,7 +121,7 @@ impl PinKind {
             g fill="none" stroke=(self.ink().light) stroke-width="2" {
                 @match self {
                     Self::Plain => {}
-                    Self::Chosen => { circle r="9" {} }
+                    Self::Chosen | Self::BreakEven => { circle r="9" {} }
                     Self::Undecided => { circle r="9" stroke-dasharray="4 3" {} }
                     Self::Failed => { path d="M-9-9H9V9H-9z" {} }
                 }

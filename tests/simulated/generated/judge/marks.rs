@@ -49,7 +49,7 @@ fn bill_marks(run: &Run) -> Ruling {
         // The requests end the row, because a rough run doesn't say what the store would keep.
         require_mark("answer", &shown.answer, r"requests/s\n.* (~)?[\d.]+\n")?;
     }
-    let first_cell = r#"aria-label="Bill.*?</th><td>(~)?\d"#;
+    let first_cell = r#"aria-label="Bill.*?</th><td>(~)?\$"#;
     require_mark("report", &shown.html, first_cell)?;
     let key_figure = r#"a month</dt><dd class="value">(~)?\$"#;
     require_mark("report", &shown.html, key_figure)?;

@@ -1,0 +1,69 @@
+//! Describes the clusters on which Kafka's cost is estimated.
+
+use crate::cost::{ClusterCost, ClusterName, ClusterSetup};
+use crate::model::amounts::{counted, dollars, estimated_size};
+use crate::model::cost::KafkaRules;
+
+/// `3 zones and 3 replicas`.
+pub(crate) fn layout(cluster: &ClusterSetup) -> String {
+    let zones = counted(cluster.prices.zones.get().into(), "zone");
+    let replicas = counted(cluster.replicas().into(), "replica");
+    format!("{zones} and {replicas}")
+}
+
+/// Says what a cluster's name means: `default: EC2, disks, fetching from leaders`.
+pub(crate) fn definition(cluster: &ClusterSetup) -> String {
+    let prices = &cluster.prices;
+    let hosting = match prices.rules {
+        KafkaRules::Ec2 if cluster.name == ClusterName::Yours => "self-hosted",
+        rules => rules.name(),
+    };
+    let storage = if prices.tiered_storage {
+        "tiered storage (a second-hand price)"
+    } else {
+        "disks"
+    };
+    let source = if prices.fetch_from_followers {
+        "followers"
+    } else {
+        "leaders"
+    };
+    format!(
+        "{}: {hosting}, {storage}, fetching from {source}",
+        cluster.name
+    )
+}
+
+/// The definition of a cluster, with all that its estimate assumes.
+pub(super) fn with_prices(cluster: &ClusterSetup) -> String {
+    let prices = &cluster.prices;
+    let mut text = format!("Kafka, {}, with {}. ", definition(cluster), layout(cluster));
+    text += &format!("A GiB costs ${} a month on a disk", prices.disk_gb_month);
+    if prices.tiered_storage {
+        text += &format!(", ${} in the tier", cluster.tier_gb_month());
+    }
+    text += &format!(", and ${} between zones", prices.between_zones_gb);
+    if prices.free_replication {
+        text += ". Replication is free";
+    }
+    text
+}
+
+/// Says what the traffic and the storage each cost.
+pub(crate) fn parts(cost: &ClusterCost) -> String {
+    let mut text = format!(
+        "{} for {}/s between zones, {} for {} of disks",
+        dollars(cost.traffic_usd_per_month),
+        estimated_size(cost.between_zones_bytes_per_second),
+        dollars(cost.disks_usd_per_month),
+        estimated_size(cost.disk_bytes)
+    );
+    if cost.cluster.prices.tiered_storage {
+        let usd = dollars(cost.tiered_usd_per_month);
+        text += &format!(
+            ", {usd} for {} in the tier",
+            estimated_size(cost.tiered_bytes)
+        );
+    }
+    text
+}

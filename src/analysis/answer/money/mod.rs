@@ -1,0 +1,318 @@
+//! Puts a comparison of costs into words, and explains what may distort a cost. Plans and benches
+//! use the same words.
+
+pub(super) mod basis;
+pub(super) mod clusters;
+#[cfg(test)]
+mod tests;
+
+use self::basis::storage_in_words;
+use super::Side;
+use super::findings::Findings;
+use super::wording::paragraph;
+use crate::analysis::RunContext;
+use crate::cost::{Cheaper, CostComparison, KafkaCost, Obstacle, PriceOrigin, SMALL_CLUSTER_USD};
+use crate::model::amounts::dollars;
+use crate::model::result::{Outcome, StepReport};
+use crate::model::store::StoreKind;
+
+/// A comparison of costs, with the names that its sides have in a sentence.
+#[derive(Clone, Debug)]
+pub(super) struct CostFinding {
+    pub(super) costs: CostComparison,
+    store_name: String,
+    /// "costs" if the store was measured and charges these prices, and otherwise "would cost".
+    verb: &'static str,
+    has_kafka_run: bool,
+    /// Names the compared run if the table has several, as in `at 500/s, `.
+    subject: String,
+}
+
+impl CostFinding {
+    /// Returns `None` unless the rate passed on a store, and there is a cost to compare it with.
+    pub(super) fn of_run(step: &StepReport, side: &Side) -> Option<Self> {
+        let context = side.context;
+        if !context.assess(step).passes() {
+            return None;
+        }
+        let mut finding = Self::calculated(context.cost_comparison(step)?, context.price_list());
+        if context.deployment.is_billed && !context.deployment.is_on_test_server {
+            finding.store_name = context.name(step).to_owned();
+            finding.verb = "costs";
+        }
+        finding.has_kafka_run = !context.kafka_runs.is_empty();
+        if side.steps.len() > 1 {
+            finding.subject = format!("at {}/s, ", step.rate.grouped());
+        }
+        Some(finding)
+    }
+
+    pub(super) fn calculated(costs: CostComparison, store_name: &str) -> Self {
+        Self {
+            costs,
+            store_name: store_name.to_owned(),
+            verb: "would cost",
+            has_kafka_run: false,
+            subject: String::new(),
+        }
+    }
+
+    /// Whether Kafka wins without a condition: its price was given, and the store's bill is firm.
+    pub(super) fn is_surely_lost(&self) -> bool {
+        let costs = &self.costs;
+        let is_firm = costs.kafka.given_usd.is_some() && costs.store.cost.doubts.is_empty();
+        is_firm && costs.cheaper() == Ok(Cheaper::Kafka)
+    }
+
+    /// Says which side is cheaper, or why that is unknown.
+    pub(super) fn verdict(&self) -> String {
+        let Self {
+            costs,
+            store_name,
+            verb,
+            ..
+        } = self;
+        let cheaper = match costs.cheaper() {
+            Ok(cheaper) => cheaper,
+            Err(obstacle) => return obstacle_clause(obstacle).to_owned(),
+        };
+
+        let bill = &costs.store.cost;
+        let has_range = dollars(bill.low_usd) != dollars(bill.high_usd());
+        let at_least = if has_range { "at least " } else { "" };
+        let kafka = costs.kafka_cost();
+        let gap = self.gap_to(kafka.range().lowest);
+        let rival = match costs.kafka.given_usd {
+            Some(_) if self.has_kafka_run => "Kafka",
+            Some(_) => "the broker",
+            None if costs.kafka.is_described() => "your Kafka",
+            None => "a tuned Kafka",
+        };
+        let is_express = costs.store.deployment.priced_store == Some(StoreKind::Express);
+        let zones = if is_express {
+            ", but has only one zone"
+        } else {
+            ""
+        };
+        match cheaper {
+            Cheaper::Store => {
+                format!("{store_name} {verb} {at_least}{gap} a month less than {rival}{zones}")
+            }
+            Cheaper::Kafka if costs.kafka.given_usd.is_some() => {
+                format!("{store_name} {verb} {at_least}{gap} a month more than {rival}")
+            }
+            Cheaper::Kafka => {
+                let mut margins = Vec::new();
+                for cost in kafka.estimates() {
+                    margins.push(format!(
+                        "{} ({})",
+                        self.gap_to(cost.usd_per_month),
+                        cost.cluster.name
+                    ));
+                }
+                format!(
+                    "Kafka costs less if this topic's share of its machines and spare disk is under {}",
+                    margins.join(" or ")
+                )
+            }
+            Cheaper::DependsOnCluster => "which side is cheaper depends on the cluster".to_owned(),
+            Cheaper::TooClose => "the costs are too close to tell which side is cheaper".to_owned(),
+        }
+    }
+
+    fn gap_to(&self, kafka_usd: f64) -> String {
+        let mark = self.costs.store.cost.mark();
+        format!("{mark}{}", dollars(self.costs.gap_to(kafka_usd)))
+    }
+
+    /// The verdict of a bench as a paragraph, with what qualifies it.
+    pub(super) fn remark(&self) -> String {
+        let mut clauses = vec![format!("{}{}", self.subject, self.verdict())];
+        if self.costs.is_fair() {
+            clauses.extend(self.kafka_notes());
+        }
+        if self.costs.may_cost_more() {
+            clauses.extend(self.small_cluster_clause());
+        }
+        paragraph(&clauses)
+    }
+
+    /// Gives Kafka's amount; `None` if Kafka ran, since the table then has it.
+    pub(super) fn kafka_clause(&self) -> Option<String> {
+        if self.has_kafka_run || !self.costs.is_fair() {
+            return None;
+        }
+        Some(match self.costs.kafka_cost() {
+            given @ KafkaCost::Given(_) => format!("the broker costs {given}"),
+            estimate => {
+                let layout = clusters::layout(&self.costs.kafka.cluster);
+                format!("with {layout}, Kafka would cost {estimate}")
+            }
+        })
+    }
+
+    /// The clauses on what a reader must know about Kafka's estimate.
+    pub(super) fn kafka_notes(&self) -> Vec<String> {
+        let CostComparison { store, kafka } = &self.costs;
+        let mut notes = Vec::new();
+        if kafka.given_usd.is_some() {
+            return notes;
+        }
+
+        let deployment = &store.deployment;
+        let on_kafka = storage_in_words(&kafka.topic, kafka.retention_seconds);
+        if on_kafka != storage_in_words(&deployment.topic, deployment.retention_seconds()) {
+            notes.push(format!("on Kafka, messages are {on_kafka}"));
+        }
+        if deployment.price_origin() != PriceOrigin::Aws {
+            notes.push(if kafka.is_described() {
+                "Kafka is priced on AWS, except where [kafka] gives a price".to_owned()
+            } else {
+                "Kafka is priced on AWS; if yours runs elsewhere, add a [kafka] section".to_owned()
+            });
+        }
+        notes
+    }
+
+    /// Names the price of the machines; `None` if the user has described a cluster.
+    pub(super) fn small_cluster_clause(&self) -> Option<String> {
+        if self.costs.kafka.is_described() {
+            return None;
+        }
+        let usd = dollars(SMALL_CLUSTER_USD);
+        Some(format!("if you have no cluster, a small one adds {usd}"))
+    }
+
+    /// Gives both costs for Kafka's default retention; `None` if the user has chosen a retention.
+    pub(super) fn week_clause(&self) -> Option<String> {
+        if !self.costs.is_fair() {
+            return None;
+        }
+        let week = self.costs.for_a_week()?;
+        let mut clause = format!("with --retention 7d, the store costs {}", week.store.cost);
+        if week.kafka.given_usd.is_none() {
+            clause += &format!(", and Kafka {}", week.kafka_cost());
+        }
+        if week.cheaper() != self.costs.cheaper() {
+            clause += ", which changes the answer";
+        }
+        Some(clause)
+    }
+}
+
+/// Says why no side is called cheaper, and what would allow a comparison.
+pub(super) fn obstacle_clause(obstacle: Obstacle) -> &'static str {
+    match obstacle {
+        Obstacle::OutsideAws => {
+            "Kafka's estimate has AWS's prices, and this store doesn't. To compare the costs, give \
+             --broker-cost-per-month, or a --prices file with the store's prices and a [kafka] \
+             section (docs/cost.md)"
+        }
+        Obstacle::MadeUpMessages => {
+            "made-up padding doesn't show how your messages compress. To compare the costs, give \
+             --compression-ratio or a --payload-file"
+        }
+        Obstacle::RepeatedRecords => {
+            "repeated records compress too well. To compare the costs, give a longer --payload-file"
+        }
+        Obstacle::TestServer => "a test server doesn't decide which side is cheaper",
+    }
+}
+
+impl Findings {
+    /// Moves the cost-saving advice from the short answer to the report's details.
+    pub(super) fn leave_saving_to_report(&mut self) {
+        if let Some(saving) = self.saving.take() {
+            self.details.add(format!(
+                "{saving} That saving is for the same traffic on S3"
+            ));
+        }
+    }
+
+    /// Adds why the bytes and the cost of a sustained rate may not be what the reader expects.
+    pub(super) fn explain_cost(
+        &mut self,
+        subject: Option<&str>,
+        step: &StepReport,
+        context: &RunContext,
+    ) {
+        if step.verdict.outcome != Outcome::Sustained {
+            return;
+        }
+
+        let repeated_rows = context.deployment.paced_like(step).repeated_rows(step.rate);
+        if let Some(warning) =
+            repeated_rows.or(context.deployment.topic.compression_warning.clone())
+        {
+            self.hints.add_about(subject, warning);
+        }
+        if let Some(usd) = context.deployment.kms_usd(step) {
+            let hint = format!(
+                "of the cost, {} is for calls to KMS. \
+                 With aws:kms, AWS_SSE_BUCKET_KEY_ENABLED=true saves most of them; \
+                 aws:kms:dsse can't have a bucket key",
+                dollars(usd)
+            );
+            if context.shows_dollars() {
+                self.hints.add_about(subject, hint);
+            } else {
+                self.details.add_about(subject, format!("on S3, {hint}"));
+            }
+        }
+        if let Some(note) = average_rate_note(step, context) {
+            self.details.add_about(subject, note);
+        }
+
+        self.explain_estimate(step, context);
+    }
+
+    /// Adds what the estimate of Kafka's cost assumes, if the answer shows one.
+    fn explain_estimate(&mut self, step: &StepReport, context: &RunContext) {
+        let side = match context.cost_comparison(step) {
+            Some(costs) if costs.is_fair() => Some(costs.kafka),
+            _ if step.has_store() => None,
+            _ => context.kafka_side.as_sent_in(step),
+        };
+        let Some(side) = side.filter(|side| side.given_usd.is_none()) else {
+            return;
+        };
+
+        for estimate in side.cost(step.rate).estimates() {
+            self.details.add(clusters::with_prices(&estimate.cluster));
+        }
+        if !step.has_store() {
+            let layout = clusters::layout(&side.cluster);
+            self.assumptions = Some(format!("Kafka's cost is an estimate for {layout} on AWS"));
+        }
+    }
+}
+
+/// Says why the cost of a rate isn't exactly the cost at `--average-rate`; `None` if it is.
+fn average_rate_note(step: &StepReport, context: &RunContext) -> Option<String> {
+    let deployment = &context.deployment;
+    let average = deployment.average_rate?;
+    if step.rate < average {
+        return Some(format!(
+            "this rate is below --average-rate {}, \
+             so storage and cost are those of the rate itself",
+            average.grouped()
+        ));
+    }
+    if step.rate == average || !step.has_store() {
+        return None;
+    }
+
+    // The average rate may commit at another pace than the measured rate, for two reasons. If it
+    // writes fewer files, commits become irregular, which causes more polls and conflicts. If the
+    // commit interval isn't fixed, the smaller files are committed more often.
+    let files_at_average = deployment.writes_per_second(average).files;
+    let files_at_peak = deployment.writes_per_second(step.rate).files;
+    if files_at_average < 0.9 * files_at_peak || context.interval_ms.is_none() {
+        return Some(format!(
+            "the average rate commits at another pace, so its requests are a rough estimate: \
+             a bench at {} messages/s measures them",
+            average.grouped()
+        ));
+    }
+    None
+}

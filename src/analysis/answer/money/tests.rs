@@ -1,0 +1,295 @@
+//! What the answer of a bench says about money.
+
+use super::*;
+use crate::analysis::Answer;
+use crate::analysis::fixtures::costing;
+use crate::model::events::Discovery;
+use crate::model::kafka::KafkaInfo;
+use crate::model::result::{RunInfo, TransportKind};
+use crate::model::tests::info_of;
+
+fn answer(info: &RunInfo, step: &StepReport) -> Answer {
+    Answer::from_steps(&[step], &RunContext::new(info))
+}
+
+/// The run of a topic that was profiled.
+fn profiled(flags: &str) -> RunInfo {
+    let mut info = info_of(flags);
+    info.kafka_prices.replicas = 3_u16.try_into().ok();
+    info
+}
+
+#[test]
+fn kafka_is_compared_only_on_request_and_then_with_its_assumptions() {
+    let mut unasked = info_of("--retention 7d");
+    unasked.kafka_prices.retention_days = Some(7.0);
+    let unasked = answer(&unasked, &costing(9_000.0));
+    assert!(
+        !unasked.to_string().contains("Kafka") && unasked.is_good(),
+        "{unasked}"
+    );
+    for (flags, usd, words) in [
+        ("", 1.0, "uncompressed, kept for a month."),
+        (
+            "--retention 6h --data-compression zstd --message-size 1024 --compression-ratio 4",
+            9_000.0,
+            ", compressed 4 to 1, kept for 6 h.",
+        ),
+    ] {
+        let asked = answer(&profiled(flags), &costing(usd));
+        let sentences = asked.sentences();
+        assert!(sentences.caveats[0].contains(words), "{asked}");
+        assert!(
+            sentences.remarks[1].contains("3 zones and 3 replicas"),
+            "{asked}"
+        );
+    }
+}
+
+#[test]
+fn a_given_price_is_compared_with_the_bill() {
+    let info = RunInfo {
+        broker_usd_per_month: Some(600.0),
+        ..profiled("--retention 1d")
+    };
+    for (usd, words) in [
+        (1_022.0, "MinIO costs $422 a month more than the broker."),
+        (100.0, "MinIO costs $500 a month less than the broker."),
+        (600.0, "too close to tell"),
+        (600.001, "too close to tell"),
+    ] {
+        let answer = answer(&info, &costing(usd));
+
+        assert!(answer.to_string().contains(words), "{answer}");
+        assert!(!answer.to_string().contains("3 zones"), "{answer}");
+        assert_eq!(answer.costs_more(), usd >= 600.0, "{answer}");
+    }
+}
+
+#[test]
+fn the_store_has_to_beat_the_tuned_cluster() {
+    // 1 MiB/s to one group for a day cost $52 on the tuned cluster, and $191 on the default one.
+    for (usd, words) in [
+        (40.0, "MinIO costs $12 a month less than a tuned Kafka."),
+        (100.0, "depends on the cluster"),
+        (
+            200.0,
+            "its machines and spare disk is under $148 (tuned) or $9 (default)",
+        ),
+    ] {
+        let answer = answer(&profiled("--retention 1d"), &costing(usd));
+
+        let text = answer.to_string();
+        assert!(text.contains(words), "{text}");
+        assert!(text.contains("$52 (tuned) to $191 (default)"), "{text}");
+        assert_eq!(text.contains("$447"), usd > 52.0, "{text}");
+        assert_eq!(answer.costs_more(), usd > 52.0, "{text}");
+    }
+}
+
+#[test]
+fn the_cheapest_run_on_kafka_replaces_the_estimate_from_the_stores_run() {
+    let mut context = RunContext::new(&info_of("--retention 1d"));
+    let mut on_kafka = costing(0.0);
+    on_kafka.transport = TransportKind::Kafka;
+    on_kafka.producer.file_bytes = on_kafka.producer.data_bytes / 4;
+    for codec in ["none", "zstd"] {
+        let mut info = info_of("--compression-ratio 4");
+        info.kafka = client_with(codec);
+        context.add_kafka_run(&on_kafka, &RunContext::new(&info));
+    }
+
+    let text = Answer::from_steps(&[&costing(50.0)], &context).to_string();
+
+    assert!(text.contains("under $37 (tuned) or $2 (default)"), "{text}");
+    assert!(
+        text.contains("On Kafka, messages are compressed 4 to 1, kept for 1 d"),
+        "{text}"
+    );
+}
+
+fn client_with(codec: &str) -> Option<KafkaInfo> {
+    let kafka = serde_json::json!({
+        "librdkafka_version": "",
+        "brokers": 1,
+        "partitions": 6,
+        "durability": "",
+        "replication_factor": 1,
+        "settings": { "compression.type": codec },
+        "is_durable": false,
+    });
+    serde_json::from_value(kafka).unwrap()
+}
+
+#[test]
+fn a_test_server_is_never_cheaper_than_kafka() {
+    for broker_usd_per_month in [None, Some(600.0)] {
+        let mut info = RunInfo {
+            broker_usd_per_month,
+            ..profiled("--retention 1d")
+        };
+        info.store_traits.kind = StoreKind::Embedded;
+        let said = answer(&info, &costing(100.0)).to_string();
+        assert!(
+            said.contains("test server doesn't decide") && !said.contains("less"),
+            "{said}"
+        );
+    }
+}
+
+#[test]
+fn kafka_is_estimated_from_the_compressed_bytes_at_the_average() {
+    let usd = |info: &RunInfo, step: &StepReport| {
+        RunContext::new(info)
+            .kafka_cost(step)
+            .map(|cost| cost.range().highest.round())
+    };
+    let (mut info, mut step) = (info_of("--retention 1d"), costing(0.0));
+    assert_eq!(usd(&info, &step), Some(191.0));
+    // Nearly all keys have nine digits.
+    assert_eq!(
+        usd(&info_of("--retention 1d --keys 999999999"), &step),
+        Some(193.0)
+    );
+    step.producer.file_bytes = step.producer.data_bytes / 2;
+    assert_eq!(usd(&info, &step), Some(191.0), "only Parquet has shrunk");
+    info.message.data_compression = s3mq_queue::DataCompression::Zstd;
+    info.sampled_compression_ratio = Some(2.0);
+    assert_eq!(usd(&info, &step), Some(96.0));
+    info.average_rate = "512".parse().ok();
+    assert_eq!(usd(&info, &step), Some(48.0));
+
+    // Older results don't have what Kafka's client made of the bytes.
+    (step.transport, step.producer.file_bytes) = (TransportKind::Kafka, 0);
+    for (codec, estimate) in [("none", Some(96.0)), ("zstd", None)] {
+        info.kafka = client_with(codec);
+        assert_eq!(usd(&info, &step), estimate);
+    }
+}
+
+#[test]
+fn requests_at_the_average_are_rough_without_a_commit_interval() {
+    for (interval, average, is_rough) in [
+        ("auto", "512", true),
+        ("auto", "1024", false),
+        ("100", "512", false),
+    ] {
+        let info = RunInfo {
+            average_rate: average.parse().ok(),
+            ..info_of(&format!("--autocommit-duration-ms {interval}"))
+        };
+        assert_eq!(
+            answer(&info, &costing(1.0))
+                .to_string()
+                .contains("a rough estimate"),
+            is_rough
+        );
+    }
+}
+
+#[test]
+fn the_cost_says_which_requests_it_lacks() {
+    let mut step = costing(0.0);
+    step.cost.requests_usd_per_month = 79.0;
+    let said = answer(&profiled("--retention 1d"), &step).to_string();
+    assert!(
+        said.contains("$79 for the counted requests, not counting the requests of retention)"),
+        "{said}"
+    );
+    assert!(said.contains("for 1 d"), "{said}");
+}
+
+/// A run whose requests cost $79 a month, and whose polls would add $21.
+fn notified() -> StepReport {
+    let mut step = costing(0.0);
+    step.cost.requests_usd_per_month = 79.0;
+    step.polling_usd_per_month = Some(21.0);
+    step.consumer.discovery = Some(Discovery {
+        notified: 9,
+        ..Discovery::default()
+    });
+    step
+}
+
+#[test]
+fn the_cost_of_notified_consumers_says_that_it_lacks_polls() {
+    let info = RunInfo {
+        priced_store: Some(StoreKind::R2),
+        ..profiled("--retention 1d")
+    };
+    let polled = answer(&info, &costing(79.0)).to_string();
+    let notified = answer(&info, &notified()).to_string();
+    for words in [
+        "includes an estimate of polling",
+        "up to $21 for polling",
+        "a month: $79 to $100",
+    ] {
+        assert!(notified.contains(words), "{words}: {notified}");
+        assert!(!polled.contains(words), "{words}: {polled}");
+    }
+}
+
+#[test]
+fn the_cheaper_side_is_named_only_if_polling_would_not_change_it() {
+    for (broker_usd, words) in [
+        (70.0, "at least $9 a month more than the broker"),
+        (90.0, "too close to tell"),
+        (110.0, "at least $10 a month less than the broker"),
+    ] {
+        let info = RunInfo {
+            broker_usd_per_month: Some(broker_usd),
+            ..info_of("")
+        };
+        let said = answer(&info, &notified()).to_string();
+        assert!(said.contains(words), "{said}");
+    }
+}
+
+#[test]
+fn a_limit_that_only_the_polls_may_exceed_is_undecided_and_does_not_pass() {
+    for (limit, mark) in [("cost<70", '✗'), ("cost<90", '?'), ("cost<110", '✓')] {
+        let info = RunInfo {
+            objective: vec![limit.to_owned()],
+            priced_store: Some(StoreKind::R2),
+            ..info_of("")
+        };
+        let answer = answer(&info, &notified());
+        assert_eq!(answer.mark(), mark, "{answer}");
+        assert_eq!(
+            RunContext::new(&info).assess(&notified()).passes(),
+            mark == '✓'
+        );
+        assert!(answer.to_string().contains("--poll adaptive"), "{answer}");
+    }
+}
+
+#[test]
+fn a_bucket_key_is_advised_only_for_the_encryption_that_can_have_one() {
+    let said = answer(
+        &RunInfo {
+            kms_per_million: Some(3.0),
+            ..info_of("")
+        },
+        &costing(1.0),
+    )
+    .to_string();
+    assert!(
+        said.contains("With aws:kms, AWS_SSE_BUCKET") && said.contains("aws:kms:dsse can't"),
+        "{said}"
+    );
+}
+
+#[test]
+fn the_answer_warns_of_compressible_padding() {
+    for (payload, is_warned) in [("text", true), ("random", false)] {
+        let info = info_of(&format!(
+            "--message-size 1000 --data-compression zstd --payload {payload}"
+        ));
+        assert_eq!(
+            answer(&info, &costing(1.0))
+                .to_string()
+                .contains("come out too low"),
+            is_warned
+        );
+    }
+}

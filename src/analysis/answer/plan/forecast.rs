@@ -1,0 +1,94 @@
+//! What a plan can tell about the objective before anything is measured.
+
+use crate::analysis::{Assertion, Decision};
+use crate::cost::plan::{Plan, RatePlan};
+
+/// Whether a plan can meet a limit. The variants are ordered from the worst news to the best.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::Display)]
+pub(super) enum Reach {
+    #[strum(to_string = "is out of reach with these options")]
+    TooExpensive,
+    #[strum(to_string = "needs a shorter commit interval; choose it with `s3mq tune`")]
+    TooSlow,
+    #[strum(to_string = "depends on how often consumers poll")]
+    DependsOnPolls,
+    #[strum(to_string = "takes a bench to judge")]
+    Unknown,
+    #[strum(to_string = "is within reach")]
+    Within,
+}
+
+impl Reach {
+    pub(super) fn new(limit: &Assertion, plan: &RatePlan) -> Self {
+        let store = &plan.costs.store;
+        if let Some(latency) = limit.latency_limit()
+            && latency.rules_out(store.deployment.commit_seconds)
+        {
+            return Self::TooSlow;
+        }
+        match limit.max_usd() {
+            Some(max_usd) if store.cost.low_usd > max_usd => Self::TooExpensive,
+            Some(max_usd) if store.cost.may_cross(max_usd) => Self::DependsOnPolls,
+            Some(_) => Self::Within,
+            None => Self::Unknown,
+        }
+    }
+
+    fn depends_on_rate(self) -> bool {
+        matches!(self, Self::TooExpensive | Self::DependsOnPolls)
+    }
+
+    pub(super) fn decision(self) -> Decision {
+        match self {
+            Self::TooExpensive | Self::TooSlow => Decision::Missed,
+            Self::DependsOnPolls | Self::Unknown => Decision::Undecided,
+            Self::Within => Decision::Met,
+        }
+    }
+}
+
+/// What a plan predicts for one limit of the objective.
+pub(super) struct Forecast<'a> {
+    pub(super) plan: &'a Plan,
+    pub(super) limit: &'a Assertion,
+    /// The worst prediction for this limit among the planned rates.
+    pub(super) reach: Reach,
+    /// The first rate to which that worst prediction applies.
+    rate: &'a RatePlan,
+}
+
+impl<'a> Forecast<'a> {
+    /// The forecast of each plan for each limit of the objective, worst first.
+    pub(super) fn all(plans: &'a [Plan], objective: &'a [Assertion]) -> Vec<Self> {
+        let mut forecasts = Vec::new();
+        for plan in plans {
+            for limit in objective.iter().filter(|condition| condition.is_limit()) {
+                forecasts.extend(Self::new(plan, limit));
+            }
+        }
+        forecasts.sort_by_key(|forecast| forecast.reach);
+        forecasts
+    }
+
+    /// Returns `None` if the limit applies to none of the rates.
+    fn new(plan: &'a Plan, limit: &'a Assertion) -> Option<Self> {
+        plan.rates
+            .iter()
+            .filter(|rate| limit.applies_to(rate.rate))
+            .map(|rate| Self {
+                plan,
+                limit,
+                reach: Reach::new(limit, rate),
+                rate,
+            })
+            .min_by_key(|forecast| forecast.reach)
+    }
+
+    pub(super) fn clause(&self) -> String {
+        let Self { limit, reach, .. } = self;
+        if reach.depends_on_rate() && self.plan.rates.len() > 1 {
+            return format!("{limit:#} {reach} from {}/s on", self.rate.rate.grouped());
+        }
+        format!("{limit:#} {reach}")
+    }
+}

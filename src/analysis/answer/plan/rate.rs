@@ -1,0 +1,125 @@
+//! One planned rate of one variant, and what may be said about it.
+
+use super::forecast::Reach;
+use crate::analysis::answer::money::CostFinding;
+use crate::analysis::answer::money::basis::storage_in_words;
+use crate::analysis::answer::setting::roles_in_words;
+use crate::analysis::workload::Workload;
+use crate::analysis::{Assertion, Decision};
+use crate::cost::plan::{Crossing, MAX_BYTES_PER_SECOND, Plan, RatePlan};
+use crate::cost::{Cheaper, ClusterSetup};
+use crate::model::variant::COMMIT_INTERVAL;
+
+#[derive(Clone, Copy)]
+pub(crate) struct PlannedRate<'a> {
+    pub(crate) plan: &'a Plan,
+    pub(crate) rate: &'a RatePlan,
+    /// Whether the settings may meet the objective, on a table that can take their commits. Other
+    /// settings get no winner and no break-even.
+    pub(crate) is_viable: bool,
+}
+
+impl<'a> PlannedRate<'a> {
+    /// All rates of the first plan, then those of the second, and so on.
+    pub(crate) fn all(plans: &'a [Plan], objective: &[Assertion]) -> Vec<Self> {
+        let mut all = Vec::new();
+        for plan in plans {
+            for rate in &plan.rates {
+                let mut limits = objective.iter().filter(|limit| limit.applies_to(rate.rate));
+                let misses =
+                    limits.any(|limit| Reach::new(limit, rate).decision() == Decision::Missed);
+                let is_viable = !misses && rate.crowded_table.is_none();
+                all.push(Self {
+                    plan,
+                    rate,
+                    is_viable,
+                });
+            }
+        }
+        all
+    }
+
+    pub(crate) fn cheaper(self) -> Option<Cheaper> {
+        if !self.is_viable {
+            return None;
+        }
+        self.rate.costs.cheaper().ok()
+    }
+
+    /// The break-even with a cluster, if the answer may name it.
+    pub(crate) fn break_even(self, cluster: &ClusterSetup) -> Option<Crossing> {
+        let crossing = self.crossing(cluster)?;
+        self.flaw_of(crossing).is_none().then_some(crossing)
+    }
+
+    fn crossing(self, cluster: &ClusterSetup) -> Option<Crossing> {
+        self.cheaper()?;
+        self.plan.break_even?.with(cluster)
+    }
+
+    /// Why a plan for the rate of a break-even would name no winner.
+    fn flaw_of(self, crossing: Crossing) -> Option<&'static str> {
+        let deployment = &self.rate.costs.store.deployment;
+        let rate = crossing.high.or(crossing.low)?;
+        if deployment.crowded_table(rate).is_some() {
+            return Some("needs fewer commits");
+        }
+        deployment.repeated_rows(rate).map(|_| "needs more records")
+    }
+
+    /// Says when the store is cheaper than a cluster: `above 257-288/s`.
+    pub(super) fn break_even_in_words(self, cluster: &ClusterSetup) -> Option<String> {
+        let crossing = self.crossing(cluster)?;
+        if let Some(flaw) = self.flaw_of(crossing) {
+            return Some(format!("unknown ({flaw})"));
+        }
+        let Some(low) = crossing.low else {
+            return Some(format!("never, up to {} GB/s", MAX_BYTES_PER_SECOND / 1e9));
+        };
+        Some(match crossing.high {
+            None => format!("at best above {}/s", low.grouped()),
+            Some(high) if high == low => format!("above {}/s", low.grouped()),
+            Some(high) => format!("above {}-{}/s", low.grouped(), high.grouped()),
+        })
+    }
+
+    /// The name of the prices, without their region.
+    pub(crate) fn store_name(self) -> &'a str {
+        let name = &self.plan.info.prices.name;
+        name.split([',', '(']).next().unwrap_or(name).trim_end()
+    }
+
+    pub(super) fn variant_name(self) -> String {
+        let variant = &self.plan.variant;
+        if variant.has_only(COMMIT_INTERVAL) {
+            return format!("a commit interval of {variant}");
+        }
+        variant.to_string()
+    }
+
+    pub(super) fn is_billed_at_average(self) -> bool {
+        self.rate.costs.store.rate < self.rate.rate
+    }
+
+    /// The rate that the amounts are for: `an average of 1,500 messages/s`.
+    pub(super) fn billed_rate(self) -> String {
+        let rate = self.rate.costs.store.rate.grouped();
+        if self.is_billed_at_average() {
+            return format!("an average of {rate} messages/s");
+        }
+        format!("{rate} messages/s")
+    }
+
+    pub(super) fn finding(self) -> CostFinding {
+        CostFinding::calculated(self.rate.costs.clone(), "the store")
+    }
+
+    /// The settings that the amounts are for, as a clause.
+    pub(super) fn settings(self) -> String {
+        let info = &self.plan.info;
+        let deployment = &self.rate.costs.store.deployment;
+        let workload = Workload::in_words(&[&Workload::new(info)]);
+        let storage = storage_in_words(&deployment.topic, deployment.retention_seconds());
+        format!("{workload}, {storage}; {}", roles_in_words(info))
+    }
+}

@@ -1,0 +1,126 @@
+//! The table of a plan's answer, which has the store and Kafka beside each other.
+
+use super::PlannedRate;
+use crate::analysis::answer::table::{Row, Table};
+use crate::cost::{Cheaper, ClusterName};
+use crate::model::amounts::{dollars, dollars_between};
+use crate::model::cost::bill::Bill;
+use crate::model::variant::varied_names;
+
+/// The cells of one side.
+#[derive(Default)]
+struct SideCells {
+    name: String,
+    storage: String,
+    requests: String,
+    between_zones: String,
+    machines: String,
+    total: String,
+    break_even: String,
+}
+
+impl SideCells {
+    fn into_row(self) -> Row {
+        let mut row = Row::default();
+        row.push("", self.name);
+        row.push("storage", self.storage);
+        row.push("requests", self.requests);
+        row.push("between zones", self.between_zones);
+        row.push("machines", self.machines);
+        row.push("a month", self.total);
+        row.push("the store is cheaper", self.break_even);
+        row
+    }
+}
+
+/// The table of a single rate: a row for the store, and one for each cluster.
+pub(super) fn of_sides(planned: PlannedRate) -> Table {
+    let costs = &planned.rate.costs;
+    let [least, most] = &planned.rate.bill;
+    let mut sides = vec![SideCells {
+        name: planned.store_name().to_owned(),
+        storage: dollars(least.parts.storage),
+        requests: dollars_between(requests_usd(least), requests_usd(most)),
+        total: costs.store.cost.to_string(),
+        ..SideCells::default()
+    }];
+    if least.parts.machines > 0.0 {
+        sides[0].machines = dollars(least.parts.machines);
+    }
+
+    if let Some(usd) = costs.kafka.given_usd {
+        sides.push(SideCells {
+            name: "the broker".to_owned(),
+            total: dollars(usd),
+            ..SideCells::default()
+        });
+    }
+    if costs.is_fair() {
+        for cost in costs.kafka_cost().estimates() {
+            sides.push(SideCells {
+                name: format!("Kafka, {}", cost.cluster.name),
+                storage: dollars(cost.disks_usd_per_month + cost.tiered_usd_per_month),
+                requests: String::new(),
+                machines: String::new(),
+                between_zones: dollars(cost.traffic_usd_per_month),
+                total: format!("{} + machines", dollars(cost.usd_per_month)),
+                break_even: planned
+                    .break_even_in_words(&cost.cluster)
+                    .unwrap_or_default(),
+            });
+        }
+    }
+    Table::new(sides.into_iter().map(SideCells::into_row).collect())
+}
+
+fn requests_usd(bill: &Bill) -> f64 {
+    (bill.usd_per_month - bill.parts.storage - bill.parts.machines).max(0.0)
+}
+
+/// The table of several rates or variants: a row for each, lowest rate first.
+pub(super) fn of_rates(all: &[PlannedRate]) -> Table {
+    let names = varied_names(all.iter().map(|planned| &planned.plan.variant));
+    let has_average = all.iter().any(|planned| planned.is_billed_at_average());
+    let mut sorted = all.to_vec();
+    sorted.sort_by_key(|planned| planned.rate.rate);
+
+    let mut rows = Vec::new();
+    for planned in sorted {
+        let costs = &planned.rate.costs;
+        let mut row = Row::default();
+        row.push_variant(&names, &planned.plan.variant);
+        row.push("rate/s", planned.rate.rate.grouped());
+        if has_average {
+            row.push("billed/s", costs.store.rate.grouped());
+        }
+        row.push("the store", costs.store.cost.to_string());
+        row.push_optional("the broker", costs.kafka.given_usd.map(dollars));
+
+        let kafka = costs.kafka_cost();
+        for name in ClusterName::ALL {
+            let cost = if costs.is_fair() {
+                kafka.on(name)
+            } else {
+                None
+            };
+            row.push_optional(
+                &format!("Kafka, {name}"),
+                cost.map(|cost| dollars(cost.usd_per_month)),
+            );
+        }
+        row.push("cheaper", cheaper_cell(planned).to_owned());
+        rows.push(row);
+    }
+    Table::new(rows)
+}
+
+fn cheaper_cell(planned: PlannedRate) -> &'static str {
+    match planned.cheaper() {
+        None => "",
+        Some(Cheaper::Store) => "the store",
+        Some(Cheaper::Kafka) if planned.rate.costs.kafka.given_usd.is_some() => "the broker",
+        Some(Cheaper::Kafka) => "Kafka, before machines",
+        Some(Cheaper::DependsOnCluster) => "depends on the cluster",
+        Some(Cheaper::TooClose) => "too close to tell",
+    }
+}

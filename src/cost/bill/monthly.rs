@@ -1,0 +1,190 @@
+//! The monthly cost of a run or a plan, with its range and its doubts.
+
+use std::fmt;
+
+use super::doubt::{BillRange, CostDoubt, cost_doubts, dearest_third_usd};
+use crate::cost::{Deployment, Traffic};
+use crate::model::amounts::dollars_between;
+use crate::model::result::StepReport;
+use crate::model::units::{Rate, Seconds};
+
+/// A bill of a short or uneven run may be off by this factor, because of the requests at the run's
+/// start and end.
+const ROUGH_FACTOR: f64 = 2.0;
+
+/// What a month costs, in US dollars. It is shown as the range from [`Self::low_usd`] to
+/// [`Self::high_usd`], and a limit on the cost must hold at the high end.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct MonthlyCost {
+    /// The bill of the requests that a run has counted, or of a plan's least traffic.
+    pub(crate) low_usd: f64,
+    /// What the commits would add that a slow store didn't take.
+    missing_commits_usd: f64,
+    /// The most that missed polls would add. For a plan, this includes commits that lose a race.
+    pub(crate) polling_usd: f64,
+    /// What the most expensive third of an uneven run adds.
+    unevenness_usd: f64,
+    pub(crate) doubts: Vec<CostDoubt>,
+}
+
+impl MonthlyCost {
+    pub(crate) fn of_run(step: &StepReport) -> Self {
+        let low_usd = counted_usd(step);
+        let all_commits_usd = step
+            .fewer_commits
+            .map_or(low_usd, |fewer| fewer.usd_per_month);
+        let dearest_usd = dearest_third_usd(step).unwrap_or(0.0);
+        Self {
+            low_usd,
+            missing_commits_usd: all_commits_usd - low_usd,
+            polling_usd: step.polling_usd_per_month.unwrap_or(0.0),
+            unevenness_usd: (dearest_usd - all_commits_usd).max(0.0),
+            doubts: cost_doubts(step),
+        }
+    }
+
+    /// Like [`Self::of_run`], but `None` for a run on Kafka whose price wasn't given.
+    pub(crate) fn if_known(step: &StepReport) -> Option<Self> {
+        let cost = Self::of_run(step);
+        let is_known = step.has_store() || cost.low_usd > 0.0;
+        is_known.then_some(cost)
+    }
+
+    pub(crate) fn high_usd(&self) -> f64 {
+        self.ranked_usd() + self.unevenness_usd
+    }
+
+    /// The amount by which runs are ranked and compared with each other. It is the high end without
+    /// the unevenness, since an uneven baseline would otherwise hide a regression.
+    pub(crate) fn ranked_usd(&self) -> f64 {
+        self.low_usd + self.missing_commits_usd + self.polling_usd
+    }
+
+    /// Whether the run was too short or too uneven for a reliable bill.
+    pub(crate) fn is_rough(&self) -> bool {
+        let mut doubts = self.doubts.iter();
+        doubts.any(|doubt| matches!(doubt, CostDoubt::TooShort | CostDoubt::Uneven(_)))
+    }
+
+    /// The prefix `~` if the cost is in doubt, and otherwise an empty string.
+    pub(crate) fn mark(&self) -> &'static str {
+        if self.doubts.is_empty() { "" } else { "~" }
+    }
+
+    /// The range in which the real bill lies, if the doubts about a rough bill are set aside.
+    pub(crate) fn likely(&self) -> BillRange {
+        BillRange {
+            lowest: self.low_usd + self.missing_commits_usd,
+            highest: self.high_usd(),
+        }
+    }
+
+    /// The range in which the real bill lies, with room for all doubts.
+    pub(crate) fn possible(&self) -> BillRange {
+        let likely = self.likely();
+        if !self.is_rough() {
+            return likely;
+        }
+        BillRange {
+            lowest: likely.lowest / ROUGH_FACTOR,
+            highest: likely
+                .highest
+                .max(ROUGH_FACTOR * likely.lowest + self.polling_usd),
+        }
+    }
+
+    /// Whether the real bill may lie on either side of `usd`.
+    pub(crate) fn may_cross(&self, usd: f64) -> bool {
+        let possible = self.possible();
+        (possible.lowest..possible.highest).contains(&usd)
+    }
+}
+
+/// Formats the cost as `$288`, or as `~$147 to $293`.
+impl fmt::Display for MonthlyCost {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let range = dollars_between(self.low_usd, self.high_usd());
+        write!(f, "{}{range}", self.mark())
+    }
+}
+
+/// The bill of the requests that a run has sent. An older result has only its `cost`.
+pub(super) fn counted_usd(step: &StepReport) -> f64 {
+    match &step.bill {
+        Some(bill) => bill.usd_per_month,
+        None => step.cost.usd_per_month(),
+    }
+}
+
+/// The traffic of a workload at its billed rate, and the cost of that traffic.
+#[derive(Clone, Debug)]
+pub(crate) struct PricedTraffic {
+    pub(crate) deployment: Deployment,
+    pub(crate) rate: Rate,
+    pub(crate) traffic: Traffic,
+    pub(super) source: TrafficSource,
+    pub(crate) cost: MonthlyCost,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) enum TrafficSource {
+    Counted,
+    /// The traffic is the least that the workload can have.
+    Planned,
+}
+
+impl PricedTraffic {
+    pub(crate) fn of_run(deployment: &Deployment, step: &StepReport) -> Self {
+        let mut paced = deployment.paced_like(step);
+        if let Some(topic) = deployment.topic.as_sent_in(step) {
+            paced.topic = topic;
+        }
+        Self {
+            deployment: paced,
+            rate: deployment.billed_rate(step.rate),
+            traffic: Traffic::billed(step, deployment),
+            source: TrafficSource::Counted,
+            cost: MonthlyCost::of_run(step),
+        }
+    }
+
+    /// Prices the `least` traffic that a plan has calculated for a billed `rate`.
+    pub(crate) fn of_plan(deployment: &Deployment, rate: Rate, least: Traffic) -> Self {
+        let bill = TrafficSource::Planned.bill(deployment, least);
+        Self {
+            deployment: deployment.clone(),
+            rate,
+            traffic: least,
+            source: TrafficSource::Planned,
+            cost: MonthlyCost {
+                low_usd: bill.lowest,
+                polling_usd: bill.highest - bill.lowest,
+                ..MonthlyCost::default()
+            },
+        }
+    }
+
+    /// The same traffic with another retention.
+    pub(crate) fn with_retention(&self, retention: Seconds) -> Self {
+        let mut changed = self.clone();
+        changed.deployment.retention = Some(retention);
+        let before = self.deployment.charges(&self.traffic).total();
+        let after = changed.deployment.charges(&self.traffic).total();
+        changed.cost.low_usd += after - before;
+        changed
+    }
+}
+
+impl TrafficSource {
+    /// The bill for traffic from this source.
+    pub(super) fn bill(self, deployment: &Deployment, traffic: Traffic) -> BillRange {
+        let most_traffic = match self {
+            Self::Counted => traffic,
+            Self::Planned => deployment.most_traffic(traffic),
+        };
+        BillRange {
+            lowest: deployment.charges(&traffic).total(),
+            highest: deployment.charges(&most_traffic).total(),
+        }
+    }
+}

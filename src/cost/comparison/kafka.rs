@@ -1,0 +1,159 @@
+//! Kafka's side of a comparison: the topic, and the clusters on which it is priced.
+
+use std::fmt;
+
+use super::cluster::{ClusterCost, ClusterName, ClusterSetup, Demand};
+use crate::cost::time::{DAY_SECONDS, MONTH_SECONDS};
+use crate::cost::{BillRange, Topic};
+use crate::model::amounts::dollars;
+use crate::model::cost::KafkaPrices;
+use crate::model::result::{RunInfo, StepReport};
+use crate::model::units::{Rate, Seconds};
+
+#[derive(Clone, Debug)]
+pub(crate) struct KafkaSide {
+    pub(crate) topic: Topic,
+    /// How long the topic keeps messages. `None` counts as a month, as it does for a store.
+    pub(crate) retention_seconds: Option<f64>,
+    /// The user's own cluster, or else the default one.
+    pub(crate) cluster: ClusterSetup,
+    /// The monthly price that the user gave, which replaces all estimates.
+    pub(crate) given_usd: Option<f64>,
+}
+
+/// What a topic costs on Kafka in a month.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum KafkaCost {
+    Given(f64),
+    /// The estimates for the tuned and the default cluster, or the one for the user's cluster.
+    Estimated(Vec<ClusterCost>),
+}
+
+impl KafkaSide {
+    pub(crate) fn new(info: &RunInfo) -> Self {
+        let prices = info.kafka_prices.clone();
+        let retention_seconds = match prices.retention_days {
+            Some(days) => Some(days * DAY_SECONDS),
+            None => info.run.retention.map(Seconds::as_f64),
+        };
+        // Older results lack `kafka_prices_given`, but flags can set only these two fields.
+        let from_flags = KafkaPrices {
+            replicas: prices.replicas,
+            retention_days: prices.retention_days,
+            ..KafkaPrices::default()
+        };
+        let name = if info.kafka_prices_given || prices != from_flags {
+            ClusterName::Yours
+        } else {
+            ClusterName::Default
+        };
+        Self {
+            topic: Topic::new(info),
+            retention_seconds,
+            cluster: ClusterSetup { name, prices },
+            given_usd: info.broker_usd_per_month,
+        }
+    }
+
+    /// This side with the messages that a run has sent; `None` if they can't be priced.
+    pub(crate) fn as_sent_in(&self, step: &StepReport) -> Option<Self> {
+        let mut side = self.clone();
+        match self.topic.as_sent_in(step) {
+            Some(topic) => side.topic = topic,
+            None if self.given_usd.is_some() => {}
+            None => return None,
+        }
+        Some(side)
+    }
+
+    /// Whether the user has described their own cluster, or given its price.
+    pub(crate) fn is_described(&self) -> bool {
+        self.given_usd.is_some() || self.cluster.name == ClusterName::Yours
+    }
+
+    /// Whether any option is about Kafka's cost. A topic's profile gives its replicas.
+    pub(crate) fn is_asked_for(&self) -> bool {
+        self.is_described() || self.cluster.prices.replicas.is_some()
+    }
+
+    pub(crate) fn demand(&self, rate: Rate) -> Demand {
+        Demand {
+            bytes_per_second: rate.per_second() * self.topic.compressed_bytes(),
+            groups: self.topic.groups,
+            retention_seconds: self.retention_seconds.unwrap_or(MONTH_SECONDS),
+        }
+    }
+
+    pub(crate) fn usd_on(&self, cluster: &ClusterSetup, rate: Rate) -> f64 {
+        cluster.cost(self.demand(rate)).usd_per_month
+    }
+
+    pub(crate) fn cost(&self, rate: Rate) -> KafkaCost {
+        if let Some(usd) = self.given_usd {
+            return KafkaCost::Given(usd);
+        }
+        let demand = self.demand(rate);
+        let mut costs = Vec::new();
+        if !self.is_described() {
+            costs.push(self.cluster.tuned_cost(demand));
+        }
+        costs.push(self.cluster.cost(demand));
+        KafkaCost::Estimated(costs)
+    }
+}
+
+impl KafkaCost {
+    /// The estimates, cheapest first. A given price has none.
+    pub(crate) fn estimates(&self) -> &[ClusterCost] {
+        match self {
+            Self::Given(_) => &[],
+            Self::Estimated(costs) => costs,
+        }
+    }
+
+    pub(crate) fn on(&self, name: ClusterName) -> Option<&ClusterCost> {
+        self.estimates()
+            .iter()
+            .find(|cost| cost.cluster.name == name)
+    }
+
+    /// The costs on the cheapest and on the most expensive cluster.
+    pub(crate) fn range(&self) -> BillRange {
+        if let Self::Given(usd) = *self {
+            return BillRange {
+                lowest: usd,
+                highest: usd,
+            };
+        }
+        let amounts = self.estimates().iter().map(|cost| cost.usd_per_month);
+        BillRange {
+            lowest: amounts.clone().fold(f64::INFINITY, f64::min),
+            highest: amounts.fold(0.0, f64::max),
+        }
+    }
+}
+
+/// Formats the cost as `$400`, or as `$907 (tuned) to $3,753 (default) + machines`.
+impl fmt::Display for KafkaCost {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Self::Given(usd) = *self {
+            return f.write_str(&dollars(usd));
+        }
+        let mut amounts = Vec::new();
+        for cost in self.estimates() {
+            amounts.push(format!(
+                "{} ({})",
+                dollars(cost.usd_per_month),
+                cost.cluster.name
+            ));
+        }
+        write!(f, "{} + machines", amounts.join(" to "))
+    }
+}
+
+#[cfg(test)]
+impl Default for KafkaSide {
+    fn default() -> Self {
+        Self::new(&crate::model::tests::info_of(""))
+    }
+}

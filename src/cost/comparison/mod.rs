@@ -1,0 +1,133 @@
+//! Decides whether a topic costs less on the store or on Kafka.
+//!
+//! Kafka gets its best case: the store is cheaper only if its highest bill is below the cost on
+//! every cluster. If the two amounts don't describe the same real topic in the same place, no side
+//! is cheaper, and an [`Obstacle`] says why.
+
+pub(super) mod cluster;
+pub(super) mod kafka;
+
+use serde::Serialize;
+
+use self::kafka::{KafkaCost, KafkaSide};
+use super::{BillRange, PriceOrigin, PricedTraffic};
+use crate::model::amounts::rounded_usd;
+use crate::model::units::Seconds;
+
+/// A smaller difference makes no side cheaper.
+const CENT: f64 = 0.01;
+/// Kafka's default retention.
+const WEEK: Seconds = Seconds::whole(7 * 86_400);
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Cheaper {
+    Store,
+    /// For an estimate, this holds only if Kafka's machines and spare disk cost little enough.
+    Kafka,
+    /// The store's bill lies between the tuned and the default cluster, at least in part.
+    DependsOnCluster,
+    /// Kafka's cost lies within the range of the store's bill.
+    TooClose,
+}
+
+/// Why two costs can't tell which side is cheaper.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Obstacle {
+    /// The store isn't on AWS, so only Kafka would pay for AWS's network.
+    OutsideAws,
+    /// Generated padding was compressed.
+    MadeUpMessages,
+    /// The payload file is so short that a batch has the same records several times.
+    RepeatedRecords,
+    /// A run on the embedded store only counts requests.
+    TestServer,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct CostComparison {
+    pub(crate) store: PricedTraffic,
+    pub(crate) kafka: KafkaSide,
+}
+
+impl CostComparison {
+    /// Kafka's cost at the rate for which the store is billed.
+    pub(crate) fn kafka_cost(&self) -> KafkaCost {
+        self.kafka.cost(self.store.rate)
+    }
+
+    pub(crate) fn obstacle(&self) -> Option<Obstacle> {
+        let deployment = &self.store.deployment;
+        if deployment.price_origin() == PriceOrigin::OutsideAws && !self.kafka.is_described() {
+            return Some(Obstacle::OutsideAws);
+        }
+        if let Some(obstacle) = deployment.topic.obstacle() {
+            return Some(obstacle);
+        }
+        if self.kafka.given_usd.is_none()
+            && let Some(obstacle) = self.kafka.topic.obstacle()
+        {
+            return Some(obstacle);
+        }
+        if deployment.repeated_rows(self.store.rate).is_some() {
+            return Some(Obstacle::RepeatedRecords);
+        }
+        deployment.is_on_test_server.then_some(Obstacle::TestServer)
+    }
+
+    /// Whether both amounts are for a real topic in the same place, so that they may be shown
+    /// beside each other.
+    pub(crate) fn is_fair(&self) -> bool {
+        matches!(self.obstacle(), None | Some(Obstacle::TestServer))
+    }
+
+    pub(crate) fn cheaper(&self) -> Result<Cheaper, Obstacle> {
+        match self.obstacle() {
+            Some(obstacle) => Err(obstacle),
+            None => Ok(self.lower_amount()),
+        }
+    }
+
+    /// Whether the store costs more than some cluster, or may do so.
+    pub(crate) fn may_cost_more(&self) -> bool {
+        self.is_fair() && self.lower_amount() != Cheaper::Store
+    }
+
+    fn lower_amount(&self) -> Cheaper {
+        let store = self.store.cost.possible();
+        let kafka = self.kafka_cost().range();
+        if store.highest + CENT < kafka.lowest {
+            Cheaper::Store
+        } else if kafka.highest + CENT < store.lowest {
+            Cheaper::Kafka
+        } else if store.lowest <= kafka.lowest + CENT && kafka.highest <= store.highest + CENT {
+            Cheaper::TooClose
+        } else {
+            Cheaper::DependsOnCluster
+        }
+    }
+
+    /// The least difference between the store's bill and an amount outside its range. It is that of
+    /// the rounded amounts that a reader sees, unless those are equal.
+    pub(crate) fn gap_to(&self, kafka_usd: f64) -> f64 {
+        let BillRange { lowest, highest } = self.store.cost.likely();
+        let lower = highest.min(kafka_usd);
+        let higher = lowest.max(kafka_usd);
+        let shown = rounded_usd(higher) - rounded_usd(lower);
+        if shown > 0.0 { shown } else { higher - lower }
+    }
+
+    /// The same comparison with Kafka's default retention; `None` if the user has chosen a retention
+    /// for either side.
+    pub(crate) fn for_a_week(&self) -> Option<Self> {
+        if self.store.deployment.retention.is_some() || self.kafka.retention_seconds.is_some() {
+            return None;
+        }
+        let mut kafka = self.kafka.clone();
+        kafka.retention_seconds = Some(WEEK.as_f64());
+        Some(Self {
+            store: self.store.with_retention(WEEK),
+            kafka,
+        })
+    }
+}

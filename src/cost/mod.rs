@@ -1,0 +1,32 @@
+//! What a workload costs on a store, and whether Kafka costs less. There is one way through:
+//!
+//! 1. `workload` has the settings that a cost depends on.
+//! 2. `traffic` has the workload's requests and bytes. A `plan` calculates them, and a `run` counts
+//!    them. Both end in a [`PricedTraffic`], and share everything from there on.
+//! 3. `bill` turns the traffic into a [`MonthlyCost`], which outputs, gates and rankings all use.
+//! 4. `comparison` prices the same topic on Kafka, and decides which side is cheaper.
+//!
+//! The types that result files store are in `model/cost`. docs/cost.md has the method.
+
+mod bill;
+mod comparison;
+pub(crate) mod plan;
+mod run;
+mod time;
+mod traffic;
+mod workload;
+
+pub(crate) use bill::commits::COMMIT_TOLERANCE;
+pub(crate) use bill::doubt::{BillRange, CostDoubt, FILES_FOR_A_BILL};
+pub(crate) use bill::monthly::{MonthlyCost, PricedTraffic};
+pub(crate) use bill::saving::{Change, LatencyLimit, Saving};
+pub(crate) use comparison::cluster::{ClusterCost, ClusterName, ClusterSetup, SMALL_CLUSTER_USD};
+pub(crate) use comparison::kafka::{KafkaCost, KafkaSide};
+pub(crate) use comparison::{Cheaper, CostComparison, Obstacle};
+pub(crate) use run::{add_costs, add_unmeasured_costs, expense};
+pub(crate) use time::retention_in_words;
+pub(crate) use traffic::Traffic;
+pub(crate) use traffic::footprint::{Footprint, Stored};
+pub(crate) use workload::compression::{compression_ratio, sampled_compression_ratio};
+pub(crate) use workload::topic::Topic;
+pub(crate) use workload::{Deployment, PriceOrigin};

@@ -1,0 +1,132 @@
+//! Prices the traffic that a run has counted.
+
+use super::bill::counted::steady_cost;
+use super::bill::doubt::is_uneven;
+use super::{Deployment, MonthlyCost, Traffic};
+use crate::model::cost::Load;
+use crate::model::cost::bill::{Bill, Loads};
+use crate::model::result::{RunInfo, StepReport};
+
+/// Fills in the monthly costs of a run that has just ended.
+pub(crate) fn add_costs(
+    step: &mut StepReport,
+    info: &RunInfo,
+    loads_in_thirds: Option<[Loads; 3]>,
+) {
+    let deployment = Deployment::new(info);
+    step.cost = steady_cost(info, step);
+    step.bill = deployment.measured_bill(step);
+    if let Some(thirds) = loads_in_thirds {
+        step.thirds_usd_per_month = Some(thirds.map(|loads| deployment.usd_with(step, loads)));
+    }
+    add_unmeasured_costs(step, info);
+}
+
+/// Adds what the priced store would charge beyond the measured bill, unless `step` has that.
+pub(crate) fn add_unmeasured_costs(step: &mut StepReport, info: &RunInfo) {
+    let deployment = Deployment::new(info);
+    let lacks_polls = deployment.bill_lacks_polls(step) && step.producer.files > 0;
+    if step.polling_usd_per_month.is_none() && lacks_polls {
+        step.polling_usd_per_month = Some(deployment.polling_usd(step));
+    }
+
+    // An undisturbed run on the priced store shows what that store really takes.
+    let is_disturbed = info.store_traits.has_faults
+        || step.producer.store_stalls.count > 0
+        || step.latency_shift.is_some()
+        || is_uneven(step);
+    if step.fewer_commits.is_none() && (is_disturbed || !deployment.is_on_priced_store) {
+        step.fewer_commits = deployment.fewer_commits(step);
+    }
+}
+
+impl Deployment {
+    /// Whether the bill lacks the cost of polling. That is so if the measured store notified the
+    /// consumers, but the prices are those of another store, where consumers would have to poll.
+    pub(crate) fn bill_lacks_polls(&self, step: &StepReport) -> bool {
+        let Some(discovery) = &step.consumer.discovery else {
+            return false;
+        };
+        !self.is_billed && discovery.notified > 0
+    }
+
+    /// Calculates the monthly bill from a measured run. Returns `None` if the result doesn't break
+    /// its requests down by purpose.
+    pub(crate) fn measured_bill(&self, step: &StepReport) -> Option<Bill> {
+        if step.loads.is_some() {
+            let traffic = Traffic::billed(step, self);
+            let rate = self.billed_rate(step.rate);
+            Some(self.paced_like(step).bill(&traffic, rate))
+        } else {
+            None
+        }
+    }
+
+    /// Recalculates a run's monthly cost in dollars, with `loads` in place of its measured
+    /// requests.
+    fn usd_with(&self, step: &StepReport, loads: Loads) -> f64 {
+        let changed = StepReport {
+            loads: Some(loads),
+            ..step.clone()
+        };
+        let traffic = Traffic::billed(&changed, self);
+        self.paced_like(step).charges(&traffic).total()
+    }
+
+    /// An upper bound on the monthly dollars that polling would add to a run that used commit
+    /// notifications. It prices the difference between the predicted maximum of GETs and LISTs on
+    /// the log and the number that the run sent.
+    fn polling_usd(&self, step: &StepReport) -> f64 {
+        let deployment = self.paced_like(step);
+        let sent = Traffic::billed(step, self);
+        let least = deployment.least_traffic(sent.messages, sent.files, sent.entries.objects);
+        let most = deployment.most_traffic(least);
+
+        let missing = most.loads.log().minus(sent.loads.log()).at_least_zero();
+        let polls = Load {
+            gets: missing.gets,
+            lists: missing.lists,
+            ..Load::default()
+        };
+        let no_kms_calls = Load::default();
+        self.usd_per_month(polls, no_kms_calls)
+    }
+
+    /// The requests of a run, with those that retention would add in the long term.
+    pub(crate) fn measured_load(&self, step: &StepReport) -> Load {
+        self.load(&Traffic::measured(step))
+    }
+
+    /// The part of a rate's monthly cost that is for KMS; `None` if the store doesn't call KMS.
+    pub(crate) fn kms_usd(&self, step: &StepReport) -> Option<f64> {
+        let traffic = Traffic::billed(step, self);
+        let mut kms_calls = traffic.kms_loads().total();
+        // An older result has no bill, and its cost lacks the calculated requests of retention.
+        if step.bill.is_some() {
+            kms_calls = kms_calls + self.retention_load(&traffic);
+        }
+
+        let no_requests = Load::default();
+        let usd = self.usd_per_month(no_requests, kms_calls);
+        self.kms_per_million.is_some().then_some(usd)
+    }
+}
+
+/// The key for sorting runs by cost. Dollars are compared first. The number of requests breaks a
+/// tie, as on a store whose requests are free.
+#[derive(Clone, Copy, Debug, PartialEq, PartialOrd)]
+pub(crate) struct Expense {
+    usd_per_month: f64,
+    requests_per_second: f64,
+}
+
+pub(crate) fn expense(step: &StepReport) -> Expense {
+    let mut requests_per_second = Traffic::measured(step).load().requests();
+    if let Some(fewer) = step.fewer_commits {
+        requests_per_second *= fewer.expected_per_second / fewer.measured_per_second;
+    }
+    Expense {
+        usd_per_month: MonthlyCost::of_run(step).ranked_usd(),
+        requests_per_second,
+    }
+}

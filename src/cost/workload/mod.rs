@@ -1,0 +1,299 @@
+//! The settings that a cost depends on.
+
+pub(super) mod compression;
+pub(super) mod topic;
+pub(super) mod writes;
+
+use std::time::Duration;
+
+use s3mq_queue::SubscriptionType;
+use s3mq_queue::command::{ConsumerSettings, SubscriptionSettings};
+
+use self::topic::Topic;
+use crate::model::config::CommitInterval;
+use crate::model::cost::{Load, PRICED_REGION, Prices};
+use crate::model::result::{RunInfo, StepReport};
+use crate::model::store::StoreKind;
+use crate::model::units::{Rate, Seconds};
+use crate::model::workload::{
+    Arrival, Keys, MAX_BATCH_BYTES, MAX_BATCH_MESSAGES, PartitionBy, RowsInfo,
+};
+
+/// The mean number of messages per commit interval at which a producer counts as steadily busy.
+/// With Poisson arrivals, less than 1 % of its intervals are then empty.
+const STEADY_MESSAGES: f64 = 5.0;
+
+/// A subscription's settings and its number of consumers.
+#[derive(Clone, Debug)]
+pub(crate) struct Subscription {
+    pub(crate) settings: SubscriptionSettings,
+    consumers_per_table: u16,
+}
+
+/// Where the store stands, as far as its prices tell.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum PriceOrigin {
+    Aws,
+    OutsideAws,
+    /// A price file doesn't say where its store is.
+    File,
+}
+
+/// The inputs of the cost model: the producers, consumers and tables, their options, and the
+/// store's prices.
+#[derive(Clone, Debug)]
+pub(crate) struct Deployment {
+    pub(crate) topic: Topic,
+    pub(crate) arrival: Arrival,
+    /// The keys by which messages are partitioned; `None` if the producers take turns.
+    pub(super) partition_keys: Option<Keys>,
+    /// The fraction of all messages that each producer sends.
+    pub(super) shares: Vec<f64>,
+    pub(crate) messages_per_full_file: f64,
+    pub(crate) rows: Option<RowsInfo>,
+    /// How many records the payload file has.
+    pub(crate) records: Option<usize>,
+    /// The number of producers on all tables together.
+    pub(crate) producers: u16,
+    pub(crate) tables: u16,
+    /// Whether group commit is on.
+    pub(crate) has_group_commit: bool,
+    pub(crate) commit_seconds: f64,
+    /// Whether the commit interval is `auto`, so that the store's latency determines it.
+    pub(crate) has_auto_interval: bool,
+    /// The subscription of each group. All groups have the same settings.
+    pub(crate) subscription: Option<Subscription>,
+    /// The time between two polls of an idle consumer.
+    pub(crate) idle_pause: Duration,
+    pub(crate) polls_at_fixed_times: bool,
+    pub(crate) checkpoint_interval: u64,
+    /// Whether producers make extra checkpoints if the tables have retention.
+    pub(crate) makes_extra_checkpoints: bool,
+    pub(crate) retention: Option<Seconds>,
+    pub(crate) average_rate: Option<Rate>,
+    pub(crate) prices: Prices,
+    /// The store that charges `prices`; `None` if they are the user's own.
+    pub(crate) priced_store: Option<StoreKind>,
+    pub(crate) kms_per_million: Option<f64>,
+    /// Whether the store is the priced store or its model, in whichever region.
+    pub(crate) is_on_priced_store: bool,
+    /// Whether the store itself charges the prices. Always true for the user's own prices.
+    pub(crate) is_billed: bool,
+    pub(crate) is_on_test_server: bool,
+    /// The size of the data files with zstd, as a fraction of their current size; `None` if it is
+    /// unknown, or if the files are already compressed.
+    pub(crate) zstd_share: Option<f64>,
+}
+
+impl Deployment {
+    pub(crate) fn new(info: &RunInfo) -> Self {
+        let run = &info.run;
+        let messages_that_fit = (MAX_BATCH_BYTES as f64 / info.mean_bytes_in_batch()).floor();
+        let subscribed = run.subscription.settings(ConsumerSettings::default());
+        let subscription = subscribed.map(|subscribed| Subscription {
+            settings: subscribed.options,
+            consumers_per_table: run.consumers,
+        });
+        let topic = Topic::new(info);
+        let partition_keys = match run.partition_by {
+            PartitionBy::Key => run.keys(),
+            PartitionBy::RoundRobin => None,
+        };
+
+        Self {
+            arrival: run.arrival,
+            partition_keys,
+            shares: producer_shares(partition_keys, run.producers),
+            messages_per_full_file: messages_that_fit.clamp(1.0, MAX_BATCH_MESSAGES as f64),
+            rows: info.rows.clone(),
+            records: info.payload_file.as_ref().map(|file| file.records),
+            producers: run.producers,
+            tables: run.tables,
+            has_group_commit: run.has_group_commit,
+            commit_seconds: run.commit_interval.as_duration().as_secs_f64(),
+            has_auto_interval: run.commit_interval == CommitInterval::Auto,
+            subscription,
+            idle_pause: info.idle_pause(),
+            polls_at_fixed_times: info.polls_at_fixed_times(),
+            checkpoint_interval: run.checkpoint_interval,
+            makes_extra_checkpoints: run.given_checkpoint_interval().is_none(),
+            retention: run.retention,
+            average_rate: info.average_rate,
+            prices: info.prices.clone(),
+            priced_store: info.priced_store,
+            kms_per_million: info.kms_per_million,
+            is_on_priced_store: is_on_priced_store(info),
+            is_billed: is_billed(info),
+            is_on_test_server: info.store_traits.kind == StoreKind::Embedded,
+            zstd_share: if topic.is_compressed() {
+                None
+            } else {
+                info.zstd_share
+            },
+            topic,
+        }
+    }
+
+    pub(crate) fn set_producers(&mut self, producers: u16) {
+        self.producers = producers;
+        self.shares = producer_shares(self.partition_keys, producers);
+    }
+
+    /// Whether messages are assigned to producers round-robin, and not by their keys.
+    pub(crate) fn takes_turns(&self) -> bool {
+        self.partition_keys.is_none()
+    }
+
+    pub(crate) fn shares_tables(&self) -> bool {
+        self.producers > self.tables
+    }
+
+    pub(crate) fn price_origin(&self) -> PriceOrigin {
+        match self.priced_store {
+            Some(store) if store.is_aws() => PriceOrigin::Aws,
+            Some(_) => PriceOrigin::OutsideAws,
+            None if self.prices.are_own_machines() => PriceOrigin::OutsideAws,
+            None => PriceOrigin::File,
+        }
+    }
+
+    /// Returns a copy in which a commit interval of `auto` is replaced by the mean interval that
+    /// `step` measured.
+    pub(crate) fn paced_like(&self, step: &StepReport) -> Self {
+        let mut paced = self.clone();
+        if self.has_auto_interval {
+            let seconds = step.producer.sending_seconds.max(1e-3);
+            let files = step.producer.files.max(1) as f64;
+            paced.commit_seconds = seconds * f64::from(self.producers) / files;
+        }
+        paced
+    }
+
+    /// How long messages are kept; `None` if they are kept forever.
+    pub(crate) fn retention_seconds(&self) -> Option<f64> {
+        self.retention.map(Seconds::as_f64)
+    }
+
+    /// The message rate for which storage and cost are calculated: the average rate if one is set,
+    /// capped at the peak `rate`.
+    pub(crate) fn billed_rate(&self, rate: Rate) -> Rate {
+        self.average_rate.map_or(rate, |average| average.min(rate))
+    }
+
+    /// The bytes that a data file's column statistics add to its log entry, and to each checkpoint.
+    pub(crate) fn statistics_bytes(&self) -> f64 {
+        self.rows
+            .as_ref()
+            .map_or(0.0, |rows| rows.statistics_bytes as f64)
+    }
+
+    /// How many other producers each producer shares its table with.
+    pub(crate) fn other_producers(&self) -> f64 {
+        f64::from(self.producers / self.tables - 1)
+    }
+
+    /// Whether group commit is worth trying. Several producers must share a table, and each must
+    /// have a file in nearly every interval, even at the average rate. Otherwise a producer often
+    /// waits in vain for another producer to commit its file.
+    pub(crate) fn suits_group_commit(&self, rate: Rate) -> bool {
+        let messages = self.messages_per_producer(self.billed_rate(rate), self.commit_seconds);
+        let has_gaps = self.arrival == Arrival::Burst && self.commit_seconds < 1.0;
+        self.shares_tables() && messages >= STEADY_MESSAGES && !has_gaps
+    }
+
+    /// How many messages each producer gets within `seconds`.
+    fn messages_per_producer(&self, rate: Rate, seconds: f64) -> f64 {
+        rate.per_second() * seconds / f64::from(self.producers)
+    }
+
+    /// How many consumers follow the log of one table. A standby doesn't follow it.
+    pub(crate) fn followers(&self) -> f64 {
+        let groups = f64::from(self.topic.groups);
+        if let Some(subscription) = &self.subscription
+            && subscription.settings.subscription_type.has_members()
+        {
+            return groups * f64::from(subscription.consumers_per_table);
+        }
+        groups
+    }
+
+    /// The number of consumers that follow a log, summed over all tables.
+    pub(crate) fn all_followers(&self) -> f64 {
+        self.followers() * f64::from(self.tables)
+    }
+
+    /// How often each data file is fetched. Each member of a `key_shared` subscription fetches
+    /// every file, because any file may have its keys.
+    pub(crate) fn fetches_per_file(&self) -> f64 {
+        if let Some(subscription) = &self.subscription
+            && subscription.settings.subscription_type == SubscriptionType::KeyShared
+        {
+            return self.followers();
+        }
+        f64::from(self.topic.groups)
+    }
+
+    /// The GETs a second with which all consumers together poll idle tables.
+    pub(crate) fn idle_polls(&self) -> f64 {
+        self.all_followers() / self.idle_pause.as_secs_f64()
+    }
+
+    /// The requests a second that read and save the state of all subscriptions.
+    pub(crate) fn subscription_load(&self) -> Load {
+        let Some(subscription) = &self.subscription else {
+            return Load::default();
+        };
+        let consumers = subscription.consumers_per_table;
+        let [puts, gets, lists] = subscription.settings.requests_a_second(consumers);
+        let load = Load {
+            puts,
+            gets,
+            lists,
+            ..Load::default()
+        };
+        let subscriptions = f64::from(self.topic.groups) * f64::from(self.tables);
+        load * subscriptions
+    }
+
+    /// How full the data files are at `rate` with a commit interval of `seconds`, from 0 to 1.
+    pub(crate) fn file_fill(&self, rate: Rate, seconds: f64) -> f64 {
+        let messages = self.messages_per_producer(rate, seconds);
+        (messages / self.messages_per_full_file).min(1.0)
+    }
+}
+
+fn producer_shares(partition_keys: Option<Keys>, producers: u16) -> Vec<f64> {
+    match partition_keys {
+        Some(keys) => keys.shares_of(producers),
+        None => vec![f64::from(producers).recip(); producers.into()],
+    }
+}
+
+fn is_on_priced_store(info: &RunInfo) -> bool {
+    let measured = match info.store_model.as_ref().map(|model| model.name.as_str()) {
+        Some("s3-standard") => StoreKind::Aws,
+        Some("s3-express") => StoreKind::Express,
+        _ => info.store_traits.kind,
+    };
+    info.priced_store.is_none_or(|priced| priced == measured)
+}
+
+fn is_billed(info: &RunInfo) -> bool {
+    let Some(priced) = info.priced_store else {
+        return true;
+    };
+    let is_in_other_region = priced.is_aws() && info.region.as_deref() != Some(PRICED_REGION);
+    priced == info.store_traits.kind && !is_in_other_region
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::tests::info_of;
+
+    impl Default for Deployment {
+        fn default() -> Self {
+            Self::new(&info_of(""))
+        }
+    }
+}

@@ -1,0 +1,257 @@
+//! What `bench --dry-run` prints before its answer: what the bench will take, and the details of
+//! the same rates in production.
+
+use std::collections::HashSet;
+use std::fmt;
+use std::time::Duration;
+
+use indicatif::HumanDuration;
+
+use super::answer::text_width;
+use super::cost_table::billed_at;
+use super::table::{Row, text_table};
+use super::wrap::wrapped;
+use crate::cost::Stored;
+use crate::cost::plan::{Plan, RatePlan, Replay};
+use crate::model::amounts::significant;
+use crate::model::config::MAX_LOCAL_PROCESSES;
+use crate::model::units::{Seconds, grouped};
+use crate::model::variant::COMMIT_INTERVAL;
+
+const MINIMUM_COST: &str =
+    "The minimum cost is what the data files and one commit per interval would cost alone.";
+const EXTRA_DAY: &str = "Data files are stored a day longer than the retention, so that \
+                         readers of older versions can finish.";
+const NEEDS_WORKERS: &str = "The bench has too many processes for one host, so it needs --workers.";
+
+pub(crate) struct DryRun<'a> {
+    /// A plan for each variant.
+    pub(crate) plans: &'a [Plan],
+    pub(crate) repeat: u16,
+    pub(crate) is_embedded: bool,
+    /// Whether the messages stay in the store after the bench.
+    pub(crate) keeps_data: bool,
+    pub(crate) shows_dollars: bool,
+}
+
+impl fmt::Display for DryRun<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for plan in self.plans {
+            plan.write_resources(f, &self.variant_note(plan))?;
+            if self.shows_dollars {
+                plan.write_bills(f, &self.variant_note(plan))?;
+            }
+        }
+        // The average rate can't be varied, so any plan has it.
+        let average_rate = self.plans.first().and_then(|plan| plan.info.average_rate);
+        write_wrapped(f, &billed_at(average_rate))?;
+        writeln!(f)?;
+
+        if self.shows_dollars {
+            self.write_notes_on_costs(f)?;
+        }
+        write_wrapped(f, &self.bench_sentence())?;
+        if self.plans.iter().any(Plan::lacks_workers) {
+            write_wrapped(f, NEEDS_WORKERS)?;
+        }
+        Ok(())
+    }
+}
+
+impl DryRun<'_> {
+    fn write_notes_on_costs(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write_wrapped(f, MINIMUM_COST)?;
+        if self
+            .plans
+            .iter()
+            .any(|plan| plan.retention_seconds().is_some())
+        {
+            write_wrapped(f, EXTRA_DAY)?;
+        }
+        for plan in self.plans {
+            if let Some(highest_rate) = plan.rates.last() {
+                let sentence = plan.replay_sentence(highest_rate, &self.variant_note(plan));
+                write_wrapped(f, &sentence)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Names the variant of a plan in brackets; empty if there is only one plan.
+    fn variant_note(&self, plan: &Plan) -> String {
+        if plan.variant.has_only(COMMIT_INTERVAL) {
+            return format!(" (commit interval {})", plan.variant);
+        }
+        plan.variant.qualify("")
+    }
+
+    /// Says how much time, money and storage the bench itself needs. The variants replace each
+    /// other's tables, so the largest decides the storage.
+    fn bench_sentence(&self) -> String {
+        let seconds = self.sum_over_runs(|_, rate| rate.seconds);
+        let min_usd = self.sum_over_runs(|plan, rate| rate.usd[0] + plan.preload_usd());
+        let max_usd = self.sum_over_runs(|plan, rate| rate.usd[1] + plan.preload_usd());
+        let peak_bytes = self
+            .plans
+            .iter()
+            .map(|plan| self.peak_bytes(plan))
+            .max()
+            .unwrap_or(0);
+        let cost = if self.shows_dollars {
+            let usd = range(format!("${min_usd:.2}"), " to ", format!("${max_usd:.2}"));
+            format!(", {usd} for requests,")
+        } else {
+            String::new()
+        };
+        let place = if self.is_embedded {
+            "the embedded store"
+        } else {
+            "the bucket"
+        };
+        format!(
+            "The bench takes {}{cost} and up to {} MB in {place}.",
+            HumanDuration(Duration::from_secs_f64(seconds)),
+            grouped(peak_bytes / 1_000_000 + 1),
+        )
+    }
+
+    /// The most bytes that the store holds at one time during the bench.
+    fn peak_bytes(&self, plan: &Plan) -> u64 {
+        let bytes = plan.rates.iter().map(|rate| rate.file_bytes);
+        if self.keeps_data {
+            bytes.sum()
+        } else {
+            bytes.max().unwrap_or(0)
+        }
+    }
+
+    /// Adds up a figure over all variants, rates and repeats.
+    fn sum_over_runs(&self, figure: impl Fn(&Plan, &RatePlan) -> f64) -> f64 {
+        let mut sum = 0.0;
+        for plan in self.plans {
+            let one_sweep: f64 = plan.rates.iter().map(|rate| figure(plan, rate)).sum();
+            sum += one_sweep * f64::from(self.repeat);
+        }
+        sum
+    }
+}
+
+impl Plan {
+    fn retention_seconds(&self) -> Option<f64> {
+        self.info.run.retention.map(Seconds::as_f64)
+    }
+
+    /// Whether the bench has too many processes for one host, and no workers.
+    fn lacks_workers(&self) -> bool {
+        let fits_one_host = self.info.run.check_processes(MAX_LOCAL_PROCESSES).is_ok();
+        !fits_one_host && self.info.workers.is_none()
+    }
+
+    /// Writes the table of what each rate needs of a store, and its title.
+    fn write_resources(&self, f: &mut fmt::Formatter<'_>, variant_note: &str) -> fmt::Result {
+        let mut rows = Vec::new();
+        for rate in &self.rates {
+            let stored = rate.stored + rate.checkpoints;
+            rows.push(vec![
+                ("rate/s", rate.rate.grouped()),
+                ("requests/s", rate.requests_in_words()),
+                ("objects", stored.count()),
+                ("stored", stored.size()),
+            ]);
+        }
+        let period = Stored::retention_phrase(self.retention_seconds());
+        write_wrapped(f, &format!("In production, {period}{variant_note}:"))?;
+        write!(f, "{}", text_table(rows, &[]))
+    }
+
+    /// Writes the table with the bill of each rate, and its title.
+    fn write_bills(&self, f: &mut fmt::Formatter<'_>, variant_note: &str) -> fmt::Result {
+        let kms = if self.info.kms_per_million.is_some() {
+            ", with a call to KMS for each object"
+        } else {
+            ""
+        };
+        let title = format!(
+            "$/month {}{kms}{variant_note}:",
+            Stored::retention_phrase(self.retention_seconds())
+        );
+        let charges = self.charges();
+        let table = text_table(self.rates.iter().map(|rate| bill_row(rate, &charges)), &[]);
+        write_wrapped(f, &title)?;
+        write!(f, "{table}")
+    }
+
+    /// The names of the charges that any rate may have to pay.
+    fn charges(&self) -> HashSet<&'static str> {
+        let mut charges = HashSet::new();
+        for rate in &self.rates {
+            let [_, max_bill] = &rate.bill;
+            for (name, usd) in max_bill.parts.named() {
+                if usd > 0.0 {
+                    charges.insert(name);
+                }
+            }
+        }
+        charges
+    }
+
+    /// Says what it takes to read all stored messages again.
+    fn replay_sentence(&self, rate: &RatePlan, variant_note: &str) -> String {
+        let seconds = rate.replay.seconds;
+        let time = match seconds {
+            ..100.0 => format!("{seconds:.1} s"),
+            ..6_000.0 => format!("{:.1} min", seconds / 60.0),
+            _ => format!("{:.1} h", seconds / 3_600.0),
+        };
+        let period = if self.retention_seconds().is_some() {
+            "the retention"
+        } else {
+            "a month"
+        };
+        format!(
+            "At {}/s{variant_note}, replaying {period} takes {time}, {} GETs and ${:.2} \
+             (assumed: {} GETs and {} MB a second for each table).",
+            rate.rate.grouped(),
+            grouped(significant(rate.replay.gets as f64, 3).round() as u64),
+            rate.replay.usd,
+            grouped(Replay::GETS_PER_SECOND as u64),
+            Replay::BYTES_PER_SECOND / 1e6
+        )
+    }
+}
+
+/// The bill of a rate, with a column for each of the `charges`.
+fn bill_row(rate: &RatePlan, charges: &HashSet<&str>) -> Row {
+    let [min_bill, max_bill] = &rate.bill;
+    let max_charges = max_bill.parts.named();
+
+    let mut row = vec![("rate/s", rate.rate.grouped())];
+    for (index, (name, min_usd)) in min_bill.parts.named().into_iter().enumerate() {
+        if charges.contains(name) {
+            let (_, max_usd) = max_charges[index];
+            row.push((name, usd_cell(min_usd, max_usd)));
+        }
+    }
+    row.push(("minimum cost", format!("{:.0}", min_bill.floor.total())));
+    let total = usd_cell(min_bill.usd_per_month, max_bill.usd_per_month);
+    row.push(("all", total));
+    row
+}
+
+fn write_wrapped(f: &mut fmt::Formatter<'_>, sentence: &str) -> fmt::Result {
+    writeln!(f, "{}", wrapped(sentence, text_width()))
+}
+
+/// A range of whole dollars, such as `12-15`.
+fn usd_cell(min_usd: f64, max_usd: f64) -> String {
+    range(format!("{min_usd:.0}"), "-", format!("{max_usd:.0}"))
+}
+
+/// A range, or a single value if both ends read the same.
+fn range(low: String, separator: &str, high: String) -> String {
+    if low == high {
+        low
+    } else {
+        format!("{low}{separator}{high}")
+    }
+}

@@ -1,0 +1,117 @@
+//! What must hold between the outputs of a bench, and between a bench and its plan.
+
+use std::fs;
+
+use rand::prelude::*;
+use s3mq_testkit::seeds;
+
+use super::{
+    AMOUNT, Bill, Options, assert_rounds_to, capture, named_side, number, pick, unwrapped,
+};
+use crate::support::harness::Finished;
+
+/// How far a bench may lie outside the range of its plan. docs/cost.md states this tolerance.
+const TOLERANCE: f64 = 0.1;
+
+#[test]
+fn seeds_an_undisturbed_bench_costs_what_its_plan_says() {
+    let mut misses = Vec::new();
+    for seed in seeds(0..4) {
+        let random = &mut SmallRng::seed_from_u64(seed);
+        let rate = pick(random, &[8, 100]);
+        let options =
+            Options::draw(random, &[rate]).with("--store-model s3-standard --duration 60");
+
+        let plan = options.plan();
+        let bench = options.command("bench").run();
+
+        let planned = Bill::of_plan(&plan);
+        let counted = number(&bench.exits(0).result(rate), "/result/bill/usd_per_month");
+        println!("seed {seed}: {counted:.1} for {planned:.1?}");
+        let accepted = (1.0 - TOLERANCE) * planned.low..=(1.0 + TOLERANCE) * planned.high;
+        if !accepted.contains(&counted) {
+            misses.push(seed);
+        }
+
+        let summary = &bench.rows("summary.csv")[0];
+        let on_kafka: f64 = summary["kafka_estimate_usd_per_month"].parse().unwrap();
+        let traffic = number(&plan, "/kafka/traffic_usd_per_month");
+        let disks = number(&plan, "/kafka/disks_usd_per_month");
+        // The summary rounds to cents.
+        if (on_kafka - traffic - disks).abs() > 0.01 * on_kafka + 0.005 {
+            println!("seed {seed}: {on_kafka} on Kafka for {traffic} + {disks}");
+            misses.push(seed);
+        }
+    }
+    assert!(misses.is_empty(), "these seeds fail: {misses:?}");
+}
+
+#[test]
+fn seeds_all_outputs_of_a_bench_show_the_same_dollars_and_the_same_cheaper_side() {
+    let delays = [
+        "delay_ms = 1",
+        "delay_ms = 400",
+        "delay_ms = 400\nuntil = 6",
+    ];
+    let brokers = [
+        "--broker-cost-per-month 20",
+        "--broker-cost-per-month 120",
+        "--broker-cost-per-month 900",
+        "--kafka-replication-factor 3",
+        "--prices kafka.toml",
+    ];
+    for seed in seeds(0..4) {
+        let random = &mut SmallRng::seed_from_u64(seed);
+        let delay = pick(random, &delays);
+        let bench = Options::default()
+            .with("--rate 50 --duration 15 --commit-interval 200ms")
+            .with(pick(random, &["--message-size 100", "--message-size 10kB"]))
+            .with(pick(random, &brokers))
+            .command("bench")
+            .delaying(&format!("method = 'PUT'\nkey = '*.parquet'\n{delay}"))
+            .run();
+        // A test server is never called cheaper, so the report gets the result as that of a store.
+        let mut result = bench.exits(0).result(50);
+        result["run"]["store_traits"]["kind"] = "other".into();
+        fs::write(bench.path("benchmark-results/50.json"), result.to_string()).unwrap();
+
+        let answer = unwrapped(&bench.then("report"));
+        let markdown = unwrapped(&bench.then("report --markdown")).replace('\\', "");
+        let page = bench.read("report.html");
+
+        let cell = capture(&answer, &format!("{AMOUNT} at S3"));
+        let places = [
+            (&markdown, format!("{AMOUNT} at S3")),
+            (&markdown, format!("cost a month: {AMOUNT}")),
+            (&page, format!(r#"a month</dt><dd class="value">{AMOUNT}"#)),
+            (&page, format!(r#"aria-label="Bill.*?>{AMOUNT}<"#)),
+            (&page, format!(r#"aria-label="Rates.*?>{AMOUNT}<"#)),
+        ];
+        for (output, pattern) in places {
+            assert_eq!(capture(output, &pattern), cell, "{pattern}");
+        }
+        let summary = &bench.rows("summary.csv")[0];
+        let shown = Bill::parse(cell);
+        assert_rounds_to(summary["bill_usd_per_month"].parse().unwrap(), shown.low);
+        assert_rounds_to(
+            summary["bill_high_usd_per_month"].parse().unwrap(),
+            shown.high,
+        );
+
+        assert!(!meets_cost_limit(&bench, shown.high - 1.0));
+        assert!(meets_cost_limit(&bench, shown.high + 1.0));
+
+        assert_ne!(named_side(&answer), None, "{answer}");
+        assert_eq!(named_side(&markdown), named_side(&answer));
+        assert_eq!(named_side(&page), named_side(&answer));
+    }
+}
+
+/// Whether the stored run passes a limit on its cost. A report takes the objective from the record.
+fn meets_cost_limit(bench: &Finished, usd: f64) -> bool {
+    let file = "benchmark-results/bench.record";
+    let mut record = bench.json(file);
+    record["objective"] = vec![format!("cost<{usd}")].into();
+    fs::write(bench.path(file), record.to_string()).unwrap();
+    unwrapped(&bench.then("report")).contains("meets cost <")
+}

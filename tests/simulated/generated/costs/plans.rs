@@ -1,0 +1,140 @@
+//! What must hold between the outputs of a plan, and between two plans.
+
+use rand::prelude::*;
+use s3mq_testkit::seeds;
+
+use super::{
+    AMOUNT, Bill, Options, assert_rounds_to, capture, named_side, number, pick, unwrapped,
+};
+
+const RATES: [u32; 4] = [8, 300, 2_000, 9_000];
+
+#[test]
+fn seeds_the_text_the_chart_and_the_json_of_a_plan_agree() {
+    for seed in seeds(0..4) {
+        let random = &mut SmallRng::seed_from_u64(seed);
+        let average = pick(random, &["", "--average-rate 1700"]);
+        let options = Options::draw(random, &RATES).with(average);
+
+        let json = options.plan();
+        let plan = options.command("plan --chart cost.svg").run();
+        let text = unwrapped(&plan);
+        let chart = plan.read("cost.svg");
+
+        let bill = Bill::of_plan(&json);
+        for output in [&text, capture(&chart, "<desc>(.*)</desc>")] {
+            let shown = Bill::parse(capture(output, &format!("would cost {AMOUNT}")));
+            assert_rounds_to(bill.low, shown.low);
+            assert_rounds_to(bill.high, shown.high);
+            assert_eq!(named_side(output), json["cheaper"].as_str());
+
+            let rate = capture(output, r"([\d,]+) messages/s would cost").replace(',', "");
+            assert_eq!(rate.parse(), Ok(number(&json, "/billed_rate")));
+        }
+
+        let tuned = number(&json, "/kafka_tuned/usd_per_month");
+        let default = number(&json, "/kafka/usd_per_month");
+        for (name, usd) in [("tuned", tuned), ("default", default)] {
+            let cell = capture(&text, &format!(r"Kafka, {name} .*?{AMOUNT} \+ machines"));
+            assert_rounds_to(usd, Bill::parse(cell).high);
+        }
+        assert!(tuned <= default);
+        assert_eq!(json["cheaper"] == "store", bill.high < tuned);
+        assert_eq!(json["cheaper"] == "kafka", bill.low > default);
+    }
+}
+
+#[test]
+fn seeds_an_option_of_one_side_leaves_the_other_bill_alone() {
+    for seed in seeds(0..4) {
+        let options = Options::draw(&mut SmallRng::seed_from_u64(seed), &RATES);
+        let store_options = "--data-encoding prefix --commit-interval 3s --producers 6 \
+                             --checkpoint-interval 50 --poll fixed --prices s3-express";
+
+        let plan = options.plan();
+        let other_store = options.with(store_options).plan();
+        let other_cluster = options
+            .with("--prices kafka.toml --kafka-replication-factor 2")
+            .plan();
+
+        assert_ne!(other_store["bill"], plan["bill"]);
+        assert_eq!(other_store["kafka"], plan["kafka"]);
+        assert_eq!(other_store["kafka_tuned"], plan["kafka_tuned"]);
+        assert_ne!(other_cluster["kafka"], plan["kafka"]);
+        assert_eq!(other_cluster["bill"], plan["bill"]);
+    }
+}
+
+#[test]
+fn seeds_compression_shrinks_both_sides_by_the_ratio_that_the_answer_names() {
+    for seed in seeds(0..4) {
+        let options = Options::draw(&mut SmallRng::seed_from_u64(seed), &[2_000, 9_000]);
+        let compressing = options.with("--data-compression zstd");
+
+        let plain = options.with("--data-compression none").plan();
+        let compressed = compressing.plan();
+        let text = compressing.plan_text();
+
+        let named: f64 = capture(&text, r"compressed (\S+) to 1").parse().unwrap();
+        let ratio = |pointer| number(&plain, pointer) / number(&compressed, pointer);
+        let on_kafka = ratio("/kafka/ingress_bytes_per_second");
+        assert!((on_kafka - named).abs() <= 0.05, "{on_kafka}: {text}");
+        // Data files also have footers and timestamps, which compress differently.
+        let on_store = ratio("/file_bytes");
+        assert!((on_store / named - 1.0).abs() < 0.2, "{on_store}: {text}");
+    }
+}
+
+#[test]
+fn seeds_the_cheaper_side_changes_at_a_break_even() {
+    for seed in seeds(0..4) {
+        let options = Options::draw(&mut SmallRng::seed_from_u64(seed), &RATES);
+        let plan = options.plan();
+        let side_at = |factor: f64, break_even: &str| {
+            let rate = factor * number(&plan, &format!("/break_even/{break_even}"));
+            named_side(&options.with(&format!("--rate {rate:.3}")).plan_text()).unwrap()
+        };
+
+        // The bill jumps where files get full. Below such a step, the store may be cheaper too, so
+        // Kafka's side of a break-even can be as narrow as one step of the search.
+        let sides_below =
+            |break_even| [0.985, 0.99, 0.995].map(|factor| side_at(factor, break_even));
+
+        assert!(sides_below("ec2/low").contains(&"kafka"));
+        assert_ne!(side_at(1.01, "ec2/low"), "kafka");
+        assert_ne!(sides_below("tuned/high"), ["store"; 3]);
+        assert_eq!(side_at(1.01, "tuned/high"), "store");
+    }
+}
+
+#[test]
+fn seeds_following_the_advice_saves_what_it_says() {
+    let mut followed = 0;
+    for seed in seeds(0..8) {
+        let random = &mut SmallRng::seed_from_u64(seed);
+        let options = Options::draw(random, &RATES)
+            .with(pick(random, &["", "--slo p99<3s"]))
+            .with(pick(random, &["", "--commit-interval 100ms --producers 2"]))
+            .with(pick(random, &["", "--prices r2", "--prices s3-express"]));
+        let before = options.plan();
+        if before["saving"].is_null() {
+            continue;
+        }
+
+        let text = options.plan_text();
+        let advice = capture(&text, r"\(([^()]*)\) would save");
+        let flags = advice.replace("a directory bucket", "--prices s3-express");
+        let after = options.with(&flags).plan();
+        followed += 1;
+
+        let saved = Bill::of_plan(&before).high - Bill::of_plan(&after).high;
+        let least = number(&before, "/saving/usd_per_month/0");
+        let most = number(&before, "/saving/usd_per_month/1");
+        assert!(
+            (0.9 * least..=1.1 * most).contains(&saved),
+            "${saved}: {text}"
+        );
+        assert!(saved > 0.0);
+    }
+    assert!(followed > 0, "no seed got advice");
+}
