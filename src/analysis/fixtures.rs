@@ -164,10 +164,10 @@ pub(crate) fn paused(messages: u64, seconds: f64, usual_latency_ms: u64) -> Step
 
 /// The plan of one rate, within the objective of `info`.
 pub(crate) fn plan_of(info: &RunInfo, records: Option<&Records>, rate: Rate) -> RatePlan {
-    let objective = super::context::parse_conditions(&info.objective);
+    let objective = crate::analysis::results::context::parse_conditions(&info.objective);
     let limits: Vec<_> = objective
         .iter()
-        .filter_map(super::Assertion::latency_limit)
+        .filter_map(crate::analysis::Assertion::latency_limit)
         .collect();
     Plan::new(info, records, &[rate], &limits)
         .unwrap()

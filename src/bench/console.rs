@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use super::Config;
 use crate::analysis::marked_latency;
-use crate::analysis::timeline::TimelineRow;
+use crate::analysis::results::timeline::TimelineRow;
 use crate::cost::plan::run_seconds;
 use crate::model::result::{FaultCount, StepReport};
 use crate::model::units::grouped;

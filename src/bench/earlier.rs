@@ -1,13 +1,13 @@
 //! What earlier commands left in the output directory. A command replaces only the files whose
 //! names it needs, and only once it has finished a run. It says so at its start.
 //!
-//! Results are deleted only here. [`crate::analysis::ownership`] says which files are s3mq's.
+//! Results are deleted only here. [`crate::analysis::results::ownership`] says which files are s3mq's.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
 use super::Config;
-use crate::analysis::ownership::{RateFile, SUMMARY, is_ours};
+use crate::analysis::results::ownership::{RateFile, SUMMARY, is_ours};
 use crate::analysis::{Attempt, rates_in, read_record};
 use crate::exit::Failure;
 use crate::model::record::{CommandKind, Record, RunState};

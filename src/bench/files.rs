@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::{self, BufReader, Write};
 use std::path::{Path, PathBuf};
 
-use crate::analysis::timeline::WholeTimeline;
+use crate::analysis::results::timeline::WholeTimeline;
 use crate::measure::PercentileRow;
 use crate::model::result::{RunInfo, StepReport};
 use crate::model::units::Rate;

@@ -9,7 +9,7 @@ use std::{fs, io};
 
 use super::earlier::{discard_reports, is_foreign};
 use super::{BenchError, Config};
-use crate::analysis::ownership::{Origin, SUMMARY};
+use crate::analysis::results::ownership::{Origin, SUMMARY};
 use crate::exit::{Exit, Failure};
 use crate::model::record::{
     BaselineRecord, CommandKind, ComparisonRecord, Ending, InvocationKey, Record, RunRecord,

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::totals;
 use crate::analysis::machine_limits;
-use crate::analysis::timeline::TimelineRow;
+use crate::analysis::results::timeline::TimelineRow;
 use crate::measure::Trend;
 use crate::model::cause::Cause;
 use crate::model::events::{Consumed, ConsumerSummary, Produced, ProducerSummary};

@@ -1,7 +1,7 @@
 //! `{rate}.intervals.csv`: the timeline, with one row for each interval. Percentiles are those of
 //! the interval alone, and empty if nothing was measured.
 
-use crate::analysis::timeline::TimelineRow;
+use crate::analysis::results::timeline::TimelineRow;
 use crate::measure::Percentiles;
 
 /// The bytes of the file, with these percentiles.

@@ -9,7 +9,7 @@ use crate::model::result::StepReport;
 impl Answer {
     /// Builds the answer of a capacity search: the message rate that it found, and how certain that
     /// result is.
-    pub(in crate::analysis) fn from_capacity(side: &Side, found: Option<Found>) -> Option<Self> {
+    pub(crate) fn from_capacity(side: &Side, found: Option<Found>) -> Option<Self> {
         let Some(found) = found else {
             return Self::from_sweep(side);
         };
@@ -63,7 +63,7 @@ impl Answer {
     }
 
     /// Adds the caveats about the capacity of a side, to an answer that has several sides.
-    pub(in crate::analysis) fn add_capacity(&mut self, side: &Side, found: Found) {
+    pub(crate) fn add_capacity(&mut self, side: &Side, found: Found) {
         let caveats = &mut self.findings.caveats;
         if !found.is_confirmed {
             caveats.add_about(side.name(), Caveat::Unconfirmed);

@@ -6,7 +6,7 @@ use strum::EnumDiscriminants;
 
 use super::finding_list::{Entry, FindingList};
 use super::short_run::ShortRun;
-use crate::analysis::search::AtLeast;
+use crate::analysis::judge::search::AtLeast;
 use crate::cost::BillRange;
 use crate::model::amounts::{dollars, dollars_between};
 use crate::model::result::FewerCommits;

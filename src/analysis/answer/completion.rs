@@ -4,7 +4,7 @@
 use super::Answer;
 use super::caveat::Caveat;
 use super::wording::{listed, sentence};
-use crate::analysis::experiment::LostRun;
+use crate::analysis::results::experiment::LostRun;
 use crate::analysis::{Completion, Decision, Unfinished};
 use crate::model::record::BaselineRecord;
 

@@ -11,7 +11,7 @@ const AMAZON_MODELS: [&str; 2] = ["s3-standard", "s3-express"];
 
 /// The terms in which an answer gives the cost of a rate.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(in crate::analysis) enum Currency {
+pub(crate) enum Currency {
     #[default]
     Dollars,
     /// Requests a second, and the objects and bytes that are kept.
@@ -21,7 +21,7 @@ pub(in crate::analysis) enum Currency {
 impl Currency {
     /// Chooses the currency from a run's store and options. `server` is the store's `Server`
     /// header. If the store is a separate `s3mq serve` process, that header names its store model.
-    pub(in crate::analysis) fn of(info: &RunInfo, server: Option<&str>) -> Self {
+    pub(crate) fn of(info: &RunInfo, server: Option<&str>) -> Self {
         let model = match &info.store_model {
             Some(model) => Some(model.name.as_str()),
             None => server.and_then(model_in_header),
@@ -49,7 +49,7 @@ impl RunContext {
 }
 
 /// Reports all sweeps in dollars if any of them uses dollars, so that their costs can be compared.
-pub(in crate::analysis) fn unify(sweeps: &mut [Sweep]) {
+pub(crate) fn unify(sweeps: &mut [Sweep]) {
     let has_dollars = sweeps.iter().any(|sweep| {
         let server = sweep.first().producer.store_server.as_deref();
         sweep.context.shows_dollars()

@@ -2,11 +2,11 @@
 
 use super::wording::sentence;
 use super::{Answer, Side};
-use crate::analysis::experiment::GateCheck;
+use crate::analysis::results::experiment::GateCheck;
 use crate::analysis::{Completion, Decision};
 
 impl Answer {
-    pub(in crate::analysis) fn add_gates(&mut self, sides: &[Side], completion: &Completion) {
+    pub(crate) fn add_gates(&mut self, sides: &[Side], completion: &Completion) {
         // A loss decides the exit code alone, and is the headline already.
         if sides
             .iter()

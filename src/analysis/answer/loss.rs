@@ -3,13 +3,13 @@
 use super::caveat::Caveat;
 use super::explain::Focus;
 use super::{Answer, Side};
-use crate::analysis::notes::losses;
+use crate::analysis::answer::notes::losses;
 use crate::model::cause::Cause;
 use crate::model::result::StepReport;
 
 impl Answer {
     /// Reports a rate that lost, duplicated or reordered messages. Returns `None` if no rate did.
-    pub(in crate::analysis) fn from_loss(sides: &[Side]) -> Option<Self> {
+    pub(crate) fn from_loss(sides: &[Side]) -> Option<Self> {
         let focus = worst_lossy_rate(sides)?;
         let step = focus.shown;
 

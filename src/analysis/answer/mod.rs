@@ -7,17 +7,21 @@
 //! `explain` collects the findings about it, and `findings` chooses those that the short answer
 //! shows.
 
+pub(super) mod blame;
 mod capacity;
 mod caveat;
 mod completion;
 pub(super) mod currency;
+pub(super) mod example_programs;
 mod explain;
 mod figures;
 mod finding_list;
 mod findings;
 mod gates;
 mod loss;
+pub(super) mod marks;
 mod money;
+pub(super) mod notes;
 mod plan;
 mod setting;
 mod several;
@@ -30,9 +34,10 @@ mod tune;
 mod variants;
 mod verdict;
 mod wording;
+pub(super) mod workload;
 
-use super::workload::Workload;
-use super::{Completion, Decision, ExamplePrograms};
+use crate::analysis::answer::workload::Workload;
+use crate::analysis::{Completion, Decision, ExamplePrograms};
 use crate::model::units::Rate;
 use crate::model::variant::distinct;
 use findings::Findings;

@@ -4,7 +4,7 @@ use super::completion::caption_clauses;
 use super::explain::{SHORTER_THAN_INTERVAL, ended_within_first_interval, store_conditions};
 use super::finding_list::FindingList;
 use super::wording::{place_and_duration, sentence};
-use crate::analysis::workload::Workload;
+use crate::analysis::answer::workload::Workload;
 use crate::analysis::{ResultSet, Sweep};
 use crate::model::amounts::counted;
 use crate::model::result::RunInfo;

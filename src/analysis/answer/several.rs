@@ -9,8 +9,8 @@ use super::table::Row;
 use super::verdict::success_phrase;
 use super::wording::{both_names, headline, place_and_duration};
 use super::{Answer, KeyFigure, Side, Table};
-use crate::analysis::figure::Figure;
-use crate::analysis::marks::intervals_overlap;
+use crate::analysis::answer::marks::intervals_overlap;
+use crate::analysis::judge::figure::Figure;
 use crate::analysis::{Comparison, Decision, Sweep};
 use crate::model::result::StepReport;
 use crate::model::units::Rate;
@@ -21,7 +21,7 @@ const DIFFERENT_P99_RATIO: f64 = 1.1;
 impl Answer {
     /// The answer of the worst of several runs of one sweep. The worst run has the worst decision,
     /// then the lowest rate, and then the highest p99.
-    pub(in crate::analysis) fn from_runs(runs: &[Sweep]) -> Option<Self> {
+    pub(crate) fn from_runs(runs: &[Sweep]) -> Option<Self> {
         let mut answers = Vec::new();
         for run in runs {
             if let Some(answer) = Self::from_sweep(&run.side()) {
@@ -61,10 +61,7 @@ impl Answer {
     }
 
     /// Says what differs between two sets of runs.
-    pub(in crate::analysis) fn from_comparison(
-        runs: &[Sweep],
-        comparison: &Comparison,
-    ) -> Option<Self> {
+    pub(crate) fn from_comparison(runs: &[Sweep], comparison: &Comparison) -> Option<Self> {
         let rate = comparison.deciding_rate()?;
         let decision = match comparison.is_better() {
             Some(true) => Some(Decision::Met),
@@ -97,7 +94,7 @@ impl Answer {
     }
 
     /// The answer for different sweeps. `sides` has one side for each sweep.
-    pub(in crate::analysis) fn side_by_side(sweeps: &[Sweep], sides: &[Side]) -> Option<Self> {
+    pub(crate) fn side_by_side(sweeps: &[Sweep], sides: &[Side]) -> Option<Self> {
         let rate = rate_to_compare(sweeps);
         let verdict = match rate {
             Some(rate) => format!(

@@ -1,7 +1,7 @@
 //! Puts the doubts that a longer run would remove into one sentence.
 
-use crate::analysis::assessment::Doubt;
-use crate::analysis::marks::range;
+use crate::analysis::answer::marks::range;
+use crate::analysis::judge::assessment::Doubt;
 use crate::analysis::{Decision, RunContext};
 use crate::cost::CostDoubt;
 use crate::model::config::MAX_UNTIL_DECIDED;

@@ -9,7 +9,7 @@ use super::{Answer, KeyFigure, Side};
 impl Answer {
     /// Names the highest rate up to which all rates pass, and explains why the next one fails.
     /// Returns `None` if the side has no rates.
-    pub(in crate::analysis) fn from_sweep(side: &Side) -> Option<Self> {
+    pub(crate) fn from_sweep(side: &Side) -> Option<Self> {
         let focus = Focus {
             side,
             shown: side.deciding_step()?,

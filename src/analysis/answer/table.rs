@@ -1,8 +1,8 @@
 //! The one table of an answer.
 
 use super::Side;
-use crate::analysis::figure::{Figure, latency};
-use crate::analysis::marks::{marked_latency, marked_requests, range};
+use crate::analysis::answer::marks::{marked_latency, marked_requests, range};
+use crate::analysis::judge::figure::{Figure, latency};
 use crate::analysis::{CatchUp, RunContext};
 use crate::cost::{MonthlyCost, Stored};
 use crate::model::result::{Outcome, StepReport};

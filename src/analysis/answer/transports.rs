@@ -10,7 +10,7 @@ use crate::model::units::Rate;
 impl Answer {
     /// The store's answer, extended with Kafka's results; `None` if the sides have no rate in
     /// common. `is_lower_bound` is true if a search found only a lower bound of Kafka's capacity.
-    pub(in crate::analysis) fn from_transports(
+    pub(crate) fn from_transports(
         store: &Side,
         kafka: &Side,
         is_lower_bound: bool,

@@ -5,8 +5,8 @@ use super::explain::{Focus, Relevance};
 use super::findings::Findings;
 use super::wording::headline;
 use super::{Answer, NO_OBJECTIVE, Side};
-use crate::analysis::marks::intervals_overlap;
-use crate::analysis::notes::obstacles;
+use crate::analysis::answer::marks::intervals_overlap;
+use crate::analysis::answer::notes::obstacles;
 use crate::analysis::{Decision, Sweep};
 use crate::cost::{Change, expense};
 use crate::model::config::CommitInterval;
@@ -32,7 +32,7 @@ fn is_cut_short(sweep: &Sweep, sweeps: &[Sweep]) -> bool {
 
 impl Answer {
     /// The answer of `tune`. `sides` has one side for each sweep.
-    pub(in crate::analysis) fn from_tuning(sweeps: &[Sweep], sides: &[Side]) -> Option<Self> {
+    pub(crate) fn from_tuning(sweeps: &[Sweep], sides: &[Side]) -> Option<Self> {
         let mut answer = match cheapest(sweeps) {
             Some(best) => Self::from_cheapest(sweeps, best),
             None => Self::from_failed_tuning(sweeps)?,

@@ -5,7 +5,7 @@ use std::fs;
 use std::os::unix::fs::symlink;
 
 use super::*;
-use crate::analysis::ownership::{SUMMARY, is_ours, next_invocation};
+use crate::analysis::results::ownership::{SUMMARY, is_ours, next_invocation};
 use crate::analysis::{Experiment, Figures, Finder, ReadError, ResultSet, rates_in};
 use crate::bench::sweep::SweepOptions;
 use crate::compat::formats::upgrade;

@@ -18,7 +18,7 @@ use super::problem::Problem;
 use super::roles::{ProcessEvent, RoleProcess, Roles};
 use super::{BenchError, Config, Console, Files, unless_stopped};
 use crate::analysis::RunContext;
-use crate::analysis::timeline::WholeTimeline;
+use crate::analysis::results::timeline::WholeTimeline;
 use crate::launch::{Launcher, Worker, WorkerEvent};
 use crate::measure::Trend;
 use crate::model::config::ConsumerFiles;

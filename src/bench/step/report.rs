@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::state::StepState;
 use super::{Measurement, Step};
-use crate::analysis::timeline::WholeTimeline;
+use crate::analysis::results::timeline::WholeTimeline;
 use crate::bench::growth::growth;
 use crate::bench::totals::{self, ConsumerTotals};
 use crate::bench::verdict::{Evidence, judge};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::analysis::timeline::Timeline;
+use crate::analysis::results::timeline::Timeline;
 use crate::bench::problem::Problem;
 use crate::bench::roles::{FinalReport, ProcessEvent, Roles};
 use crate::launch::WorkerEvent;

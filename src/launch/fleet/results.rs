@@ -11,7 +11,7 @@ use object_store::path::Path as Key;
 
 use super::run::{RESULTS, Run, part_name, unwritable};
 use crate::analysis::Attempt;
-use crate::analysis::ownership::{RateFile, SUMMARY, is_ours};
+use crate::analysis::results::ownership::{RateFile, SUMMARY, is_ours};
 use crate::exit::Failure;
 use crate::model::record::{CommandKind, Record, RunState};
 use crate::output::{page, prepare_file};

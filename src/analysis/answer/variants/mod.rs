@@ -16,7 +16,7 @@ use crate::model::variant::distinct;
 impl Answer {
     /// Says up to which rate each variant is sustained. With an objective, the answer first says
     /// which variants meet it. Returns `None` if all sides are Kafka's.
-    pub(in crate::analysis) fn from_variants(sides: &[Side]) -> Option<Self> {
+    pub(crate) fn from_variants(sides: &[Side]) -> Option<Self> {
         let gated: Vec<_> = sides
             .iter()
             .filter(|side| side.context.variant.is_gated())
@@ -63,7 +63,7 @@ impl Answer {
     }
 
     /// Says that the rows of a repeated bench stand for several runs.
-    pub(in crate::analysis) fn mark_as_worst_runs(&mut self) {
+    pub(crate) fn mark_as_worst_runs(&mut self) {
         self.findings
             .conditions
             .add("each row is the worst of its repeated runs");

@@ -8,7 +8,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::SetupArgs;
 use super::setup::{Setup, VariantSetup};
-use crate::analysis::ownership::next_invocation;
+use crate::analysis::results::ownership::next_invocation;
 use crate::bench::sweep::SweepOptions;
 use crate::bench::{BenchError, Config, Console, Recorder, Session};
 use crate::cli::VERSION;

@@ -1,0 +1,311 @@
+//! Example programs for the report. Each sends a message and receives it, with the options that a
+//! bench has measured, so that a user can get the same figures in production.
+
+mod library;
+mod shell;
+
+use crate::model::result::RunInfo;
+use crate::model::workload::RowsInfo;
+use s3mq_queue::DataEncoding;
+use s3mq_queue::command::{ConsumerSettings, SubscriptionSettings};
+
+/// The path of the programs' table, within the bucket that the environment names.
+const TABLE: &str = "orders";
+/// A program that sends rows reads its schema and its row from these files.
+const SCHEMA_FILE: &str = "schema.json";
+const ROW_FILE: &str = "row.json";
+
+/// One program in three languages: shell, Python and Rust. It sets the commit interval, and every
+/// non-default option.
+#[derive(Clone, Debug)]
+pub(crate) struct ExamplePrograms {
+    shell: String,
+    python: String,
+    rust: String,
+    /// Whether the run used an option for which the shell commands have no flag.
+    needs_library: bool,
+    message: Message,
+}
+
+/// The kind of message that the example programs send.
+#[derive(Clone, Debug)]
+enum Message {
+    Bytes { has_key: bool },
+    Row { key_column: Option<String> },
+}
+
+impl Message {
+    fn new(info: &RunInfo) -> Self {
+        let has_key = info.run.key_count.is_some();
+        let Some(RowsInfo { table, .. }) = &info.rows else {
+            return Self::Bytes { has_key };
+        };
+        if !has_key {
+            return Self::Row { key_column: None };
+        }
+
+        // The bench's own key column isn't in the user's schema, so the programs take the first of
+        // the user's columns that can be a key.
+        let key_column = table
+            .given_columns()
+            .find(|name| needs_no_quoting(name) && table.schema.check_key(name).is_ok())
+            .unwrap_or("COLUMN");
+        Self::Row {
+            key_column: Some(key_column.to_owned()),
+        }
+    }
+}
+
+/// Whether a column's name can be written as it is in all three languages.
+fn needs_no_quoting(name: &str) -> bool {
+    name.bytes()
+        .all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
+}
+
+/// A subscription from which the programs receive.
+struct Subscription {
+    name: String,
+    settings: SubscriptionSettings,
+}
+
+impl Subscription {
+    fn all_of(info: &RunInfo) -> Vec<Self> {
+        info.run
+            .subscription
+            .each()
+            .filter_map(|flags| flags.settings(ConsumerSettings::default()))
+            .map(|subscription| Self {
+                name: subscription.name.to_string(),
+                settings: subscription.options,
+            })
+            .collect()
+    }
+
+    /// Whether the subscription has an option for which `s3mq receive` has no flag.
+    fn needs_library(&self) -> bool {
+        let options = library::subscription_options(&self.settings);
+        let flags = shell::timing_flags(&self.settings);
+        options.len() > flags.len()
+    }
+}
+
+impl ExamplePrograms {
+    pub(crate) fn new(info: &RunInfo) -> Self {
+        let subscriptions = Subscription::all_of(info);
+        let message = Message::new(info);
+        let program = library::program(info, &message, &subscriptions);
+        let needs_library = subscriptions.iter().any(Subscription::needs_library)
+            || info.polls_at_fixed_times()
+            || !info.notifications
+            || info.message.data_encoding != DataEncoding::Plain
+            || info.run.given_checkpoint_interval().is_some();
+
+        Self {
+            shell: shell::commands(info, &message, &subscriptions),
+            python: program.python,
+            rust: program.rust,
+            needs_library,
+            message,
+        }
+    }
+
+    /// The paragraph that precedes the example programs, and explains how to run them.
+    pub(crate) fn introduction(&self) -> String {
+        let mut text = format!(
+            "With the options of this run, each program sends a message to the table {TABLE} in \
+             the bucket of your store's variables, and receives it. With --follow, s3mq receive \
+             waits for more."
+        );
+        if self.needs_library {
+            text += " Only Python and Rust have all of this run's options.";
+        }
+        if let Message::Row { key_column } = &self.message {
+            text += &format!(" First save your schema as {SCHEMA_FILE} and one row as {ROW_FILE}");
+            if key_column.is_some() {
+                text += ", and choose the key column";
+            }
+            text += ".";
+        }
+        text
+    }
+
+    /// The name of each language, with its program.
+    pub(crate) fn programs(&self) -> [(&'static str, &str); 3] {
+        [
+            ("Shell", &self.shell),
+            ("Python", &self.python),
+            ("Rust", &self.rust),
+        ]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::tests::{info_of, rows_of};
+    use crate::model::workload::KeyColumn;
+
+    fn programs_for(flags: &str) -> ExamplePrograms {
+        ExamplePrograms::new(&info_of(flags))
+    }
+
+    #[track_caller]
+    fn assert_contains(program: &str, parts: &[&str]) {
+        for part in parts {
+            assert!(program.contains(part), "no {part} in\n{program}");
+        }
+    }
+
+    #[test]
+    fn the_commit_interval_is_always_named() {
+        let plain = programs_for("");
+        let shell = "printf 'paid\\n' | s3mq send --lake-path orders --commit-interval 1000ms\ns3mq receive --lake-path orders";
+        assert_eq!((&*plain.shell, plain.needs_library), (shell, false));
+        assert_contains(
+            &plain.python,
+            &[
+                "queue.producer(commit_interval=1)",
+                "queue.consumer(commit_interval=1)",
+            ],
+        );
+        assert_contains(
+            &programs_for("--subscription a").python,
+            &[r#"subscribe("a", type="exclusive", commit_interval=1)"#],
+        );
+        let auto = programs_for("--autocommit-duration-ms auto");
+        assert_contains(&auto.shell, &["--commit-interval auto\n"]);
+        assert_contains(
+            &auto.python,
+            &[
+                "producer(commit_interval=0)",
+                "consumer(commit_interval=0.01)",
+            ],
+        );
+        assert_contains(
+            &auto.rust,
+            &[
+                "use s3mq_queue::{Error, Queue};",
+                "(Duration::ZERO)",
+                "(Duration::from_millis(10))",
+            ],
+        );
+    }
+
+    #[test]
+    fn what_a_bench_chose_itself_is_named_too() {
+        let all = programs_for(
+            "--producers 6 --autocommit-duration-ms 500 --retention 1h --data-compression zstd --keys 5 --subscription a \
+             --subscription-type key_shared",
+        );
+        let shell = [
+            r"printf 'ann\tpaid\n' | s3mq send --lake-path orders --commit-interval 500ms --key-delimiter '\t' --group-commit --data-compression zstd",
+            "s3mq receive --lake-path orders --subscription=a --subscription-type key_shared",
+            "s3mq maintain --lake-path orders --retention 3600s --every 360s",
+        ];
+        assert_eq!(all.shell, shell.join("\n"));
+        assert_contains(
+            &all.python,
+            &[
+                r#"producer(commit_interval=0.5, group_commit=True, keys=True, compression="zstd", retention=3600)"#,
+                r#"send(b"paid", key="ann")"#,
+                r#"subscribe("a", type="key_shared", commit_interval=0.5)"#,
+            ],
+        );
+        assert_contains(
+            &all.rust,
+            &[
+                "{DataCompression, Error, Queue, SubscriptionType}",
+                ".group_commit(true).keys(true).compression(DataCompression::Zstd).retention(Duration::from_secs(3600))",
+                ".subscription_type(SubscriptionType::KeyShared).commit_interval(Duration::from_millis(500))",
+            ],
+        );
+    }
+
+    #[test]
+    fn rows_are_sent_with_the_schema_and_a_key_column_of_the_user() {
+        let keyed = |column| {
+            ExamplePrograms::new(&RunInfo {
+                rows: Some(rows_of(column, KeyColumn::Added)),
+                ..info_of("--keys 5")
+            })
+        };
+        let rows = keyed("id");
+        assert_contains(
+            &rows.introduction(),
+            &["schema.json", "row.json", "key column"],
+        );
+        assert_contains(
+            &rows.shell,
+            &[
+                "cat row.json | s3mq send ",
+                " --schema schema.json --key id\n",
+            ],
+        );
+        assert_contains(
+            &rows.python,
+            &[
+                r#"schema=Path("schema.json").read_bytes(), key="id")"#,
+                r#"send(Path("row.json").read_bytes())"#,
+            ],
+        );
+        assert_contains(
+            &rows.rust,
+            &[
+                "{Queue, Schema}",
+                r#".schema(Schema::from_json(std::fs::read("schema.json")?)?).key("id").open()"#,
+            ],
+        );
+        assert_contains(&keyed("$id").shell, &[" --key COLUMN\n"]);
+    }
+
+    #[test]
+    fn options_without_a_flag_are_left_to_the_library() {
+        let timing = "--lease-seconds 45 --ack-interval-ms 5000";
+        let timed = programs_for(&format!("--subscription a {timing}"));
+        assert!(
+            timed.shell.ends_with(timing) && !timed.needs_library,
+            "{timed:?}"
+        );
+        let polling = programs_for("--poll fixed");
+        assert_contains(
+            &polling.python,
+            &[
+                "consumer(poll_interval=0.1)",
+                r#"Queue("orders", notifications=False)"#,
+            ],
+        );
+        assert_contains(
+            &polling.rust,
+            &[r#"Queue::builder("orders").notifications(false)"#],
+        );
+        let limits = programs_for(
+            "--subscription a --ack-interval-ms 200 --lease-seconds 10 --nack-delay-ms 50 --ack-timeout-seconds 5 \
+             --max-redeliveries 3",
+        );
+        assert_contains(
+            &limits.python,
+            &["lease=10, nack_delay=0.05, ack_timeout=5, max_redeliveries=3)"],
+        );
+        assert_contains(
+            &limits.rust,
+            &[
+                ".nack_delay(Duration::from_millis(50)).ack_timeout(Duration::from_secs(5)).max_redeliveries(3)",
+            ],
+        );
+        assert!(polling.needs_library && limits.needs_library);
+    }
+
+    #[test]
+    fn each_subscription_has_its_command_and_its_calls() {
+        let two = programs_for("--subscription a --subscription b");
+        for name in ["a", "b"] {
+            assert_contains(
+                &two.shell,
+                &[&format!(
+                    "\ns3mq receive --lake-path orders --subscription={name} "
+                )],
+            );
+            assert_contains(&two.rust, &[&format!("queue.subscription(\"{name}\")")]);
+        }
+    }
+}

@@ -1,0 +1,123 @@
+//! Formats figures with their uncertainty: the mark `~`, and confidence intervals.
+
+use std::ops::RangeInclusive;
+
+use crate::analysis::RunContext;
+use crate::analysis::judge::assessment::percentile_doubt;
+use crate::analysis::judge::figure::{Figure, Unit, latency};
+use crate::cost::MonthlyCost;
+use crate::measure::Bounds;
+use crate::model::result::StepReport;
+
+/// Returns the prefix `~` if a latency percentile is unreliable.
+pub(crate) fn latency_mark(step: &StepReport, percentile: f64) -> &'static str {
+    if percentile_doubt(step, percentile).is_some() {
+        "~"
+    } else {
+        ""
+    }
+}
+
+/// Formats a percentile of the latency, given in seconds, with a leading `~` if it is in doubt.
+pub(crate) fn marked_latency(step: &StepReport, percentile: f64, seconds: f64) -> String {
+    format!("{}{}", latency_mark(step, percentile), latency(seconds))
+}
+
+impl Figure {
+    /// Returns the prefix `~` if the step's value of this figure is unreliable.
+    pub(crate) fn mark(self, step: &StepReport) -> &'static str {
+        match self {
+            Self::Percentile(percentile) => latency_mark(step, percentile),
+            Self::Cost => MonthlyCost::of_run(step).mark(),
+            _ => "",
+        }
+    }
+}
+
+/// Formats the requests a second, with a leading `~` if they are in doubt.
+pub(crate) fn marked_requests(step: &StepReport, context: &RunContext) -> String {
+    let requests = context.deployment.measured_load(step).requests();
+    let mark = if MonthlyCost::of_run(step).is_rough() {
+        "~"
+    } else {
+        ""
+    };
+    format!("{mark}{requests:.1}")
+}
+
+/// A range of latencies as text: `231-282 ms`, `950 ms-1.20 s`.
+pub(crate) fn range(low_us: u64, high_us: u64) -> String {
+    let low = latency(low_us as f64 / 1e6);
+    let high = latency(high_us as f64 / 1e6);
+    if let Some((low_number, low_unit)) = low.split_once(' ')
+        && let Some((_, high_unit)) = high.split_once(' ')
+        && low_unit == high_unit
+    {
+        return format!("{low_number}-{high}");
+    }
+    format!("{low}-{high}")
+}
+
+/// A confidence interval as text. If its upper end is unknown, only the lower end is shown.
+pub(crate) fn interval(bounds: &Bounds) -> String {
+    match bounds.high_us {
+        Some(high_us) => range(bounds.low_us, high_us),
+        None => format!("at least {}", latency(bounds.low_us as f64 / 1e6)),
+    }
+}
+
+/// A confidence interval to a tenth of a millisecond, as tables show it: `231.0 ms to 282.0 ms`.
+pub(crate) fn interval_in_words(bounds: &Bounds) -> String {
+    let time = |us: u64| Unit::Seconds.show_rounded(us as f64 / 1e6);
+    match (bounds.low_us, bounds.high_us) {
+        (low, Some(high)) => format!("{} to {}", time(low), time(high)),
+        (0, None) => "unknown".to_owned(),
+        (low, None) => format!("{} or more", time(low)),
+    }
+}
+
+/// Whether two runs' confidence intervals of a percentile overlap, so that their difference may be
+/// chance.
+pub(crate) fn intervals_overlap(a: &StepReport, b: &StepReport, percentile: f64) -> bool {
+    let Some(a) = closed_interval_us(a, percentile) else {
+        return false;
+    };
+    let Some(b) = closed_interval_us(b, percentile) else {
+        return false;
+    };
+    a.start() <= b.end() && b.start() <= a.end()
+}
+
+/// The confidence interval of a percentile; `None` if its lower bound is unknown. A missing upper
+/// bound is inferred by mirroring the lower bound around the measured value, on a logarithmic
+/// scale. Otherwise a short run's interval would overlap that of every slower run.
+fn closed_interval_us(step: &StepReport, percentile: f64) -> Option<RangeInclusive<u64>> {
+    let bounds = step.bounds(percentile)?;
+    let seconds = Figure::Percentile(percentile).value(step).ok()?;
+    if bounds.low_us == 0 {
+        return None;
+    }
+    let high_us = match bounds.high_us {
+        Some(high_us) => high_us,
+        None => ((seconds * 1e6).powi(2) / bounds.low_us as f64) as u64,
+    };
+    Some(bounds.low_us..=high_us)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::analysis::fixtures::with_p99;
+
+    #[test]
+    fn runs_whose_intervals_overlap_differ_by_noise() {
+        let (bounded, open) = (with_p99(200, 250, Some(300)), with_p99(200, 250, None));
+        let slower = with_p99(290, 330, None);
+        assert!(
+            intervals_overlap(&bounded, &slower, 99.0)
+                && intervals_overlap(&slower, &bounded, 99.0)
+        );
+        assert!(intervals_overlap(&open, &slower, 99.0));
+        assert!(!intervals_overlap(&open, &with_p99(320, 330, None), 99.0));
+    }
+}

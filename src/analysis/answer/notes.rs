@@ -1,0 +1,220 @@
+//! Short notes on a step's failures and delays. Each note is one clause.
+
+use s3mq_queue::WaitReason;
+use s3mq_queue::storage::advice_on_slow_gets;
+
+use crate::analysis::answer::blame::has_enough_samples;
+use crate::analysis::judge::figure::latency;
+use crate::measure::Stage;
+use crate::model::events::ConsumerSummary;
+use crate::model::result::{LatencyShift, StepReport};
+use crate::model::units::grouped;
+
+/// Collects all notes on a step, beginning with the reasons for its verdict.
+pub(crate) fn notes(step: &StepReport) -> Vec<String> {
+    let mut notes = step.verdict.reasons.clone();
+    if let Some(seconds) = step.uncertainty_seconds() {
+        notes.push(format!(
+            "latencies are ± {:.1} ms, the uncertainty of the hosts' clocks",
+            seconds * 1e3
+        ));
+    }
+    notes.extend(counted(step.unsent, "messages were planned and not sent"));
+    notes.extend(losses(step));
+    notes.extend(step.kafka_limits.quota());
+    notes.extend(obstacles(step));
+    notes.extend(per_subscription(step, idle_wait));
+    notes
+}
+
+/// Returns notes on the messages that were lost, duplicated, reordered or unreadable.
+pub(crate) fn losses(step: &StepReport) -> impl Iterator<Item = String> {
+    per_subscription(step, consumer_losses).into_iter()
+}
+
+fn consumer_losses(consumer: &ConsumerSummary) -> Vec<String> {
+    let counts = [
+        counted(consumer.lost(), "committed messages were lost"),
+        counted(consumer.lost_files, "data files could not be read"),
+        counted(
+            consumer.removed_versions(),
+            "versions were deleted before they were read",
+        ),
+        counted(
+            consumer.integrity.duplicated(),
+            "messages came more than once",
+        ),
+        counted(
+            consumer.integrity.out_of_order(),
+            "messages came out of order",
+        ),
+        counted(
+            consumer.integrity.beyond_end(),
+            "messages came beyond their stream's end",
+        ),
+        counted(consumer.unreadable, "messages had no readable timestamp"),
+    ];
+    let mut notes: Vec<_> = counts.into_iter().flatten().collect();
+
+    for stream in &consumer.integrity.streams {
+        if let Some((first, last)) = stream.first_lost.first() {
+            let producer = stream.stream.producer;
+            notes.push(format!("producer {producer} lost {first}-{last} first"));
+        }
+    }
+    notes
+}
+
+/// Returns notes on anything that raised or distorted the latency, such as stalls and throttling.
+pub(crate) fn obstacles(step: &StepReport) -> impl Iterator<Item = String> {
+    let mut notes = Vec::new();
+    notes.extend(stalls(step));
+    notes.extend(step.latency_shift.map(shift_in_words));
+    notes.extend(throttling(step));
+    notes.extend(per_subscription(step, consumer_obstacles));
+    notes.extend(slow_gets(step));
+    notes.into_iter()
+}
+
+fn consumer_obstacles(consumer: &ConsumerSummary) -> Vec<String> {
+    let mut notes = Vec::new();
+    notes.extend(counted(
+        consumer.negative_latencies,
+        "messages seem to have come before they were due (clock)",
+    ));
+    // Waiting for new messages isn't an obstacle. `idle_wait` reports it instead.
+    if let Some(subscription) = &consumer.subscription
+        && subscription.longest_wait() != Some(WaitReason::Data)
+    {
+        notes.extend(subscription.diagnosis());
+    }
+    notes
+}
+
+/// Returns a note if a subscription's consumers waited mostly for new messages.
+fn idle_wait(consumer: &ConsumerSummary) -> Option<String> {
+    let subscription = consumer.subscription.as_ref()?;
+    if subscription.longest_wait() != Some(WaitReason::Data) {
+        return None;
+    }
+    subscription.diagnosis()
+}
+
+/// Returns advice if fetching a data file is suspiciously slow, compared with storing it.
+fn slow_gets(step: &StepReport) -> Option<String> {
+    if !has_enough_samples(step) {
+        return None;
+    }
+    let stages = &step.consumer.stages;
+    let fetched = stages.iter().find(|row| row.stage == Stage::Fetched)?;
+    let stored = stages.iter().find(|row| row.stage == Stage::Stored)?;
+    advice_on_slow_gets(fetched.p50_us, stored.p50_us).map(str::to_owned)
+}
+
+/// Calls `notes_on` for each subscription, and prefixes its notes with the subscription's name.
+/// With at most one subscription, it is called once for all consumers, and no prefix is added.
+fn per_subscription<Notes: IntoIterator<Item = String>>(
+    step: &StepReport,
+    notes_on: fn(&ConsumerSummary) -> Notes,
+) -> Vec<String> {
+    if step.subscriptions.len() <= 1 {
+        return notes_on(&step.consumer).into_iter().collect();
+    }
+
+    let mut notes = Vec::new();
+    for subscription in &step.subscriptions {
+        for note in notes_on(&subscription.summary) {
+            notes.push(format!("subscription `{}`: {note}", subscription.name));
+        }
+    }
+    notes
+}
+
+/// Returns a note on the store's stalls. It uses the figures of the producers or of the consumers,
+/// whichever saw the longest stall.
+fn stalls(step: &StepReport) -> Option<String> {
+    let producer = step.producer.store_stalls;
+    let consumer = step.consumer.store_stalls;
+    let stalls = if producer.longest_seconds > consumer.longest_seconds {
+        producer
+    } else {
+        consumer
+    };
+    let longest = stalls.longest_seconds;
+
+    let server = if step.has_store() {
+        "the store"
+    } else {
+        "Kafka"
+    };
+    let how_long = match stalls.count {
+        0 => return None,
+        1 => format!("for {longest:.1} s"),
+        count => format!(
+            "{} times, for {:.1} s together and {longest:.1} s at the longest",
+            grouped(count),
+            stalls.total_seconds
+        ),
+    };
+    let mut note = format!("{server} did not answer {how_long}");
+
+    // A pause of the bench is mentioned only if it is long enough to explain the stall.
+    let pause = step.bench_pause_seconds;
+    if pause >= longest / 2.0 {
+        note += &format!(
+            ", while the bench itself (and an embedded store) stood still for {pause:.1} s"
+        );
+    }
+
+    if let Some(seconds) = step.consumer.recovery_seconds {
+        note += &format!("; caught up {seconds:.1} s after its answer");
+    } else if consumer.count > 0 && step.consumer.ended.has_all() {
+        // The consumer noticed the stall and received all messages, yet recorded no recovery time.
+        // So no message can have been due after the stall.
+        note += "; nothing was due after its answer";
+    }
+    Some(note)
+}
+
+fn shift_in_words(shift: LatencyShift) -> String {
+    let change = if shift.by_seconds > 0.0 {
+        "rose"
+    } else {
+        "fell"
+    };
+    format!(
+        "after about {:.0} s, the latency {change} by {} and stayed there",
+        shift.after_seconds,
+        latency(shift.by_seconds.abs())
+    )
+}
+
+/// Returns a note if the store throttled any requests.
+fn throttling(step: &StepReport) -> Option<String> {
+    let mut throttled = 0;
+    let mut attempts = 0;
+    for requests in [&step.producer.requests, &step.consumer.requests] {
+        for row in &requests.rows {
+            throttled += row.throttled;
+            attempts += row.attempts;
+        }
+    }
+    if throttled == 0 {
+        return None;
+    }
+
+    let share = 100.0 * throttled as f64 / attempts as f64;
+    Some(format!(
+        "the store is throttling: it refused {} of {} requests ({share:.1} %) as too many",
+        grouped(throttled),
+        grouped(attempts)
+    ))
+}
+
+/// A note that begins with `count`; `None` if the count is 0.
+fn counted(count: u64, what: &str) -> Option<String> {
+    if count == 0 {
+        return None;
+    }
+    Some(format!("{} {what}", grouped(count)))
+}

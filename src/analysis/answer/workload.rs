@@ -1,0 +1,97 @@
+//! The settings that every answer states, because its figures mean nothing without them: the size
+//! of the messages, and how long they are batched.
+
+use crate::analysis::interval_name;
+use crate::model::config::CommitInterval;
+use crate::model::result::RunInfo;
+use crate::model::units::grouped;
+use crate::model::variant::distinct;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Workload {
+    /// The mean size of a message, or of a row's JSON.
+    bytes: u64,
+    is_rows: bool,
+    /// The commit interval; `None` for Kafka.
+    interval: Option<CommitInterval>,
+    has_group_commit: bool,
+    /// The `linger.ms` of Kafka's client; `None` for Delta.
+    linger_ms: Option<String>,
+}
+
+impl Workload {
+    pub(crate) fn new(info: &RunInfo) -> Self {
+        let mut workload = Self {
+            bytes: info.mean_message_bytes().round() as u64,
+            is_rows: info.rows.is_some(),
+            has_group_commit: info.run.has_group_commit,
+            ..Self::default()
+        };
+        match &info.kafka {
+            Some(kafka) => workload.linger_ms = kafka.settings.get("linger.ms").cloned(),
+            None => workload.interval = Some(info.run.commit_interval),
+        }
+        workload
+    }
+
+    /// Describes the workloads of the compared runs in one clause, such as
+    /// `messages of 100 bytes, commit interval 200 ms`.
+    pub(crate) fn in_words(sides: &[&Self]) -> String {
+        let are_rows = sides.iter().all(|side| side.is_rows);
+        let sizes = sides.iter().map(|side| grouped(side.bytes));
+        let mut clause = match one_or_two(sizes) {
+            Some(size) if are_rows => format!("rows of {size} bytes as JSON"),
+            Some(size) => format!("messages of {size} bytes"),
+            None if are_rows => "rows of several sizes".to_owned(),
+            None => "messages of several sizes".to_owned(),
+        };
+
+        let intervals = sides.iter().filter_map(|side| side.interval);
+        if let Some(interval) = one_or_two(intervals.map(interval_name)) {
+            clause += &format!(", commit interval {interval}");
+        }
+        // A bench may turn group commit on by itself, but the libraries don't.
+        let on_stores = sides.iter().filter(|side| side.interval.is_some());
+        match distinct(on_stores.map(|side| side.has_group_commit))[..] {
+            [true] => clause += ", with group commit",
+            [_, _] => clause += ", partly with group commit",
+            _ => {}
+        }
+        let lingers = sides.iter().filter_map(|side| side.linger_ms.clone());
+        if let Some(linger_ms) = one_or_two(lingers) {
+            clause += &format!(", Kafka's linger {linger_ms} ms");
+        }
+        clause
+    }
+}
+
+/// Joins the distinct values with "or". Returns `None` if there are none, or more than two. Longer
+/// lists appear only in the results table and the report.
+fn one_or_two(values: impl Iterator<Item = String>) -> Option<String> {
+    let distinct = distinct(values);
+    matches!(distinct.len(), 1 | 2).then(|| distinct.join(" or "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::tests::info_of;
+
+    #[test]
+    fn no_side_is_given_the_settings_of_another() {
+        let [a, b, c] = [(777, "130"), (1_000, "auto"), (20, "130")].map(|(size, interval)| {
+            Workload::new(&info_of(&format!(
+                "--message-size {size} --autocommit-duration-ms {interval}"
+            )))
+        });
+        assert_eq!(
+            Workload::in_words(&[&a, &a]),
+            "messages of 777 bytes, commit interval 130 ms"
+        );
+        assert_eq!(
+            Workload::in_words(&[&a, &b]),
+            "messages of 777 or 1,000 bytes, commit interval 130 ms or auto"
+        );
+        assert!(Workload::in_words(&[&a, &b, &c]).starts_with("messages of several sizes"));
+    }
+}

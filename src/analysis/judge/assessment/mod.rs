@@ -1,0 +1,188 @@
+//! The assessment of one run against its objective. Exit codes, answers, tables, charts and
+//! searches all read it, so they can't disagree.
+
+mod causes;
+mod check;
+mod doubt;
+
+use self::causes::{OtherLimit, causes, has_fallen_behind};
+use crate::analysis::Assertion;
+use crate::model::cause::{Cause, MachineSign};
+use crate::model::result::{Outcome, StepReport};
+
+pub(crate) use check::{Check, Decision};
+pub(crate) use doubt::{Doubt, percentile_doubt};
+
+pub(crate) struct Assessment {
+    outcome: Outcome,
+    /// The causes of the verdict, in the order of their rank.
+    pub(crate) causes: Vec<Cause>,
+    other_limit: Option<OtherLimit>,
+    /// Whether the rate is sustained. Every objective implies this, but `--assert` doesn't.
+    sustained: Check,
+    /// A check for each condition of the objective that applies to the run's rate.
+    pub(crate) checks: Vec<Check>,
+    pub(crate) doubts: Vec<Doubt>,
+}
+
+impl Assessment {
+    pub(crate) fn new(objective: &[Assertion], step: &StepReport) -> Self {
+        let other_limit = OtherLimit::find(objective, step);
+        let checks: Vec<_> = objective
+            .iter()
+            .filter(|condition| condition.applies_to(step.rate))
+            .map(|condition| Check::new(condition, step, other_limit))
+            .collect();
+        Self {
+            outcome: step.verdict.outcome,
+            causes: causes(step),
+            other_limit,
+            sustained: Check::new(&Assertion::SUSTAINED, step, other_limit),
+            doubts: doubt::doubts(step, &checks),
+            checks,
+        }
+    }
+
+    fn all_checks(&self) -> impl Iterator<Item = &Check> {
+        self.checks.iter().chain([&self.sustained])
+    }
+
+    /// The checks of these `conditions`, which are a part of the objective.
+    pub(crate) fn checks_of(&self, conditions: &[Assertion]) -> impl Iterator<Item = &Check> {
+        self.checks
+            .iter()
+            .filter(|check| conditions.contains(&check.condition))
+    }
+
+    /// Whether the rate is sustained, and its measured values meet the objective.
+    pub(crate) fn passes(&self) -> bool {
+        !self.all_checks().any(Check::fails)
+    }
+
+    /// The worst decision on any condition, or on being sustained.
+    pub(crate) fn decision(&self) -> Decision {
+        let decisions = self.checks.iter().map(|check| check.decision);
+        decisions.fold(self.sustained.decision, Decision::min)
+    }
+
+    /// The cell of a column `objective`; `None` if no condition applies to the rate.
+    pub(crate) fn objective_word(&self) -> Option<&'static str> {
+        (!self.checks.is_empty()).then(|| self.decision().into())
+    }
+
+    /// The worst decision on the limits of a percentile; `None` if it has no limit.
+    pub(crate) fn decision_on_percentile(&self, percentile: f64) -> Option<Decision> {
+        self.checks
+            .iter()
+            .filter(|check| check.condition.bounded_percentile() == Some(percentile))
+            .map(|check| check.decision)
+            .min()
+    }
+
+    /// The first of the failed checks with the worst decision.
+    pub(crate) fn worst_failure(&self) -> Option<&Check> {
+        let failed = self.checks.iter().filter(|check| check.fails());
+        failed.min_by_key(|check| check.decision)
+    }
+
+    /// Why the run doesn't pass, as a clause.
+    pub(crate) fn why_unmet(&self) -> Option<String> {
+        if self.sustained.fails() {
+            return self.sustained.failure.clone();
+        }
+        self.worst_failure()?.failure_in_words()
+    }
+
+    /// Whether the objective is undecided for lack of messages or commits.
+    pub(crate) fn needs_longer_run(&self) -> bool {
+        self.decision() == Decision::Undecided
+            && self.all_checks().any(|check| check.needs_longer_run)
+    }
+
+    /// Whether a sustained rate costs more than the objective allows.
+    pub(crate) fn is_too_expensive(&self) -> bool {
+        let mut failed = self.checks.iter().filter(|check| check.fails());
+        !self.sustained.fails() && failed.any(|check| check.condition.max_usd().is_some())
+    }
+
+    /// Whether the bottleneck may have been s3mq, its machine or a quota.
+    pub(crate) fn is_held_back(&self) -> bool {
+        self.other_limit.is_some()
+    }
+
+    /// Whether the run fails, but might have passed without the limits of Kafka's client or a
+    /// quota.
+    pub(crate) fn is_kafka_limited(&self) -> bool {
+        self.other_limit == Some(OtherLimit::Kafka)
+    }
+
+    /// Whether the rate fell behind while it was held back.
+    pub(crate) fn is_inconclusive(&self) -> bool {
+        has_fallen_behind(self.outcome) && self.is_held_back()
+    }
+
+    pub(crate) fn strongest_machine_sign(&self) -> Option<&MachineSign> {
+        self.causes.iter().rev().find_map(|cause| match cause {
+            Cause::Machine(sign) => Some(sign),
+            _ => None,
+        })
+    }
+}
+
+/// The conditions that these rates don't meet, one line for each.
+pub(crate) fn failed_assertions(objective: &[Assertion], steps: &[StepReport]) -> Vec<String> {
+    let mut lines = Vec::new();
+    for step in steps {
+        for check in Assessment::new(objective, step).checks {
+            if let Some(failure) = check.failure_in_words() {
+                lines.push(format!("rate {}: {failure}", step.rate));
+            }
+        }
+    }
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::analysis::fixtures::with_p99;
+
+    #[test]
+    fn an_objective_is_decided_by_the_interval_and_passes_by_the_measured_value() {
+        use Decision::*;
+        let (bounded, open) = (with_p99(200, 250, Some(300)), with_p99(200, 250, None));
+        let older = StepReport {
+            confidence_intervals: Vec::new(),
+            ..open.clone()
+        };
+        let tentative = StepReport {
+            tentative: true,
+            ..bounded.clone()
+        };
+        for (step, objective, decided, passes) in [
+            (&bounded, "p99<301ms", Met, true),
+            (&bounded, "p99<299ms", Undecided, true),
+            (&bounded, "p99<201ms", Undecided, false),
+            (&bounded, "p99<199ms", Missed, false),
+            (&bounded, "p99>220ms", Undecided, true),
+            (&bounded, "p99<299ms max<1ms", Missed, false),
+            (&bounded, "7:p99<299ms", Met, true),
+            (&open, "p99<60s", Undecided, true),
+            (&open, "p99<199ms", Missed, false),
+            (&older, "p99<251ms", Met, true),
+            (&tentative, "p99<301ms", Undecided, true),
+        ] {
+            let conditions: Vec<_> = objective
+                .split(' ')
+                .map(|one| one.parse().unwrap())
+                .collect();
+            let assessment = Assessment::new(&conditions, step);
+            assert_eq!(assessment.decision(), decided, "{objective}");
+            assert_eq!(assessment.passes(), passes, "{objective}");
+            assert!(
+                decided != Undecided || !assessment.doubts.is_empty(),
+                "{objective}"
+            );
+        }
+    }
+}

@@ -1,0 +1,62 @@
+//! The points at which two sets of runs are compared.
+
+use std::fmt;
+
+use crate::analysis::judge::variants::span_variants;
+use crate::model::result::RunInfo;
+use crate::model::units::Rate;
+use crate::model::variant::{
+    COMMIT_INTERVAL, TRANSPORT, Variant, VariedOption, distinct, varied_names,
+};
+
+/// A rate of one variant. The variant is empty unless one of the sets has several.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Point {
+    pub(crate) rate: Rate,
+    pub(crate) variant: Variant,
+}
+
+/// Formats the point as `rate 1000` or `rate 1000 (100 ms)`.
+impl fmt::Display for Point {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.variant.qualify(&format!("rate {}", self.rate)))
+    }
+}
+
+/// The variants into which `runs` are divided when they are compared with `others`. If neither set
+/// has several variants, the only item is the empty variant, which stands for all runs.
+pub(super) fn variants_beside(runs: &[&RunInfo], others: &[&RunInfo]) -> Vec<Variant> {
+    let mut varied = Vec::new();
+    for set in [runs, others] {
+        if span_variants(set.iter().copied()) {
+            varied.extend(set.iter().map(|info| &info.variant));
+        }
+    }
+    let names = varied_names(varied);
+    distinct(runs.iter().map(|info| {
+        Variant {
+            options: names
+                .iter()
+                .filter_map(|name| value_in(info, name))
+                .collect(),
+        }
+    }))
+}
+
+/// Whether a run has all values of `variant`.
+pub(super) fn is_run_of(variant: &Variant, info: &RunInfo) -> bool {
+    let mut options = variant.options.iter();
+    options.all(|option| value_in(info, &option.name).as_ref() == Some(option))
+}
+
+/// A run's value for an option. Its interval and its transport are known even if its own bench
+/// didn't vary them.
+fn value_in(info: &RunInfo, name: &str) -> Option<VariedOption> {
+    match name {
+        COMMIT_INTERVAL if info.kafka.is_none() => {
+            Some(VariedOption::interval(info.run.commit_interval))
+        }
+        TRANSPORT => Some(VariedOption::transport(info.transport())),
+        _ => info.variant.get(name).cloned(),
+    }
+}

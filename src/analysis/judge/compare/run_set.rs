@@ -1,0 +1,326 @@
+//! One side of a comparison: several runs of the same sweep.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use super::point::{is_run_of, variants_beside};
+use super::{Point, is_mixed};
+use crate::analysis::results::settings::{differing_settings, display_name, refit_note};
+use crate::analysis::{
+    Completion, Experiment, Figures, Finder, RateResult, ReadError, Settings, Sweep, Upgrade,
+};
+use crate::model::result::{Outcome, RunInfo, StepReport};
+use crate::model::units::Rate;
+use crate::model::variant::{Variant, distinct};
+
+/// Runs of the same sweep, or of the sweeps of a bench with several variants.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct RunSet {
+    /// The rates of each run.
+    pub(super) runs: Vec<Vec<RateResult>>,
+    /// The number of further runs that have no results.
+    pub(super) unfinished: usize,
+    pub(super) completion: Completion,
+    /// Notes on the results that were left out of the set.
+    pub(super) notes: Vec<String>,
+}
+
+impl RunSet {
+    /// Reads the runs in `DIR,DIR,…`: directories with results, or those of `bench --repeat`, which
+    /// have a subdirectory for each run.
+    ///
+    /// # Errors
+    /// If a directory has no results, or they can't be read.
+    pub(crate) fn named(names: &str, upgrade: Upgrade) -> Result<Self, ReadError> {
+        Self::below(&Self::paths(names), upgrade)
+    }
+
+    /// Splits a list of paths at its commas, unless the whole text names an existing path.
+    pub(crate) fn paths(names: &str) -> Vec<PathBuf> {
+        if Path::new(names).exists() {
+            vec![names.into()]
+        } else {
+            names.split(',').map(PathBuf::from).collect()
+        }
+    }
+
+    /// Reads the runs in these directories, or in their subdirectories.
+    pub(crate) fn below(given: &[PathBuf], upgrade: Upgrade) -> Result<Self, ReadError> {
+        let finder = Finder {
+            figures: Figures::OnlyFinished,
+            upgrade,
+        };
+        let mut experiments = Vec::new();
+        for directory in given {
+            experiments.extend(finder.require(directory)?);
+        }
+        Self::of(&experiments)
+    }
+
+    /// The finished runs of these experiments.
+    ///
+    /// # Errors
+    /// If a run occurs twice, or runs on Delta and on Kafka would count as repetitions.
+    pub(crate) fn of(experiments: &[Experiment]) -> Result<Self, ReadError> {
+        let mut set = Self {
+            completion: Completion::of(experiments),
+            notes: distinct(experiments.iter().flat_map(Experiment::all_notes)),
+            ..Self::default()
+        };
+        let mut seen = BTreeSet::new();
+        for sweep in experiments.iter().flat_map(|experiment| &experiment.sweeps) {
+            if sweep.finished.is_empty() {
+                set.unfinished += 1;
+                continue;
+            }
+            let directory = &sweep.directory;
+            let canonical = directory
+                .canonicalize()
+                .unwrap_or_else(|_| directory.clone());
+            let is_new = seen.insert(canonical);
+            if !is_new {
+                return Err(ReadError::GivenTwice(directory.clone()));
+            }
+            set.runs.push(sweep.finished.clone());
+        }
+
+        for variant in set.variants_beside(&set) {
+            let rates = set.runs_of(&variant).flatten();
+            if is_mixed(rates.map(|rate| rate.result.has_store())) {
+                return Err(ReadError::MixedTransports);
+            }
+        }
+        Ok(set)
+    }
+
+    pub(crate) fn from_sweeps(sweeps: &[Sweep]) -> Self {
+        Self {
+            runs: sweeps.iter().map(|sweep| sweep.rates.clone()).collect(),
+            ..Self::default()
+        }
+    }
+
+    /// The number of runs. With several variants, the variant with the fewest counts.
+    pub(crate) fn len(&self) -> usize {
+        let variants = self.variants_beside(self);
+        let counts = variants.iter().map(|variant| self.runs_of(variant).count());
+        counts.min().unwrap_or(0)
+    }
+
+    /// What each run was made with.
+    fn infos(&self) -> Vec<&RunInfo> {
+        let first_rates = self.runs.iter().filter_map(|run| run.first());
+        first_rates.map(|rate| &rate.run).collect()
+    }
+
+    /// The variants into which this set is divided when it is compared with `other`.
+    pub(super) fn variants_beside(&self, other: &Self) -> Vec<Variant> {
+        variants_beside(&self.infos(), &other.infos())
+    }
+
+    pub(super) fn has_variant(&self, variant: &Variant) -> bool {
+        self.runs_of(variant).next().is_some()
+    }
+
+    /// Whether this set has one of the variants of `other`.
+    pub(super) fn has_variant_of(&self, other: &Self) -> bool {
+        let variants = other.variants_beside(self);
+        variants.iter().any(|variant| self.has_variant(variant))
+    }
+
+    /// The points of this set when it is compared with `other`, lowest rate first.
+    pub(super) fn points_beside(&self, other: &Self) -> Vec<Point> {
+        let variants = self.variants_beside(other);
+        let mut points = Vec::new();
+        for rate in self.rates() {
+            points.extend(
+                variants
+                    .iter()
+                    .cloned()
+                    .map(|variant| Point { rate, variant }),
+            );
+        }
+        points.retain(|point| !self.at(point).is_empty());
+        points
+    }
+
+    pub(super) fn runs_of(&self, variant: &Variant) -> impl Iterator<Item = &Vec<RateResult>> {
+        self.runs
+            .iter()
+            .filter(|run| run.iter().all(|rate| is_run_of(variant, &rate.run)))
+    }
+
+    /// The results of all rates in all runs.
+    pub(super) fn steps(&self) -> impl Iterator<Item = &StepReport> {
+        self.runs.iter().flatten().map(|rate| &rate.result)
+    }
+
+    /// The result at `point` of each run that has this point.
+    pub(super) fn at(&self, point: &Point) -> Vec<&StepReport> {
+        self.runs_of(&point.variant)
+            .filter_map(|run| run.iter().find(|stored| stored.result.rate == point.rate))
+            .map(|stored| &stored.result)
+            .collect()
+    }
+
+    pub(super) fn rates(&self) -> BTreeSet<Rate> {
+        self.steps().map(|step| step.rate).collect()
+    }
+
+    /// Whether runs were lossy, but did nothing worse than to duplicate messages.
+    pub(super) fn has_only_duplicates(&self) -> bool {
+        let worst = StepReport::worst_lossy(self.steps());
+        self.completion.lost_runs.is_empty()
+            && worst.is_some_and(|step| step.consumer.has_only_duplicates())
+    }
+
+    /// A line for each rate at which runs were lossy.
+    pub(super) fn losses(&self) -> Vec<String> {
+        let fault = if self.has_only_duplicates() {
+            "duplicated"
+        } else {
+            "lost, duplicated or reordered"
+        };
+        let lost_runs = self.completion.lost_runs.iter();
+        let mut lines: Vec<_> = lost_runs.map(|run| run.error.clone()).collect();
+        for point in self.points_beside(self) {
+            let runs = self.at(&point);
+            let lossy = runs
+                .iter()
+                .filter(|run| run.verdict.outcome == Outcome::Lossy)
+                .count();
+            if lossy > 0 {
+                lines.push(format!(
+                    "{point}: {lossy} of {} new runs {fault} messages",
+                    runs.len()
+                ));
+            }
+        }
+        lines
+    }
+
+    /// Whether all runs of this set began before any run of `other`. Runs that record no start time
+    /// are ignored.
+    pub(super) fn ran_before(&self, other: &Self) -> bool {
+        match (self.start_times().max(), other.start_times().min()) {
+            (Some(own_last), Some(other_first)) => own_last < other_first,
+            _ => false,
+        }
+    }
+
+    /// When the runs began, as texts that sort by time.
+    fn start_times(&self) -> impl Iterator<Item = &str> {
+        self.runs
+            .iter()
+            .flatten()
+            .map(|result| result.run.begun.as_str())
+            .filter(|time| !time.is_empty())
+    }
+
+    /// The settings of each run.
+    pub(super) fn settings(&self) -> Vec<Settings> {
+        self.runs
+            .iter()
+            .filter_map(|run| run.first())
+            .map(RateResult::settings)
+            .collect()
+    }
+
+    /// Why this set can't be compared with another one: the settings that differ, one line for
+    /// each.
+    pub(crate) fn differences_from(&self, other: &Self) -> Vec<String> {
+        differences(&self.settings(), &other.settings())
+    }
+
+    /// Why this set can't be compared with planned runs of these settings and rates, as far as that
+    /// is known before they are made. `infos` has the settings for each variant.
+    pub(crate) fn differences_from_planned(
+        &self,
+        infos: &[&RunInfo],
+        rates: &[Rate],
+    ) -> Vec<String> {
+        let mut baseline = self.settings();
+        // Planned runs have no `Server` header yet, so the baseline's header isn't compared.
+        for settings in &mut baseline {
+            settings.missing.settings.push("store_server");
+        }
+
+        let planned: Vec<_> = infos.iter().copied().map(Settings::planned).collect();
+        let mut lines = differences(&baseline, &planned);
+        if !rates.iter().any(|rate| self.rates().contains(rate)) {
+            lines.push("they have no rate in common".to_owned());
+        }
+        lines
+    }
+
+    /// A variant of this set that `--fail-on` checks, but that none of the `planned` runs has.
+    pub(crate) fn unplanned_variant(&self, planned: &[&RunInfo]) -> Option<Variant> {
+        let own: Vec<_> = self.runs.iter().flatten().map(|rate| &rate.run).collect();
+        let mut gated = variants_beside(&own, planned)
+            .into_iter()
+            .filter(Variant::is_gated);
+        gated.find(|variant| !planned.iter().any(|info| is_run_of(variant, info)))
+    }
+}
+
+/// The settings that differ between runs that would be compared, with their values.
+fn differences(before: &[Settings], after: &[Settings]) -> Vec<String> {
+    let infos_before: Vec<_> = before.iter().map(|run| &run.info).collect();
+    let infos_after: Vec<_> = after.iter().map(|run| &run.info).collect();
+    let mut common = variants_beside(&infos_before, &infos_after);
+    common.retain(|variant| !settings_of(variant, after).is_empty());
+    if common.is_empty() {
+        let [before, after] = [infos_before, infos_after]
+            .map(|infos| distinct(infos.iter().map(|info| info.variant.to_text())).join(", "));
+        return vec![format!(
+            "they have no variant in common: [{before}] against [{after}]"
+        )];
+    }
+
+    let mut lines = Vec::new();
+    for variant in &common {
+        let before = settings_of(variant, before);
+        let after = settings_of(variant, after);
+        lines.extend(differences_of_all(&before, &after));
+    }
+    distinct(lines)
+}
+
+fn settings_of(variant: &Variant, runs: &[Settings]) -> Vec<Settings> {
+    let own = runs.iter().filter(|run| is_run_of(variant, &run.info));
+    own.cloned().collect()
+}
+
+/// The settings that aren't the same in all runs of both sets, with their values.
+fn differences_of_all(before: &[Settings], after: &[Settings]) -> Vec<String> {
+    let all_runs = [before, after].concat();
+    let mut names = differing_settings(&all_runs, Settings::retain_comparable);
+
+    let mut lines = Vec::new();
+    if let Some(refit) = refit_note(&all_runs) {
+        // The note explains why the model's figures differ, so they aren't listed one by one.
+        lines.push(refit);
+        names.retain(|name| !name.starts_with("store_model.operations") && name != "store_server");
+    }
+    for name in names {
+        lines.push(format!(
+            "{}: {} before, {} after",
+            display_name(&name),
+            values_of(&name, before),
+            values_of(&name, after)
+        ));
+    }
+    lines
+}
+
+/// The distinct values that a setting has in these runs, joined by "or".
+fn values_of(setting: &str, runs: &[Settings]) -> String {
+    let mut values = Vec::new();
+    for run in runs {
+        let value = run.by_name().remove(setting);
+        values.push(value.unwrap_or_else(|| "not set".to_owned()));
+    }
+    values.sort();
+    values.dedup();
+    values.join(" or ")
+}

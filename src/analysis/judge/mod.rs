@@ -1,0 +1,14 @@
+//! Judges results: each run against its objective, and runs against each other.
+
+pub(super) mod assertion;
+pub(super) mod assessment;
+pub(super) mod catch_up;
+pub(super) mod compare;
+pub(super) mod costs;
+pub(super) mod figure;
+pub(super) mod floor;
+pub(super) mod machine;
+pub(super) mod objective;
+pub(super) mod search;
+pub(super) mod variants;
+pub(super) mod welch;

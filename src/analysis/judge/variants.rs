@@ -1,0 +1,89 @@
+//! Arranges the results of a bench with several variants as one sweep for each variant.
+
+use std::cmp::Reverse;
+
+use crate::analysis::{RateResult, RunContext, Sweep};
+use crate::model::result::{Outcome, RunInfo, StepReport};
+use crate::model::variant::{COMMIT_INTERVAL, distinct};
+
+/// Whether these runs cover more than one variant of a bench.
+pub(crate) fn span_variants<'a>(runs: impl IntoIterator<Item = &'a RunInfo>) -> bool {
+    let variants = runs.into_iter().map(|info| &info.variant);
+    distinct(variants.filter(|variant| !variant.is_empty())).len() > 1
+}
+
+/// Puts the runs of each variant next to each other. Commit intervals are sorted by length, and
+/// other variants stay in the order in which they first appear.
+pub(crate) fn group_by_variant(runs: &mut [Sweep]) {
+    if runs
+        .iter()
+        .all(|run| run.context.variant.has_only(COMMIT_INTERVAL))
+    {
+        runs.sort_by_key(|run| run.context.interval_ms);
+        return;
+    }
+    let order = distinct(runs.iter().map(|run| run.context.variant.clone()));
+    runs.sort_by_key(|run| {
+        order
+            .iter()
+            .position(|variant| *variant == run.context.variant)
+    });
+}
+
+/// Returns one sweep for each variant, named after that variant. If the bench was repeated, a
+/// variant's sweep consists of the worst run of each rate.
+pub(crate) fn one_sweep_for_each(mut runs: Vec<Sweep>) -> Vec<Sweep> {
+    group_by_variant(&mut runs);
+    let mut sweeps: Vec<Sweep> = Vec::new();
+    for mut run in runs {
+        run.name = run.context.variant_name();
+        match sweeps.last_mut() {
+            Some(sweep) if sweep.context.variant == run.context.variant => {
+                sweep.has_worst_runs = true;
+                sweep.notes.extend(run.notes);
+                for rate in run.rates {
+                    keep_worse(sweep, rate);
+                }
+            }
+            _ => sweeps.push(run),
+        }
+    }
+    sweeps
+}
+
+/// Adds a rate to `sweep`, unless the sweep has a worse run of that rate.
+fn keep_worse(sweep: &mut Sweep, rate: RateResult) {
+    let place = sweep
+        .rates
+        .binary_search_by_key(&rate.result.rate, |kept| kept.result.rate);
+    match place {
+        Ok(index) => {
+            let kept = &mut sweep.rates[index];
+            if badness(&rate.result, &sweep.context) > badness(&kept.result, &sweep.context) {
+                *kept = rate;
+            }
+        }
+        Err(index) => sweep.rates.insert(index, rate),
+    }
+}
+
+/// A key that is higher for the worse of two runs. An interrupted run counts only if it is lossy,
+/// or if no run of its rate was finished.
+fn badness(step: &StepReport, context: &RunContext) -> impl Ord + use<> {
+    let outcome = step.verdict.outcome;
+    let p99_us = step.consumer.latency.as_ref().map(|latency| latency.p99_us);
+    let assessment = context.assess(step);
+    let asserted: Vec<_> = assessment.checks_of(&context.asserted).collect();
+    (
+        outcome == Outcome::Lossy,
+        !step.consumer.has_only_duplicates(),
+        !step.producer.interrupted,
+        outcome == Outcome::Collapsed,
+        outcome == Outcome::Degrading,
+        asserted.iter().any(|check| check.fails()),
+        !assessment.passes(),
+        Reverse(assessment.decision()),
+        Reverse(asserted.iter().map(|check| check.decision).min()),
+        p99_us,
+    )
+}

@@ -1,0 +1,186 @@
+//! The settings of a run that its answer depends on, and how the answer's sentences name them.
+
+use crate::analysis::answer::currency::Currency;
+use crate::analysis::answer::workload::Workload;
+use crate::analysis::judge::costs::KafkaRun;
+use crate::analysis::{Assertion, ExamplePrograms};
+use crate::cost::{Deployment, KafkaSide};
+use crate::model::config::CommitInterval;
+use crate::model::kafka::KafkaInfo;
+use crate::model::result::{RunInfo, StepReport, TransportKind};
+use crate::model::store::StoreTraits;
+use crate::model::variant::{GROUP_COMMIT, Variant};
+use crate::model::workload::Arrival;
+
+/// The settings of a run that its answer depends on.
+#[derive(Clone, Debug)]
+#[cfg_attr(test, derive(Default))]
+pub(crate) struct RunContext {
+    /// The conditions, such as a latency limit, that a sustained rate must also meet to pass.
+    pub(crate) objective: Vec<Assertion>,
+    /// The conditions of the objective that every variant of a bench must meet. For the other
+    /// conditions, one of several alternatives is enough.
+    pub(crate) asserted: Vec<Assertion>,
+    pub(crate) variant: Variant,
+    /// Describes the Kafka cluster and client; `None` if the run didn't use Kafka.
+    pub(crate) kafka: Option<KafkaInfo>,
+    /// The name of the price table.
+    pub(crate) prices: String,
+    pub(crate) currency: Currency,
+    pub(crate) store: StoreTraits,
+    pub(crate) region: Option<String>,
+    /// The store's region, if the prices are for another region of the same provider.
+    pub(crate) other_region: Option<String>,
+    pub(crate) workload: Workload,
+    pub(crate) deployment: Deployment,
+    /// The same topic on Kafka, as this run's options describe it.
+    pub(crate) kafka_side: KafkaSide,
+    /// The runs of the same workload on Kafka. If there are any, they replace `kafka_side`.
+    pub(crate) kafka_runs: Vec<KafkaRun>,
+    /// The commit interval; `None` for `auto`.
+    pub(crate) interval_ms: Option<u64>,
+    /// Whether messages come in bursts, instead of being spread over a commit interval.
+    pub(crate) has_bursts: bool,
+    pub(crate) warmup_seconds: f64,
+    /// Whether the answer may suggest `--duration auto`: it wasn't given, and no option rules it
+    /// out.
+    pub(crate) may_run_auto: bool,
+    /// Example programs with the run's options; `None` for Kafka.
+    pub(crate) example_programs: Option<ExamplePrograms>,
+}
+
+impl RunContext {
+    pub(crate) fn new(info: &RunInfo) -> Self {
+        let deployment = Deployment::new(info);
+        let has_own_prices = info.priced_store == Some(info.store_traits.kind);
+        let is_in_other_region = has_own_prices && !deployment.is_billed;
+        let other_region = if is_in_other_region {
+            info.region.clone()
+        } else {
+            None
+        };
+
+        Self {
+            objective: parse_conditions(&info.objective),
+            asserted: parse_conditions(&info.asserted),
+            variant: info.variant.clone(),
+            kafka: info.kafka.clone(),
+            prices: info.prices.name.clone(),
+            currency: Currency::of(info, None),
+            store: info.store_traits,
+            region: info.region.clone(),
+            other_region,
+            workload: Workload::new(info),
+            deployment,
+            kafka_side: KafkaSide::new(info),
+            kafka_runs: Vec::new(),
+            interval_ms: match info.run.commit_interval {
+                CommitInterval::Ms(ms) => Some(ms),
+                CommitInterval::Auto => None,
+            },
+            has_bursts: info.run.arrival == Arrival::Burst,
+            warmup_seconds: info.run.warmup_seconds,
+            may_run_auto: !info.until_decided && info.run.consumer_pause.is_none(),
+            example_programs: info.kafka.is_none().then(|| ExamplePrograms::new(info)),
+        }
+    }
+
+    /// The name of the price table. It includes the table's region only if the store is in another
+    /// region.
+    pub(crate) fn price_list(&self) -> &str {
+        match self.prices.split_once(',') {
+            Some((name, _region)) if self.other_region.is_none() => name,
+            _ => &self.prices,
+        }
+    }
+
+    /// The name of the store, or "Kafka", for use within a sentence.
+    pub(crate) fn name(&self, step: &StepReport) -> &'static str {
+        match step.transport {
+            TransportKind::Delta => self.store.kind.name(step.producer.store_server.as_deref()),
+            TransportKind::Kafka => "Kafka",
+        }
+    }
+
+    /// The store's name without a leading "the", for use before a colon or in a legend.
+    pub(crate) fn label(&self, step: &StepReport) -> &'static str {
+        self.name(step).trim_start_matches("the ")
+    }
+
+    /// Describes the measured system by its name and its location or number of brokers, which
+    /// affect the figures most: `Kafka with 3 brokers`.
+    pub(crate) fn place(&self, step: &StepReport) -> String {
+        let name = self.name(step);
+        if let Some(kafka) = &self.kafka {
+            return match kafka.brokers {
+                1 => format!("{name} with one broker"),
+                brokers => format!("{name} with {brokers} brokers"),
+            };
+        }
+        if self.store.is_on_loopback {
+            return format!("{name} over loopback");
+        }
+        match &self.region {
+            Some(region) => format!("{name} in {region}"),
+            None => name.to_owned(),
+        }
+    }
+
+    /// Returns a suffix such as `, at 100/s on average` for a note on storage or cost. It is empty
+    /// unless the note's figures were calculated for the average rate.
+    pub(crate) fn on_average(&self, step: &StepReport) -> String {
+        match self.deployment.average_rate {
+            Some(average) if average < step.rate => {
+                format!(", at {}/s on average", average.grouped())
+            }
+            _ => String::new(),
+        }
+    }
+
+    /// The example programs for a rate; `None` for Kafka, or if the rate misses the objective.
+    pub(crate) fn example_programs(&self, step: &StepReport) -> Option<ExamplePrograms> {
+        let programs = self.example_programs.as_ref()?;
+        self.assess(step).passes().then(|| programs.clone())
+    }
+
+    pub(crate) fn commit_interval(&self) -> CommitInterval {
+        self.interval_ms
+            .map_or(CommitInterval::Auto, CommitInterval::Ms)
+    }
+
+    pub(crate) fn has_group_commit(&self) -> bool {
+        self.deployment.has_group_commit
+    }
+
+    /// Names the variant. A bench turns group commit on by itself for some variants, so the name
+    /// mentions it.
+    pub(crate) fn variant_name(&self) -> String {
+        let mut name = self.variant.to_string();
+        if self.has_group_commit() && self.variant.get(GROUP_COMMIT).is_none() {
+            name += " with group commit";
+        }
+        name
+    }
+
+    /// Names the commit settings, which `tune` varies: `500 ms`, `500 ms with group commit`.
+    pub(crate) fn commits_name(&self) -> String {
+        let mut name = interval_name(self.commit_interval());
+        if self.has_group_commit() {
+            name += " with group commit";
+        }
+        name
+    }
+}
+
+/// Parses stored conditions. Reading a record has already checked them.
+pub(crate) fn parse_conditions(texts: &[String]) -> Vec<Assertion> {
+    texts.iter().filter_map(|text| text.parse().ok()).collect()
+}
+
+/// A commit interval with its unit: `500 ms`, `auto`.
+pub(crate) fn interval_name(interval: CommitInterval) -> String {
+    match interval {
+        CommitInterval::Ms(ms) => format!("{ms} ms"),
+        CommitInterval::Auto => "auto".to_owned(),
+    }
+}

@@ -1,0 +1,166 @@
+//! Reads the results of a sweep's rates back from their files.
+
+use std::path::{Path, PathBuf};
+
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use crate::analysis::results::ownership::{Origin, RateFile};
+use crate::analysis::results::settings::{differing_settings, quoted_name, refit_note};
+use crate::analysis::{MissingFields, ReadError, Settings};
+use crate::cost::add_unmeasured_costs;
+use crate::input;
+use crate::model::record::InvocationKey;
+use crate::model::result::{FormatError, RunInfo, StepReport};
+
+/// A function that converts the content of a `{rate}.json` to the current format, or fails if it
+/// can't. Only one function knows the earlier formats, and each command passes it in.
+pub(crate) type Upgrade = fn(&mut Value) -> Result<MissingFields, FormatError>;
+
+/// A rate of a finished sweep, as read from `{rate}.json`.
+#[derive(Clone, Debug, Deserialize)]
+pub(crate) struct RateResult {
+    pub(crate) run: RunInfo,
+    pub(crate) result: StepReport,
+    #[serde(skip)]
+    pub(crate) missing: MissingFields,
+    /// The path of `{rate}.json`. The other files of the rate differ only in their extension.
+    #[serde(skip)]
+    pub(crate) file: PathBuf,
+}
+
+/// An interval of a rate's timeline, as read from `{rate}.intervals.csv`.
+#[derive(Clone, Debug, Default, Deserialize)]
+pub(crate) struct Interval {
+    /// The end of the interval, in seconds after the beginning of the first interval.
+    pub(crate) time_from_start: f64,
+    /// Messages delivered in the interval.
+    pub(crate) received: u64,
+    /// The median latency of these messages, in seconds; `None` if nothing was measured, or the
+    /// percentile was not chosen.
+    pub(crate) p50: Option<f64>,
+    /// The 99th percentile of the latency, with the same unit and meaning of `None` as `p50`.
+    pub(crate) p99: Option<f64>,
+    /// The highest latency, in seconds; `None` if nothing was measured.
+    pub(crate) max: Option<f64>,
+    /// The messages that some consumer had yet to receive at the end of the interval. If consumers
+    /// share the messages, a message counts until one consumer has received it.
+    pub(crate) backlog: u64,
+    /// The age of the last delivered message at the end of the interval, in seconds since its
+    /// scheduled send time.
+    pub(crate) lag: Option<f64>,
+    /// Checkpoints that began in the interval.
+    pub(crate) checkpoints: u64,
+}
+
+impl RateResult {
+    /// Reads a `{rate}.json`, or a `{rate}.json.partial`.
+    pub(crate) fn read(file: &RateFile, upgrade: Upgrade) -> Result<Self, ReadError> {
+        let path = &file.path;
+        let bytes = input::read_result(path).map_err(|error| ReadError::unreadable(path, error))?;
+        let mut content: Value =
+            serde_json::from_slice(&bytes).map_err(|error| ReadError::unreadable(path, error))?;
+        let missing = upgrade(&mut content).map_err(|error| ReadError::unreadable(path, error))?;
+        let mut rate: Self =
+            serde_json::from_value(content).map_err(|error| ReadError::Malformed {
+                path: path.clone(),
+                error,
+            })?;
+        rate.missing = missing;
+        rate.file = path.with_file_name(format!("{}.json", file.rate));
+
+        // Older results lack these fields, but have everything to calculate them.
+        rate.result.lost_is_incomplete = rate.result.consumer.lost_is_incomplete();
+        add_unmeasured_costs(&mut rate.result, &rate.run);
+        Ok(rate)
+    }
+
+    pub(crate) fn invocation_key(&self) -> InvocationKey {
+        Origin::of(&self.run).key()
+    }
+
+    /// Reads the rate's timeline.
+    ///
+    /// # Errors
+    /// When the file can't be read, on one line.
+    pub(crate) fn timeline(&self) -> Result<Vec<Interval>, ReadError> {
+        read_csv(&self.file_with_extension("intervals.csv"))
+    }
+
+    pub(crate) fn settings(&self) -> Settings {
+        let server = self.result.producer.store_server.clone();
+        Settings {
+            info: self.run.clone(),
+            server,
+            missing: self.missing.clone(),
+        }
+    }
+
+    /// The first setting in which `info` differs from this result. If there is such a setting, the
+    /// two can't belong to one sweep.
+    pub(crate) fn differs_from(&self, info: &RunInfo) -> Option<String> {
+        let both = [self.settings(), Settings::planned(info)];
+        let setting = differing_settings(&both, Settings::retain_sweep_wide).pop_first()?;
+        Some(quoted_name(&setting))
+    }
+
+    /// Returns a note if this result was measured on a store model that has since been refitted,
+    /// and the planned run `info` uses a store model too.
+    pub(crate) fn refit_since(&self, info: &RunInfo) -> Option<String> {
+        refit_note(&[self.settings(), Settings::planned(info)])
+    }
+
+    /// Whether the files that a report needs exist. With `needs_raw_csv`, the CSV file of all
+    /// messages must exist too.
+    pub(crate) fn has_its_files(&self, needs_raw_csv: bool) -> bool {
+        let mut extensions = vec!["hlog", "intervals.csv"];
+        if needs_raw_csv {
+            if self.result.consumers.len() > 1 {
+                extensions.push("consumer-1.raw.csv");
+            } else {
+                extensions.push("raw.csv");
+            }
+        }
+        extensions
+            .into_iter()
+            .all(|extension| self.file_with_extension(extension).exists())
+    }
+
+    /// The file of this rate with another extension.
+    pub(crate) fn file_with_extension(&self, extension: &str) -> PathBuf {
+        let suffix = if self.result.producer.interrupted {
+            ".partial"
+        } else {
+            ""
+        };
+        self.file.with_extension(format!("{extension}{suffix}"))
+    }
+}
+
+/// Reads all rows of a CSV file that has a header.
+pub(crate) fn read_csv<Row: DeserializeOwned>(path: &Path) -> Result<Vec<Row>, ReadError> {
+    let content = input::read_result(path).map_err(|error| ReadError::unreadable(path, error))?;
+    csv::Reader::from_reader(content.as_slice())
+        .into_deserialize()
+        .collect::<Result<_, _>>()
+        .map_err(|error| ReadError::unreadable(path, error))
+}
+
+/// A setting that differs between the rates of a sweep. That happens if another version resumed the
+/// sweep, or if the files record no start time and come from several benches.
+pub(crate) fn mixed_setting(results: &[RateResult]) -> Option<String> {
+    let undated: Vec<_> = results
+        .iter()
+        .filter(|result| result.run.begun.is_empty())
+        .map(RateResult::settings)
+        .collect();
+    if let Some(setting) = differing_settings(&undated, Settings::retain_sweep_wide).pop_first() {
+        return Some(setting);
+    }
+
+    let versions_differ = results
+        .windows(2)
+        .any(|pair| pair[0].run.version != pair[1].run.version);
+    versions_differ.then(|| "version".to_owned())
+}

@@ -1,0 +1,390 @@
+//! Finds the settings in which runs differ.
+//!
+//! Every field of [`RunInfo`] counts by default, including new fields. The `retain_*` methods
+//! exclude a field by giving it the same value in all runs.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+
+use serde_json::Value;
+
+use crate::model::config::{CommitInterval, MAX_UNTIL_DECIDED, defaults};
+use crate::model::kafka::STICKY_MS;
+use crate::model::result::{Deadlines, RunInfo};
+use crate::model::store::{comparable_header, refitted_model};
+use crate::model::units::Seconds;
+
+/// The fields that an older result doesn't record. They hold placeholders, which are neither shown
+/// nor compared.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct MissingFields {
+    /// The missing settings, by their paths in `run` of `{rate}.json`.
+    pub(crate) settings: Vec<&'static str>,
+    /// Whether the count of throttled requests is missing.
+    pub(crate) throttled: bool,
+    /// Whether the warm-up was recorded without being rounded to whole commit intervals.
+    pub(crate) rounded_warmup: bool,
+}
+
+/// The settings of a rate that has run, or that is planned.
+#[derive(Clone, Debug)]
+pub(crate) struct Settings {
+    pub(crate) info: RunInfo,
+    /// The store's `Server` header.
+    pub(crate) server: Option<String>,
+    pub(crate) missing: MissingFields,
+}
+
+impl Settings {
+    pub(crate) fn planned(info: &RunInfo) -> Self {
+        Self {
+            info: info.clone(),
+            server: None,
+            missing: MissingFields::default(),
+        }
+    }
+
+    /// The settings that have a value, as text, by their paths in `run` of `{rate}.json`, such as
+    /// `machine.cpu`.
+    pub(crate) fn by_name(&self) -> BTreeMap<String, String> {
+        let mut info = self.info.clone();
+        // The invocation only identifies the command that made a result, so it isn't a setting.
+        info.invocation = None;
+        // The variant only repeats some of the other settings.
+        info.variant = Default::default();
+        let mut json = serde_json::to_value(info).unwrap_or_default();
+
+        if let Some(rows) = &self.info.rows {
+            // A summary stands for the rows. Their schema is too long to show, and their sizes
+            // follow from the schema and the messages.
+            let schema = &rows.table.schema;
+            let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(schema.to_json()) as u32;
+            let columns = schema.arrow().fields().len();
+            json["rows"] = format!("{columns} columns (schema {hash:08x})").into();
+        }
+
+        let mut settings = BTreeMap::new();
+        flatten_json(String::new(), json, &mut settings);
+        let server = Value::from(self.server.clone());
+        flatten_json("store_server".to_owned(), server, &mut settings);
+        settings.retain(|name, _| !self.missing.settings.contains(&name.as_str()));
+        settings
+    }
+
+    /// Leaves out the settings that may differ between the rates of a sweep, even of a resumed
+    /// sweep.
+    pub(crate) fn retain_sweep_wide(&mut self) {
+        self.clear_incidental();
+        // The timeouts may differ, because an error may advise the user to raise them and resume.
+        self.info.deadlines = Deadlines {
+            requests: defaults(),
+            drain_timeout_seconds: Seconds::MAX,
+        };
+        // The measured time is derived from other settings. A difference is reported for those
+        // settings instead, because they are more familiar to the user.
+        self.info.run.measured_seconds = 0.0;
+        self.server = None;
+    }
+
+    /// Leaves out what has no effect on the figures.
+    pub(crate) fn retain_comparable(&mut self) {
+        self.retain_comparable_and_tags();
+        self.info.tags.clear();
+    }
+
+    /// Like [`Self::retain_comparable`], but keeps the user's tags.
+    pub(crate) fn retain_comparable_and_tags(&mut self) {
+        self.clear_incidental();
+        let info = &mut self.info;
+        info.broker_usd_per_month = None;
+        info.run.percentiles = Default::default();
+        if let Some(faults) = &mut info.faults {
+            // Only the fault rules count, not the file or flag that they came from.
+            faults.file = Default::default();
+            info.delays = Default::default();
+        }
+    }
+
+    /// Like [`Self::retain_comparable`], but also leaves out what `tune` varies: how producers
+    /// commit, and the settings that follow from that.
+    pub(crate) fn retain_untuned(&mut self) {
+        self.retain_comparable();
+        let info = &mut self.info;
+        info.run.commit_interval = CommitInterval::DEFAULT;
+        info.run.has_group_commit = false;
+        info.poll_interval_ms = 0.0;
+        info.run.warmup_seconds = 0.0;
+        info.run.measured_seconds = 0.0;
+
+        // The duration may differ, because the run that confirms an interval is longer.
+        info.run.duration = MAX_UNTIL_DECIDED;
+        info.until_decided = false;
+    }
+
+    /// Leaves out what never counts as a difference, such as versions and derived values.
+    fn clear_incidental(&mut self) {
+        let info = &mut self.info;
+        info.begun.clear();
+        info.version = Default::default();
+        info.deltalake_version = Default::default();
+        info.objective.clear();
+        info.asserted.clear();
+        if let Some(kafka) = &mut info.kafka {
+            kafka.librdkafka_version.clear();
+            // s3mq derives this property from `linger.ms`, and older builds didn't record it.
+            kafka.settings.remove(STICKY_MS);
+        }
+
+        // How well a codec compresses follows from the messages.
+        info.zstd_share = None;
+        info.sampled_compression_ratio = None;
+        // The prices themselves are compared, so it doesn't matter where they come from.
+        info.priced_store = None;
+        info.prices_given = false;
+        // Kafka's prices are used only for an estimate, and affect none of a rate's figures.
+        info.kafka_prices = Default::default();
+        info.kafka_prices_given = false;
+
+        // These three settings follow from the store, and older results lack them.
+        info.region = None;
+        info.store_traits.is_on_loopback = false;
+        info.kms_per_million = Default::default();
+
+        self.server = self.server.as_deref().map(comparable_header);
+    }
+
+    /// Rounds the warm-up up to whole commit intervals.
+    fn round_warmup(&mut self) {
+        let run = &mut self.info.run;
+        let interval = run.commit_interval.as_duration().as_secs_f64();
+        run.warmup_seconds = (run.warmup_seconds / interval - 1e-9).ceil() * interval;
+    }
+
+    /// Adds the Kafka client defaults that this run's build lacked, but that the builds of other
+    /// `runs` had.
+    fn add_kafka_defaults_of(&mut self, runs: &[Self]) {
+        if let Some(kafka) = &mut self.info.kafka {
+            for other in runs.iter().filter_map(|run| run.info.kafka.as_ref()) {
+                kafka.settings.extend(kafka.lacking_defaults_of(other));
+            }
+        }
+    }
+
+    /// The name of the run's built-in store model, if that model has since been refitted.
+    fn outdated_model(&self) -> Option<&str> {
+        refitted_model(self.server.as_deref()?)
+    }
+
+    fn has_current_model(&self) -> bool {
+        if self.server.is_some() {
+            self.info.store_traits.is_modelled && self.outdated_model().is_none()
+        } else {
+            // A planned run has no header yet, so the model of a separate server isn't known.
+            self.info.store_model.is_some()
+        }
+    }
+}
+
+/// Adds each leaf of `value` to `leaves` under its dotted path. Nulls and empty texts are skipped.
+fn flatten_json(path: String, value: Value, leaves: &mut BTreeMap<String, String>) {
+    match value {
+        Value::Object(fields) => {
+            let dot = if path.is_empty() { "" } else { "." };
+            for (name, field) in fields {
+                flatten_json(format!("{path}{dot}{name}"), field, leaves);
+            }
+        }
+        Value::Null => {}
+        Value::String(text) => {
+            if !text.is_empty() {
+                leaves.insert(path, text);
+            }
+        }
+        other => {
+            leaves.insert(path, other.to_string());
+        }
+    }
+}
+
+/// The names of the settings that differ between the runs, among those that `retain` keeps. A
+/// setting that some run doesn't record is ignored, since that only shows that the builds differ.
+pub(crate) fn differing_settings(runs: &[Settings], retain: fn(&mut Settings)) -> BTreeSet<String> {
+    let unrecorded: Vec<_> = runs
+        .iter()
+        .flat_map(|run| run.missing.settings.iter().copied())
+        .collect();
+    let any_lacks_rounded_warmup = runs.iter().any(|run| run.missing.rounded_warmup);
+
+    let mut values_by_run = Vec::new();
+    for run in runs {
+        let mut settings = run.clone();
+        if any_lacks_rounded_warmup {
+            settings.round_warmup();
+        }
+        settings.add_kafka_defaults_of(runs);
+        // `by_name` leaves out the missing settings.
+        settings.missing.settings.clone_from(&unrecorded);
+        retain(&mut settings);
+        values_by_run.push(settings.by_name());
+    }
+
+    let mut differing = BTreeSet::new();
+    for name in values_by_run.iter().flat_map(BTreeMap::keys) {
+        let first_value = values_by_run[0].get(name);
+        if values_by_run.iter().any(|run| run.get(name) != first_value) {
+            differing.insert(name.clone());
+        }
+    }
+    differing
+}
+
+/// Returns a note if some runs used a built-in store model from before its refit, while other runs
+/// use a current model.
+pub(crate) fn refit_note(runs: &[Settings]) -> Option<String> {
+    let name = runs.iter().find_map(Settings::outdated_model)?;
+    if !runs.iter().any(Settings::has_current_model) {
+        return None;
+    }
+    Some(format!("the store model {name} was refitted in s3mq 0.1.7"))
+}
+
+/// The name of a setting as a user knows it: by its option if that is spelled differently, and
+/// otherwise in words.
+pub(crate) fn display_name(name: &str) -> String {
+    option_of_setting(name).unwrap_or_else(|| name.replace(['_', '.'], " "))
+}
+
+/// Like [`display_name`], for the middle of a sentence, where a field's name needs quotes.
+pub(crate) fn quoted_name(name: &str) -> String {
+    option_of_setting(name).unwrap_or_else(|| format!("`{name}`"))
+}
+
+/// The option behind a field of the results, if the two are spelled differently.
+pub(crate) fn option_of_setting(name: &str) -> Option<String> {
+    if let Some(property) = name.strip_prefix("kafka.settings.") {
+        return Some(format!("--kafka-config {property}"));
+    }
+    let option = match name {
+        "autocommit_duration_ms" => "--commit-interval (ms)",
+        "seconds_to_stream" => "--duration (s)",
+        "until_decided" => "--duration auto",
+        "message_bytes" => "--message-size (bytes)",
+        "subscription.more_names" => "--subscription",
+        _ => return None,
+    };
+    Some(option.to_owned())
+}
+
+/// The Kafka client defaults that the builds of some runs had and others lacked, as `KEY=VALUE`.
+pub(crate) fn later_kafka_defaults(runs: &[Settings]) -> BTreeSet<String> {
+    let clients: Vec<_> = runs
+        .iter()
+        .filter_map(|run| run.info.kafka.as_ref())
+        .collect();
+    let mut defaults = BTreeSet::new();
+    for client in &clients {
+        for other in &clients {
+            for (key, value) in client.lacking_defaults_of(other) {
+                defaults.insert(format!("{key}={value}"));
+            }
+        }
+    }
+    defaults
+}
+
+/// Whether two transports were given the same work, so that their results can be compared.
+pub(crate) fn is_same_workload(a: &RunInfo, b: &RunInfo) -> bool {
+    let records = |info: &RunInfo| info.payload_file.as_ref().map(|file| file.records);
+    let same_messages = a.message.bytes() == b.message.bytes()
+        && records(a) == records(b)
+        && a.run.key_count == b.run.key_count
+        && a.compression_ratio == b.compression_ratio;
+    let same_schedule = a.run.arrival == b.run.arrival && a.average_rate == b.average_rate;
+    let same_roles = a.run.producers == b.run.producers
+        && a.run.consumers == b.run.consumers
+        && a.run.tables == b.run.tables;
+    let subscriptions_of_a: BTreeSet<_> = a.run.subscription.names().collect();
+    let subscriptions_of_b: BTreeSet<_> = b.run.subscription.names().collect();
+
+    same_messages && same_schedule && same_roles && subscriptions_of_a == subscriptions_of_b
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::tests::info_of;
+
+    #[test]
+    fn a_later_default_of_kafkas_client_is_a_difference_of_the_builds() {
+        let of = |version: &str, settings: &[(&str, &str)]| {
+            let settings: BTreeMap<_, _> = settings.iter().copied().collect();
+            let kafka = serde_json::json!({ "librdkafka_version": version, "brokers": 1, "partitions": 6,
+                "replication_factor": 1, "settings": settings, "durability": "", "is_durable": false });
+            Settings::planned(&RunInfo {
+                kafka: serde_json::from_value(kafka).unwrap(),
+                ..info_of("")
+            })
+        };
+        let later = |more| {
+            of(
+                "2.17",
+                &[&crate::model::kafka::LATER_DEFAULTS[..], &[more]].concat(),
+            )
+        };
+        let differs = |runs: &[Settings]| {
+            Vec::from_iter(differing_settings(runs, Settings::retain_comparable))
+        };
+        let both = [of("2.16", &[]), later(("batch.size", "16384"))];
+        assert_eq!(differs(&both), [""; 0]);
+        assert_eq!(
+            differs(&[later((STICKY_MS, "10")), later((STICKY_MS, "200"))]),
+            [""; 0]
+        );
+        assert!(later_kafka_defaults(&both).contains("isolation.level=read_uncommitted"));
+        for runs in [
+            [of("2.16", &[]), later(("batch.size", "100"))],
+            [
+                of("2.16", &[("batch.size", "100")]),
+                later(("batch.size", "16384")),
+            ],
+            [
+                later(("batch.size", "1000000")),
+                later(("batch.size", "16384")),
+            ],
+        ] {
+            assert_eq!(differs(&runs), ["kafka.settings.batch.size"]);
+        }
+    }
+
+    #[test]
+    fn each_comparison_ignores_its_irrelevant_settings() {
+        let of = |flags, server: &str| Settings {
+            server: Some(server.to_owned()),
+            ..Settings::planned(&info_of(flags))
+        };
+        let base = of("", "s3mq/0.1.0");
+        let differs = |other: &Settings, reduce| {
+            Vec::from_iter(differing_settings(&[base.clone(), other.clone()], reduce))
+        };
+        let mut later = of("--percentiles 50", "s3mq/0.2.0");
+        later.info.version = "0.2.0".to_owned();
+        assert!(differs(&later, Settings::retain_comparable).is_empty());
+        assert_eq!(
+            differs(&later, Settings::retain_sweep_wide),
+            ["percentiles"]
+        );
+        assert_eq!(
+            differs(&of("", "MinIO"), Settings::retain_comparable),
+            ["store_server"]
+        );
+
+        let mut faster = of("--autocommit-duration-ms 100 --keys 5", "s3mq/0.1.0");
+        assert_eq!(
+            differs(&faster, Settings::retain_comparable),
+            ["autocommit_duration_ms", "keys", "poll_interval_ms"]
+        );
+        assert_eq!(differs(&faster, Settings::retain_untuned), ["keys"]);
+        faster.missing.settings.push("keys");
+        assert!(differs(&faster, Settings::retain_untuned).is_empty());
+    }
+}
