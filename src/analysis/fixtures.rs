@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::{Answer, Kind, RateResult, ResultSet, RunContext, Sweep};
 use crate::cost::plan::{Plan, RatePlan};
 use crate::measure::{Bounds, Integrity, Latencies, Percentiles};
 use crate::model::cost::{Cost, Prices, Usage};
@@ -11,6 +12,7 @@ use crate::model::events::{
 use crate::model::result::{
     Outcome, Process, RssGrowth, RunInfo, StepReport, TransportKind, Verdict,
 };
+use crate::model::tests::info_of;
 use crate::model::units::Rate;
 use crate::model::workload::Records;
 
@@ -173,4 +175,26 @@ pub(crate) fn plan_of(info: &RunInfo, records: Option<&Records>, rate: Rate) -> 
         .unwrap()
         .rates
         .remove(0)
+}
+
+pub(crate) fn sweep_of<'a>(
+    name: &str,
+    steps: impl IntoIterator<Item = &'a StepReport>,
+    context: &RunContext,
+) -> Sweep {
+    let rates = steps.into_iter().map(|step| RateResult {
+        run: info_of(""),
+        result: step.clone(),
+        missing: Default::default(),
+        file: Default::default(),
+    });
+    let mut sweep = Sweep::new(rates.collect()).unwrap();
+    sweep.name = name.to_owned();
+    sweep.context = context.clone();
+    sweep
+}
+
+/// The answer for sweeps that have no record.
+pub(crate) fn answer_of(kind: Kind, sweeps: Vec<Sweep>) -> Answer {
+    ResultSet::concluded(kind, sweeps, &[]).answer().unwrap()
 }

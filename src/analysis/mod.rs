@@ -11,25 +11,24 @@ pub(crate) mod results;
 pub(crate) use answer::example_programs::ExamplePrograms;
 pub(crate) use answer::marks::{interval_in_words, latency_mark, marked_latency, marked_requests};
 pub(crate) use answer::notes::notes;
-pub(crate) use answer::{
-    Answer, CostBars, PlanAnswer, PlannedRate, Sentences, Table, cheapest, cost_basis,
-};
+pub(crate) use answer::{Answer, CostBars, PlanAnswer, PlannedRate, Sentences, Table, cost_basis};
 pub(crate) use judge::assertion::{
     Assertion, misleading_pass, objective_in_words, parse_objective,
 };
 pub(crate) use judge::assessment::{Assessment, Check, Decision, failed_assertions};
 pub(crate) use judge::catch_up::CatchUp;
 pub(crate) use judge::compare::{Comparison, Limit, RunCount, RunSet, fail_on_message};
+pub(crate) use judge::conclusion::Conclusion;
 pub(crate) use judge::figure::latency;
+pub(crate) use judge::gates::GateCheck;
 pub(crate) use judge::machine::machine_limits;
 pub(crate) use judge::search::{Attempt, Found, Search};
 pub(crate) use results::context::{RunContext, interval_name};
-pub(crate) use results::experiment::{
-    Completion, Experiment, Figures, Finder, StoredSweep, Unfinished, read_record,
-};
+pub(crate) use results::experiment::{Experiment, Figures, Finder, Unfinished, read_record};
 pub(crate) use results::naming::MAX_NAME_CHARS;
 pub(crate) use results::ownership::rates_in;
 pub(crate) use results::rate_result::{Interval, RateResult, Upgrade};
 pub(crate) use results::read_error::ReadError;
-pub(crate) use results::result_set::{Kind, ResultSet, Sweep};
+pub(crate) use results::result_set::{Kind, ResultSet};
 pub(crate) use results::settings::{MissingFields, Settings, option_of_setting};
+pub(crate) use results::sweep::Sweep;

@@ -26,15 +26,15 @@ impl Session {
             Err(unreadable) => return ran.and(Err(unreadable)),
         };
 
-        let checks = experiment.checks();
-        for warning in &checks.warnings {
+        let results = ResultSet::of(&experiment);
+        for warning in &results.conclusion.misleading_passes {
             eprint_warning(warning);
         }
-        for failure in &checks.failures() {
+        for failure in &results.conclusion.failures() {
             eprint_wrapped(failure);
         }
         say_how_to_resume(&experiment.record, self.config());
-        let has_answered = print_answer(&experiment);
+        let has_answered = print_answer(&experiment, &results);
 
         if let Err(mut failure) = ran {
             if failure.exit == Exit::Interrupted && !has_answered {
@@ -54,12 +54,11 @@ impl Session {
 }
 
 /// Writes the report and prints the answer. Returns false if there are no figures to answer with.
-fn print_answer(experiment: &Experiment) -> bool {
-    let results = ResultSet::of(experiment);
+fn print_answer(experiment: &Experiment, results: &ResultSet) -> bool {
     let Ok(answer) = results.answer() else {
         return false;
     };
-    let report = write_report(experiment, &results, &answer);
+    let report = write_report(experiment, results, &answer);
     let has_failed = matches!(experiment.record.ending, Some(Ending::Failed { .. }));
     if let Err(error) = &report
         && !has_failed

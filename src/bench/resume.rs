@@ -3,9 +3,9 @@
 
 use super::earlier::discard_partial;
 use super::{BenchError, Config, Recorder, Session};
-use crate::analysis::{Experiment, Figures, Finder, RateResult, StoredSweep};
+use crate::analysis::{Experiment, Figures, Finder, RateResult};
 use crate::exit::Failure;
-use crate::model::record::{CommandKind, Ending, InvocationKey, Record, RunState};
+use crate::model::record::{CommandKind, Ending, InvocationKey, Record, RunState, SweepRecord};
 use crate::model::variant::{COMMIT_INTERVAL, TRANSPORT, distinct, varied_names};
 use crate::output::console::{eprint_warning, print_wrapped};
 
@@ -41,9 +41,9 @@ pub(super) fn resume(session: &mut Session, sweeps: &mut [Config]) -> Result<(),
     for config in sweeps.iter_mut() {
         join_invocation(config, invocation, results.first().copied());
         if let Some(stored) = sweep_of(&earlier, config) {
-            kept += keep_results(&mut session.recorder, stored, config);
+            kept += keep_results(&mut session.recorder, earlier.finished(stored), config);
             keep_losses(&mut session.recorder, stored, config);
-            discard_interrupted(stored)?;
+            discard_interrupted(stored, config)?;
         }
     }
     let left: usize = sweeps.iter().map(|config| config.rates.len()).sum();
@@ -111,7 +111,7 @@ fn can_continue(
     let mut has_common_sweep = false;
     for config in sweeps {
         if let Some(stored) = sweep_of(earlier, config) {
-            if !is_resumable(&stored.finished, config)? {
+            if !is_resumable(earlier.finished(stored), config)? {
                 return Ok(false);
             }
             has_common_sweep = true;
@@ -128,12 +128,13 @@ fn fits_beside(earlier: &Record, planned: &Record) -> bool {
     is_finished && planned.sweeps.len() == 1 && matches!(names[..], [] | [TRANSPORT])
 }
 
-fn sweep_of<'a>(earlier: &'a Experiment, config: &Config) -> Option<&'a StoredSweep> {
+fn sweep_of<'a>(earlier: &'a Experiment, config: &Config) -> Option<&'a SweepRecord> {
     let directory = &config.output.output_dir;
     earlier
+        .record
         .sweeps
         .iter()
-        .find(|sweep| sweep.directory == *directory)
+        .find(|sweep| sweep.path_in(&earlier.directory) == *directory)
 }
 
 /// The options that gave the `earlier` bench other sweeps than the `planned` one; `None` if all of
@@ -190,9 +191,9 @@ fn join_invocation(config: &mut Config, key: &InvocationKey, example: Option<&Ra
 
 /// Keeps the finished runs of a sweep, and returns their number. A rate that lacks some of its
 /// files is run again, unless it was lossy.
-fn keep_results(recorder: &mut Recorder, stored: &StoredSweep, config: &mut Config) -> usize {
+fn keep_results(recorder: &mut Recorder, results: &[RateResult], config: &mut Config) -> usize {
     let mut kept = 0;
-    for finished in &stored.finished {
+    for finished in results {
         let lacks_files =
             is_asked_for(finished, config) && !finished.has_its_files(config.output.raw_output);
         if !lacks_files || finished.result.is_lossy() {
@@ -206,22 +207,22 @@ fn keep_results(recorder: &mut Recorder, stored: &StoredSweep, config: &mut Conf
 }
 
 /// Removes the figures of interrupted runs, which would be mistaken for figures of this bench.
-fn discard_interrupted(stored: &StoredSweep) -> Result<(), BenchError> {
-    for run in &stored.record.runs {
+fn discard_interrupted(stored: &SweepRecord, config: &Config) -> Result<(), BenchError> {
+    for run in &stored.runs {
         if run.state != RunState::Lost {
-            discard_partial(&stored.directory, &[run.rate])?;
+            discard_partial(&config.output.output_dir, &[run.rate])?;
         }
     }
     Ok(())
 }
 
 /// Keeps the runs that ended with a loss.
-fn keep_losses(recorder: &mut Recorder, stored: &StoredSweep, config: &mut Config) {
-    for run in &stored.record.runs {
+fn keep_losses(recorder: &mut Recorder, stored: &SweepRecord, config: &mut Config) {
+    for run in &stored.runs {
         if run.state == RunState::Lost {
             print_wrapped(&format!(
                 "{} lost messages and is not run again; leave --resume out to measure all rates again",
-                stored.record.name_of(run.rate)
+                stored.name_of(run.rate)
             ));
             config.rates.retain(|&rate| rate != run.rate);
             recorder.set_run(config, run.clone());

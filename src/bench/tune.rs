@@ -4,7 +4,7 @@
 use std::cmp::Ordering;
 
 use super::{Config, Session};
-use crate::analysis::{ResultSet, RunContext, cheapest, interval_name};
+use crate::analysis::{ResultSet, RunContext, interval_name};
 use crate::cost::{Deployment, expense};
 use crate::exit::Failure;
 use crate::model::config::CommitInterval;
@@ -36,9 +36,9 @@ pub(crate) async fn run(
     let experiment = session.experiment()?;
     let results = ResultSet::of(&experiment);
     if experiment.loss().is_none()
-        && let Some(chosen) = cheapest(&results.sweeps)
+        && let Some(chosen) = results.conclusion.winner()
     {
-        on_found(&chosen.context);
+        on_found(&results.sweeps[chosen].context);
     }
     Ok(())
 }

@@ -1,5 +1,7 @@
 //! The record that a measuring command keeps beside its results.
 
+use std::path::{Path, PathBuf};
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -100,6 +102,11 @@ pub(crate) struct SweepRecord {
 }
 
 impl SweepRecord {
+    /// The sweep's directory, if the record lies in `output_dir`.
+    pub(crate) fn path_in(&self, output_dir: &Path) -> PathBuf {
+        output_dir.join(&self.directory).components().collect()
+    }
+
     pub(crate) fn has_results(&self) -> bool {
         self.runs.iter().any(|run| run.state == RunState::Finished)
     }

@@ -543,6 +543,11 @@ impl StepReport {
         self.transport == TransportKind::Delta
     }
 
+    /// The p99 of the latency; `None` if nothing was measured.
+    pub(crate) fn p99_us(&self) -> Option<u64> {
+        Some(self.consumer.latency.as_ref()?.p99_us)
+    }
+
     /// The 95 % confidence interval of a percentile, if it has one.
     pub(crate) fn bounds(&self, percentile: f64) -> Option<&Bounds> {
         self.confidence_intervals

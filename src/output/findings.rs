@@ -117,7 +117,7 @@ pub(super) struct BaselineSection {
 
 pub(super) fn baseline_sections(results: &ResultSet) -> Vec<BaselineSection> {
     let mut sections = Vec::new();
-    for baseline in &results.completion.baselines {
+    for baseline in &results.conclusion.baselines {
         let Some(comparison) = &baseline.comparison else {
             continue;
         };

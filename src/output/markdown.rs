@@ -21,7 +21,7 @@ pub(crate) fn render_results(results: &ResultSet, answer: &Answer) -> String {
     further_points.push(answer.measured.clone());
     further_points.extend(settings_lines(results));
 
-    let headline = format!("{} {}", answer.mark(), answer.headline);
+    let headline = format!("{} {}", answer.mark(), answer.headline());
     let answer_table = table(&answer.table.head, &answer.table.rows);
     let text = document(&headline, &[answer_table, list(&main_points)]);
 

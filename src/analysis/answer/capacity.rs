@@ -1,24 +1,21 @@
 //! The answer of a search for the capacity.
 
+use super::Body;
 use super::caveat::Caveat;
 use super::explain::Focus;
-use super::{Answer, Side};
-use crate::analysis::{Found, RunContext};
+use super::findings::Findings;
+use crate::analysis::{Found, RunContext, Sweep};
 use crate::model::result::StepReport;
 
-impl Answer {
-    /// Builds the answer of a capacity search: the message rate that it found, and how certain that
-    /// result is.
-    pub(crate) fn from_capacity(side: &Side, found: Option<Found>) -> Option<Self> {
-        let Some(found) = found else {
-            return Self::from_sweep(side);
-        };
-        // If the confirming run was interrupted, there is no result for the rate that was found.
-        let Some(step) = side.step_at(found.rate) else {
-            return Self::from_sweep(side);
-        };
-        let context = side.context;
-        let failed = found.missed.and_then(|rate| side.step_at(rate));
+impl Body {
+    /// Names the rate that a search has found, and says how certain that result is.
+    pub(super) fn of_capacity(focus: &Focus, found: Found) -> Self {
+        let Focus {
+            sweep,
+            shown: step,
+            failed,
+        } = *focus;
+        let context = &sweep.context;
         let lower_bound_reason = why_capacity_may_be_higher(found, failed, context);
 
         let mut verdict = format!("the capacity of {} is ", context.name(step));
@@ -31,21 +28,18 @@ impl Answer {
         }
 
         // The lower rates were only steps of the search, so the findings leave them out.
-        let mut steps = side.steps.clone();
-        steps.retain(|other| other.rate >= step.rate);
-        let upper_rates = Side {
-            name: None,
-            steps,
-            context,
-        };
+        let mut upper_rates = sweep.clone();
+        upper_rates
+            .rates
+            .retain(|other| other.result.rate >= step.rate);
         let focus = Focus {
-            side: &upper_rates,
+            sweep: &upper_rates,
             shown: step,
             failed,
         };
-        let mut answer = Self::for_rate(&focus, &verdict);
+        let mut body = Self::of_rate(&focus, verdict);
 
-        let findings = &mut answer.findings;
+        let findings = &mut body.findings;
         if found.is_confirmed {
             let seconds = step.producer.sending_seconds;
             findings.details.add(format!(
@@ -59,17 +53,22 @@ impl Answer {
                 .reasons
                 .add(format!("the capacity may be higher: {reason}"));
         }
-        Some(answer)
+        body
     }
+}
 
+impl Findings {
     /// Adds the caveats about the capacity of a side, to an answer that has several sides.
-    pub(crate) fn add_capacity(&mut self, side: &Side, found: Found) {
-        let caveats = &mut self.findings.caveats;
+    pub(super) fn add_capacity(&mut self, sweep: &Sweep) {
+        let Some(found) = sweep.capacity else {
+            return;
+        };
+        let caveats = &mut self.caveats;
         if !found.is_confirmed {
-            caveats.add_about(side.name(), Caveat::Unconfirmed);
+            caveats.add_about(sweep.label(), Caveat::Unconfirmed);
         }
         if let Some(reason) = found.at_least {
-            caveats.add_about(side.name(), Caveat::AtLeast(reason));
+            caveats.add_about(sweep.label(), Caveat::AtLeast(reason));
         }
     }
 }

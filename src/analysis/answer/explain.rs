@@ -1,7 +1,6 @@
 //! Collects the findings about one side: what limits its figures, why a rate fails, and where the
 //! latency comes from.
 
-use super::Side;
 use super::caveat::Caveat;
 use super::finding_list::Subject;
 use super::findings::Findings;
@@ -9,8 +8,9 @@ use super::short_run::ShortRun;
 use crate::analysis::answer::blame::{Blame, blame};
 use crate::analysis::answer::notes::obstacles;
 use crate::analysis::judge::assessment::Doubt;
+use crate::analysis::judge::contest::Contest;
 use crate::analysis::judge::figure::latency;
-use crate::analysis::{Decision, RunContext};
+use crate::analysis::{Decision, RunContext, Sweep};
 use crate::cost::{CostDoubt, MonthlyCost};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::store::StoreKind;
@@ -25,7 +25,7 @@ pub(super) const SHORTER_THAN_INTERVAL: &str =
 
 /// The results that an answer discusses for one store or cluster: at most two message rates.
 pub(super) struct Focus<'a> {
-    pub(super) side: &'a Side<'a>,
+    pub(super) sweep: &'a Sweep,
     /// The rate whose figures the answer shows.
     pub(super) shown: &'a StepReport,
     /// The rate whose failure the answer explains. It may be the same as `shown`.
@@ -39,7 +39,23 @@ pub(super) enum Relevance {
     Background,
 }
 
-impl Focus<'_> {
+impl<'a> Focus<'a> {
+    /// Shows one rate of a sweep, and explains the sweep's first failure.
+    pub(super) fn on(sweep: &'a Sweep, shown: &'a StepReport) -> Self {
+        Self {
+            sweep,
+            shown,
+            failed: sweep.first_failed(),
+        }
+    }
+
+    /// Adds only the reasons to distrust the shown rate.
+    pub(super) fn add_caveats(&self, findings: &mut Findings, relevance: Relevance) {
+        let subject = self.subject(self.shown);
+        findings.add_doubts(&subject, self.shown, &self.sweep.context, relevance);
+        self.add_limits(findings, self.shown);
+    }
+
     /// Adds all findings about these rates, except those of [`Self::explain_latency`].
     pub(super) fn explain(&self, findings: &mut Findings) {
         self.explain_with(findings, Relevance::Background);
@@ -59,16 +75,16 @@ impl Focus<'_> {
         self.add_limits(findings, self.shown);
 
         self.add_conditions(findings);
-        findings.explain_cost(self.side.name(), self.shown, self.side.context);
+        findings.explain_cost(self.sweep.label(), self.shown, &self.sweep.context);
     }
 
     /// The subject of a finding about `step`. It names the rate, unless that is the shown rate.
     fn subject(&self, step: &StepReport) -> Subject {
-        let side = Subject::from(self.side.name());
+        let sweep = Subject::from(self.sweep.label());
         if step.rate == self.shown.rate {
-            side
+            sweep
         } else {
-            side.at(step.rate)
+            sweep.at(step.rate)
         }
     }
 
@@ -83,9 +99,9 @@ impl Focus<'_> {
 
     /// Adds warnings about short or uneven runs, for every message rate that was measured.
     fn add_doubts(&self, findings: &mut Findings, other_rates: Relevance) {
-        let context = self.side.context;
+        let context = &self.sweep.context;
 
-        for step in &self.side.steps {
+        for step in self.sweep.steps() {
             let subject = self.subject(step);
             let relevance = self.relevance(step, other_rates);
             findings.add_doubts(&subject, step, context, relevance);
@@ -94,7 +110,7 @@ impl Focus<'_> {
 
     /// Adds findings about bottlenecks that may have reduced the run's throughput or delayed it.
     fn add_limits(&self, findings: &mut Findings, step: &StepReport) {
-        let context = self.side.context;
+        let context = &self.sweep.context;
         let subject = self.subject(step);
 
         let caveats = [
@@ -112,7 +128,7 @@ impl Focus<'_> {
 
     /// Adds why a rate fails, and whether a higher rate passes nevertheless.
     fn explain_failure(&self, findings: &mut Findings, failed: &StepReport) {
-        let context = self.side.context;
+        let context = &self.sweep.context;
 
         // If the shown rate is sustained but misses a limit, the verdict already names that limit.
         let is_explained_by_verdict =
@@ -124,24 +140,23 @@ impl Focus<'_> {
         }
 
         let higher_pass = self
-            .side
-            .steps
-            .iter()
+            .sweep
+            .steps()
             .find(|step| step.rate > failed.rate && context.assess(step).passes());
         if let Some(step) = higher_pass {
             let hint = format!("a higher rate, {}/s, passes", step.rate.grouped());
-            findings.hints.add_about(self.side.name(), hint);
+            findings.hints.add_about(self.sweep.label(), hint);
         }
     }
 
     /// Adds the ways in which the run differs from production.
     fn add_conditions(&self, findings: &mut Findings) {
-        let mut conditions = store_conditions(self.side.context);
-        if ended_within_first_interval(self.shown, self.side.context) {
+        let mut conditions = store_conditions(&self.sweep.context);
+        if ended_within_first_interval(self.shown, &self.sweep.context) {
             conditions.push(SHORTER_THAN_INTERVAL);
         }
         for condition in conditions {
-            findings.conditions.add_about(self.side.name(), condition);
+            findings.conditions.add_about(self.sweep.label(), condition);
         }
     }
 
@@ -149,8 +164,8 @@ impl Focus<'_> {
     /// the short answer, if the objective is met or if an overloaded machine may explain the delay.
     pub(super) fn explain_latency(&self, findings: &mut Findings) {
         let step = self.shown;
-        let context = self.side.context;
-        let subject = self.side.name();
+        let context = &self.sweep.context;
+        let subject = self.sweep.label();
         let meets_objective = context.assess(step).passes() && !context.limits(step).is_empty();
 
         if let Some(note) = distant_store_note(step) {
@@ -186,6 +201,21 @@ impl Focus<'_> {
 }
 
 impl Findings {
+    /// Adds a finding for each alternative that might win a contest in a longer run.
+    pub(super) fn add_rivals(&mut self, subject: &Subject, contest: &Contest, sweeps: &[Sweep]) {
+        let name = |index: usize| sweeps[index].label().unwrap_or_default();
+        if let Some(rival) = contest.rough_rival.map(name) {
+            let reason = format!(
+                "{rival} may be cheaper, but its run was too short for a steady cost; raise --duration"
+            );
+            self.reasons.add_about(subject.clone(), reason);
+        }
+        for rival in contest.undecided_rivals.iter().copied().map(name) {
+            let reason = format!("{rival} is cheaper, and may meet the objective in a longer run");
+            self.reasons.add_about(subject.clone(), reason);
+        }
+    }
+
     /// Adds the doubts that come from a short or uneven run. If a better run wouldn't change the
     /// answer, the doubts appear only in the report, and without advice.
     pub(super) fn add_doubts(

@@ -80,8 +80,8 @@ impl KeyFigure {
     pub(super) fn by_side(sides: &[Focus]) -> Vec<Self> {
         let mut figures = Vec::new();
         for (index, focus) in sides.iter().enumerate() {
-            let side_name = focus.side.name().unwrap_or_default();
-            for mut figure in Self::of_rate(focus.shown, focus.side.context) {
+            let side_name = focus.sweep.label().unwrap_or_default();
+            for mut figure in Self::of_rate(focus.shown, &focus.sweep.context) {
                 figure.name = format!("{side_name}: {}", figure.name);
                 figure.side = Some(index);
                 figures.push(figure);

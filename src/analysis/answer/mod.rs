@@ -1,23 +1,21 @@
 //! Summarises results as an answer, which consists of a verdict, one table and findings. The
 //! terminal, Markdown and HTML all show the same answer.
 //!
-//! Each kind of result has a module that builds its answer: `sweep`, `capacity`, `tune`,
-//! `variants`, `transports`, `several`, `loss` and `plan`. All but `plan` start from a [`Side`],
-//! which holds the rates of one store or cluster. `verdict` puts a side's outcome into words,
-//! `explain` collects the findings about it, and `findings` chooses those that the short answer
-//! shows.
+//! Nothing is decided here. Each kind of result words the conclusion's lead as a [`Body`]: `sweep`,
+//! `capacity`, `tune`, `variants`, `transports`, `several` and `loss`. `headline` then builds the
+//! headline. `explain` collects the findings about a sweep, and `findings` chooses those that the
+//! short answer shows.
 
 pub(super) mod blame;
 mod capacity;
 mod caveat;
-mod completion;
 pub(super) mod currency;
 pub(super) mod example_programs;
 mod explain;
 mod figures;
 mod finding_list;
 mod findings;
-mod gates;
+mod headline;
 mod loss;
 pub(super) mod marks;
 mod money;
@@ -26,7 +24,6 @@ mod plan;
 mod setting;
 mod several;
 mod short_run;
-mod side;
 mod sweep;
 mod table;
 mod transports;
@@ -37,20 +34,19 @@ mod wording;
 pub(super) mod workload;
 
 use crate::analysis::answer::workload::Workload;
-use crate::analysis::{Completion, Decision, ExamplePrograms};
+use crate::analysis::judge::lead::{Lead, Theme};
+use crate::analysis::{Decision, ExamplePrograms, Kind, ReadError, ResultSet, Sweep};
 use crate::model::units::Rate;
 use crate::model::variant::distinct;
+use explain::Focus;
 use findings::Findings;
-use wording::{headline, mark};
+use wording::mark;
 
 pub(crate) use figures::{CostBars, KeyFigure};
 pub(crate) use findings::Sentences;
 pub(crate) use money::basis::cost_basis;
 pub(crate) use plan::{PlanAnswer, PlannedRate};
-pub(crate) use side::Side;
-pub(super) use table::RowNames;
 pub(crate) use table::Table;
-pub(crate) use tune::cheapest;
 
 const NO_OBJECTIVE: &str =
     "latency didn't count, since no objective was given: add one, such as --slo 'p99<1s'";
@@ -60,17 +56,13 @@ const NO_POLLS: &str = "the higher amount includes an estimate of polling, since
 #[derive(Clone, Debug)]
 pub(crate) struct Answer {
     /// Whether the objective is met; `None` for a neutral answer, such as a ranking of sweeps.
-    pub(crate) decision: Option<Decision>,
+    decision: Option<Decision>,
     /// The verdict, without the symbol that `mark` returns.
-    pub(crate) headline: String,
+    headline: String,
     pub(crate) table: Table,
     findings: Findings,
     /// The rate that the verdict is about.
     pub(crate) rate: Rate,
-    /// The rate whose failure the verdict tells of.
-    failed_rate: Option<Rate>,
-    /// The headline's sentence on what each variant sustains, which holds whatever a check says.
-    sustained_sentence: Option<String>,
     pub(crate) figures: Vec<KeyFigure>,
     /// The options that give these figures in production; `None` unless a store met the objective.
     pub(crate) example_programs: Option<ExamplePrograms>,
@@ -78,21 +70,130 @@ pub(crate) struct Answer {
     pub(crate) measured: String,
 }
 
-impl Answer {
-    /// Starts an answer that has only a headline, which is made from the clause `verdict`.
-    fn new(decision: Option<Decision>, verdict: &str, rate: Rate) -> Self {
-        Self {
-            decision,
-            headline: headline(decision, verdict),
-            table: Table::default(),
-            findings: Findings::default(),
-            rate,
-            failed_rate: None,
-            sustained_sentence: None,
-            figures: Vec::new(),
-            example_programs: None,
-            measured: String::new(),
+/// What a kind of result contributes to its answer.
+#[derive(Default)]
+struct Body {
+    /// The conclusion's lead, as a clause.
+    verdict: String,
+    /// Further clauses for the headline, which hold whatever a check says.
+    facts: Vec<String>,
+    findings: Findings,
+    figures: Vec<KeyFigure>,
+    example_programs: Option<ExamplePrograms>,
+    measured: String,
+}
+
+impl ResultSet {
+    /// Puts the conclusion into words.
+    ///
+    /// # Errors
+    /// When there are no results, on one line.
+    pub(crate) fn answer(&self) -> Result<Answer, ReadError> {
+        let conclusion = &self.conclusion;
+        let lead = conclusion.lead.ok_or(ReadError::NothingToAnswer)?;
+        let mut body = self.body(lead).ok_or(ReadError::NothingToAnswer)?;
+        self.add_common_findings(&mut body.findings);
+
+        let mut table = match &self.kind {
+            Kind::Comparison(comparison) if lead.theme == Theme::Usual => {
+                several::comparison_table(comparison, lead.rate)
+            }
+            _ => Table::of_results(self),
+        };
+        if !conclusion.lost_runs.is_empty() {
+            // The headline is about a run that the table doesn't have.
+            table.show_rate(lead.rate);
+            body.example_programs = None;
         }
+        Ok(Answer {
+            decision: conclusion.decision(),
+            headline: headline::headline(conclusion, &body),
+            table,
+            findings: body.findings,
+            rate: lead.rate,
+            figures: body.figures,
+            example_programs: body.example_programs,
+            measured: body.measured,
+        })
+    }
+
+    fn body(&self, lead: Lead) -> Option<Body> {
+        let sweeps = &self.sweeps;
+        let contests = &self.conclusion.contests;
+        let sweep = &sweeps[lead.sweep];
+        let focus = Focus {
+            sweep,
+            shown: sweep.step(lead.rate)?,
+            failed: lead.failed_rate.and_then(|rate| sweep.step(rate)),
+        };
+        Some(match (lead.theme, &self.kind) {
+            (Theme::Loss, _) => Body::of_loss(&focus),
+            (Theme::Ranking, _) | (_, Kind::SideBySide) => Body::side_by_side(sweeps, lead.rate),
+            (_, Kind::Capacity(Some(found))) if found.rate == lead.rate => {
+                Body::of_capacity(&focus, *found)
+            }
+            (_, Kind::Sweep | Kind::Capacity(_)) => Body::of_rate(&focus, sweep.verdict()),
+            (_, Kind::Tuning) => Body::of_tuning(&focus, sweeps, contests.first()?),
+            (_, Kind::Variants) => Body::of_variants(&focus, sweeps, contests),
+            (_, Kind::Runs) => Body::of_runs(&focus, sweeps, lead),
+            (_, Kind::Comparison(comparison)) => {
+                Body::of_comparison(sweeps, comparison, lead.rate)?
+            }
+            (_, Kind::Transports) => Body::of_transports(focus, sweeps.last()?)?,
+        })
+    }
+
+    /// Adds the findings that every kind of answer has.
+    fn add_common_findings(&self, findings: &mut Findings) {
+        let sweeps = &self.sweeps;
+        findings.sides = sweeps
+            .iter()
+            .filter_map(|sweep| sweep.label.clone())
+            .collect();
+        for sweep in sweeps.iter().filter(|sweep| sweep.label.is_some()) {
+            findings.add_capacity(sweep);
+        }
+
+        let workloads: Vec<_> = sweeps.iter().map(|sweep| &sweep.context.workload).collect();
+        findings
+            .conditions
+            .add_first(Workload::in_words(&workloads));
+        let variants = distinct(sweeps.iter().map(|sweep| &sweep.context.variant));
+        if let [only] = variants.as_slice()
+            && !only.workload().is_empty()
+        {
+            findings
+                .conditions
+                .add(format!("these are the figures of {only}"));
+        }
+
+        if sweeps.iter().any(|sweep| sweep.context.shows_dollars()) {
+            if let Some(basis) = cost_basis(sweeps.iter().flat_map(Sweep::runs)) {
+                findings.conditions.add(basis);
+            }
+            if sweeps.iter().any(Sweep::relies_on_a_bill_without_polls) {
+                findings.hints.add(NO_POLLS);
+            }
+        } else {
+            findings.leave_saving_to_report();
+        }
+
+        findings.add_conclusion(&self.conclusion);
+        if self.shows_worst_runs() {
+            findings
+                .conditions
+                .add("each row is the worst of its repeated runs");
+        }
+    }
+}
+
+impl Answer {
+    pub(crate) fn headline(&self) -> &str {
+        &self.headline
+    }
+
+    pub(crate) fn is_missed(&self) -> bool {
+        self.decision == Some(Decision::Missed)
     }
 
     /// The symbol that stands before the headline.
@@ -115,49 +216,6 @@ impl Answer {
 
     pub(crate) fn sentences(&self) -> Sentences {
         self.findings.sentences()
-    }
-
-    /// Adds the parts that cover all `sides`: the workload, the table, and whether all messages
-    /// arrived. The `completion` of the commands may overrule the verdict.
-    pub(super) fn completed(
-        mut self,
-        sides: &[Side],
-        naming: RowNames,
-        completion: &Completion,
-    ) -> Self {
-        self.findings.sides = sides.iter().filter_map(|side| side.name.clone()).collect();
-        let workloads: Vec<_> = sides.iter().map(|side| &side.context.workload).collect();
-        let workload = Workload::in_words(&workloads);
-        self.findings.conditions.add_first(workload);
-        let variants = distinct(sides.iter().map(|side| &side.context.variant));
-        if let [only] = variants.as_slice()
-            && !only.workload().is_empty()
-        {
-            self.findings
-                .conditions
-                .add(format!("these are the figures of {only}"));
-        }
-
-        if self.table.rows.is_empty() {
-            self.table = Table::from_sides(naming, sides);
-        }
-
-        let shows_dollars = sides.iter().any(|side| side.context.shows_dollars());
-        let runs = sides.iter().flat_map(Side::runs);
-        if shows_dollars && let Some(basis) = cost_basis(runs) {
-            self.findings.conditions.add(basis);
-        }
-        if !shows_dollars {
-            self.findings.leave_saving_to_report();
-        } else if sides.iter().any(Side::relies_on_a_bill_without_polls) {
-            self.findings.hints.add(NO_POLLS);
-        }
-
-        if completion.covers_all_runs() && sides.iter().all(Side::has_delivered_everything) {
-            self.headline += " Nothing was lost.";
-        }
-        self.add_completion(completion);
-        self
     }
 }
 

@@ -1,8 +1,8 @@
 //! Says how all runs of a result set were made, for the caption of a chart.
 
-use super::completion::caption_clauses;
 use super::explain::{SHORTER_THAN_INTERVAL, ended_within_first_interval, store_conditions};
 use super::finding_list::FindingList;
+use super::headline::caption_clauses;
 use super::wording::{place_and_duration, sentence};
 use crate::analysis::answer::workload::Workload;
 use crate::analysis::{ResultSet, Sweep};
@@ -14,7 +14,7 @@ impl ResultSet {
     pub(crate) fn setting(&self) -> Vec<String> {
         let mut runs = Vec::new();
         for sweep in &self.sweeps {
-            runs.extend(sweep.steps().map(|step| (step, &sweep.context)));
+            runs.extend(sweep.runs());
         }
         let mut place = vec![place_and_duration(&runs)];
         place.extend(conditions(self));
@@ -38,7 +38,7 @@ impl ResultSet {
 fn conditions(results: &ResultSet) -> Vec<String> {
     let sweeps = &results.sweeps;
     let mut list = FindingList::<String>::default();
-    for clause in caption_clauses(&results.completion) {
+    for clause in caption_clauses(&results.conclusion) {
         list.add(clause);
     }
     if results.shows_worst_runs() {

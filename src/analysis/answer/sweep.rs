@@ -4,27 +4,16 @@ use super::explain::Focus;
 use super::findings::Findings;
 use super::money::CostFinding;
 use super::wording::place_and_duration;
-use super::{Answer, KeyFigure, Side};
+use super::{Body, KeyFigure};
 
-impl Answer {
-    /// Names the highest rate up to which all rates pass, and explains why the next one fails.
-    /// Returns `None` if the side has no rates.
-    pub(crate) fn from_sweep(side: &Side) -> Option<Self> {
-        let focus = Focus {
-            side,
-            shown: side.deciding_step()?,
-            failed: side.first_failed(),
-        };
-        Some(Self::for_rate(&focus, &side.verdict()?))
-    }
-
-    /// Builds an answer with the figures and findings of the rate that `focus` shows.
-    pub(super) fn for_rate(focus: &Focus, verdict: &str) -> Self {
+impl Body {
+    /// The figures and findings of the rate that `focus` shows.
+    pub(super) fn of_rate(focus: &Focus, verdict: String) -> Self {
         let step = focus.shown;
-        let context = focus.side.context;
+        let context = &focus.sweep.context;
 
         let mut findings = Findings {
-            costs: CostFinding::of_run(step, focus.side),
+            costs: CostFinding::of_run(step, focus.sweep),
             saving: context.savings(step).first().copied(),
             ..Findings::default()
         };
@@ -36,24 +25,21 @@ impl Answer {
                 .add(format!("durability: {}", kafka.durability));
         }
 
-        let decision = focus.side.decision_up_to(step);
         Self {
             findings,
-            failed_rate: focus.failed.map(|step| step.rate),
+            verdict,
+            facts: Vec::new(),
             figures: KeyFigure::of_rate(step, context),
             example_programs: context.example_programs(step),
             measured: place_and_duration(&[(step, context)]),
-            ..Self::new(Some(decision), verdict, step.rate)
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::analysis::RunContext;
-    use crate::analysis::answer::RowNames;
-    use crate::analysis::fixtures::nothing_measured;
+    use crate::analysis::fixtures::{answer_of, nothing_measured, sweep_of};
+    use crate::analysis::{Answer, Kind, RunContext};
     use crate::cost::KafkaSide;
     use crate::model::result::{Outcome, RunInfo, StepReport};
     use crate::model::store::{StoreKind, StoreTraits};
@@ -62,16 +48,10 @@ mod tests {
     impl Answer {
         /// The complete answer of a sweep with these results.
         pub(crate) fn from_steps(steps: &[&StepReport], context: &RunContext) -> Self {
-            let side = Side {
-                name: None,
-                steps: steps.to_vec(),
-                context,
-            };
-            let sides = [side];
-            let answer = Self::from_loss(&sides).or_else(|| Self::from_sweep(&sides[0]));
-            answer
-                .unwrap()
-                .completed(&sides, RowNames::Sides(""), &Default::default())
+            answer_of(
+                Kind::Sweep,
+                vec![sweep_of("", steps.iter().copied(), context)],
+            )
         }
     }
 
@@ -133,14 +113,6 @@ mod tests {
             &["At 50,000 messages/s, messages were lost"],
         );
         assert!(!lossy.contains("Nothing was lost"), "{lossy}");
-        assert!(
-            Answer::from_sweep(&Side {
-                name: None,
-                steps: Vec::new(),
-                context: plain
-            })
-            .is_none()
-        );
     }
 
     #[test]

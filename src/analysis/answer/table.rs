@@ -1,9 +1,9 @@
 //! The one table of an answer.
 
-use super::Side;
 use crate::analysis::answer::marks::{marked_latency, marked_requests, range};
 use crate::analysis::judge::figure::{Figure, latency};
-use crate::analysis::{CatchUp, RunContext};
+use crate::analysis::judge::lead::Theme;
+use crate::analysis::{CatchUp, Kind, ResultSet, RunContext, Sweep};
 use crate::cost::{MonthlyCost, Stored};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;
@@ -18,15 +18,6 @@ const RATE_HEADING: &str = "rate/s";
 pub(crate) struct Table {
     pub(crate) head: Vec<String>,
     pub(crate) rows: Vec<Vec<String>>,
-}
-
-/// How the first columns of a table tell the sides apart.
-#[derive(Clone, Copy)]
-pub(crate) enum RowNames {
-    /// One column with this heading has the names of the sides.
-    Sides(&'static str),
-    /// Each varied option has a column.
-    VariedOptions,
 }
 
 /// A row in which each cell carries the heading of its column.
@@ -100,46 +91,50 @@ impl Table {
         }
     }
 
-    /// Builds a row for each rate of each side.
-    pub(super) fn from_sides(naming: RowNames, sides: &[Side]) -> Self {
-        Self::with_cheapest(naming, sides, |_, _| false)
-    }
-
-    /// Like [`Self::from_sides`], with a last column that marks the cheapest choices.
-    pub(super) fn with_cheapest(
-        naming: RowNames,
-        sides: &[Side],
-        is_cheapest: impl Fn(&Side, &StepReport) -> bool,
-    ) -> Self {
+    /// Builds a row for each rate of each sweep.
+    pub(super) fn of_results(results: &ResultSet) -> Self {
         let mut steps = Vec::new();
-        for side in sides {
-            for &step in &side.steps {
-                steps.push((side, step));
-            }
+        for sweep in &results.sweeps {
+            steps.extend(sweep.steps().map(|step| (sweep, step)));
         }
         steps.sort_by_key(|(_, step)| step.rate);
 
-        let columns = Columns::new(naming, &steps);
+        let columns = Columns::new(&results.kind, &steps);
         let mut rows = Vec::new();
-        for (side, step) in steps {
-            let choice = if !is_cheapest(side, step) {
-                ""
-            } else if side.context.kafka_runs.is_empty() {
-                "cheapest"
-            } else {
-                "the store's cheapest"
-            };
-            let mut row = columns.row(side, step);
-            row.push("choice", choice.to_owned());
+        for (sweep, step) in steps {
+            let mut row = columns.row(sweep, step);
+            row.push("choice", choice_cell(results, sweep, step).to_owned());
             rows.push(row);
         }
         Self::new(rows)
     }
 }
 
+/// Marks a variant that is the cheapest of several to meet the objective.
+fn choice_cell(results: &ResultSet, sweep: &Sweep, step: &StepReport) -> &'static str {
+    let conclusion = &results.conclusion;
+    let has_loss = conclusion
+        .lead
+        .is_some_and(|lead| lead.theme == Theme::Loss);
+    if !matches!(results.kind, Kind::Variants) || sweep.context.objective.is_empty() || has_loss {
+        return "";
+    }
+    let is_winner = conclusion.contests.iter().any(|contest| {
+        let winner = contest.winner.map(|index| &results.sweeps[index].name);
+        contest.alternatives > 1 && contest.rate == step.rate && winner == Some(&sweep.name)
+    });
+    if !is_winner {
+        ""
+    } else if sweep.context.kafka_runs.is_empty() {
+        "cheapest"
+    } else {
+        "the store's cheapest"
+    }
+}
+
 /// The choice of columns for a table of results.
 struct Columns<'a> {
-    naming: RowNames,
+    kind: &'a Kind,
     varied_names: Vec<&'a str>,
     /// Whether the bench has turned group commit on for some variants, without varying it.
     shows_group_commit: bool,
@@ -152,47 +147,48 @@ struct Columns<'a> {
 }
 
 impl<'a> Columns<'a> {
-    fn new(naming: RowNames, steps: &[(&'a Side, &StepReport)]) -> Self {
+    fn new(kind: &'a Kind, steps: &[(&'a Sweep, &StepReport)]) -> Self {
         let mut rates: Vec<_> = steps.iter().map(|(_, step)| step.rate).collect();
         rates.dedup();
 
         let deciding_percentile = steps
             .iter()
-            .flat_map(|(side, step)| side.context.percentiles(step))
+            .flat_map(|(sweep, step)| sweep.context.percentiles(step))
             .reduce(f64::max)
             .unwrap_or(99.0);
         let mut percentiles = vec![50.0, 99.0, deciding_percentile];
         percentiles.sort_by(f64::total_cmp);
         percentiles.dedup();
 
-        let varied_names = varied_names(steps.iter().map(|(side, _)| &side.context.variant));
+        let varied_names = varied_names(steps.iter().map(|(sweep, _)| &sweep.context.variant));
         let group_commits = distinct(
             steps
                 .iter()
-                .map(|(side, _)| side.context.has_group_commit()),
+                .map(|(sweep, _)| sweep.context.has_group_commit()),
         );
         Self {
-            naming,
+            kind,
             shows_group_commit: group_commits.len() > 1 && !varied_names.contains(&GROUP_COMMIT),
             varied_names,
             has_several_rates: rates.len() > 1,
-            shows_dollars: steps.iter().any(|(side, _)| side.context.shows_dollars()),
+            shows_dollars: steps.iter().any(|(sweep, _)| sweep.context.shows_dollars()),
             percentiles,
             deciding_percentile,
         }
     }
 
-    fn row(&self, side: &Side, step: &StepReport) -> Row {
+    fn row(&self, sweep: &Sweep, step: &StepReport) -> Row {
         let mut row = Row::default();
-        match self.naming {
-            RowNames::Sides(heading) => row.push_optional(heading, side.name.clone()),
-            RowNames::VariedOptions => {
-                row.push_variant(&self.varied_names, &side.context.variant);
+        match self.kind {
+            Kind::Tuning => row.push_optional("commit interval", sweep.label.clone()),
+            Kind::Variants => {
+                row.push_variant(&self.varied_names, &sweep.context.variant);
                 if self.shows_group_commit {
-                    let is_on = side.context.has_group_commit();
+                    let is_on = sweep.context.has_group_commit();
                     row.push_optional(GROUP_COMMIT, step.has_store().then(|| is_on.to_string()));
                 }
             }
+            _ => row.push_optional("", sweep.label.clone()),
         }
         if self.has_several_rates {
             row.push(RATE_HEADING, step.rate.grouped());
@@ -209,12 +205,12 @@ impl<'a> Columns<'a> {
         row.push_optional("clocks", clocks_cell(step));
         row.push_optional("catching up", catch_up);
         row.push("verdict", step.verdict_in_words());
-        let objective = side.context.assess(step).objective_word();
+        let objective = sweep.context.assess(step).objective_word();
         row.push_optional("objective", objective.map(str::to_owned));
         if self.shows_dollars {
-            row.push_optional("a month", cost_cell(step, side.context));
+            row.push_optional("a month", cost_cell(step, &sweep.context));
         } else {
-            push_resources(&mut row, step, side.context);
+            push_resources(&mut row, step, &sweep.context);
         }
         row
     }

@@ -2,42 +2,21 @@
 
 use super::explain::Focus;
 use super::findings::Findings;
-use super::wording::{headline, place_and_duration};
-use super::{Answer, KeyFigure, NO_OBJECTIVE, Side};
-use crate::analysis::Decision;
-use crate::model::units::Rate;
+use super::wording::place_and_duration;
+use super::{Body, KeyFigure, NO_OBJECTIVE};
+use crate::analysis::{Decision, Sweep};
 
-impl Answer {
-    /// The store's answer, extended with Kafka's results; `None` if the sides have no rate in
-    /// common. `is_lower_bound` is true if a search found only a lower bound of Kafka's capacity.
-    pub(crate) fn from_transports(
-        store: &Side,
-        kafka: &Side,
-        is_lower_bound: bool,
-    ) -> Option<Self> {
-        let rate = rate_to_compare(store, kafka)?;
-        let on_store = Focus {
-            side: store,
-            shown: store.step_at(rate)?,
-            failed: store.first_failed(),
-        };
-        let on_kafka = Focus {
-            side: kafka,
-            shown: kafka.step_at(rate)?,
-            failed: kafka.first_failed(),
-        };
+impl Body {
+    /// The store's answer, extended with Kafka's results at the same rate.
+    pub(super) fn of_transports(on_store: Focus, kafka: &Sweep) -> Option<Self> {
+        let store = on_store.sweep;
+        let rate = on_store.shown.rate;
+        let on_kafka = Focus::on(kafka, kafka.step(rate)?);
 
-        let verdict = format!(
-            "{}; {}",
-            store.verdict()?,
-            kafka_verdict(store, kafka, is_lower_bound)
-        );
-        let mut answer = Self::for_rate(&on_store, &verdict);
-        // The decision is about the store's whole sweep, and not about the rate that is compared.
-        answer.decision = store_decision(store);
-        answer.headline = headline(answer.decision, &verdict);
+        let verdict = format!("{}; {}", store.verdict(), kafka_verdict(store, kafka));
+        let mut body = Self::of_rate(&on_store, verdict);
 
-        let findings = &mut answer.findings;
+        let findings = &mut body.findings;
         on_kafka.explain(findings);
         add_differences(findings, &on_store, kafka);
         if store.highest_passed().is_none() {
@@ -54,46 +33,21 @@ impl Answer {
         if let Some(costs) = &findings.costs
             && costs.is_surely_lost()
         {
-            answer.headline += " Kafka costs less.";
+            body.facts.push("Kafka costs less".to_owned());
         }
 
-        answer.measured = place_and_duration(&[
-            (on_store.shown, store.context),
-            (on_kafka.shown, kafka.context),
+        body.measured = place_and_duration(&[
+            (on_store.shown, &store.context),
+            (on_kafka.shown, &kafka.context),
         ]);
-        answer.figures = KeyFigure::by_side(&[on_store, on_kafka]);
-        Some(answer)
+        body.figures = KeyFigure::by_side(&[on_store, on_kafka]);
+        Some(body)
     }
-}
-
-/// Picks the message rate at which to compare the store with Kafka. Of the rates that both ran, it
-/// takes the highest up to which both pass, or else the lowest. A transport that fails at every
-/// rate doesn't restrict the choice.
-fn rate_to_compare(store: &Side, kafka: &Side) -> Option<Rate> {
-    let mut common: Vec<_> = store.steps.iter().map(|step| step.rate).collect();
-    common.retain(|&rate| kafka.step_at(rate).is_some());
-
-    let passed = [store.highest_passed(), kafka.highest_passed()];
-    let Some(limit) = passed.into_iter().flatten().map(|step| step.rate).min() else {
-        return common.first().copied();
-    };
-    let highest_passed = common.iter().rfind(|&&rate| rate <= limit);
-    highest_passed.or(common.first()).copied()
-}
-
-/// Decides whether the store meets the objective. Without an objective there is nothing to meet or
-/// miss, so this returns `None` unless the result is undecided.
-fn store_decision(store: &Side) -> Option<Decision> {
-    let decision = store.decision_up_to(store.deciding_step()?);
-    if store.context.objective.is_empty() && decision != Decision::Undecided {
-        return None;
-    }
-    Some(decision)
 }
 
 /// Adds findings on how the store and Kafka differ in compression and durability.
-fn add_differences(findings: &mut Findings, on_store: &Focus, kafka: &Side) {
-    let store = on_store.side;
+fn add_differences(findings: &mut Findings, on_store: &Focus, kafka: &Sweep) {
+    let store = on_store.sweep;
     let store_name = store.context.name(on_store.shown);
 
     if store.context.deployment.topic.is_compressed()
@@ -124,14 +78,14 @@ fn add_differences(findings: &mut Findings, on_store: &Focus, kafka: &Side) {
 }
 
 /// Describes up to which rate Kafka passes, as a clause that follows the store's verdict.
-fn kafka_verdict(store: &Side, kafka: &Side, is_lower_bound: bool) -> String {
+fn kafka_verdict(store: &Sweep, kafka: &Sweep) -> String {
+    let is_lower_bound = kafka.capacity.is_some_and(|found| found.at_least.is_some());
     let failed = kafka.first_failed();
     let deciding = kafka.deciding_step();
     let is_held_back = failed.is_some_and(|step| kafka.context.assess(step).is_held_back());
     let may_carry_more = is_lower_bound || is_held_back;
-    let has_objective = deciding.is_some_and(|step| !kafka.context.limits(step).is_empty());
-    let is_undecided =
-        deciding.is_some_and(|step| kafka.decision_up_to(step) == Decision::Undecided);
+    let has_objective = !kafka.context.limits(deciding).is_empty();
+    let is_undecided = kafka.decision_up_to(deciding) == Decision::Undecided;
 
     let Some(passed) = kafka.highest_passed() else {
         let clause = if may_carry_more {
@@ -166,28 +120,15 @@ fn kafka_verdict(store: &Side, kafka: &Side, is_lower_bound: bool) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::analysis::RunContext;
-    use crate::analysis::fixtures::{costing, nothing_measured, paused};
+    use crate::analysis::fixtures::{answer_of, costing, nothing_measured, paused, sweep_of};
+    use crate::analysis::judge::search::{AtLeast, Found};
+    use crate::analysis::{Answer, Kind, RunContext};
     use crate::cost::KafkaSide;
     use crate::model::result::{Outcome, StepReport, TransportKind};
 
-    fn named_side<'a>(steps: &'a [StepReport], context: &'a RunContext) -> Side<'a> {
-        Side {
-            name: Some(context.label(&steps[0]).to_owned()),
-            steps: steps.iter().collect(),
-            context,
-        }
-    }
-
     fn compared(store: &[StepReport], kafka: &[StepReport], context: &RunContext) -> Answer {
-        let mut paired = context.clone();
-        for step in kafka {
-            paired.add_kafka_run(step, context);
-        }
-        let store = named_side(store, &paired);
-        let kafka = named_side(kafka, context);
-        let is_lower_bound = false;
-        Answer::from_transports(&store, &kafka, is_lower_bound).unwrap()
+        let sweeps = [store, kafka].map(|steps| sweep_of(context.label(&steps[0]), steps, context));
+        answer_of(Kind::Transports, sweeps.into())
     }
 
     #[test]
@@ -421,27 +362,39 @@ mod tests {
         }
     }
 
+    /// The results of a search that has ended at `rate`.
+    fn searched(name: &str, rate: &str, at_least: Option<AtLeast>) -> Sweep {
+        let rate = rate.parse().unwrap();
+        let steps = [
+            costing(1.0),
+            StepReport {
+                rate,
+                ..costing(1.0)
+            },
+        ];
+        let mut sweep = sweep_of(name, &steps, &RunContext::default());
+        sweep.capacity = Some(Found {
+            rate,
+            is_confirmed: true,
+            missed: None,
+            at_least,
+        });
+        sweep
+    }
+
     #[test]
     fn each_capacity_that_is_a_lower_bound_is_called_so() {
-        use crate::analysis::{Found, search::AtLeast};
-        let context = &RunContext::default();
-        let mut answer = compared(&[costing(1.0)], &[costing(1.0)], context);
-        for (name, why) in [("MinIO", AtLeast::Untried), ("Kafka", AtLeast::Undecided)] {
-            let found = Found {
-                rate: answer.rate,
-                is_confirmed: true,
-                missed: None,
-                at_least: Some(why),
-            };
-            answer.add_capacity(
-                &Side {
-                    name: Some(name.to_owned()),
-                    steps: Vec::new(),
-                    context,
-                },
-                found,
-            );
-            let said = answer.sentences().caveats.concat();
+        let sweeps = vec![
+            searched("MinIO", "2k", Some(AtLeast::Untried)),
+            searched("Kafka", "2k", Some(AtLeast::Undecided)),
+        ];
+
+        let said = answer_of(Kind::Transports, sweeps)
+            .sentences()
+            .caveats
+            .concat();
+
+        for name in ["MinIO", "Kafka"] {
             assert!(
                 said.contains(&format!("For {name}, the capacity may be higher")),
                 "{said}"
@@ -451,23 +404,17 @@ mod tests {
 
     #[test]
     fn the_headline_calls_a_lower_bound_of_kafka_so() {
-        let (context, low) = (&RunContext::default(), costing(1.0));
-        let high = StepReport {
-            rate: "900k".parse().unwrap(),
-            ..costing(1.0)
-        };
-        let [store, kafka] = [vec![&low], vec![&low, &high]].map(|steps| Side {
-            name: None,
-            steps,
-            context,
-        });
-        for is_at_least in [false, true] {
-            let headline = Answer::from_transports(&store, &kafka, is_at_least)
-                .unwrap()
-                .headline;
+        for at_least in [None, Some(AtLeast::Untried)] {
+            let sweeps = vec![
+                searched("MinIO", "2k", None),
+                searched("Kafka", "900k", at_least),
+            ];
+
+            let headline = answer_of(Kind::Transports, sweeps).headline;
+
             assert_eq!(
                 headline.contains("at least 900,000"),
-                is_at_least,
+                at_least.is_some(),
                 "{headline}"
             );
         }

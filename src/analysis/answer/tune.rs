@@ -2,44 +2,33 @@
 //! that has only this rate.
 
 use super::explain::{Focus, Relevance};
+use super::finding_list::Subject;
 use super::findings::Findings;
-use super::wording::headline;
-use super::{Answer, NO_OBJECTIVE, Side};
+use super::{Body, NO_OBJECTIVE};
 use crate::analysis::answer::marks::intervals_overlap;
 use crate::analysis::answer::notes::obstacles;
+use crate::analysis::judge::contest::Contest;
 use crate::analysis::{Decision, Sweep};
 use crate::cost::{Change, expense};
 use crate::model::config::CommitInterval;
 use crate::model::result::Outcome;
 
-/// The cheapest candidate that is sustained and meets the objective. A candidate that was cut
-/// short counts only if no other one passes.
-pub(crate) fn cheapest(sweeps: &[Sweep]) -> Option<&Sweep> {
-    let rank = |sweep: &Sweep| (is_cut_short(sweep, sweeps), expense(sweep.first()));
-    passing(sweeps).reduce(|best, next| if rank(next) < rank(best) { next } else { best })
-}
-
-/// Whether a candidate was interrupted before it had run as long as any finished one. A confirming
-/// run that is interrupted later than that says more than the trials do.
-fn is_cut_short(sweep: &Sweep, sweeps: &[Sweep]) -> bool {
-    let producer = &sweep.first().producer;
-    let mut finished = sweeps
-        .iter()
-        .map(|other| &other.first().producer)
-        .filter(|other| !other.interrupted);
-    producer.interrupted && finished.all(|other| producer.sending_seconds < other.sending_seconds)
-}
-
-impl Answer {
-    /// The answer of `tune`. `sides` has one side for each sweep.
-    pub(crate) fn from_tuning(sweeps: &[Sweep], sides: &[Side]) -> Option<Self> {
-        let mut answer = match cheapest(sweeps) {
-            Some(best) => Self::from_cheapest(sweeps, best),
-            None => Self::from_failed_tuning(sweeps)?,
+impl Body {
+    pub(super) fn of_tuning(focus: &Focus, sweeps: &[Sweep], contest: &Contest) -> Self {
+        // The verdict names this candidate, so its findings don't repeat the name.
+        let unlabelled = focus.sweep.unlabelled();
+        let own = Focus {
+            sweep: &unlabelled,
+            ..*focus
+        };
+        let mut body = match contest.winner {
+            Some(_) => Self::of_cheapest(&own, sweeps),
+            None => Self::of_failed_tuning(&own),
         };
 
-        let findings = &mut answer.findings;
-        for (sweep, side) in sweeps.iter().zip(sides) {
+        let findings = &mut body.findings;
+        findings.add_rivals(&Subject::default(), contest, sweeps);
+        for sweep in sweeps {
             if let Some(better) = faster_and_cheaper_than(sweep, sweeps) {
                 let detail = format!(
                     "{} is both faster and cheaper than {}",
@@ -48,77 +37,54 @@ impl Answer {
                 );
                 findings.details.add(detail);
             }
-            findings.add_doubts(
-                &side.name().into(),
-                sweep.first(),
-                side.context,
-                Relevance::Background,
-            );
+            Focus::on(sweep, sweep.first()).add_caveats(findings, Relevance::Background);
         }
-        Some(answer)
+        body
     }
 
-    /// Recommends `best`, which is the cheapest candidate that passes.
-    fn from_cheapest(sweeps: &[Sweep], best: &Sweep) -> Self {
-        let side = best.side();
+    /// Recommends the cheapest candidate that passes.
+    fn of_cheapest(focus: &Focus, sweeps: &[Sweep]) -> Self {
+        let best = focus.sweep;
         let verdict = format!(
             "{}, the cheapest interval at which {}",
             recommendation(sweeps, best),
-            side.verdict_at(best.first())
+            best.verdict()
         );
-        let focus = Focus {
-            side: &side,
-            shown: best.first(),
-            failed: None,
-        };
-        let mut answer = Self::for_rate(&focus, &verdict);
-        drop_advice_on_commits(&mut answer.findings, best);
-
-        if let Some(rival) = longer_interval_with_rough_cost(sweeps, best) {
-            answer.decision = Some(Decision::Undecided);
-            answer.headline = headline(answer.decision, &verdict);
-            answer.findings.reasons.add(format!(
-                "{} may be cheaper, but its run was too short for a steady cost; raise --duration",
-                rival.context.commits_name()
-            ));
-        }
-        add_close_rivals(&mut answer.findings, sweeps, best);
-
+        let mut body = Self::of_rate(focus, verdict);
+        drop_advice_on_commits(&mut body.findings, best);
+        add_equally_fast(&mut body.findings, sweeps, best);
         if best.context.objective.is_empty() {
-            if answer.decision == Some(Decision::Met) {
-                answer.decision = None;
-            }
-            answer.findings.hints.add(NO_OBJECTIVE);
+            body.findings.hints.add(NO_OBJECTIVE);
         }
-        answer
+        body
     }
 
-    /// The answer if no candidate passes. It shows the fastest candidate that is sustained, or else
-    /// the last one.
-    fn from_failed_tuning(sweeps: &[Sweep]) -> Option<Self> {
-        let fastest = sweeps
-            .iter()
-            .filter(|sweep| sweep.first().verdict.outcome == Outcome::Sustained)
-            .min_by_key(|sweep| p99_us(sweep).unwrap_or(u64::MAX));
-        let sweep = fastest.or(sweeps.last())?;
-
-        let step = sweep.first();
-        let side = sweep.side();
-        let interval = sweep.context.commits_name();
+    fn of_failed_tuning(focus: &Focus) -> Self {
+        let interval = focus.sweep.context.commits_name();
         let verdict = format!(
             "no commit interval will do: with {interval}, {}",
-            side.verdict_at(step)
+            focus.sweep.verdict()
         );
-
-        let focus = Focus {
-            side: &side,
-            shown: step,
-            failed: Some(step),
-        };
-        let mut answer = Self::for_rate(&focus, &verdict);
+        let mut body = Self::of_rate(focus, verdict);
         let detail = format!("the figures are those of a commit interval of {interval}");
-        answer.findings.details.add(detail);
-        Some(answer)
+        body.findings.details.add(detail);
+        body
+    }
+}
+
+/// Adds a finding for each candidate whose latency may differ from that of `best` only by noise.
+fn add_equally_fast(findings: &mut Findings, sweeps: &[Sweep], best: &Sweep) {
+    let best_name = best.context.commits_name();
+    let percentile = best.context.percentiles(best.first()).pop().unwrap_or(99.0);
+
+    for rival in sweeps.iter().filter(|sweep| sweep.name != best.name) {
+        let rival_name = rival.context.commits_name();
+        if intervals_overlap(best.first(), rival.first(), percentile) {
+            findings.details.add(format!(
+                "in p{percentile}, {best_name} and {rival_name} may differ only by noise: \
+                 their confidence intervals overlap"
+            ));
+        }
     }
 }
 
@@ -154,46 +120,14 @@ fn is_tuned(change: Change) -> bool {
     matches!(change, Change::LongerInterval { .. } | Change::GroupCommit)
 }
 
-/// Adds a finding for each candidate that is so close to `best` that a longer run might change
-/// their order.
-fn add_close_rivals(findings: &mut Findings, sweeps: &[Sweep], best: &Sweep) {
-    let best_name = best.context.commits_name();
-    let percentile = best.context.percentiles(best.first()).pop().unwrap_or(99.0);
-
-    for rival in sweeps.iter().filter(|sweep| sweep.name != best.name) {
-        let rival_name = rival.context.commits_name();
-        if intervals_overlap(best.first(), rival.first(), percentile) {
-            findings.details.add(format!(
-                "in p{percentile}, {best_name} and {rival_name} may differ only by noise: \
-                 their confidence intervals overlap"
-            ));
-        }
-        if is_cheaper(rival, best)
-            && best.context.assess(rival.first()).decision() == Decision::Undecided
-        {
-            findings.reasons.add(format!(
-                "{rival_name} is cheaper, and may meet the objective in a longer run"
-            ));
-        }
-    }
-}
-
-/// A candidate that passes with a longer interval than `best`, but never reached a steady state.
-/// Its cost includes the run's start and end, so it may really be the cheaper one.
-fn longer_interval_with_rough_cost<'a>(sweeps: &'a [Sweep], best: &Sweep) -> Option<&'a Sweep> {
-    passing(sweeps).find(|sweep| {
-        sweep.context.interval_ms > best.context.interval_ms && !sweep.first().has_steady_state()
-    })
-}
-
 /// A candidate that passes, and is both clearly faster and cheaper than `sweep`.
 fn faster_and_cheaper_than<'a>(sweep: &Sweep, sweeps: &'a [Sweep]) -> Option<&'a Sweep> {
     if !sweep.first().has_steady_state() {
         return None;
     }
-    let p99_to_beat = p99_us(sweep)?;
+    let p99_to_beat = sweep.first().p99_us()?;
     passing(sweeps).find(|other| {
-        p99_us(other).is_some_and(|p99| p99 < p99_to_beat)
+        other.first().p99_us().is_some_and(|p99| p99 < p99_to_beat)
             && !intervals_overlap(other.first(), sweep.first(), 99.0)
             && is_cheaper(other, sweep)
     })
@@ -208,9 +142,4 @@ fn passing(sweeps: &[Sweep]) -> impl Iterator<Item = &Sweep> {
 
 fn is_cheaper(sweep: &Sweep, other: &Sweep) -> bool {
     expense(sweep.first()) < expense(other.first())
-}
-
-fn p99_us(sweep: &Sweep) -> Option<u64> {
-    let latency = sweep.first().consumer.latency.as_ref()?;
-    Some(latency.p99_us)
 }

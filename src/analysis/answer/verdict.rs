@@ -1,34 +1,33 @@
 //! Puts the outcome of a side or a rate into words. Each text is a clause for a headline.
 
-use super::Side;
-use crate::analysis::{Decision, RunContext};
+use crate::analysis::{Decision, RunContext, Sweep};
 use crate::model::result::{Outcome, StepReport};
 
-impl Side<'_> {
-    /// Describes up to which rate this side passes:
-    /// `MinIO sustains 1,000 messages/s, but not 2,000`. Returns `None` if the side has no rates.
-    pub(super) fn verdict(&self) -> Option<String> {
+impl Sweep {
+    /// Describes up to which rate this sweep passes:
+    /// `MinIO sustains 1,000 messages/s, but not 2,000`.
+    pub(super) fn verdict(&self) -> String {
         let Some(passed) = self.highest_passed() else {
-            return Some(self.verdict_at(self.first_failed()?));
+            return self.verdict_at(self.first());
         };
         let verdict = self.verdict_at(passed);
 
         let Some(failed) = self.first_failed() else {
-            if self.steps.len() == 1 {
-                return Some(verdict);
+            if self.rates.len() == 1 {
+                return verdict;
             }
-            return Some(format!("{verdict}, the highest rate tried"));
+            return format!("{verdict}, the highest rate tried");
         };
 
         let failed_rate = failed.rate.grouped();
         if self.decision_up_to(failed) == Decision::Undecided {
-            Some(format!("{verdict}, while {failed_rate} is undecided"))
+            format!("{verdict}, while {failed_rate} is undecided")
         } else if self.context.limits(passed).is_empty() {
-            Some(format!("{verdict}, but not {failed_rate}"))
+            format!("{verdict}, but not {failed_rate}")
         } else if failed.verdict.outcome != Outcome::Sustained {
-            Some(format!("{verdict}, but doesn't sustain {failed_rate}"))
+            format!("{verdict}, but doesn't sustain {failed_rate}")
         } else {
-            Some(format!("{verdict}, but not at {failed_rate}"))
+            format!("{verdict}, but not at {failed_rate}")
         }
     }
 
@@ -41,8 +40,8 @@ impl Side<'_> {
             return format!("this run doesn't show whether {name} sustains {rate} messages/s");
         }
 
-        let outcome = failure_phrase(step, self.context)
-            .unwrap_or_else(|| success_phrase(step, self.context));
+        let outcome = failure_phrase(step, &self.context)
+            .unwrap_or_else(|| success_phrase(step, &self.context));
         if self.decision_up_to(step) == Decision::Undecided {
             format!("{name} so far {outcome}")
         } else {

@@ -15,7 +15,7 @@ pub(super) fn mark(decision: Option<Decision>) -> char {
 }
 
 /// Turns the clause `verdict` into the first sentence of an answer.
-pub(super) fn headline(decision: Option<Decision>, verdict: &str) -> String {
+pub(super) fn opening(decision: Option<Decision>, verdict: &str) -> String {
     match decision {
         Some(Decision::Undecided) => format!("Undecided: {verdict}."),
         _ => sentence(verdict),

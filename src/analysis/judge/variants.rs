@@ -1,4 +1,4 @@
-//! Arranges the results of a bench with several variants as one sweep for each variant.
+//! Arranges the results of a bench as one sweep for each variant. Of repeated runs, the worst counts.
 
 use std::cmp::Reverse;
 
@@ -52,7 +52,7 @@ pub(crate) fn one_sweep_for_each(mut runs: Vec<Sweep>) -> Vec<Sweep> {
 }
 
 /// Adds a rate to `sweep`, unless the sweep has a worse run of that rate.
-fn keep_worse(sweep: &mut Sweep, rate: RateResult) {
+pub(super) fn keep_worse(sweep: &mut Sweep, rate: RateResult) {
     let place = sweep
         .rates
         .binary_search_by_key(&rate.result.rate, |kept| kept.result.rate);
@@ -69,14 +69,13 @@ fn keep_worse(sweep: &mut Sweep, rate: RateResult) {
 
 /// A key that is higher for the worse of two runs. An interrupted run counts only if it is lossy,
 /// or if no run of its rate was finished.
-fn badness(step: &StepReport, context: &RunContext) -> impl Ord + use<> {
+pub(super) fn badness(step: &StepReport, context: &RunContext) -> impl Ord + use<> {
     let outcome = step.verdict.outcome;
-    let p99_us = step.consumer.latency.as_ref().map(|latency| latency.p99_us);
     let assessment = context.assess(step);
     let asserted: Vec<_> = assessment.checks_of(&context.asserted).collect();
     (
         outcome == Outcome::Lossy,
-        !step.consumer.has_only_duplicates(),
+        step.is_lossy() && !step.consumer.has_only_duplicates(),
         !step.producer.interrupted,
         outcome == Outcome::Collapsed,
         outcome == Outcome::Degrading,
@@ -84,6 +83,6 @@ fn badness(step: &StepReport, context: &RunContext) -> impl Ord + use<> {
         !assessment.passes(),
         Reverse(assessment.decision()),
         Reverse(asserted.iter().map(|check| check.decision).min()),
-        p99_us,
+        step.p99_us(),
     )
 }

@@ -8,4 +8,5 @@ pub(super) mod rate_result;
 pub(super) mod read_error;
 pub(super) mod result_set;
 pub(super) mod settings;
+pub(super) mod sweep;
 pub(crate) mod timeline;

@@ -5,146 +5,17 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use crate::analysis::answer::{RowNames, Side, currency};
+use super::sweep::Sweep;
+use crate::analysis::answer::currency;
 use crate::analysis::judge::costs::pair_with_kafka;
 use crate::analysis::judge::variants::{group_by_variant, one_sweep_for_each, span_variants};
 use crate::analysis::results::naming::name_by_settings;
 use crate::analysis::results::settings::{Settings, differing_settings, is_same_workload};
 use crate::analysis::{
-    Answer, Comparison, Completion, Experiment, Figures, Finder, Found, RateResult, ReadError,
-    RunContext, RunSet, StoredSweep, Upgrade, interval_name,
+    Comparison, Conclusion, Experiment, Figures, Finder, Found, ReadError, RunSet, Upgrade,
 };
 use crate::model::record::CommandKind;
-use crate::model::result::{RunInfo, StepReport};
-use crate::model::units::Rate;
 use crate::model::variant::{TRANSPORT, distinct};
-
-/// The results in one directory.
-pub(crate) struct Sweep {
-    /// The name that distinguishes this sweep from the others.
-    pub(crate) name: String,
-    /// The name that repeated runs share: that of the directory that the user gave, or of the
-    /// setting in which they differ from other runs.
-    pub(crate) set: String,
-    /// The index of the sweep's colour, which the runs of a set and the candidates of a tuning
-    /// share.
-    pub(crate) colour: usize,
-    /// The results, lowest rate first; never empty.
-    pub(crate) rates: Vec<RateResult>,
-    pub(crate) context: RunContext,
-    /// What a search for the capacity has found.
-    pub(crate) capacity: Option<Found>,
-    /// Whether each rate is the worst of several repeated runs.
-    pub(crate) has_worst_runs: bool,
-    /// Notes on the sweep's directory, such as on rates that were not finished.
-    pub(crate) notes: Vec<String>,
-}
-
-impl Sweep {
-    /// The sweep of `stored`, still without names; `None` if it has no figures.
-    fn new(experiment: &Experiment, stored: &StoredSweep) -> Option<Self> {
-        let rates = stored.shown_rates();
-        let mut notes = stored.notes.clone();
-
-        // An empty profile is accepted, because the oldest results don't name their build.
-        let is_optimized = rates
-            .iter()
-            .all(|rate| matches!(rate.run.build_profile.as_str(), "release" | ""));
-        if !is_optimized {
-            notes.push(format!(
-                "{} was measured by a build that isn't fully optimized; measure again with \
-                 `cargo run --release`",
-                stored.directory.display()
-            ));
-        }
-
-        // The record has the objective, since `--resume` may have changed it.
-        let context = RunContext {
-            objective: experiment.objective(),
-            asserted: experiment.asserted(),
-            ..RunContext::new(&rates.last()?.run)
-        };
-        Some(Self {
-            name: String::new(),
-            set: String::new(),
-            colour: 0,
-            rates,
-            context,
-            capacity: stored.capacity,
-            has_worst_runs: false,
-            notes,
-        })
-    }
-
-    pub(crate) fn steps(&self) -> impl Iterator<Item = &StepReport> {
-        self.rates.iter().map(|rate| &rate.result)
-    }
-
-    pub(crate) fn step(&self, rate: Rate) -> Option<&StepReport> {
-        self.steps().find(|step| step.rate == rate)
-    }
-
-    /// The settings of the lowest rate.
-    pub(crate) fn info(&self) -> &RunInfo {
-        &self.rates[0].run
-    }
-
-    /// The name that this sweep shares with its repetitions: that of its set, followed by its
-    /// variant if the set has several.
-    pub(crate) fn series(&self, sweeps: &[Self]) -> String {
-        let own_set = sweeps.iter().filter(|sweep| sweep.set == self.set);
-        if span_variants(own_set.map(Self::info)) {
-            format!("{}, {}", self.set, self.context.variant_name())
-        } else {
-            self.set.clone()
-        }
-    }
-
-    /// The result of the lowest rate.
-    pub(crate) fn first(&self) -> &StepReport {
-        &self.rates[0].result
-    }
-
-    /// This sweep as the only side of an answer, which needs no name.
-    pub(crate) fn side(&self) -> Side<'_> {
-        self.named_side(None)
-    }
-
-    fn named_side(&self, name: Option<String>) -> Side<'_> {
-        Side {
-            name,
-            steps: self.steps().collect(),
-            context: &self.context,
-        }
-    }
-
-    /// The name of this sweep's run at `rate`, among the runs of all `sweeps`.
-    pub(crate) fn name_of_run(&self, sweeps: &[Self], rate: Rate) -> String {
-        let rate = rate.grouped();
-        if sweeps.len() == 1 {
-            return format!("{rate}/s");
-        }
-        format!("{rate}/s, {}", self.full_name())
-    }
-
-    /// The name for places where a bare "100 ms" would look like a latency.
-    pub(crate) fn full_name(&self) -> String {
-        let interval = interval_name(self.context.commit_interval());
-        if self.name.starts_with(&interval) {
-            return format!("commit interval {}", self.name);
-        }
-        self.name.clone()
-    }
-
-    /// `name`, with the name of this sweep before it if there are several sweeps.
-    pub(crate) fn name_of(&self, sweeps: &[Self], name: &str) -> String {
-        if sweeps.len() > 1 {
-            format!("{}: {name}", self.name)
-        } else {
-            name.to_owned()
-        }
-    }
-}
 
 /// How the sweeps of a result set relate to each other.
 pub(crate) enum Kind {
@@ -167,6 +38,15 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
+    /// Whether the sweeps stand for one bench. The other kinds compare or search, and so expect
+    /// some runs to fail.
+    pub(crate) fn is_bench(&self) -> bool {
+        matches!(
+            self,
+            Self::Sweep | Self::Runs | Self::Transports | Self::Variants
+        )
+    }
+
     /// The kind of the `sweeps` of one command.
     fn of_command(command: CommandKind, sweeps: &[Sweep]) -> Self {
         match (command, sweeps) {
@@ -265,7 +145,7 @@ fn compare_runs(before: &[Sweep], after: &[Sweep]) -> Option<Comparison> {
 pub(crate) struct ResultSet {
     pub(crate) sweeps: Vec<Sweep>,
     pub(crate) kind: Kind,
-    pub(crate) completion: Completion,
+    pub(crate) conclusion: Conclusion,
 }
 
 impl ResultSet {
@@ -295,14 +175,17 @@ impl ResultSet {
     /// Arranges the results of `sets`, which has the experiments of each directory in `given`.
     fn new(given: &[PathBuf], sets: &[&[Experiment]]) -> Self {
         let experiments: Vec<_> = sets.iter().copied().flatten().collect();
-        let sets = named_sweeps(given, sets);
-        let set_sizes: Vec<_> = sets.iter().map(Vec::len).collect();
-        let mut sweeps: Vec<_> = sets.into_iter().flatten().collect();
+        let named = named_sweeps(given, sets);
+        let set_sizes: Vec<_> = named.iter().map(Vec::len).collect();
+        let mut sweeps: Vec<_> = named.into_iter().flatten().collect();
         currency::unify(&mut sweeps);
         if let Some(first) = sweeps.first_mut() {
-            let notes = experiments
-                .iter()
-                .flat_map(|experiment| experiment.all_notes());
+            let notes = experiments.iter().flat_map(|experiment| {
+                experiment
+                    .note_on_build()
+                    .into_iter()
+                    .chain(experiment.all_notes())
+            });
             first.notes.extend(distinct(notes));
         }
 
@@ -330,101 +213,32 @@ impl ResultSet {
             Kind::Tuning | Kind::Sweep | Kind::Capacity(_) | Kind::Runs | Kind::Variants => {}
         }
         assign_colours(&mut sweeps, &kind);
-        pair_with_kafka(&mut sweeps);
-
-        let mut completion = Completion::of(experiments);
-        if given.len() > 1 {
-            // Such a report compares its directories, so other comparisons matter only if they
-            // failed.
-            completion
-                .baselines
-                .retain(|baseline| !baseline.failures().is_empty());
-        }
-        Self {
-            kind,
-            sweeps,
-            completion,
-        }
+        Self::concluded(kind, sweeps, sets)
     }
 
-    /// Evaluates the results. If messages were lost, the answer is about that loss.
-    ///
-    /// # Errors
-    /// When there are no results, on one line.
-    pub(crate) fn answer(&self) -> Result<Answer, ReadError> {
-        let sides: Vec<_> = self
-            .sweeps
-            .iter()
-            .map(|sweep| sweep.named_side(self.side_name(sweep)))
-            .collect();
-        let mut answer = Answer::from_loss(&sides)
-            .or_else(|| self.answer_by_kind(&sides))
-            .ok_or(ReadError::NothingToAnswer)?;
-
-        for (sweep, side) in self.sweeps.iter().zip(&sides) {
-            if side.name.is_some()
-                && let Some(found) = sweep.capacity
-            {
-                answer.add_capacity(side, found);
-            }
+    /// Labels and judges the arranged `sweeps`, which come from the experiments of `sets`.
+    pub(crate) fn concluded(kind: Kind, mut sweeps: Vec<Sweep>, sets: &[&[Experiment]]) -> Self {
+        let is_alone = sweeps.len() == 1;
+        for sweep in &mut sweeps {
+            sweep.label = match kind {
+                Kind::Tuning => Some(sweep.context.commits_name()),
+                _ if is_alone => None,
+                Kind::Runs => Some(format!("run {}", sweep.name)),
+                _ => Some(sweep.name.clone()),
+            };
         }
-
-        // The other kinds compare or search, and so expect some runs to fail.
-        let is_bench = matches!(
-            self.kind,
-            Kind::Sweep | Kind::Runs | Kind::Transports | Kind::Variants
-        );
-        if is_bench {
-            answer.add_gates(&sides, &self.completion);
+        pair_with_kafka(&mut sweeps);
+        let conclusion = Conclusion::new(sets, &kind, &sweeps);
+        Self {
+            sweeps,
+            kind,
+            conclusion,
         }
-
-        let naming = match self.kind {
-            Kind::Tuning => RowNames::Sides("commit interval"),
-            Kind::Variants => RowNames::VariedOptions,
-            _ => RowNames::Sides(""),
-        };
-        let mut answer = answer.completed(&sides, naming, &self.completion);
-        if self.shows_worst_runs() {
-            answer.mark_as_worst_runs();
-        }
-        Ok(answer)
     }
 
     /// Whether each rate of each variant is the worst of several repeated runs.
     pub(crate) fn shows_worst_runs(&self) -> bool {
         self.sweeps.iter().any(|sweep| sweep.has_worst_runs)
-    }
-
-    /// What the answer calls a sweep. A single sweep needs no name, except in a tuning.
-    fn side_name(&self, sweep: &Sweep) -> Option<String> {
-        match self.kind {
-            Kind::Tuning => Some(sweep.context.commits_name()),
-            _ if self.sweeps.len() == 1 => None,
-            Kind::Runs => Some(format!("run {}", sweep.name)),
-            _ => Some(sweep.name.clone()),
-        }
-    }
-
-    fn answer_by_kind(&self, sides: &[Side]) -> Option<Answer> {
-        let sweeps = &self.sweeps;
-        match &self.kind {
-            Kind::Sweep => Answer::from_sweep(sides.first()?),
-            Kind::Capacity(found) => Answer::from_capacity(sides.first()?, *found),
-            Kind::Tuning => Answer::from_tuning(sweeps, sides),
-            Kind::Variants => {
-                Answer::from_variants(sides).or_else(|| Answer::side_by_side(sweeps, sides))
-            }
-            Kind::Runs => Answer::from_runs(sweeps),
-            Kind::Comparison(comparison) => Answer::from_comparison(sweeps, comparison),
-            Kind::Transports => {
-                let kafka_capacity = sweeps.last()?.capacity;
-                let kafka_may_carry_more =
-                    kafka_capacity.is_some_and(|found| found.at_least.is_some());
-                Answer::from_transports(sides.first()?, sides.last()?, kafka_may_carry_more)
-                    .or_else(|| Answer::side_by_side(sweeps, sides))
-            }
-            Kind::SideBySide => Answer::side_by_side(sweeps, sides),
-        }
     }
 }
 
@@ -435,12 +249,10 @@ fn named_sweeps(given: &[PathBuf], sets: &[&[Experiment]]) -> Vec<Vec<Sweep>> {
     for (&experiments, set_name) in sets.iter().zip(distinct_names(given)) {
         let mut set = Vec::new();
         for experiment in experiments {
-            for stored in &experiment.sweeps {
-                if let Some(mut sweep) = Sweep::new(experiment, stored) {
-                    sweep.set.clone_from(&set_name);
-                    set.push(sweep);
-                    directories.push(stored.directory.clone());
-                }
+            for mut sweep in experiment.sweeps.clone() {
+                sweep.set.clone_from(&set_name);
+                directories.push(sweep.directory.clone());
+                set.push(sweep);
             }
         }
         named.push(set);

@@ -52,7 +52,7 @@ fn the_figures_so_far_are_those_of_a_shorter_rate_and_stay_partial() {
         let study = ResultSet::read(&[directory.path().to_owned()], upgrade).unwrap();
         let step = study.sweeps[0].first();
         assert!(
-            study.completion.is_partial() && step.verdict.outcome == Outcome::Sustained,
+            study.conclusion.is_partial() && step.verdict.outcome == Outcome::Sustained,
             "{:?}",
             step.verdict
         );
@@ -111,8 +111,8 @@ fn the_results_of_an_earlier_bench_stay_and_are_not_mixed_with_the_partial_ones(
         interrupt(&path, "", seconds, Actor::play);
         assert!(read() == before);
         let shown = ResultSet::read(&[path], upgrade).unwrap();
-        assert!(shown.completion.is_partial());
-        assert_eq!(shown.completion.is_outdated, !has_figures);
+        assert!(shown.conclusion.is_partial());
+        assert_eq!(shown.conclusion.is_outdated, !has_figures);
         assert_eq!(shown.sweeps[0].rates.len(), if has_figures { 1 } else { 2 });
     }
 }

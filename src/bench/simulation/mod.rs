@@ -196,7 +196,11 @@ fn the_answer_names_duplicates_unless_another_rate_has_lost_messages() {
         let (steps, _) = s3mq_testkit::run(sweep("", memory, Actor::play));
         steps
     });
-    let headline = |steps| Answer::from_steps(steps, &RunContext::default()).headline;
+    let headline = |steps| {
+        Answer::from_steps(steps, &RunContext::default())
+            .headline()
+            .to_owned()
+    };
     let steps = [&doubled[0], &dropped[1]];
     assert_eq!(
         headline(&steps[..1]),

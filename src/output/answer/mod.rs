@@ -50,7 +50,7 @@ pub(crate) fn short_answer(answer: &Answer, report: Option<&Path>) -> String {
 }
 
 fn render(answer: &Answer, report: Option<&Path>, width: usize) -> String {
-    let verdict = format!("{} {}", answer.mark(), answer.headline);
+    let verdict = format!("{} {}", answer.mark(), answer.headline());
     let sentences = answer.sentences();
     let caveats = sentences.caveats;
 

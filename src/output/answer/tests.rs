@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use super::*;
 use crate::analysis::{
-    Comparison, Completion, Found, Kind, RateResult, ResultSet, RunContext, RunSet, Sentences,
+    Comparison, Conclusion, Found, Kind, RateResult, ResultSet, RunContext, RunSet, Sentences,
     Sweep, Unfinished,
 };
 use crate::compat::formats::upgrade;
@@ -42,16 +42,10 @@ fn changed(sweep: &Sweep, name: &str, change: impl Fn(&mut RateResult)) -> Sweep
     for rate in &mut rates {
         change(rate);
     }
-    let context = RunContext::new(&rates[0].run);
     Sweep {
         name: name.to_owned(),
         set: name.to_owned(),
-        colour: 0,
-        rates,
-        context,
-        capacity: None,
-        has_worst_runs: false,
-        notes: Vec::new(),
+        ..Sweep::new(rates).unwrap()
     }
 }
 
@@ -113,13 +107,9 @@ fn within_limits(answer: &Answer) -> String {
 fn first_rate(sweep: usize, change: impl Fn(&mut RateResult)) -> Answer {
     let mut sweep = changed(&reference().sweeps[sweep], "", change);
     sweep.rates.truncate(1);
-    ResultSet {
-        kind: Kind::Sweep,
-        sweeps: vec![sweep],
-        completion: Completion::default(),
-    }
-    .answer()
-    .unwrap()
+    ResultSet::concluded(Kind::Sweep, vec![sweep], &[])
+        .answer()
+        .unwrap()
 }
 
 fn overload(rate: &mut RateResult) {
@@ -283,18 +273,13 @@ fn every_kind_of_answer_is_short_whatever_went_wrong() {
                 ),
             ] {
                 let is_of_store = sweeps[0].first().has_store();
-                let study = ResultSet {
-                    kind,
-                    sweeps,
-                    completion: Completion {
-                        unfinished: (troubles.len() > 2).then_some(Unfinished::Interrupted),
-                        ..Completion::default()
-                    },
-                };
+                let mut study = ResultSet::concluded(kind, sweeps, &[]);
+                study.conclusion.unfinished =
+                    (troubles.len() > 2).then_some(Unfinished::Interrupted);
                 let text = within_limits(&study.answer().unwrap()).to_lowercase();
                 assert_eq!(
                     text.contains("partial"),
-                    study.completion.is_partial(),
+                    study.conclusion.is_partial(),
                     "{text}"
                 );
                 // A lossy rate is no longer degrading.
@@ -335,15 +320,7 @@ fn a_comparison_has_a_short_answer() {
         Vec::from_iter((0..10).map(|run| changed(&reference.sweeps[0], &run.to_string(), |_| ())));
     let [before, after] = [&sweeps[..5], &sweeps[5..]].map(RunSet::from_sweeps);
     let kind = Kind::Comparison(Comparison::new(&before, &after, &[]).unwrap());
-    within_limits(
-        &ResultSet {
-            kind,
-            sweeps,
-            completion: Completion::default(),
-        }
-        .answer()
-        .unwrap(),
-    );
+    within_limits(&ResultSet::concluded(kind, sweeps, &[]).answer().unwrap());
 }
 
 #[test]
@@ -360,11 +337,7 @@ fn a_run_on_an_overloaded_machine_says_so() {
                 overload(rate);
             }
         });
-        let study = ResultSet {
-            kind: Kind::Sweep,
-            sweeps: vec![sweep],
-            completion: Completion::default(),
-        };
+        let study = ResultSet::concluded(Kind::Sweep, vec![sweep], &[]);
         let text = within_limits(&study.answer().unwrap());
         assert_eq!(
             text.contains("other programs overloaded this machine"),
@@ -396,13 +369,9 @@ fn an_overloaded_machine_leaves_the_blame_of_a_stage_to_the_report() {
             }
         });
         sweep.rates.truncate(1);
-        let answer = ResultSet {
-            kind: Kind::Sweep,
-            sweeps: vec![sweep],
-            completion: Completion::default(),
-        }
-        .answer()
-        .unwrap();
+        let answer = ResultSet::concluded(Kind::Sweep, vec![sweep], &[])
+            .answer()
+            .unwrap();
         let Sentences {
             remarks,
             report_only,
@@ -422,11 +391,7 @@ fn the_bill_of_a_short_run_is_marked_even_if_it_misses_the_objective() {
         let sweep = changed(&reference().sweeps[0], "", |rate| {
             (rate.result.producer.files, rate.run.objective) = (files, vec![limit.to_owned()]);
         });
-        let study = ResultSet {
-            kind: Kind::Sweep,
-            sweeps: vec![sweep],
-            completion: Completion::default(),
-        };
+        let study = ResultSet::concluded(Kind::Sweep, vec![sweep], &[]);
         let text = within_limits(&study.answer().unwrap());
         assert_eq!(
             ["~$288", "sure of the cost (~)"].map(|words| text.contains(words)),
@@ -448,13 +413,9 @@ fn a_shorter_interval_is_not_advised_where_a_longer_one_can_be() {
         let sweep = changed(&reference().sweeps[0], "", |rate| {
             rate.run.objective = objective.split_whitespace().map(str::to_owned).collect();
         });
-        let answer = ResultSet {
-            kind: Kind::Sweep,
-            sweeps: vec![sweep],
-            completion: Completion::default(),
-        }
-        .answer()
-        .unwrap();
+        let answer = ResultSet::concluded(Kind::Sweep, vec![sweep], &[])
+            .answer()
+            .unwrap();
         assert_eq!(
             answer.to_string().contains("try a shorter"),
             is_advised,
@@ -524,8 +485,12 @@ fn the_table_agrees_with_an_undecided_headline_without_an_objective() {
 
 #[test]
 fn even_a_crowded_answer_says_what_kafkas_estimate_is_for() {
-    let mut answer = first_rate(KAFKA_SWEEP, |rate| rate.run.broker_usd_per_month = None);
-    answer.headline += &" word".repeat(200);
+    let answer = first_rate(KAFKA_SWEEP, |rate| {
+        rate.run.broker_usd_per_month = None;
+        for trouble in [overload, shorten_run, throttle_consumer_cpu, throttle_kafka] {
+            trouble(rate);
+        }
+    });
 
     let text = render(&answer, None, MAX_COLUMNS).replace("\n  ", " ");
 
@@ -544,11 +509,7 @@ fn waiting_for_messages_is_no_remark() {
             summary.activity.waited_seconds.insert(reason, 9.0);
             rate.result.consumer.subscription = Some(summary);
         });
-        let study = ResultSet {
-            kind: Kind::Sweep,
-            sweeps: vec![sweep],
-            completion: Completion::default(),
-        };
+        let study = ResultSet::concluded(Kind::Sweep, vec![sweep], &[]);
         let answer = study.answer().unwrap();
         assert_eq!(
             within_limits(&answer).contains("of the waiting"),
@@ -673,11 +634,11 @@ fn a_bill_charges_for_the_bytes_that_the_store_keeps() {
 fn two_names_are_quoted_if_one_is_a_list() {
     let store = &reference().sweeps[STORE_SWEEP];
     let names = ["1 producer", "group commit, 2 producers"];
-    let results = ResultSet {
-        kind: Kind::SideBySide,
-        sweeps: names.map(|name| changed(store, name, shorten_run)).into(),
-        completion: Completion::default(),
-    };
+    let results = ResultSet::concluded(
+        Kind::SideBySide,
+        names.map(|name| changed(store, name, shorten_run)).into(),
+        &[],
+    );
     let text = results.answer().unwrap().to_string();
     assert!(
         text.contains("“1 producer” and “group commit, 2 producers”"),
@@ -699,7 +660,14 @@ fn an_interrupted_run_can_be_the_cheapest_once_it_has_outlasted_a_trial() {
             rate.result.producer.interrupted = true;
             rate.result.producer.sending_seconds *= length;
         });
-        let sweeps = [dearer, cheaper];
-        assert_eq!(crate::analysis::cheapest(&sweeps).unwrap().name, winner);
+        let mut sweeps = vec![dearer, cheaper];
+        for sweep in &mut sweeps {
+            sweep.rates.truncate(1);
+        }
+
+        for kind in [Kind::Tuning, Kind::Variants] {
+            let conclusion = ResultSet::concluded(kind, sweeps.clone(), &[]).conclusion;
+            assert_eq!(sweeps[conclusion.winner().unwrap()].name, winner);
+        }
     }
 }

@@ -38,9 +38,7 @@ pub(super) fn cost_over_rates(sweeps: &[Sweep]) -> Chart {
 
 /// A sentence on what the costs of a chart are for.
 pub(super) fn cost_assumptions(sweeps: &[Sweep]) -> Option<String> {
-    let runs = sweeps
-        .iter()
-        .flat_map(|sweep| sweep.steps().map(|step| (step, &sweep.context)));
+    let runs = sweeps.iter().flat_map(Sweep::runs);
     Some(format!("The {}.", cost_basis(runs)?))
 }
 

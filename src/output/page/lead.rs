@@ -9,7 +9,7 @@ use super::curves::{Curves, SOURCE, Series};
 use super::limits::{ShownRates, cost_limits, latency_limits};
 use super::timelines::{MAX_PLACES, RateTimelines};
 use super::variants::latency_over_option;
-use crate::analysis::{Answer, Decision, Kind, ResultSet, Sweep, cheapest, interval_name};
+use crate::analysis::{Answer, Decision, Kind, ResultSet, Sweep, interval_name};
 use crate::cost::{Deployment, MonthlyCost};
 use crate::model::result::Outcome;
 use crate::model::units::Rate;
@@ -21,7 +21,7 @@ pub(super) fn chart(
 ) -> Result<Chart, PageError> {
     let rate = answer.rate;
     match results.kind {
-        Kind::Tuning => Ok(trade_off(curves, rate)),
+        Kind::Tuning => Ok(trade_off(curves, rate, results.conclusion.winner())),
         Kind::Runs | Kind::Comparison(_) => Ok(by_run(curves, rate)),
         _ if all_rates(curves.sweeps).len() > 1 => Ok(over_rates(curves, answer)),
         Kind::Variants => Ok(latency_over_option(curves, rate)),
@@ -159,8 +159,8 @@ impl Trial<'_> {
     }
 }
 
-/// The latency of each commit interval against its cost.
-fn trade_off(curves: &Curves, rate: Rate) -> Chart {
+/// The latency of each commit interval against its cost. `winner` is the index of the chosen sweep.
+fn trade_off(curves: &Curves, rate: Rate, winner: Option<usize>) -> Chart {
     let sweeps = curves.sweeps;
     let percentile = curves.main_percentile;
     let is_priced = has_priced_requests(sweeps);
@@ -187,7 +187,7 @@ fn trade_off(curves: &Curves, rate: Rate) -> Chart {
         }
     }
     add_trial_lines(&mut chart, curves, &trials, rate);
-    add_trial_pins(&mut chart, curves, &trials, rate);
+    add_trial_pins(&mut chart, curves, &trials, rate, winner);
     chart
 }
 
@@ -252,8 +252,13 @@ fn add_trial_lines(chart: &mut Chart, curves: &Curves, trials: &[Trial], rate: R
     chart.lines.push(floor);
 }
 
-fn add_trial_pins(chart: &mut Chart, curves: &Curves, trials: &[Trial], rate: Rate) {
-    let best = cheapest(curves.sweeps);
+fn add_trial_pins(
+    chart: &mut Chart,
+    curves: &Curves,
+    trials: &[Trial],
+    rate: Rate,
+    winner: Option<usize>,
+) {
     for (index, trial) in trials.iter().enumerate() {
         // Of two trials with the same commit interval, only the costlier gets a label, because they
         // lie close together.
@@ -272,7 +277,7 @@ fn add_trial_pins(chart: &mut Chart, curves: &Curves, trials: &[Trial], rate: Ra
             sweep_index: trial.sweep_index,
             rate,
             x: trial.cost,
-            is_chosen: best.is_some_and(|best| best.name == trial.sweep.name),
+            is_chosen: winner == Some(trial.sweep_index),
             label,
         };
         add_pin(chart, curves, request);

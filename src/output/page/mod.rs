@@ -78,7 +78,7 @@ pub(crate) fn page(results: &ResultSet, answer: &Answer) -> Result<String, PageE
     let page = html! {
         (DOCTYPE)
         html lang="en" {
-            (head(&answer.headline))
+            (head(answer.headline()))
             body {
                 header { (opening::opening(results, answer, &sentences, &lead_figure)) }
                 main {

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use maud::{Markup, html};
 
 use super::chart::COLOURS;
-use crate::analysis::{Answer, CostBars, Decision, Kind, ResultSet, Sentences, Table};
+use crate::analysis::{Answer, CostBars, Kind, ResultSet, Sentences, Table};
 
 /// The columns of the answer's table that a phone has no room for.
 const MINOR_COLUMNS: [&str; 8] = [
@@ -61,7 +61,7 @@ fn verdict(results: &ResultSet, answer: &Answer) -> Markup {
         .filter_map(|sweep| sweep.first().producer.store_server.as_ref())
         .filter(|server| !answer.measured.contains(server.as_str()))
         .collect();
-    let is_missed = answer.decision == Some(Decision::Missed);
+    let is_missed = answer.is_missed();
     html! {
         div.verdict.good[answer.is_good()].bad[is_missed] {
             p.about {
@@ -71,7 +71,7 @@ fn verdict(results: &ResultSet, answer: &Answer) -> Markup {
                 }
                 " · " (answer.measured)
             }
-            h1 data-mark=(answer.mark()) { (answer.headline) }
+            h1 data-mark=(answer.mark()) { (answer.headline()) }
         }
     }
 }

@@ -60,8 +60,8 @@ fn a_picture_has_the_figures_and_the_marks_of_the_answer() {
     assert_has(&svg, &[">~", "uncertain (~)"]);
 
     let table = results.answer().unwrap().table;
-    assert_eq!(table.head[1..3], ["p50", "p99"]);
-    for cell in table.rows.iter().flat_map(|row| &row[1..3]) {
+    assert_eq!(table.head[2..4], ["p50", "p99"]);
+    for cell in table.rows.iter().flat_map(|row| &row[2..4]) {
         assert_has(&svg, &[&format!(">{cell}<")]);
     }
 }
@@ -94,7 +94,7 @@ fn a_rate_that_is_not_sustained_has_a_cross_and_no_figure() {
 #[test]
 fn a_picture_says_what_makes_its_figures_doubtful() {
     let mut results = reference(".");
-    results.completion.unfinished = Some(crate::analysis::Unfinished::Interrupted);
+    results.conclusion.unfinished = Some(crate::analysis::Unfinished::Interrupted);
     let rates = &mut results.sweeps[0].rates;
     rates[0].result.tentative = true;
     rates[0].run.build_profile = "debug".to_owned();

@@ -7,10 +7,9 @@ pub(super) mod clusters;
 mod tests;
 
 use self::basis::storage_in_words;
-use super::Side;
 use super::findings::Findings;
 use super::wording::paragraph;
-use crate::analysis::RunContext;
+use crate::analysis::{RunContext, Sweep};
 use crate::cost::{Cheaper, CostComparison, KafkaCost, Obstacle, PriceOrigin, SMALL_CLUSTER_USD};
 use crate::model::amounts::dollars;
 use crate::model::result::{Outcome, StepReport};
@@ -30,8 +29,8 @@ pub(super) struct CostFinding {
 
 impl CostFinding {
     /// Returns `None` unless the rate passed on a store, and there is a cost to compare it with.
-    pub(super) fn of_run(step: &StepReport, side: &Side) -> Option<Self> {
-        let context = side.context;
+    pub(super) fn of_run(step: &StepReport, sweep: &Sweep) -> Option<Self> {
+        let context = &sweep.context;
         if !context.assess(step).passes() {
             return None;
         }
@@ -41,7 +40,7 @@ impl CostFinding {
             finding.verb = "costs";
         }
         finding.has_kafka_run = !context.kafka_runs.is_empty();
-        if side.steps.len() > 1 {
+        if sweep.rates.len() > 1 {
             finding.subject = format!("at {}/s, ", step.rate.grouped());
         }
         Some(finding)

@@ -9,7 +9,7 @@ use self::forecast::Forecast;
 use super::Table;
 use super::finding_list::FindingList;
 use super::money::{clusters, obstacle_clause};
-use super::wording::{headline, mark, paragraph, sentence};
+use super::wording::{mark, opening, paragraph, sentence};
 use crate::analysis::{Assertion, Decision, latency};
 use crate::cost::plan::Plan;
 use crate::cost::{Cheaper, PriceOrigin};
@@ -87,7 +87,7 @@ impl<'a> PlanAnswer<'a> {
         }
 
         let featured = self.featured();
-        let mut sentences = vec![headline(self.decision(), &clause)];
+        let mut sentences = vec![opening(self.decision(), &clause)];
         if self.shows_dollars && featured.cheaper().is_some() {
             sentences.push(sentence(&featured.finding().verdict()));
         }

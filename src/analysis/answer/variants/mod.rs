@@ -1,141 +1,82 @@
-//! The answer of a bench with several variants. Each variant is a side. Variants with the same
-//! workload are alternatives, which compete at each rate. Every workload needs a winner.
+//! The answer of a bench with several variants, each of which has one sweep.
 
 mod clauses;
-mod contest;
 
 use self::clauses::{objective_clause, sustained_clause};
-use self::contest::Contest;
 use super::explain::{Focus, Relevance, store_conditions};
+use super::finding_list::Subject;
 use super::money::CostFinding;
-use super::wording::{place_and_duration, sentence};
-use super::{Answer, KeyFigure, RowNames, Side, Table};
-use crate::analysis::Decision;
-use crate::model::variant::distinct;
+use super::wording::place_and_duration;
+use super::{Body, KeyFigure};
+use crate::analysis::Sweep;
+use crate::analysis::judge::contest::Contest;
 
-impl Answer {
+impl Body {
     /// Says up to which rate each variant is sustained. With an objective, the answer first says
-    /// which variants meet it. Returns `None` if all sides are Kafka's.
-    pub(crate) fn from_variants(sides: &[Side]) -> Option<Self> {
-        let gated: Vec<_> = sides
+    /// which variants meet it. `chosen` is on the variant that a reader would choose.
+    pub(super) fn of_variants(chosen: &Focus, sweeps: &[Sweep], contests: &[Contest]) -> Self {
+        let context = &chosen.sweep.context;
+        let gated: Vec<_> = sweeps
             .iter()
-            .filter(|side| side.context.variant.is_gated())
+            .filter(|sweep| sweep.context.variant.is_gated())
             .collect();
-        let workloads = by_workload(&gated);
-        let contests = Contest::all(&workloads);
-        let highest_won = contests.iter().rfind(|contest| contest.winner().is_some());
-        let shown = highest_won.or(contests.first())?;
-        let sustained = sustained_clause(&gated)?;
 
-        let has_objective = sides.iter().any(|side| !side.context.objective.is_empty());
-        let mut answer = if has_objective {
-            Self::from_contests(sides, &contests, shown, &sustained)
+        let mut body = Self::default();
+        if context.objective.is_empty() {
+            body.verdict = sustained_clause(&gated);
         } else {
-            let decisions = workloads
-                .iter()
-                .map(|alternatives| sustained_decision(alternatives));
-            Self::new(decisions.min(), &sustained, shown.rate)
-        };
-        answer.sustained_sentence = Some(sentence(&sustained));
-        answer.show_figures_of(sides, shown);
-        if workloads.len() > 1 {
-            // One program can't stand for several workloads.
-            answer.example_programs = None;
-        }
-
-        // The short answer has few remarks, so the variant that the reader would choose comes
-        // first.
-        let mut chosen_first: Vec<_> = sides.iter().collect();
-        chosen_first.sort_by_key(|side| side.name() != Some(shown.winner_name()));
-        for side in chosen_first {
-            for condition in store_conditions(side.context) {
-                answer.findings.conditions.add(condition);
+            body.verdict = objective_clause(contests, sweeps);
+            body.facts.push(sustained_clause(&gated));
+            for contest in contests {
+                body.findings
+                    .add_rivals(&Subject::default().at(contest.rate), contest, sweeps);
             }
-            let focus = Focus {
-                side,
-                shown: side.deciding_step()?,
-                failed: side.first_failed(),
-            };
-            // The variants are compared at each rate, so the doubts of each rate matter.
-            focus.explain_with(&mut answer.findings, Relevance::Deciding);
-        }
-        Some(answer)
-    }
-
-    /// Says that the rows of a repeated bench stand for several runs.
-    pub(crate) fn mark_as_worst_runs(&mut self) {
-        self.findings
-            .conditions
-            .add("each row is the worst of its repeated runs");
-    }
-
-    /// Starts the answer to an objective. The clause `sustained` becomes its second sentence.
-    fn from_contests(
-        sides: &[Side],
-        contests: &[Contest],
-        shown: &Contest,
-        sustained: &str,
-    ) -> Self {
-        let counted = contests.iter().filter(|contest| contest.counts_for_mark());
-        let decision = counted
-            .map(Contest::decision)
-            .min()
-            .unwrap_or(shown.decision());
-        let verdict = objective_clause(contests);
-
-        let mut answer = Self::new(Some(decision), &verdict, shown.rate);
-        answer.headline += &format!(" {}", sentence(sustained));
-        let failed = contests
-            .iter()
-            .find(|contest| contest.counts_for_mark() && contest.winner().is_none());
-        answer.failed_rate = failed.map(|contest| contest.rate);
-
-        let choices = contests.iter().filter(|contest| contest.alternatives > 1);
-        let winners: Vec<_> = choices.filter_map(Contest::winner).collect();
-        answer.table = Table::with_cheapest(RowNames::VariedOptions, sides, |side, step| {
-            winners
+            // One program can't stand for several workloads.
+            if contests
                 .iter()
-                .any(|winner| winner.side.name == side.name && winner.step.rate == step.rate)
-        });
-        for contest in contests {
-            contest.add_close_rivals(&mut answer.findings);
+                .all(|contest| contest.workload == contests[0].workload)
+            {
+                body.example_programs = context.example_programs(chosen.shown);
+            }
         }
-        if let Some(winner) = shown.winner() {
-            answer.example_programs = winner.side.context.example_programs(winner.step);
+        body.show_figures_of(chosen, sweeps);
+
+        // The short answer has few remarks, so the chosen variant comes first.
+        let mut chosen_first: Vec<_> = sweeps.iter().collect();
+        chosen_first.sort_by_key(|sweep| sweep.name != chosen.sweep.name);
+        for sweep in chosen_first {
+            for condition in store_conditions(&sweep.context) {
+                body.findings.conditions.add(condition);
+            }
+            // The variants are compared at each rate, so the doubts of each rate matter.
+            let focus = Focus::on(sweep, sweep.deciding_step());
+            focus.explain_with(&mut body.findings, Relevance::Deciding);
         }
-        answer
+        body
     }
 
-    /// Adds the key figures of one rate, and compares its cheapest variant with a broker.
-    fn show_figures_of(&mut self, sides: &[Side], contest: &Contest) {
+    /// Adds the key figures of the chosen rate, and compares the chosen variant with a broker.
+    fn show_figures_of(&mut self, chosen: &Focus, sweeps: &[Sweep]) {
+        let rate = chosen.shown.rate;
         let mut focuses = Vec::new();
         let mut runs = Vec::new();
-        for side in sides {
-            let Some(step) = side.step_at(contest.rate) else {
-                continue;
-            };
-            focuses.push(Focus {
-                side,
-                shown: step,
-                failed: None,
-            });
-            runs.push((step, side.context));
+        for sweep in sweeps {
+            if let Some(step) = sweep.step(rate) {
+                focuses.push(Focus::on(sweep, step));
+                runs.push((step, &sweep.context));
+            }
         }
         self.figures = KeyFigure::by_side(&focuses);
         self.measured = place_and_duration(&runs);
 
         let findings = &mut self.findings;
-        let rate = contest.rate.grouped();
+        let rate = rate.grouped();
         findings
             .details
             .add(format!("the key figures are those of {rate} messages/s"));
-
-        let Some(winner) = contest.winner() else {
-            return;
-        };
-        findings.costs = CostFinding::of_run(winner.step, winner.side);
+        findings.costs = CostFinding::of_run(chosen.shown, chosen.sweep);
         if findings.costs.is_some() {
-            let name = winner.name();
+            let name = &chosen.sweep.name;
             findings
                 .conditions
                 .add(format!("costs are compared for {name}"));
@@ -143,36 +84,11 @@ impl Answer {
     }
 }
 
-/// Groups the sides that are alternatives to each other.
-fn by_workload<'a>(sides: &[&'a Side<'a>]) -> Vec<Vec<&'a Side<'a>>> {
-    let mut groups = Vec::new();
-    for workload in distinct(sides.iter().map(|side| side.context.variant.workload())) {
-        let mut alternatives = sides.to_vec();
-        alternatives.retain(|side| side.context.variant.workload() == workload);
-        groups.push(alternatives);
-    }
-    groups
-}
-
-/// The decision on one workload without an objective. It is undecided if the limit of any
-/// alternative is in doubt.
-fn sustained_decision(sides: &[&Side]) -> Decision {
-    let mut best = Decision::Missed;
-    for side in sides {
-        match side.deciding_step().map(|step| side.decision_up_to(step)) {
-            Some(Decision::Undecided) => return Decision::Undecided,
-            Some(Decision::Met) => best = Decision::Met,
-            Some(Decision::Missed) | None => {}
-        }
-    }
-    best
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::analysis::RunContext;
-    use crate::analysis::fixtures::costing;
+    use crate::analysis::fixtures::{answer_of, costing, sweep_of};
+    use crate::analysis::{Answer, Kind, RunContext};
     use crate::model::result::{Outcome, StepReport};
     use crate::model::units::Rate;
     use crate::model::variant::{COMMIT_INTERVAL, Variant, VariedOption};
@@ -196,12 +112,11 @@ mod tests {
             variant: Variant::default().with(VariedOption::new(COMMIT_INTERVAL, interval)),
             ..RunContext::default()
         });
-        let sides = [(&contexts[0], short), (&contexts[1], long)].map(|(context, steps)| Side {
-            name: Some(context.variant_name()),
-            steps: steps.iter().collect(),
-            context,
-        });
-        Answer::from_variants(&sides).unwrap()
+        let sweeps = vec![
+            sweep_of("100 ms", short, &contexts[0]),
+            sweep_of("1000 ms", long, &contexts[1]),
+        ];
+        answer_of(Kind::Variants, sweeps)
     }
 
     #[test]
@@ -211,7 +126,7 @@ mod tests {
         assert_eq!(
             answer(&[], &short, &long).headline,
             "MinIO sustains 1 messages/s with 100 ms and 3 messages/s (the highest rate \
-             tried) with 1000 ms."
+             tried) with 1000 ms. Nothing was lost."
         );
 
         short[1].verdict.harness_bound = true;

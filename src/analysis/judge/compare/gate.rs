@@ -79,7 +79,7 @@ impl Comparison {
 
     /// Fails the comparison if new runs are outdated or have no results.
     fn check_all_runs_finished(&mut self, after: &RunSet) {
-        if after.completion.is_outdated {
+        if after.conclusion.is_outdated {
             let failure = "the latest bench of the new runs finished no rate; run it again";
             self.failures.push(failure.to_owned());
         } else if after.unfinished > 0 {
@@ -93,10 +93,10 @@ impl Comparison {
 
     /// Fails the comparison if a new command didn't finish, or may not have.
     fn check_commands_finished(&mut self, after: &RunSet) {
-        if let Some(reason) = &after.completion.unfinished {
+        if let Some(reason) = &after.conclusion.unfinished {
             self.failures
                 .push(format!("the new runs are partial, since {reason}"));
-        } else if after.completion.has_damaged_record {
+        } else if after.conclusion.has_damaged_record {
             self.failures
                 .push("the record of the new runs can't be read".to_owned());
         }

@@ -2,6 +2,7 @@
 
 use super::samples::RateRuns;
 use super::{RunSet, is_mixed};
+use crate::analysis::GateCheck;
 use crate::analysis::answer::currency::Currency;
 use crate::analysis::judge::welch::MIN_RUNS;
 use crate::analysis::results::settings::later_kafka_defaults;
@@ -17,8 +18,13 @@ pub(super) fn on_sets(before: &RunSet, after: &RunSet) -> Vec<String> {
         notes.push(format!("made differently: {}", differences.join("; ")));
     }
     for (name, set) in [("first", before), ("second", after)] {
-        if let Some(reason) = set.completion.explanation() {
+        if let Some(reason) = set.conclusion.explanation() {
             notes.push(format!("the {name} set is partial, since {reason}"));
+        }
+        if let Some(failure) = set.conclusion.gates.iter().find_map(GateCheck::failure) {
+            notes.push(format!(
+                "the {name} set has failed its own check: {failure}"
+            ));
         }
         notes.extend_from_slice(&set.notes);
     }

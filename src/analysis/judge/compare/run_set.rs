@@ -7,7 +7,7 @@ use super::point::{is_run_of, variants_beside};
 use super::{Point, is_mixed};
 use crate::analysis::results::settings::{differing_settings, display_name, refit_note};
 use crate::analysis::{
-    Completion, Experiment, Figures, Finder, RateResult, ReadError, Settings, Sweep, Upgrade,
+    Conclusion, Experiment, Figures, Finder, RateResult, ReadError, Settings, Sweep, Upgrade,
 };
 use crate::model::result::{Outcome, RunInfo, StepReport};
 use crate::model::units::Rate;
@@ -20,7 +20,7 @@ pub(crate) struct RunSet {
     pub(super) runs: Vec<Vec<RateResult>>,
     /// The number of further runs that have no results.
     pub(super) unfinished: usize,
-    pub(super) completion: Completion,
+    pub(super) conclusion: Conclusion,
     /// Notes on the results that were left out of the set.
     pub(super) notes: Vec<String>,
 }
@@ -63,14 +63,13 @@ impl RunSet {
     /// If a run occurs twice, or runs on Delta and on Kafka would count as repetitions.
     pub(crate) fn of(experiments: &[Experiment]) -> Result<Self, ReadError> {
         let mut set = Self {
-            completion: Completion::of(experiments),
+            conclusion: Conclusion::of_records(experiments),
             notes: distinct(experiments.iter().flat_map(Experiment::all_notes)),
             ..Self::default()
         };
         let mut seen = BTreeSet::new();
         for sweep in experiments.iter().flat_map(|experiment| &experiment.sweeps) {
             if sweep.finished.is_empty() {
-                set.unfinished += 1;
                 continue;
             }
             let directory = &sweep.directory;
@@ -83,6 +82,8 @@ impl RunSet {
             }
             set.runs.push(sweep.finished.clone());
         }
+        let planned: usize = experiments.iter().map(|one| one.record.sweeps.len()).sum();
+        set.unfinished = planned - set.runs.len();
 
         for variant in set.variants_beside(&set) {
             let rates = set.runs_of(&variant).flatten();
@@ -170,7 +171,7 @@ impl RunSet {
     /// Whether runs were lossy, but did nothing worse than to duplicate messages.
     pub(super) fn has_only_duplicates(&self) -> bool {
         let worst = StepReport::worst_lossy(self.steps());
-        self.completion.lost_runs.is_empty()
+        self.conclusion.lost_runs.is_empty()
             && worst.is_some_and(|step| step.consumer.has_only_duplicates())
     }
 
@@ -181,7 +182,7 @@ impl RunSet {
         } else {
             "lost, duplicated or reordered"
         };
-        let lost_runs = self.completion.lost_runs.iter();
+        let lost_runs = self.conclusion.lost_runs.iter();
         let mut lines: Vec<_> = lost_runs.map(|run| run.error.clone()).collect();
         for point in self.points_beside(self) {
             let runs = self.at(&point);

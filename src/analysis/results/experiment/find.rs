@@ -5,9 +5,9 @@
 use std::path::Path;
 
 use super::stored::StoredRecords;
-use super::{Completion, Experiment, guess};
+use super::{Experiment, guess};
 use crate::analysis::results::ownership::{places_of_sweeps, rates_in, why_no_results};
-use crate::analysis::{ReadError, Upgrade};
+use crate::analysis::{Conclusion, ReadError, Upgrade};
 use crate::model::record::Record;
 
 /// Which figures a reader can use.
@@ -30,7 +30,7 @@ impl Finder {
         if self.has_figures(&experiments) {
             return Ok(experiments);
         }
-        match Completion::of(&experiments).explanation() {
+        match Conclusion::of_records(&experiments).explanation() {
             Some(reason) => Err(ReadError::NoFinishedRun {
                 directory: directory.to_owned(),
                 reason,

@@ -1,0 +1,233 @@
+//! All that is decided about the results of a report, before any of it is put into words.
+//!
+//! The [`Lead`] says how the runs did. The records can make that worse, and never better. The mark
+//! comes from [`Conclusion::decision`], and the headline from [`Conclusion::statements`].
+
+use super::contest::Contest;
+use super::gates::GateCheck;
+use super::lead::{Lead, Theme};
+use crate::analysis::results::experiment::LostRun;
+use crate::analysis::{Decision, Experiment, Kind, Sweep, Unfinished};
+use crate::model::record::BaselineRecord;
+use crate::model::variant::Variant;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Conclusion {
+    /// Why the results are partial; `None` if every command finished.
+    pub(crate) unfinished: Option<Unfinished>,
+    /// Whether some results are older than the latest command in their directory.
+    pub(crate) is_outdated: bool,
+    /// Whether a record can't be read, so that the other fields may lack something.
+    pub(crate) has_damaged_record: bool,
+    /// The planned variants that have no figures at all.
+    pub(crate) missing_variants: Vec<Variant>,
+
+    pub(crate) lost_runs: Vec<LostRun>,
+    /// Whether every committed message of the shown runs arrived, once and in order.
+    has_delivered_everything: bool,
+
+    /// The checks that decide the mark and the exit code, as far as they aren't clearly met.
+    pub(crate) gates: Vec<GateCheck>,
+    /// The failed checks of benches that are shown only for comparison.
+    pub(crate) reference_gates: Vec<GateCheck>,
+    /// Whether some workload of a bench passes with none of its alternatives at some rate.
+    pub(super) has_failing_rate: bool,
+    has_objective: bool,
+    /// A warning for each check that passes although its run isn't sustained.
+    pub(crate) misleading_passes: Vec<String>,
+    pub(crate) baselines: Vec<BaselineRecord>,
+
+    /// The choices among variants, or among the candidates of a tuning.
+    pub(crate) contests: Vec<Contest>,
+    /// `None` if there are no figures.
+    pub(crate) lead: Option<Lead>,
+}
+
+/// A part of a headline.
+#[derive(Clone, Copy)]
+pub(crate) enum Statement<'a> {
+    Partial,
+    Loss(&'a LostRun),
+    Baseline(&'a BaselineRecord),
+    Gate(&'a GateCheck),
+    /// The finding of this kind of command, such as a capacity.
+    Lead,
+    /// The further findings of this kind, which hold whatever a check says.
+    Facts,
+    /// A rate fails, but the exit code is 0.
+    ChecksStillPass,
+    NothingLost,
+}
+
+impl Conclusion {
+    /// Judges the `sweeps` of a report. `sets` has the experiments of each directory that was given.
+    pub(crate) fn new(sets: &[&[Experiment]], kind: &Kind, sweeps: &[Sweep]) -> Self {
+        let mut conclusion = Self::default();
+        let has_several = sets.iter().map(|set| set.len()).sum::<usize>() > 1;
+        for (index, set) in sets.iter().enumerate() {
+            for experiment in *set {
+                conclusion.add_record(experiment, has_several);
+            }
+            // A comparison is about its second set. Other benches side by side are all references.
+            let is_new_set = matches!(kind, Kind::Comparison(_)) && index + 1 == sets.len();
+            if !kind.is_bench() && !is_new_set {
+                let failed = conclusion.gates.drain(..).filter(|gate| gate.check.fails());
+                conclusion.reference_gates.extend(failed);
+            }
+        }
+        conclusion.has_failing_rate &= kind.is_bench();
+        if sets.len() > 1 {
+            // Such a report compares its directories, so other comparisons matter only if they
+            // failed.
+            conclusion
+                .baselines
+                .retain(|baseline| !baseline.failures().is_empty());
+        }
+
+        conclusion.has_delivered_everything = sweeps.iter().all(Sweep::has_delivered_everything);
+        conclusion.has_objective = sweeps
+            .iter()
+            .any(|sweep| !sweep.context.objective.is_empty());
+        conclusion.contests = match kind {
+            Kind::Variants => Contest::of_variants(sweeps),
+            Kind::Tuning => Vec::from_iter(Contest::of_tuning(sweeps)),
+            _ => Vec::new(),
+        };
+        conclusion.lead = Lead::new(kind, sweeps, &conclusion.contests);
+        conclusion
+    }
+
+    /// The part of a conclusion that needs no arranged sweeps: endings, losses and gates.
+    pub(crate) fn of_records<'a>(experiments: impl IntoIterator<Item = &'a Experiment>) -> Self {
+        let experiments: Vec<_> = experiments.into_iter().collect();
+        let mut conclusion = Self::default();
+        for experiment in &experiments {
+            conclusion.add_record(experiment, experiments.len() > 1);
+        }
+        conclusion
+    }
+
+    fn add_record(&mut self, experiment: &Experiment, is_one_of_several: bool) {
+        if self.unfinished.is_none() {
+            self.unfinished = experiment.unfinished();
+        }
+        self.is_outdated |= experiment.is_outdated;
+        self.has_damaged_record |= !experiment.damage.is_empty();
+        self.missing_variants.extend(experiment.missing_variants());
+        self.lost_runs.extend(experiment.lost_runs());
+        self.baselines.extend(experiment.record.baseline.clone());
+
+        let mut place = String::new();
+        if is_one_of_several {
+            place = format!(" in {}", experiment.directory.display());
+        }
+        self.add_gates(experiment, &place);
+    }
+
+    pub(crate) fn is_partial(&self) -> bool {
+        self.unfinished.is_some()
+    }
+
+    /// Whether the results are known to cover every run that began.
+    fn covers_all_runs(&self) -> bool {
+        !self.is_partial() && self.lost_runs.is_empty() && !self.has_damaged_record
+    }
+
+    /// Why runs have no results, with the error if there was one; `None` if all runs have results.
+    pub(crate) fn explanation(&self) -> Option<String> {
+        if let Some(run) = self.lost_runs.first() {
+            return Some(format!("messages were lost: {}", run.error));
+        }
+        match self.unfinished.as_ref()? {
+            reason @ Unfinished::Failed { error } => Some(format!("{reason}: {error}")),
+            reason => Some(reason.to_string()),
+        }
+    }
+
+    /// The index of the sweep that wins the highest rate with a winner.
+    pub(crate) fn winner(&self) -> Option<usize> {
+        self.contests
+            .iter()
+            .rev()
+            .find_map(|contest| contest.winner)
+    }
+
+    /// The worst of all decisions; `None` for a neutral answer, such as a ranking of sweeps.
+    pub(crate) fn decision(&self) -> Option<Decision> {
+        let mut decisions = Vec::from_iter(self.lead?.decision);
+        decisions.extend(self.gates.iter().map(|gate| gate.check.decision));
+        if self.is_partial() || self.is_outdated || self.has_damaged_record {
+            // The missing runs might have failed.
+            decisions.push(Decision::Undecided);
+        }
+        let has_regression = self
+            .baselines
+            .iter()
+            .any(|baseline| !baseline.failures().is_empty());
+        if has_regression || !self.lost_runs.is_empty() {
+            decisions.push(Decision::Missed);
+        }
+
+        match decisions.into_iter().min() {
+            Some(Decision::Met) if self.has_failing_rate => None,
+            worst => worst,
+        }
+    }
+
+    /// What the headline says, most important first.
+    pub(crate) fn statements(&self) -> Vec<Statement<'_>> {
+        let mut statements = Vec::new();
+        if self.is_partial() || self.is_outdated {
+            statements.push(Statement::Partial);
+        }
+        if let Some(run) = self.lost_runs.first() {
+            statements.push(Statement::Loss(run));
+            return statements;
+        }
+
+        let (passed, failed): (Vec<_>, Vec<_>) = self
+            .baselines
+            .iter()
+            .partition(|baseline| baseline.failures().is_empty());
+        statements.extend(failed.into_iter().map(Statement::Baseline));
+        if let Some(lead) = self.lead {
+            statements.extend(self.statements_on_runs(lead));
+        }
+        if self.covers_all_runs() && self.has_delivered_everything {
+            statements.push(Statement::NothingLost);
+        }
+        statements.extend(passed.into_iter().map(Statement::Baseline));
+        statements
+    }
+
+    /// The lead, behind the worst check unless the lead tells of that check itself.
+    fn statements_on_runs(&self, lead: Lead) -> Vec<Statement<'_>> {
+        // A loss decides the exit code alone.
+        if lead.theme == Theme::Loss {
+            return vec![Statement::Lead];
+        }
+
+        let mut statements = vec![Statement::Lead, Statement::Facts];
+        // A clear miss comes first, and then an undecided check that fails the command.
+        let worst = self
+            .gates
+            .iter()
+            .min_by_key(|gate| (gate.check.decision, !gate.check.fails()));
+        if let Some(gate) = worst {
+            let decision = lead.decision.unwrap_or(Decision::Met);
+            let is_worth_naming = gate.check.fails() || decision == Decision::Met;
+            if decision == Decision::Undecided && gate.check.decision == Decision::Missed {
+                // An undecided lead would contradict a clear miss.
+                statements = vec![Statement::Gate(gate), Statement::Facts];
+            } else if is_worth_naming && lead.failed_rate != Some(gate.rate) {
+                statements.insert(0, Statement::Gate(gate));
+            }
+        }
+
+        let passes = self.has_objective && self.failures().is_empty() && self.covers_all_runs();
+        if passes && self.has_failing_rate {
+            statements.push(Statement::ChecksStillPass);
+        }
+        statements
+    }
+}

@@ -1,0 +1,185 @@
+//! Decides the exit code of a command that has made all of its runs.
+
+use super::compare::fail_on_message;
+use super::contest::Contest;
+use super::variants::one_sweep_for_each;
+use crate::analysis::{Check, Conclusion, Decision, Experiment, misleading_pass};
+use crate::exit::{Exit, Failure};
+use crate::model::groups::loss_cause;
+use crate::model::record::{CommandKind, SweepRecord};
+use crate::model::result::StepReport;
+use crate::model::units::Rate;
+
+/// A check of one run that the exit code depends on.
+#[derive(Clone, Debug)]
+pub(crate) struct GateCheck {
+    /// The name of the run.
+    pub(crate) run: String,
+    pub(crate) rate: Rate,
+    pub(crate) check: Check,
+}
+
+impl GateCheck {
+    /// A line on the check if it fails the command.
+    pub(crate) fn failure(&self) -> Option<String> {
+        Some(format!("{}: {}", self.run, self.check.failure_in_words()?))
+    }
+}
+
+impl Experiment {
+    /// Fails if results are missing, messages were lost, or a gate has failed.
+    pub(crate) fn outcome(&self) -> Result<(), Failure> {
+        if let Some(reason) = self.unfinished() {
+            let directory = self.directory.display();
+            return Err(Failure::runtime(format!(
+                "the results in {directory} are partial, since {reason}; run the command again"
+            )));
+        }
+        if let Some(message) = self.loss() {
+            return Err(Failure {
+                exit: Exit::Lossy,
+                message,
+            });
+        }
+        match self.regression().or_else(|| self.missed_objective()) {
+            Some(message) => Err(Failure {
+                exit: Exit::AssertionFailed,
+                message,
+            }),
+            None => Ok(()),
+        }
+    }
+
+    /// Describes the worst run in which messages were lost, duplicated or reordered.
+    pub(crate) fn loss(&self) -> Option<String> {
+        if let Some(run) = self.lost_runs().into_iter().next() {
+            return Some(run.error);
+        }
+        let mut lossy = Vec::new();
+        for sweep in &self.record.sweeps {
+            let steps = self.finished(sweep).iter().map(|run| &run.result);
+            if let Some(step) = StepReport::worst_lossy(steps) {
+                lossy.push((sweep, step));
+            }
+        }
+        let (sweep, step) = lossy
+            .into_iter()
+            .min_by_key(|(_, step)| step.consumer.has_only_duplicates())?;
+        let reason = loss_cause(&step.consumer, &step.subscriptions);
+        Some(format!("{}: {reason}", sweep.name_of(step.rate)))
+    }
+
+    fn regression(&self) -> Option<String> {
+        fail_on_message(self.record.baseline.as_ref()?.failures())
+    }
+
+    fn missed_objective(&self) -> Option<String> {
+        let goal = if self.record.objective.is_empty() {
+            "is sustained"
+        } else {
+            "meets the objective"
+        };
+        match self.record.command {
+            CommandKind::Bench => match Conclusion::of_records([self]).failures().len() {
+                0 => None,
+                count => Some(format!(
+                    "the objective (--slo, --assert) is missed or undecided: {count} of its \
+                     checks failed"
+                )),
+            },
+            CommandKind::Capacity => {
+                let failed = self.gated().find(|planned| {
+                    self.sweep_of(planned)
+                        .is_none_or(|sweep| sweep.capacity.is_none())
+                })?;
+                let directory = failed.path_in(&self.directory);
+                Some(format!(
+                    "no rate that was tried {goal}; the results are in {}",
+                    directory.display()
+                ))
+            }
+            CommandKind::Tune => {
+                if Contest::of_tuning(&self.sweeps).is_some_and(|contest| contest.winner.is_some())
+                {
+                    return None;
+                }
+                Some(format!(
+                    "no commit interval {goal}; try other --commit-intervals"
+                ))
+            }
+        }
+    }
+
+    fn gated(&self) -> impl Iterator<Item = &SweepRecord> {
+        self.record
+            .sweeps
+            .iter()
+            .filter(|sweep| sweep.variant.is_gated())
+    }
+
+    /// The contests among the finished runs, in which each variant has its worst repetition.
+    fn finished_contests(&self) -> Vec<Contest> {
+        let mut sweeps = Vec::new();
+        for planned in self.gated() {
+            if let Some(sweep) = self.sweep_of(planned)
+                && !sweep.finished.is_empty()
+            {
+                let mut sweep = sweep.clone();
+                sweep.rates = std::mem::take(&mut sweep.finished);
+                sweep.context.variant = planned.variant.clone();
+                sweeps.push(sweep);
+            }
+        }
+        Contest::of_variants(&one_sweep_for_each(sweeps))
+    }
+}
+
+impl Conclusion {
+    /// Checks the runs of a bench. Every run must meet `--assert`. It must also meet `--slo`,
+    /// unless an alternative does so at the same rate. A search has no checks, since it expects
+    /// some runs to fail. `place` follows the name of each run.
+    pub(super) fn add_gates(&mut self, experiment: &Experiment, place: &str) {
+        if experiment.record.command != CommandKind::Bench {
+            return;
+        }
+        let mut failed = experiment.finished_contests();
+        failed.retain(|contest| contest.winner.is_none());
+        self.has_failing_rate |= !failed.is_empty();
+
+        for planned in experiment.gated() {
+            let Some(sweep) = experiment.sweep_of(planned) else {
+                continue;
+            };
+            let context = &sweep.context;
+            let workload = planned.variant.workload();
+            for step in sweep.finished_steps() {
+                let lacks_winner = failed
+                    .iter()
+                    .any(|contest| contest.rate == step.rate && contest.workload == workload);
+                let required = if lacks_winner {
+                    &context.objective
+                } else {
+                    &context.asserted
+                };
+                let run = planned.name_of(step.rate) + place;
+                if let Some(warning) = misleading_pass(required, step) {
+                    self.misleading_passes.push(format!("{run} {warning}"));
+                }
+                for check in context.assess(step).checks_of(required) {
+                    if check.decision != Decision::Met {
+                        self.gates.push(GateCheck {
+                            run: run.clone(),
+                            rate: step.rate,
+                            check: check.clone(),
+                        });
+                    }
+                }
+            }
+        }
+    }
+
+    /// A line for each check that fails the command.
+    pub(crate) fn failures(&self) -> Vec<String> {
+        self.gates.iter().filter_map(GateCheck::failure).collect()
+    }
+}

@@ -1,0 +1,71 @@
+//! Tells up to which rate a sweep passes. A rate passes if it is sustained and meets the objective.
+
+use crate::analysis::{Decision, Sweep};
+use crate::model::result::{Outcome, StepReport};
+use crate::model::units::Rate;
+
+impl Sweep {
+    pub(crate) fn passes_at(&self, rate: Rate) -> bool {
+        self.step(rate)
+            .is_some_and(|step| self.context.assess(step).passes())
+    }
+
+    /// The highest rate up to which all rates pass. A pass above a failure doesn't count.
+    pub(crate) fn highest_passed(&self) -> Option<&StepReport> {
+        let steps = self.steps();
+        steps
+            .take_while(|step| self.context.assess(step).passes())
+            .last()
+    }
+
+    /// The lowest rate that doesn't pass.
+    pub(crate) fn first_failed(&self) -> Option<&StepReport> {
+        self.steps()
+            .find(|step| !self.context.assess(step).passes())
+    }
+
+    /// The rate that this sweep's verdict is about.
+    pub(crate) fn deciding_step(&self) -> &StepReport {
+        self.highest_passed().unwrap_or(self.first())
+    }
+
+    /// Whether this sweep meets the objective up to the rate of `step`. That is undecided if any
+    /// lower rate is.
+    pub(crate) fn decision_up_to(&self, step: &StepReport) -> Decision {
+        let decision = self.context.assess(step).decision();
+        if decision == Decision::Met && self.has_undecided_rate_below(step.rate) {
+            return Decision::Undecided;
+        }
+        decision
+    }
+
+    fn has_undecided_rate_below(&self, rate: Rate) -> bool {
+        self.steps().any(|step| {
+            step.rate < rate && self.context.assess(step).decision() == Decision::Undecided
+        })
+    }
+
+    /// Whether the verdict depends on a bill that omits the requests of polling. Two bills matter:
+    /// the bill of the highest passing rate, and the bill of the next rate if that rate is too
+    /// expensive.
+    pub(crate) fn relies_on_a_bill_without_polls(&self) -> bool {
+        let context = &self.context;
+        if let Some(step) = self.highest_passed()
+            && context.deployment.bill_lacks_polls(step)
+        {
+            return true;
+        }
+        self.first_failed().is_some_and(|step| {
+            context.assess(step).is_too_expensive() && context.deployment.bill_lacks_polls(step)
+        })
+    }
+
+    /// Whether every committed message arrived, once and in order.
+    pub(crate) fn has_delivered_everything(&self) -> bool {
+        self.steps().all(|step| {
+            let outcome = step.verdict.outcome;
+            let is_intact = matches!(outcome, Outcome::Sustained | Outcome::Degrading);
+            is_intact && !step.consumer.lost_is_incomplete()
+        })
+    }
+}
