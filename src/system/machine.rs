@@ -105,11 +105,15 @@ impl MachineLoad {
         self.busy_share >= 0.9 && self.others_share >= 0.5
     }
 
-    /// Whether the processors were busy most of the time, mostly with the bench. The threshold is
-    /// lower than in `is_overloaded_by_others`, because `busy_share` includes the bench's idle
-    /// start and end.
+    /// Whether the roles probably waited for a processor. The threshold is low, because
+    /// `busy_share` includes the bench's idle start and end.
+    pub(crate) fn is_busy(self) -> bool {
+        self.busy_share >= 0.75
+    }
+
+    /// Whether the machine was busy, mostly with the bench.
     pub(crate) fn is_overloaded_by_us(self) -> bool {
-        self.busy_share >= 0.8 && self.busy_share - self.others_share > 0.5
+        self.is_busy() && self.busy_share - self.others_share > 0.5
     }
 }
 

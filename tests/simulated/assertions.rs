@@ -153,7 +153,7 @@ fn the_headline_says_what_decided_the_exit_code() {
     for (bench, words) in [
         (
             passed.exits(0),
-            "but doesn't sustain 4. The checks of --assert still pass",
+            "handlers are too slow for 4. The checks of --assert still pass",
         ),
         (
             failed.exits(4),

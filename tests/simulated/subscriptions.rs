@@ -173,3 +173,21 @@ async fn a_lost_lease_is_reported_with_its_duplicates() {
     );
     assert!(errors.contains("came more than once to"), "{errors}");
 }
+
+#[test]
+fn a_slow_handler_is_not_blamed_on_the_store() {
+    let bench = "bench --duration 10 --commit-interval 100ms --subscription s";
+    let options = [
+        "--rate 200 --work-time-us 10000",
+        "--rates 20,200 --work-time-us 10000",
+        "--rate 200 --vary work-time-us=100,10000",
+    ];
+    for options in options {
+        let verdict = s3mq(&format!("{bench} {options}")).run().exits(0).verdict();
+
+        assert!(
+            verdict.contains("handlers are too slow for 200"),
+            "{verdict}"
+        );
+    }
+}

@@ -88,6 +88,9 @@ fn why_capacity_may_be_higher(
         if context.assess(failed).is_kafka_limited() {
             return Some("beyond it, a quota or s3mq's client may be the limit");
         }
+        if context.assess(failed).has_slow_handlers() {
+            return Some("beyond it, the consumers' handlers are too slow");
+        }
         if context.assess(failed).is_held_back() {
             return Some("beyond it, this machine may be the limit");
         }

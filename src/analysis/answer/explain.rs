@@ -12,6 +12,7 @@ use crate::analysis::judge::contest::Contest;
 use crate::analysis::judge::figure::latency;
 use crate::analysis::{Decision, RunContext, Sweep};
 use crate::cost::{CostDoubt, MonthlyCost};
+use crate::model::cause::Cause;
 use crate::model::result::{Outcome, StepReport};
 use crate::model::store::StoreKind;
 use crate::model::units::grouped;
@@ -61,7 +62,7 @@ impl<'a> Focus<'a> {
         self.explain_with(findings, Relevance::Background);
     }
 
-    /// Like [`Self::explain`]. `other_rates` is the relevance of the side's rates that are neither
+    /// Like [`Self::explain`]. `other_rates` is the relevance of the sweep's rates that are neither
     /// shown nor failed.
     pub(super) fn explain_with(&self, findings: &mut Findings, other_rates: Relevance) {
         self.add_doubts(findings, other_rates);
@@ -80,11 +81,11 @@ impl<'a> Focus<'a> {
 
     /// The subject of a finding about `step`. It names the rate, unless that is the shown rate.
     fn subject(&self, step: &StepReport) -> Subject {
-        let sweep = Subject::from(self.sweep.label());
+        let subject = Subject::from(self.sweep.label());
         if step.rate == self.shown.rate {
-            sweep
+            subject
         } else {
-            sweep.at(step.rate)
+            subject.at(step.rate)
         }
     }
 
@@ -165,14 +166,17 @@ impl<'a> Focus<'a> {
     pub(super) fn explain_latency(&self, findings: &mut Findings) {
         let step = self.shown;
         let context = &self.sweep.context;
-        let subject = self.sweep.label();
+        let mut subject = Subject::from(self.sweep.label());
+        if self.sweep.rates.len() > 1 {
+            subject = subject.at(step.rate);
+        }
         let meets_objective = context.assess(step).passes() && !context.limits(step).is_empty();
 
         if let Some(note) = distant_store_note(step) {
             if meets_objective {
-                findings.details.add_about(subject, note);
+                findings.details.add_about(subject.clone(), note);
             } else {
-                findings.delays.add_about(subject, note);
+                findings.delays.add_about(subject.clone(), note);
             }
         }
 
@@ -192,9 +196,13 @@ impl<'a> Focus<'a> {
             // machine.
             let may_be_overload = is_overloaded && !matches!(cause, Blame::Interval(_));
             if meets_objective || may_be_overload {
-                findings.details.add_about(subject, cause.to_string());
+                findings
+                    .details
+                    .add_about(subject.clone(), cause.to_string());
             } else {
-                findings.delays.add_about(subject, cause.to_string());
+                findings
+                    .delays
+                    .add_about(subject.clone(), cause.to_string());
             }
         }
     }
@@ -306,12 +314,19 @@ fn distant_store_note(step: &StepReport) -> Option<String> {
     ))
 }
 
-/// A caveat if other programs overloaded this machine. A rate that is too expensive gets none,
+/// A caveat if this machine was overloaded. A rate that is too expensive gets none,
 /// because a busy machine can't be the reason for a high bill.
 fn busy_machine_caveat(step: &StepReport, context: &RunContext) -> Option<Caveat> {
     let load = step.machine_load?;
-    if !load.is_overloaded_by_others() || context.assess(step).is_too_expensive() {
+    let assessment = context.assess(step);
+    if assessment.is_too_expensive() {
         return None;
+    }
+    if !load.is_overloaded_by_others() {
+        // A verdict with a slow client gets its caveat from `slow_client_caveat`.
+        let is_only_sign = assessment.is_machine_limited() && !step.verdict.harness_bound;
+        let evidence = format!("its processors were {:.0} % busy", 100.0 * load.busy_share);
+        return is_only_sign.then_some(Caveat::Machine(Some(evidence)));
     }
     Some(Caveat::BusyMachine {
         cpu_percent: 100.0 * load.others_share,
@@ -359,7 +374,14 @@ fn failure_reason(step: &StepReport, context: &RunContext) -> String {
         return format!("{missing} messages did not arrive within --drain-timeout-seconds");
     }
 
-    match context.assess(step).causes.first() {
+    // A busy machine makes transfers slow too, so their speed then explains nothing.
+    let mut assessment = context.assess(step);
+    if assessment.is_machine_limited() && assessment.causes.len() > 1 {
+        assessment
+            .causes
+            .retain(|cause| !matches!(cause, Cause::Bandwidth { .. }));
+    }
+    match assessment.causes.first() {
         Some(cause) => cause.to_string(),
         None => "no reason is known".to_owned(),
     }

@@ -30,6 +30,8 @@ impl ShortRun {
     pub(super) fn new(step: &StepReport, context: &RunContext) -> Option<Self> {
         let assessment = context.assess(step);
         let is_undecided = assessment.decision() == Decision::Undecided;
+        // The advised duration must be longer than this run.
+        let measured_seconds = step.producer.sending_seconds.round() - context.warmup_seconds;
         let mut run = Self::default();
         for &doubt in &assessment.doubts {
             match doubt {
@@ -48,7 +50,7 @@ impl ShortRun {
                 } => {
                     run.add_rough(
                         Some(percentile),
-                        Some(context.duration_to_measure(needs_seconds)),
+                        Some(context.duration_to_measure(needs_seconds.max(measured_seconds))),
                     );
                 }
                 Doubt::TooFewMessages { percentile }

@@ -3,6 +3,8 @@
 use crate::analysis::{Decision, RunContext, Sweep};
 use crate::model::result::{Outcome, StepReport};
 
+pub(super) const SLOW_HANDLERS: &str = "the consumers' handlers are too slow for";
+
 impl Sweep {
     /// Describes up to which rate this sweep passes:
     /// `MinIO sustains 1,000 messages/s, but not 2,000`.
@@ -22,6 +24,8 @@ impl Sweep {
         let failed_rate = failed.rate.grouped();
         if self.decision_up_to(failed) == Decision::Undecided {
             format!("{verdict}, while {failed_rate} is undecided")
+        } else if self.context.assess(failed).has_slow_handlers() {
+            format!("{verdict}, but {SLOW_HANDLERS} {failed_rate}")
         } else if self.context.limits(passed).is_empty() {
             format!("{verdict}, but not {failed_rate}")
         } else if failed.verdict.outcome != Outcome::Sustained {
@@ -38,6 +42,11 @@ impl Sweep {
         if self.context.assess(step).is_inconclusive() {
             let rate = step.rate.grouped();
             return format!("this run doesn't show whether {name} sustains {rate} messages/s");
+        }
+        if self.context.assess(step).has_slow_handlers()
+            && step.verdict.outcome != Outcome::Sustained
+        {
+            return format!("{SLOW_HANDLERS} {} messages/s", step.rate.grouped());
         }
 
         let outcome = failure_phrase(step, &self.context)
@@ -74,6 +83,8 @@ fn failure_phrase(step: &StepReport, context: &RunContext) -> Option<String> {
     let is_cost_limit = limit.max_usd().is_some();
     let phrase = if limit.lacks_messages(step) {
         format!("has had too few messages for {limit:#} at {rate} messages/s")
+    } else if assessment.has_slow_handlers() && !is_cost_limit {
+        format!("misses {limit:#} at {rate} messages/s with slow handlers ({reason})")
     } else if step.verdict.harness_bound && !is_cost_limit {
         format!("misses {limit:#} at {rate} messages/s with a slow client ({reason})")
     } else {

@@ -27,9 +27,6 @@ const PRECISION: f64 = 1.05;
 const STEP_DOWN: f64 = 1.04;
 /// A rate is beyond the capacity once it has failed this many long runs.
 const DECIDING_FAILURES: usize = 3;
-/// The CPU utilization at which producers and consumers are assumed to wait for CPU time. The
-/// utilization is averaged over the whole run, including its idle start and end.
-const BUSY_MACHINE: f64 = 0.75;
 /// The lowest rate that is tried, in messages a second.
 const LOWEST_RATE: f64 = 1.0;
 
@@ -138,14 +135,9 @@ impl Attempt {
         unmet: Option<String>,
         context: &RunContext,
     ) -> Self {
-        // The verdict blames the harness only if there is a backlog. Busy processors raise the
-        // latency well before a backlog forms, so the CPU utilization is checked too.
-        let is_busy = step
-            .machine_load
-            .is_some_and(|load| load.busy_share >= BUSY_MACHINE);
         let is_too_slow = unmet.is_some() && !context.assess(step).is_too_expensive();
         Self {
-            held_back: is_too_slow && (is_busy || context.assess(step).is_held_back()),
+            held_back: is_too_slow && context.assess(step).is_held_back(),
             rate: step.rate,
             seconds,
             verdict: step.verdict.to_string(),

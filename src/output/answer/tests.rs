@@ -671,3 +671,23 @@ fn an_interrupted_run_can_be_the_cheapest_once_it_has_outlasted_a_trial() {
         }
     }
 }
+
+#[test]
+fn a_rate_that_falls_behind_on_busy_processors_is_not_blamed_on_the_store() {
+    for (busy_share, mark) in [(0.5, '✗'), (0.85, '?')] {
+        let answer = first_rate(STORE_SWEEP, |rate| {
+            grow_backlog(rate);
+            rate.result.machine_load = Some(MachineLoad {
+                busy_share,
+                others_share: 0.45,
+            });
+        });
+
+        assert_eq!(answer.mark(), mark, "{answer}");
+        assert_eq!(
+            answer.to_string().contains("85 % busy"),
+            mark == '?',
+            "{answer}"
+        );
+    }
+}

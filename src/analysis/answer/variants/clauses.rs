@@ -1,5 +1,6 @@
 //! The clauses in the headline of a bench with several variants.
 
+use crate::analysis::answer::verdict::SLOW_HANDLERS;
 use crate::analysis::answer::wording::listed;
 use crate::analysis::judge::contest::Contest;
 use crate::analysis::{Decision, Sweep};
@@ -177,6 +178,9 @@ fn sustained_rate(sweep: &Sweep) -> String {
     match sweep.steps().find(|step| !is_sustained(step)) {
         Some(failed) if failed.tentative || sweep.context.assess(failed).is_inconclusive() => {
             format!("{rate} ({} is undecided)", failed.rate.grouped())
+        }
+        Some(failed) if sweep.context.assess(failed).has_slow_handlers() => {
+            format!("{rate} ({SLOW_HANDLERS} {})", failed.rate.grouped())
         }
         None if sweep.rates.len() > 1 => format!("{rate} (the highest rate tried)"),
         _ => rate,

@@ -1,9 +1,13 @@
 //! The causes of a stored verdict, and whether they lie with the store at all.
 
 use crate::analysis::{Assertion, machine_limits};
+use crate::measure::Stage;
 use crate::model::cause::Cause;
+use crate::model::events::SubscriptionSummary;
 use crate::model::result::{Outcome, StepReport};
 use crate::model::role::Kind;
+use crate::system::machine::MachineLoad;
+use s3mq_queue::WaitReason;
 
 /// The causes of a run's verdict. An older result has only reasons in words, so the causes that
 /// readers look for are restored from its other fields.
@@ -51,6 +55,9 @@ pub(super) enum OtherLimit {
     Kafka,
     /// s3mq or its machine.
     Harness,
+    /// The consumers' handlers, which are a part of the workload. A failure is real, but not the
+    /// store's.
+    Handlers,
 }
 
 impl OtherLimit {
@@ -58,18 +65,60 @@ impl OtherLimit {
         if may_fail_for_kafka_limits(objective, step) {
             return Some(Self::Kafka);
         }
-        let is_harness = step.verdict.harness_bound && step.kafka_limits.held_back_ms == 0;
-        is_harness.then_some(Self::Harness)
+        if step.verdict.harness_bound && step.kafka_limits.held_back_ms == 0 {
+            return Some(Self::Harness);
+        }
+        if !is_too_slow(objective, step) {
+            return None;
+        }
+        if has_waited_for_handlers(step) {
+            return Some(Self::Handlers);
+        }
+        step.machine_load
+            .is_some_and(MachineLoad::is_busy)
+            .then_some(Self::Harness)
     }
 
-    /// Whether a failure of this run says nothing about the store or the cluster.
+    /// Whether a failure of this run leaves the objective undecided.
     pub(super) fn excuses(self, outcome: Outcome) -> bool {
-        self == Self::Kafka || has_fallen_behind(outcome)
+        match self {
+            Self::Kafka => true,
+            Self::Harness => has_fallen_behind(outcome),
+            Self::Handlers => false,
+        }
     }
 }
 
 pub(super) fn has_fallen_behind(outcome: Outcome) -> bool {
     matches!(outcome, Outcome::Degrading | Outcome::Collapsed)
+}
+
+/// Whether a run fell behind, or missed a limit other than one on the cost.
+fn is_too_slow(objective: &[Assertion], step: &StepReport) -> bool {
+    let mut limits = objective.iter().filter(|limit| limit.max_usd().is_none());
+    let misses_limit = !step.is_lossy() && limits.any(|limit| limit.failure(step).is_some());
+    misses_limit || has_fallen_behind(step.verdict.outcome)
+}
+
+/// Whether the consumers waited mostly for their handlers, and the delay arose on their side.
+fn has_waited_for_handlers(step: &StepReport) -> bool {
+    let consumer = &step.consumer;
+    let wait = consumer
+        .subscription
+        .as_ref()
+        .and_then(SubscriptionSummary::longest_wait);
+    let slowest = consumer
+        .stages
+        .iter()
+        .max_by(|a, b| a.mean_us.total_cmp(&b.mean_us));
+    // Once the read-ahead is full, a slow handler also delays the discovery of commits.
+    let is_in_consumer = slowest.is_none_or(|row| {
+        matches!(
+            row.stage,
+            Stage::Discovered | Stage::Fetched | Stage::Delivered
+        )
+    });
+    is_in_consumer && matches!(wait, Some(WaitReason::Permits | WaitReason::Keys))
 }
 
 fn may_fail_for_kafka_limits(objective: &[Assertion], step: &StepReport) -> bool {

@@ -107,7 +107,20 @@ impl Assessment {
 
     /// Whether the bottleneck may have been s3mq, its machine or a quota.
     pub(crate) fn is_held_back(&self) -> bool {
-        self.other_limit.is_some()
+        matches!(
+            self.other_limit,
+            Some(OtherLimit::Kafka | OtherLimit::Harness)
+        )
+    }
+
+    /// Whether s3mq or its machine may have been the bottleneck.
+    pub(crate) fn is_machine_limited(&self) -> bool {
+        self.other_limit == Some(OtherLimit::Harness)
+    }
+
+    /// Whether the run fails because the consumers' handlers are too slow.
+    pub(crate) fn has_slow_handlers(&self) -> bool {
+        self.other_limit == Some(OtherLimit::Handlers)
     }
 
     /// Whether the run fails, but might have passed without the limits of Kafka's client or a
