@@ -11,6 +11,7 @@ use super::earlier::{discard_reports, is_foreign};
 use super::{BenchError, Config};
 use crate::analysis::results::ownership::{Origin, SUMMARY};
 use crate::exit::{Exit, Failure};
+use crate::model::groups::loss_cause;
 use crate::model::record::{
     BaselineRecord, CommandKind, ComparisonRecord, Ending, InvocationKey, Record, RunRecord,
     RunState, SweepRecord,
@@ -127,7 +128,11 @@ impl Recorder {
 
     /// Records a result whose files are in place.
     pub(super) fn add_result(&mut self, config: &Config, step: &StepReport) {
-        self.set_run(config, RunRecord::new(step.rate, RunState::Finished));
+        let mut run = RunRecord::new(step.rate, RunState::Finished);
+        if step.is_lossy() {
+            run.loss = Some(loss_cause(&step.consumer, &step.subscriptions).to_string());
+        }
+        self.set_run(config, run);
         let index = self.index_of(config);
         let mut steps = self
             .finished

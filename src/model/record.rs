@@ -44,6 +44,12 @@ impl Record {
         runs.any(|run| run.state == RunState::Lost)
     }
 
+    /// Whether any run had a loss, with or without a result.
+    pub(crate) fn notes_a_loss(&self) -> bool {
+        let mut runs = self.sweeps.iter().flat_map(|sweep| &sweep.runs);
+        self.has_lost_run() || runs.any(|run| run.loss.is_some())
+    }
+
     /// The name that the record's file has now.
     pub(crate) fn file_name(&self) -> &'static str {
         if self.has_results() {
@@ -117,6 +123,12 @@ impl SweepRecord {
             .any(|run| run.rate == rate && run.state == state)
     }
 
+    /// Whether a rate has run, and each of its runs has finished.
+    pub(crate) fn has_only_finished(&self, rate: Rate) -> bool {
+        let mut runs = self.runs.iter().filter(|run| run.rate == rate);
+        self.has_run(rate, RunState::Finished) && runs.all(|run| run.state == RunState::Finished)
+    }
+
     /// Names one of the runs in a message: `run 2, rate 500 (100 ms)`.
     pub(crate) fn name_of(&self, rate: Rate) -> String {
         let name = self.variant.qualify(&format!("rate {rate}"));
@@ -135,6 +147,9 @@ pub(crate) struct RunRecord {
     /// What went wrong, in the states `failed` and `lost`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) error: Option<String>,
+    /// What a finished run has lost, duplicated or reordered. It counts even if the result is deleted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) loss: Option<String>,
 }
 
 impl RunRecord {
@@ -143,6 +158,7 @@ impl RunRecord {
             rate,
             state,
             error: None,
+            loss: None,
         }
     }
 }

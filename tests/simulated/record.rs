@@ -257,3 +257,71 @@ fn a_baseline_matches_variants_by_value() {
     let lacking = old.then(&format!("{gated} --vary message-size=1KB,2KB"));
     lacking.exits(2).complains(&["lacks message-size=100B"]);
 }
+
+/// Deletes the results of the rate 40 from all five repetitions in a directory.
+fn prune(bench: &Finished, directory: &str) {
+    for repetition in 1..=5 {
+        fs::remove_file(bench.path(&format!("{directory}/{repetition}/40.json"))).unwrap();
+    }
+}
+
+#[test]
+fn a_rate_may_be_deleted_from_both_sides_of_a_comparison() {
+    let sweep = format!("{BENCH} --rates 20,40 --repeat 5 --output-dir");
+    let compare = "compare old new --fail-on p50>50%";
+    let bench = s3mq(&format!("{sweep} old")).run();
+    bench.then(&format!("{sweep} new")).exits(0);
+
+    prune(&bench, "new");
+    bench.then(compare).exits(4);
+
+    prune(&bench, "old");
+    let passed = bench.then(compare);
+    let warning = "warning: the result of run 1, rate 40 was deleted";
+    passed.check(passed.exits(0).stderr.contains(warning), warning);
+    assert!(
+        !bench
+            .then("report new")
+            .verdict()
+            .contains("nothing was lost")
+    );
+}
+
+#[test]
+fn deleting_a_lossy_result_does_not_hide_the_loss() {
+    let sweep = format!("{BENCH} --rates 20,40 --repeat 5 --faults faults.toml");
+    let rule = "[[rule]]\nmethod = 'GET'\nkey = '*40/*.parquet'\naction = 'status'\nstatus = 404";
+    let bench = with_faults(&sweep, rule);
+    assert_eq!(states(bench.exits(3)), ["finished"; 10]);
+
+    prune(&bench, "benchmark-results");
+
+    bench
+        .then("compare benchmark-results benchmark-results --fail-on p50>50%")
+        .exits(3);
+    assert!(
+        bench
+            .then("report")
+            .verdict()
+            .contains("messages were lost")
+    );
+}
+
+#[test]
+fn a_copy_with_the_files_of_an_earlier_moment_reads_as_finished() {
+    let bench = s3mq(&format!("{BENCH} --rate 20")).run();
+    let mut running = bench.exits(0).json(RECORD);
+    running["ending"].take();
+    running["sweeps"][0]["runs"][0]["state"] = "running".into();
+    fs::write(
+        bench.path("benchmark-results/bench.partial"),
+        running.to_string(),
+    )
+    .unwrap();
+    fs::write(bench.path("benchmark-results/20.csv.partial"), "").unwrap();
+
+    let report = bench.then("report");
+
+    assert_eq!(report.marked_headline(), bench.marked_headline());
+    assert_eq!(report.complaints(), [""; 0]);
+}

@@ -108,8 +108,8 @@ impl Conclusion {
     }
 
     fn add_record(&mut self, experiment: &Experiment, is_one_of_several: bool) {
-        if self.unfinished.is_none() {
-            self.unfinished = experiment.unfinished();
+        if self.have_all_finished() {
+            self.unfinished = experiment.unfinished().or(self.unfinished.take());
         }
         self.is_outdated |= experiment.is_outdated;
         self.has_damaged_record |= !experiment.damage.is_empty();
@@ -122,6 +122,11 @@ impl Conclusion {
             place = format!(" in {}", experiment.directory.display());
         }
         self.add_gates(experiment, &place);
+    }
+
+    /// Whether every command has made all its runs, even if results were deleted afterwards.
+    pub(crate) fn have_all_finished(&self) -> bool {
+        matches!(self.unfinished, None | Some(Unfinished::Deleted { .. }))
     }
 
     pub(crate) fn is_partial(&self) -> bool {

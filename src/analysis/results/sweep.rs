@@ -69,7 +69,10 @@ impl Sweep {
         planned: &SweepRecord,
         upgrade: Upgrade,
     ) -> Result<Option<Self>, ReadError> {
-        let files = RateFile::all_in(directory);
+        let mut files = RateFile::all_in(directory);
+        // A copy of the directory may still have the partial files of runs that finished later.
+        files.retain(|file| !(file.is_partial && planned.has_only_finished(file.rate)));
+
         let mut finished = Vec::new();
         let mut interrupted = None;
         for file in files

@@ -7,7 +7,7 @@ use crate::cli::flags::stored_results;
 use crate::cli::storage::StorageArgs;
 use crate::compat::formats::upgrade;
 use crate::exit::{Exit, Failure};
-use crate::output::console::{eprint_wrapped, print_verbatim};
+use crate::output::console::{eprint_warning, eprint_wrapped, print_verbatim};
 use crate::output::{findings, markdown};
 
 /// Compare two sets of runs: which figures are better, worse, or indistinguishable
@@ -109,6 +109,9 @@ pub(super) fn compare(
     render: fn(&Comparison) -> String,
 ) -> Result<Comparison, Failure> {
     let comparison = Comparison::new(before, after, limits).map_err(Failure::usage_from)?;
+    if let Some(warning) = after.deletion_warning().or(before.deletion_warning()) {
+        eprint_warning(&warning);
+    }
     print_verbatim(render(&comparison).trim_end());
     // The first failure goes into the command's error.
     for failure in comparison.failures.iter().skip(1) {

@@ -91,9 +91,12 @@ impl Comparison {
         }
     }
 
-    /// Fails the comparison if a new command didn't finish, or may not have.
+    /// Fails the comparison if a new command didn't finish, or may not have. A deleted rate is
+    /// accepted here, since it has failed already if the old runs have it.
     fn check_commands_finished(&mut self, after: &RunSet) {
-        if let Some(reason) = &after.conclusion.unfinished {
+        if let Some(reason) = &after.conclusion.unfinished
+            && !after.conclusion.have_all_finished()
+        {
             self.failures
                 .push(format!("the new runs are partial, since {reason}"));
         } else if after.conclusion.has_damaged_record {

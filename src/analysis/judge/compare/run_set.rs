@@ -7,7 +7,8 @@ use super::point::{is_run_of, variants_beside};
 use super::{Point, is_mixed};
 use crate::analysis::results::settings::{differing_settings, display_name, refit_note};
 use crate::analysis::{
-    Conclusion, Experiment, Figures, Finder, RateResult, ReadError, Settings, Sweep, Upgrade,
+    Conclusion, Experiment, Figures, Finder, RateResult, ReadError, Settings, Sweep, Unfinished,
+    Upgrade,
 };
 use crate::model::result::{Outcome, RunInfo, StepReport};
 use crate::model::units::Rate;
@@ -106,6 +107,16 @@ impl RunSet {
         let variants = self.variants_beside(self);
         let counts = variants.iter().map(|variant| self.runs_of(variant).count());
         counts.min().unwrap_or(0)
+    }
+
+    /// A warning if a result of this set was deleted.
+    pub(crate) fn deletion_warning(&self) -> Option<String> {
+        match &self.conclusion.unfinished {
+            Some(reason @ Unfinished::Deleted { .. }) => {
+                Some(format!("{reason}, so it isn't compared"))
+            }
+            _ => None,
+        }
     }
 
     /// What each run was made with.

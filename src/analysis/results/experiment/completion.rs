@@ -16,8 +16,12 @@ pub(crate) enum Unfinished {
         error: String,
     },
     NoEnding,
-    /// The record doesn't say why a run has no result. The user may have deleted it.
+    /// The record doesn't say why a run has no result.
     MissingResult {
+        run: String,
+    },
+    /// The command finished, but a result has since been deleted or replaced.
+    Deleted {
         run: String,
     },
 }
@@ -30,11 +34,12 @@ impl fmt::Display for Unfinished {
             Self::Failed { .. } => f.write_str("the command failed"),
             Self::NoEnding => f.write_str("the command was killed or is still running"),
             Self::MissingResult { run } => write!(f, "{run} has no finished result"),
+            Self::Deleted { run } => write!(f, "the result of {run} was deleted"),
         }
     }
 }
 
-/// A run that found a loss, and ended without a result.
+/// A run that found a loss, and has no result.
 #[derive(Clone, Debug)]
 pub(crate) struct LostRun {
     pub(crate) rate: Rate,
@@ -57,15 +62,20 @@ impl Experiment {
         if self.sweeps.iter().any(|sweep| sweep.has_interrupted_run) {
             return Some(Unfinished::Interrupted);
         }
+        let mut deleted = None;
         for sweep in &self.record.sweeps {
-            for run in &sweep.runs {
-                if !self.has_result(sweep, run.rate) && run.state != RunState::Lost {
-                    let run = sweep.name_of(run.rate);
+            for planned in &sweep.runs {
+                if self.has_result(sweep, planned.rate) || planned.state == RunState::Lost {
+                    continue;
+                }
+                let run = sweep.name_of(planned.rate);
+                if planned.state != RunState::Finished {
                     return Some(Unfinished::MissingResult { run });
                 }
+                deleted.get_or_insert(Unfinished::Deleted { run });
             }
         }
-        None
+        deleted
     }
 
     fn has_result(&self, sweep: &SweepRecord, rate: Rate) -> bool {
@@ -96,11 +106,18 @@ impl Experiment {
     pub(crate) fn lost_runs(&self) -> Vec<LostRun> {
         let mut lost = Vec::new();
         for sweep in &self.record.sweeps {
-            for run in sweep.runs.iter().filter(|run| run.state == RunState::Lost) {
+            for run in &sweep.runs {
+                let error = match &run.loss {
+                    Some(loss) if !self.has_result(sweep, run.rate) => {
+                        format!("{}: {loss}", sweep.name_of(run.rate))
+                    }
+                    _ if run.state == RunState::Lost => run.error.clone().unwrap_or_default(),
+                    _ => continue,
+                };
                 lost.push(LostRun {
                     rate: run.rate,
                     variant: sweep.variant.clone(),
-                    error: run.error.clone().unwrap_or_default(),
+                    error,
                 });
             }
         }

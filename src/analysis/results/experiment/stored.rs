@@ -49,6 +49,14 @@ impl StoredRecords {
                 }
             }
         }
+        // A copy that was made during a command and again afterwards has both of its records.
+        let with_results = stored.records.iter().filter(|record| record.has_results());
+        let later: Vec<_> = with_results
+            .map(|record| record.invocation.clone())
+            .collect();
+        stored.records.retain(|record| {
+            record.has_results() || record.has_lost_run() || !later.contains(&record.invocation)
+        });
         stored
             .records
             .sort_by_key(|record| Reverse(record.invocation.order));
