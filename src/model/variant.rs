@@ -8,11 +8,13 @@ use serde::{Deserialize, Serialize};
 
 use super::config::CommitInterval;
 use super::result::TransportKind;
-use super::units::{parse_bytes, parse_count, parse_ms};
+use super::units::{Seconds, parse_bytes, parse_count, parse_ms, parse_number};
 
 pub(crate) const COMMIT_INTERVAL: &str = "commit-interval";
 pub(crate) const GROUP_COMMIT: &str = "group-commit";
 pub(crate) const TRANSPORT: &str = "transport";
+/// The options that take seconds, although their names don't say so.
+const DURATIONS: [&str; 3] = ["duration", "retention", "consumer-pause"];
 
 /// The value of one varied option.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
@@ -26,17 +28,15 @@ pub(crate) struct VariedOption {
 /// Two spellings of a value are equal, such as `1KB` and `1000B`, or `1s` and `1000ms`.
 impl PartialEq for VariedOption {
     fn eq(&self, other: &Self) -> bool {
-        let is_same_quantity = self.quantity().is_some() && self.quantity() == other.quantity();
-        self.name == other.name && (self.value == other.value || is_same_quantity)
+        self.name == other.name && (self.value == other.value || self.meaning() == other.meaning())
     }
 }
 
-/// A value that is a number.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Quantity {
-    /// A count, a size in bytes, or a number whose unit only the option knows.
-    Count(u64),
-    Milliseconds(u64),
+/// What a value stands for, however it is spelled.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Meaning<'a> {
+    Quantity(u128),
+    Text(&'a str),
 }
 
 impl VariedOption {
@@ -55,15 +55,29 @@ impl VariedOption {
         Self::new(TRANSPORT, &transport.to_string())
     }
 
-    pub(crate) fn quantity(&self) -> Option<Quantity> {
-        let text = &self.value;
-        let has_unit = text.ends_with(char::is_alphabetic);
-        if has_unit && let Ok(ms) = parse_ms(text) {
-            return Some(Quantity::Milliseconds(ms));
+    /// The value in millionths of its option's unit; `None` if it isn't a number.
+    pub(crate) fn quantity(&self) -> Option<u128> {
+        let text = self.value.as_str();
+        let whole = |count: u64| u128::from(count) * 1_000_000;
+        let fractional = |number: f64| (number * 1e6).round() as u128;
+        // Only the option tells whether `2m` is two minutes or two million.
+        let exact = if self.name == COMMIT_INTERVAL || self.name.ends_with("-ms") {
+            parse_ms(text).ok().map(whole)
+        } else if DURATIONS.contains(&self.name.as_str()) || self.name.ends_with("-seconds") {
+            text.parse().ok().map(Seconds::as_f64).map(fractional)
+        } else {
+            parse_count(text).or(parse_bytes(text).ok()).map(whole)
+        };
+        exact.or(parse_number(text)
+            .filter(|number| *number >= 0.0)
+            .map(fractional))
+    }
+
+    pub(crate) fn meaning(&self) -> Meaning<'_> {
+        match self.quantity() {
+            Some(quantity) => Meaning::Quantity(quantity),
+            None => Meaning::Text(&self.value),
         }
-        parse_count(text)
-            .or(parse_bytes(text).ok())
-            .map(Quantity::Count)
     }
 
     /// The value as tables and charts show it.
@@ -199,4 +213,27 @@ pub(crate) fn distinct<T: PartialEq>(items: impl IntoIterator<Item = T>) -> Vec<
         }
     }
     distinct
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_sort_by_what_they_mean_to_their_option() {
+        for (name, values) in [
+            ("retention", ["2m", "3600", "7d"]),
+            ("compression-ratio", ["1", "1.5", "4"]),
+            ("keys", ["900k", "2m", "3000000"]),
+            ("message-size", ["900", "1KB", "1KiB"]),
+            ("ack-interval-ms", ["500", "1s", "1500"]),
+        ] {
+            let quantities = values.map(|value| VariedOption::new(name, value).quantity().unwrap());
+
+            assert!(
+                quantities.is_sorted_by(|a, b| a < b),
+                "{name}: {quantities:?}"
+            );
+        }
+    }
 }

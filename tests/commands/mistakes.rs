@@ -150,3 +150,17 @@ fn a_misread_list_or_a_shortened_name_gets_a_hint() {
     ];
     snapshot!(plans.map(|plan| plan.run().stderr));
 }
+
+#[test]
+fn varied_values_get_the_warnings_and_the_hints_of_their_options() {
+    let too_many: Vec<_> = (1..=10_000).map(|number| number.to_string()).collect();
+    let flags = [
+        "--vary=keys=100, 2,500, 7,500",
+        "--vary=message-size=32,64,128KB",
+        "--vary=retention=1d,14,30",
+        "--vary=commit-interval=1,5",
+        "--producers=1,4",
+        &format!("--vary=keys={}", too_many.join(",")),
+    ];
+    snapshot!(flags.map(|flag| s3mq("plan --rate 10").arg(flag).run().stderr));
+}

@@ -33,7 +33,7 @@ pub(crate) struct Args {
     lake_path: Option<LakePath>,
 
     /// Delete all of s3mq's queues below this prefix of the bucket, including real ones
-    #[arg(long, value_name = "PREFIX")]
+    #[arg(long, value_name = "PREFIX", conflicts_with = "lake_path")]
     prefix: Option<Prefix>,
 
     /// Delete what a bench with this --run and its workers left in the bucket, except the results

@@ -11,9 +11,11 @@ use super::definition::{RENAMED_OPTIONS, variable_of};
 use super::given_options::{GivenOptions, OptionOrigin, OptionValues, option_values};
 use super::options::{command_in, name_in, option_named};
 use super::values::is_destination;
+use super::vary::{VARY, can_vary, takes_a_list};
 use crate::analysis::Assertion;
 use crate::cli::storage;
-use crate::model::units::parse_number;
+use crate::model::units::{parse_count, parse_number};
+use crate::model::variant::distinct;
 use crate::output::console::eprint_warning;
 use s3mq_queue::command::user_text::path_warning;
 
@@ -90,10 +92,15 @@ fn option_for_list(error: &clap::Error, command: &Command) -> Option<String> {
     let usage = error.get(ContextKind::InvalidArg)?.to_string();
     let name = name_in(usage.split(' ').next()?)?;
     let plural = format!("{name}s");
-    if value.contains(',') && option_named(command, &plural).is_some() {
+    if !value.contains(',') {
+        return None;
+    }
+    if option_named(command, &plural).is_some() {
         return Some(format!("--{plural}"));
     }
-    None
+    option_named(command, VARY)?;
+    let needs_vary = can_vary(option_named(command, name)?) && !takes_a_list(name);
+    needs_vary.then(|| format!("--vary {name}={value}"))
 }
 
 /// The name that the user probably meant by the word that clap has `rejected`.
@@ -250,20 +257,49 @@ pub(super) fn warn_of_misread_lists(given: &GivenOptions) {
         let name = option.get_long().unwrap_or_default();
         let text = values.join(",");
         let is_interval = name.starts_with("commit-interval");
-        if (name == "rates" || name == "commit-intervals")
-            && let Some(number) = grouped_item(&text)
-        {
-            eprint_warning(&format!(
-                "--{name} reads {number} as several values, since every comma separates two; \
-                 write {} if you mean one",
-                number.replace(',', "")
-            ));
+        if name == "rates" || name == "commit-intervals" {
+            warn_of_grouped_item(&format!("--{name}"), &text);
         }
         if is_interval && let Some(sum) = text.split(',').find(|item| has_several_durations(item)) {
             eprint_warning(&format!(
                 "--{name} adds up '{sum}' to one interval; separate several intervals with commas"
             ));
         }
+    }
+}
+
+/// Warns of values in the `list` of `--vary` that probably mean something else.
+pub(super) fn warn_of_varied_list(name: &str, list: &str) {
+    let flag = format!("--vary {name}");
+    warn_of_grouped_item(&flag, list);
+
+    let items: Vec<_> = list.split(',').map(str::trim).collect();
+    let has_unit = |item: &str| {
+        item.starts_with(|c: char| c.is_ascii_digit())
+            && parse_number(item).is_none()
+            && parse_count(item).is_none()
+    };
+    let bare = items
+        .iter()
+        .find(|item| parse_number(item).is_some_and(|number| number > 0.0));
+    if let Some(bare) = bare
+        && let Some(last) = items.last().filter(|item| has_unit(item))
+    {
+        eprint_warning(&format!(
+            "{flag}: the unit of {last} doesn't apply to {bare}; give each value its unit"
+        ));
+    } else if let Some(last) = items.last() {
+        warn_of_missing_unit(&flag, last);
+    }
+}
+
+fn warn_of_grouped_item(flag: &str, list: &str) {
+    if let Some(number) = grouped_item(list) {
+        eprint_warning(&format!(
+            "{flag} reads {number} as several values, since every comma separates two; write {} \
+             if you mean one",
+            number.replace(',', "")
+        ));
     }
 }
 
@@ -292,8 +328,13 @@ pub(crate) fn short_retention_without_unit(matches: &ArgMatches) -> Option<f64> 
     (seconds < 3_600.0).then_some(seconds)
 }
 
-pub(super) fn warn_of_short_retention(matches: &ArgMatches) {
-    if let Some(number) = short_retention_without_unit(matches) {
+pub(super) fn warn_of_short_retention(given: &GivenOptions) {
+    let commands = given
+        .combinations
+        .iter()
+        .filter_map(|one| one.matches.subcommand());
+    let numbers = commands.filter_map(|(_, matches)| short_retention_without_unit(matches));
+    for number in distinct(numbers) {
         eprint_warning(&format!(
             "--retention {number} has no unit, so messages expire after {number} seconds; write \
              {number}s, {number}h or {number}d"

@@ -1,6 +1,7 @@
 //! `--vary OPTION=VALUE,VALUE`. Each combination of the values becomes ordinary flags, and the
 //! command line is parsed once for each. So every option keeps its own parser and its own rules.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::path::Path;
 
@@ -16,9 +17,9 @@ use super::options::{command_in, conflict, name_in, option_named};
 use super::{mistakes, with_flags};
 use crate::exit::Failure;
 use crate::model::kafka::Property;
-use crate::model::variant::{COMMIT_INTERVAL, TRANSPORT, Variant, VariedOption, distinct};
+use crate::model::variant::{COMMIT_INTERVAL, TRANSPORT, Variant, VariedOption};
 
-const VARY: &str = "vary";
+pub(super) const VARY: &str = "vary";
 /// More combinations are probably a mistake, and would fit no table or chart.
 const MAX_VARIANTS: usize = 64;
 
@@ -57,7 +58,12 @@ pub(crate) fn option() -> Arg {
         .help(help)
 }
 
-fn can_vary(option: &Arg) -> bool {
+/// Whether the option takes a list itself, and the bench makes a variant of each item.
+pub(super) fn takes_a_list(name: &str) -> bool {
+    matches!(name, COMMIT_INTERVAL | TRANSPORT)
+}
+
+pub(super) fn can_vary(option: &Arg) -> bool {
     let name = option.get_long().unwrap_or_default();
     let heading = option.get_help_heading().unwrap_or_default();
     VARIABLE_OPTIONS.contains(&name)
@@ -246,16 +252,28 @@ fn variable_option<'a>(command: &'a Command, name: &str) -> Result<&'a Arg, Stri
 /// The choices that a `list` of values gives. An error is worded to follow the option's name.
 fn choices_of(option: &Arg, list: &str, given: &GivenOptions) -> Result<Vec<Choice>, String> {
     let name = option.get_long().unwrap_or_default();
-    let options = distinct(
-        list.split(',')
-            .map(|text| VariedOption::new(name, text.trim())),
-    );
-    let values: Vec<_> = options.iter().map(|option| option.value.as_str()).collect();
+    let options: Vec<_> = list
+        .split(',')
+        .map(|text| VariedOption::new(name, text.trim()))
+        .collect();
+    let mut meanings = BTreeSet::new();
+    let mut values = Vec::new();
+    for option in &options {
+        if meanings.insert(option.meaning()) {
+            values.push(option.value.as_str());
+        }
+    }
+    if values.len() > MAX_VARIANTS {
+        return Err(format!(
+            "has {} values, and a bench runs at most {MAX_VARIANTS} variants; give fewer",
+            values.len()
+        ));
+    }
     for value in &values {
         check_item(name, value)?;
     }
-    // These two options take lists themselves, and the bench makes a variant of each item.
-    if matches!(name, COMMIT_INTERVAL | TRANSPORT) {
+    mistakes::warn_of_varied_list(name, list);
+    if takes_a_list(name) {
         let flags = flags_of_value(option, &Value::from(values))?;
         return Ok(vec![Choice {
             flags,

@@ -1,6 +1,8 @@
 //! Expands the options of a command into its variants: each combination of `--vary`, on each
 //! transport, with each commit interval.
 
+use std::collections::HashMap;
+
 use clap::FromArgMatches;
 
 use super::SetupArgs;
@@ -63,6 +65,8 @@ impl SetupArgs {
 /// The variants of `bench` or `plan`, each once.
 pub(super) fn expand(given: &GivenOptions) -> Result<Vec<VariantArgs>, Failure> {
     let mut variants: Vec<VariantArgs> = Vec::new();
+    // The keys are in lower case, since some file systems ignore case.
+    let mut by_directory = HashMap::new();
     for combination in &given.combinations {
         let Some((_, matches)) = combination.matches.subcommand() else {
             continue;
@@ -74,8 +78,10 @@ pub(super) fn expand(given: &GivenOptions) -> Result<Vec<VariantArgs>, Failure> 
                 let position = given.varied.iter().position(|name| *name == option.name);
                 position.unwrap_or(usize::MAX)
             });
-            if variants.iter().all(|known| known.variant != next.variant) {
-                check_directory(&next.variant, &variants)?;
+            let directory = next.variant.directory().to_ascii_lowercase();
+            let earlier = by_directory.insert(directory, next.variant.clone());
+            if earlier.as_ref() != Some(&next.variant) {
+                check_directory(&next.variant, earlier)?;
                 variants.push(next);
             }
         }
@@ -86,20 +92,19 @@ pub(super) fn expand(given: &GivenOptions) -> Result<Vec<VariantArgs>, Failure> 
     Ok(variants)
 }
 
-/// Fails unless `variant` can have a directory of its own, even where names ignore case.
-fn check_directory(variant: &Variant, others: &[VariantArgs]) -> Result<(), Failure> {
+/// Fails unless `variant` can have a directory of its own. `owner` is the variant that has
+/// that directory already.
+fn check_directory(variant: &Variant, owner: Option<Variant>) -> Result<(), Failure> {
     let directory = variant.directory();
     if directory.len() > MAX_DIRECTORY_BYTES {
         return Err(Failure::usage(format!(
             "--vary: {variant} is too long for the name of a directory; give shorter values"
         )));
     }
-    for VariantArgs { variant: other, .. } in others {
-        if other.directory().eq_ignore_ascii_case(&directory) {
-            return Err(Failure::usage(format!(
-                "--vary: {other} and {variant} would share the directory {directory}; leave one out, or rename it"
-            )));
-        }
+    if let Some(other) = owner {
+        return Err(Failure::usage(format!(
+            "--vary: {other} and {variant} would share the directory {directory}; leave one out, or rename it"
+        )));
     }
     Ok(())
 }
