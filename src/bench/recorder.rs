@@ -49,6 +49,7 @@ impl Recorder {
             objective: config.info.objective.clone(),
             asserted: config.info.asserted.clone(),
             baseline,
+            dropped_settings: Vec::new(),
             sweeps: Vec::new(),
             ending: None,
         };
@@ -180,6 +181,10 @@ impl Recorder {
             run.state = RunState::Failed;
             run.error = Some((self.redact)(&error.to_string()));
         }
+    }
+
+    pub(crate) fn set_dropped_settings(&mut self, clauses: &[String]) {
+        self.record.dropped_settings = clauses.to_vec();
     }
 
     pub(crate) fn set_comparison(&mut self, comparison: ComparisonRecord) {

@@ -22,6 +22,9 @@ pub(crate) struct Record {
     pub(crate) asserted: Vec<String>,
     /// The comparison with earlier results; null without `--baseline`.
     pub(crate) baseline: Option<BaselineRecord>,
+    /// The settings of a `--config` file or a variable that the command didn't use, in words.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) dropped_settings: Vec<String>,
     /// One sweep for each variant and repetition, or for each candidate of `tune`.
     pub(crate) sweeps: Vec<SweepRecord>,
     /// Null if the command is still running, or was killed.

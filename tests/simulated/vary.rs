@@ -158,3 +158,27 @@ fn a_plan_covers_all_variants() {
     let plan = s3mq("plan --rate 1k --vary message-size=100B,10KB --vary retention=1d,7d").run();
     snapshot!([plan.exits(0).transcript()]);
 }
+
+#[test]
+fn a_command_that_drops_a_varied_setting_says_what_it_uses_instead() {
+    let axis = "message-size=1KB,10KB";
+    let clause = "varies message-size, but this command uses only its default (17,";
+    for command in [
+        "plan --rate 40 --vary producers=1,2",
+        "bench --rate 40 --vary producers=1,2",
+        "capacity --max-rate 40",
+        "tune --rate 40 --commit-intervals 100",
+    ] {
+        let with_file = s3mq(&format!("{command} --duration 2 --config a.toml"));
+        fs::write(with_file.path("a.toml"), format!("vary = ['{axis}']")).unwrap();
+        let with_variable = s3mq(&format!("{command} --duration 2")).env("S3MQ_VARY", axis);
+
+        for finished in [with_file.run(), with_variable.run()] {
+            finished.check(finished.stderr.contains(clause), "the warning");
+            finished.check(
+                finished.stdout.replace("\n  ", " ").contains(clause),
+                "the answer",
+            );
+        }
+    }
+}

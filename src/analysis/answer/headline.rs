@@ -50,6 +50,9 @@ impl Findings {
         }
 
         let conditions = &mut self.conditions;
+        for clause in &conclusion.dropped_settings {
+            conditions.add(clause);
+        }
         if conclusion
             .baselines
             .iter()

@@ -21,6 +21,8 @@ pub(crate) struct Conclusion {
     pub(crate) has_damaged_record: bool,
     /// The planned variants that have no figures at all.
     pub(crate) missing_variants: Vec<Variant>,
+    /// The settings of a file or a variable that the commands didn't use, as clauses.
+    pub(crate) dropped_settings: Vec<String>,
 
     pub(crate) lost_runs: Vec<LostRun>,
     /// Whether every committed message of the shown runs arrived, once and in order.
@@ -114,6 +116,8 @@ impl Conclusion {
         self.is_outdated |= experiment.is_outdated;
         self.has_damaged_record |= !experiment.damage.is_empty();
         self.missing_variants.extend(experiment.missing_variants());
+        self.dropped_settings
+            .extend_from_slice(&experiment.record.dropped_settings);
         self.lost_runs.extend(experiment.lost_runs());
         self.baselines.extend(experiment.record.baseline.clone());
 

@@ -60,6 +60,24 @@ pub(super) struct FileOptions {
     pub(super) flags: Vec<String>,
     /// The names of the options that only the file gives.
     pub(super) names: Vec<String>,
+    /// All entries of the file, including those that this command doesn't use.
+    entries: BTreeMap<String, Value>,
+}
+
+impl FileOptions {
+    pub(super) fn value_of(&self, name: &str) -> Option<&Value> {
+        self.entries
+            .get(name)
+            .or(self.entries.get(&name.replace('-', "_")))
+    }
+
+    /// The strings of an entry that has one string or a list.
+    pub(super) fn texts_of(&self, name: &str) -> Vec<&str> {
+        match self.value_of(name) {
+            Some(Value::Array(items)) => items.iter().filter_map(Value::as_str).collect(),
+            other => Vec::from_iter(other.and_then(Value::as_str)),
+        }
+    }
 }
 
 /// Reads the `--config` file of a command line, if it names one.
@@ -88,7 +106,9 @@ pub(super) fn read(line: &[OsString], definition: &Command) -> Result<FileOption
         command,
         given: matches,
     };
-    let flags = given_file::read("--config", file.path, |text| file.flags(text))?;
+    let (flags, entries) = given_file::read("--config", file.path, |text| {
+        Ok::<_, String>((file.flags(text)?, read_toml(text)?))
+    })?;
 
     // `--kafka-config` may be both in the file and on the command line. In that case it is not
     // recorded as coming from the file.
@@ -97,7 +117,11 @@ pub(super) fn read(line: &[OsString], definition: &Command) -> Result<FileOption
         .filter_map(|flag| name_in(flag))
         .map(str::to_owned)
         .collect();
-    Ok(FileOptions { flags, names })
+    Ok(FileOptions {
+        flags,
+        names,
+        entries,
+    })
 }
 
 /// A `--config` file, and the command line that it adds options to.

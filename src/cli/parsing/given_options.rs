@@ -32,6 +32,8 @@ pub(crate) struct GivenOptions {
     pub(crate) varied: Vec<String>,
     /// The options for each combination of the varied values. Without `--vary`, there is one.
     pub(crate) combinations: Vec<Combination>,
+    /// A clause for each setting of the file or of a variable that the command doesn't use.
+    pub(crate) dropped: Vec<String>,
 }
 
 impl GivenOptions {
@@ -49,6 +51,7 @@ impl GivenOptions {
             from_file: from_file.to_vec(),
             varied: Vec::new(),
             combinations: Vec::new(),
+            dropped: Vec::new(),
         })
     }
 
@@ -113,7 +116,7 @@ impl OptionValues<'_> {
     }
 
     /// Formats the option and its values as shell-quoted flags.
-    fn flags(&self) -> Vec<String> {
+    pub(super) fn flags(&self) -> Vec<String> {
         let name = self.name();
         if is_switch(self.option) {
             return vec![format!("--{name}")];

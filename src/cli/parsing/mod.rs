@@ -2,6 +2,7 @@
 
 pub(super) mod config_file;
 pub(super) mod definition;
+mod dropped;
 pub(super) mod file_marks;
 pub(super) mod given_options;
 pub(super) mod help;
@@ -51,7 +52,11 @@ pub(super) fn parse_command(typed: &[OsString]) -> Result<Job, Failure> {
     };
     given.varied = variation.names();
     given.combinations = combinations;
+    given.dropped = dropped::dropped_settings(&given, &file);
 
+    for clause in &given.dropped {
+        console::eprint_warning(clause);
+    }
     mistakes::warn_of_misreadings(typed, &definition);
     mistakes::warn_of_odd_paths(&given);
     mistakes::warn_of_misread_lists(&given);

@@ -27,6 +27,8 @@ pub(crate) struct PlanAnswer<'a> {
     pub(crate) ranked: Vec<PlannedRate<'a>>,
     /// Without dollars, the answer gives only the requests.
     pub(crate) shows_dollars: bool,
+    /// The settings of a file or a variable that the plan didn't use, as clauses.
+    pub(crate) dropped_settings: &'a [String],
 }
 
 impl<'a> PlanAnswer<'a> {
@@ -45,6 +47,7 @@ impl<'a> PlanAnswer<'a> {
             all,
             ranked,
             shows_dollars: true,
+            dropped_settings: &[],
         })
     }
 
@@ -175,6 +178,9 @@ impl<'a> PlanAnswer<'a> {
     /// What each variant means for the objective, and why it isn't compared with Kafka.
     fn warnings(&self) -> Vec<String> {
         let mut list = FindingList::<String>::default();
+        for clause in self.dropped_settings {
+            list.add(clause);
+        }
         for forecast in &self.forecasts {
             let name = forecast.plan.variant.to_string();
             list.add_about(Some(name.as_str()), forecast.clause());

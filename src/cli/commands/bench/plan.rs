@@ -55,6 +55,7 @@ pub(crate) fn plan(args: PlanArgs, given: &GivenOptions) -> Result<Exit, Failure
             "a plan is about Delta tables; give --transport delta",
         ));
     };
+    answer.dropped_settings = &given.dropped;
     setup.warn_of_repeated_rows();
     warn_of_kafkas_codec(&setup);
     if let Some(file) = &chart {

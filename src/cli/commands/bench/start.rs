@@ -26,7 +26,7 @@ use crate::model::config::{CommitInterval, MAX_LOCAL_PROCESSES};
 use crate::model::record::{BaselineRecord, CommandKind};
 use crate::model::result::TransportKind;
 use crate::model::run::RunSettings;
-use crate::output::console::{print_wrapped, reserve_stdout_for_json};
+use crate::output::console::{eprint_warning, print_wrapped, reserve_stdout_for_json};
 use crate::output::{lock_directory, prepare_directory};
 use crate::system::signals;
 use crate::transport::Transport;
@@ -54,6 +54,11 @@ impl Setup {
         let cluster = args.transport.cluster()?;
         self.check_each(VariantSetup::check_limits)?;
         self.warn_of_repeated_rows();
+        if args.output.keep_data && self.on_delta().count() > 1 {
+            eprint_warning(
+                "the variants reuse their queues, so --keep-data keeps only the last variant's messages",
+            );
+        }
         let remote = args.remote_store()?;
 
         let output_lock = claim_output_dir(&args.output.output_dir)?;
@@ -63,6 +68,7 @@ impl Setup {
         let stop = signals::stop_token()?;
         self.assign_invocation();
         let mut recorder = self.begin_record(purpose).map_err(BenchError::Results)?;
+        recorder.set_dropped_settings(&given.dropped);
 
         let connecting = self.connect_all(remote, cluster, given, &stop);
         let connections = match Box::pin(connecting).await {

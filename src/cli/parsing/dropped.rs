@@ -1,0 +1,75 @@
+//! Finds the settings of a `--config` file or a variable that a command doesn't use, although they
+//! would change its answer.
+
+use clap::Arg;
+
+use super::config_file::FileOptions;
+use super::definition::variable_of;
+use super::given_options::{GivenOptions, option_values};
+use super::options::option_named;
+use super::vary::VARY;
+use crate::cli::storage::variable;
+use crate::model::variant::COMMIT_INTERVAL;
+
+/// The options that a search doesn't take, although a reader might believe that they held.
+const BENCH_OPTIONS: [&str; 3] = ["repeat", "baseline", "fail-on"];
+
+/// A clause for each dropped setting.
+pub(super) fn dropped_settings(given: &GivenOptions, file: &FileOptions) -> Vec<String> {
+    let command = given.command.get_name();
+    let mut clauses = Vec::new();
+    if !matches!(command, "bench" | "plan" | "capacity" | "tune") {
+        return clauses;
+    }
+
+    let vary_variable = variable_of(VARY);
+    for axis in file.texts_of(VARY) {
+        clauses.extend(dropped_axis(axis, "the --config file", given));
+    }
+    if let Some(axis) = variable(&vary_variable) {
+        clauses.extend(dropped_axis(&axis, &vary_variable, given));
+    }
+
+    for name in BENCH_OPTIONS {
+        let is_set = file.value_of(name).is_some() || variable(&variable_of(name)).is_some();
+        if is_set && option_named(&given.command, name).is_none() {
+            clauses.push(format!("`{name}` is ignored, since only a bench takes it"));
+        }
+    }
+    clauses
+}
+
+/// Says what the command uses instead of an `OPTION=LIST`; `None` if it varies that option.
+fn dropped_axis(axis: &str, source: &str, given: &GivenOptions) -> Option<String> {
+    let (name, _) = axis.split_once('=')?;
+    let option = option_named(&given.command, name.trim().trim_start_matches('-'))?;
+    let name = option.get_long()?;
+    let is_tuned = given.command.get_name() == "tune" && name == COMMIT_INTERVAL;
+    if is_tuned || given.varied.iter().any(|varied| varied == name) {
+        return None;
+    }
+    let used = used_value(option, given);
+    Some(format!(
+        "{source} varies {name}, but this command uses only {used}"
+    ))
+}
+
+fn used_value(option: &Arg, given: &GivenOptions) -> String {
+    for own in option_values(&given.matches, &given.command) {
+        if own.option == option && !own.values.is_empty() {
+            return own.flags().join(" ");
+        }
+    }
+    // Only the help knows a default that is worked out after parsing.
+    let help = option
+        .get_help()
+        .map(ToString::to_string)
+        .unwrap_or_default();
+    match help
+        .split_once("[default: ")
+        .and_then(|(_, rest)| rest.split_once(']'))
+    {
+        Some((default, _)) => format!("its default ({default})"),
+        None => "its default".to_owned(),
+    }
+}
