@@ -182,3 +182,18 @@ fn a_command_that_drops_a_varied_setting_says_what_it_uses_instead() {
         }
     }
 }
+
+#[test]
+fn the_headline_names_a_difference_only_beyond_the_noise() {
+    let bench = "bench --duration 30 --rate 100 --store-model s3-standard --commit-interval 100ms";
+
+    let polls = s3mq(&format!(
+        "{bench} --poll fixed --vary poll-interval-ms=10,2000"
+    ))
+    .run();
+    let seeds = s3mq(&format!("{bench} --vary seed=1,2")).run();
+
+    let words = "times as high with “poll-interval-ms=2000” as with “poll-interval-ms=10”";
+    polls.check(polls.verdict().contains(words), words);
+    seeds.check(!seeds.stdout.contains("times as"), "no difference");
+}

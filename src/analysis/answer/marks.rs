@@ -1,7 +1,5 @@
 //! Formats figures with their uncertainty: the mark `~`, and confidence intervals.
 
-use std::ops::RangeInclusive;
-
 use crate::analysis::RunContext;
 use crate::analysis::judge::assessment::percentile_doubt;
 use crate::analysis::judge::figure::{Figure, Unit, latency};
@@ -73,51 +71,5 @@ pub(crate) fn interval_in_words(bounds: &Bounds) -> String {
         (low, Some(high)) => format!("{} to {}", time(low), time(high)),
         (0, None) => "unknown".to_owned(),
         (low, None) => format!("{} or more", time(low)),
-    }
-}
-
-/// Whether two runs' confidence intervals of a percentile overlap, so that their difference may be
-/// chance.
-pub(crate) fn intervals_overlap(a: &StepReport, b: &StepReport, percentile: f64) -> bool {
-    let Some(a) = closed_interval_us(a, percentile) else {
-        return false;
-    };
-    let Some(b) = closed_interval_us(b, percentile) else {
-        return false;
-    };
-    a.start() <= b.end() && b.start() <= a.end()
-}
-
-/// The confidence interval of a percentile; `None` if its lower bound is unknown. A missing upper
-/// bound is inferred by mirroring the lower bound around the measured value, on a logarithmic
-/// scale. Otherwise a short run's interval would overlap that of every slower run.
-fn closed_interval_us(step: &StepReport, percentile: f64) -> Option<RangeInclusive<u64>> {
-    let bounds = step.bounds(percentile)?;
-    let seconds = Figure::Percentile(percentile).value(step).ok()?;
-    if bounds.low_us == 0 {
-        return None;
-    }
-    let high_us = match bounds.high_us {
-        Some(high_us) => high_us,
-        None => ((seconds * 1e6).powi(2) / bounds.low_us as f64) as u64,
-    };
-    Some(bounds.low_us..=high_us)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::analysis::fixtures::with_p99;
-
-    #[test]
-    fn runs_whose_intervals_overlap_differ_by_noise() {
-        let (bounded, open) = (with_p99(200, 250, Some(300)), with_p99(200, 250, None));
-        let slower = with_p99(290, 330, None);
-        assert!(
-            intervals_overlap(&bounded, &slower, 99.0)
-                && intervals_overlap(&slower, &bounded, 99.0)
-        );
-        assert!(intervals_overlap(&open, &slower, 99.0));
-        assert!(!intervals_overlap(&open, &with_p99(320, 330, None), 99.0));
     }
 }

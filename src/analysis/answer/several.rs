@@ -7,15 +7,11 @@ use super::table::Row;
 use super::verdict::success_phrase;
 use super::wording::{both_names, place_and_duration};
 use super::{Body, KeyFigure, Table};
-use crate::analysis::answer::marks::intervals_overlap;
+use crate::analysis::judge::difference::{DIFFERENT_RATIO, intervals_overlap};
 use crate::analysis::judge::figure::Figure;
 use crate::analysis::judge::lead::Lead;
 use crate::analysis::{Comparison, Decision, Sweep};
-use crate::model::result::StepReport;
 use crate::model::units::Rate;
-
-/// Two single runs count as different if one p99 is at least this many times the other.
-const DIFFERENT_P99_RATIO: f64 = 1.1;
 
 impl Body {
     /// Counts the repeated `runs` that pass. `focus` is on the worst of them.
@@ -195,7 +191,7 @@ fn ranking_by_p99(passing: &[&Sweep], rate: Rate) -> Option<String> {
     let (best_p99, best) = ranked.first()?;
     let (second_p99, second) = ranked.get(1)?;
     let both = both_names(&best.name, &second.name);
-    let is_different = second_p99 / best_p99 >= DIFFERENT_P99_RATIO;
+    let is_different = second_p99 / best_p99 >= DIFFERENT_RATIO;
     let clause = if !is_different {
         format!("{both} have about the same p99")
     } else if intervals_overlap(best.step(rate)?, second.step(rate)?, 99.0) {

@@ -5,13 +5,12 @@ use super::explain::{Focus, Relevance};
 use super::finding_list::Subject;
 use super::findings::Findings;
 use super::{Body, NO_OBJECTIVE};
-use crate::analysis::answer::marks::intervals_overlap;
+use crate::analysis::Sweep;
 use crate::analysis::answer::notes::obstacles;
 use crate::analysis::judge::contest::Contest;
-use crate::analysis::{Decision, Sweep};
+use crate::analysis::judge::difference::intervals_overlap;
 use crate::cost::{Change, expense};
 use crate::model::config::CommitInterval;
-use crate::model::result::Outcome;
 
 impl Body {
     pub(super) fn of_tuning(focus: &Focus, sweeps: &[Sweep], contest: &Contest) -> Self {

@@ -3,8 +3,11 @@
 use crate::analysis::answer::verdict::SLOW_HANDLERS;
 use crate::analysis::answer::wording::listed;
 use crate::analysis::judge::contest::Contest;
+use crate::analysis::judge::difference::Difference;
+use crate::analysis::judge::figure::Figure;
 use crate::analysis::{Decision, Sweep};
 use crate::model::result::{Outcome, StepReport};
+use crate::model::units::Rate;
 use crate::model::variant::{COMMIT_INTERVAL, TRANSPORT, distinct};
 
 /// A headline lists at most this many cases. If there are more, only the table has them all.
@@ -185,4 +188,33 @@ fn sustained_rate(sweep: &Sweep) -> String {
         None if sweep.rates.len() > 1 => format!("{rate} (the highest rate tried)"),
         _ => rate,
     }
+}
+
+/// Says what the varied options change at a rate: the latency, and the cost if it is shown.
+pub(super) fn difference_clauses(sweeps: &[&Sweep], rate: Rate) -> Vec<String> {
+    let find = |figure| Difference::find(figure, sweeps, rate);
+    let mut differences =
+        Vec::from_iter(find(Figure::Percentile(99.0)).or(find(Figure::Percentile(50.0))));
+    if sweeps[0].context.shows_dollars() {
+        differences.extend(find(Figure::Cost));
+    }
+
+    let mut at_rate = String::new();
+    if sweeps[0].rates.len() > 1 {
+        at_rate = format!(" at {}/s", rate.grouped());
+    }
+    let mut clauses = Vec::new();
+    for Difference {
+        figure,
+        lowest,
+        highest,
+        ratio,
+    } in differences
+    {
+        clauses.push(format!(
+            "{figure}{at_rate} is {ratio:.1} times as high with “{}” as with “{}”",
+            highest.name, lowest.name
+        ));
+    }
+    clauses
 }

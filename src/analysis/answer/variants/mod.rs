@@ -2,7 +2,7 @@
 
 mod clauses;
 
-use self::clauses::{objective_clause, sustained_clause};
+use self::clauses::{difference_clauses, objective_clause, sustained_clause};
 use super::explain::{Focus, Relevance, store_conditions};
 use super::finding_list::Subject;
 use super::money::CostFinding;
@@ -38,6 +38,12 @@ impl Body {
             {
                 body.example_programs = context.example_programs(chosen.shown);
             }
+        }
+        // The headline has room for one difference.
+        let mut differences = difference_clauses(&gated, chosen.shown.rate).into_iter();
+        body.facts.extend(differences.next());
+        for clause in differences {
+            body.findings.hints.add(clause);
         }
         body.show_figures_of(chosen, sweeps);
 
