@@ -69,7 +69,7 @@ fn print_answer(experiment: &Experiment, results: &ResultSet) -> bool {
     }
     print_verbatim(&format!(
         "\n{}",
-        short_answer(&answer, report.ok().as_deref())
+        short_answer(&answer, results, report.ok().as_deref())
     ));
     true
 }

@@ -40,6 +40,7 @@ fn aligned_within(
     let layout = Layout {
         optional_columns,
         left_aligned_columns: &[],
+        name_columns: 1,
         max_width,
     };
     let table = layout.render(&cells);
@@ -63,6 +64,8 @@ pub(super) struct Layout<'a> {
     /// The columns to leave out, in this order, while the table is too wide.
     pub(super) optional_columns: &'a [&'a str],
     pub(super) left_aligned_columns: &'a [&'a str],
+    /// The number of leading columns that name the rows.
+    pub(super) name_columns: usize,
     pub(super) max_width: usize,
 }
 
@@ -105,19 +108,17 @@ impl Layout<'_> {
         }
     }
 
-    /// Groups the columns into blocks that fit the width. Each block repeats the first column,
-    /// which names the rows, and takes a second column even if that doesn't fit.
+    /// Groups the columns into blocks that fit the width. Each block repeats the columns that name
+    /// the rows, and takes one more column even if that doesn't fit.
     fn split_into_blocks<'a>(&self, columns: &[Column<'a>]) -> Vec<Vec<Column<'a>>> {
-        let Some((&first_column, other_columns)) = columns.split_first() else {
-            return Vec::new();
-        };
+        let (names, other_columns) = columns.split_at(self.name_columns.min(columns.len()));
         let mut blocks = Vec::new();
-        let mut block = vec![first_column];
+        let mut block = names.to_vec();
         for &column in other_columns {
             let fits = line_width(&block) + GAP.len() + column.width <= self.max_width;
-            if !fits && block.len() > 1 {
+            if !fits && block.len() > names.len() {
                 blocks.push(block);
-                block = vec![first_column];
+                block = names.to_vec();
             }
             block.push(column);
         }

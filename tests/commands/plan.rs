@@ -175,3 +175,11 @@ fn a_lone_producer_is_not_told_to_use_group_commit() {
     let advice = "(--producers 1 --group-commit=false)";
     plan.exits(0).check(plan.stdout.contains(advice), advice);
 }
+
+#[test]
+fn each_block_of_a_wide_table_names_its_variants() {
+    let varied = "--vary producers=3,4 --vary data-compression=none,zstd --compression-ratio 4";
+    snapshot!([transcript(&format!(
+        "--rate 1k --retention 1d --commit-interval 500ms {varied}"
+    ))]);
+}

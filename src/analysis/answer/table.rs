@@ -5,11 +5,13 @@ use crate::analysis::judge::figure::{Figure, latency};
 use crate::analysis::judge::lead::Theme;
 use crate::analysis::{CatchUp, Kind, ResultSet, RunContext, Sweep};
 use crate::cost::{MonthlyCost, Stored};
+use crate::model::amounts::three_digits;
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;
 use crate::model::variant::{
     COMMIT_INTERVAL, GROUP_COMMIT, Variant, VariedOption, distinct, varied_names,
 };
+use crate::model::workload::STAMP_BYTES;
 
 const RATE_HEADING: &str = "rate/s";
 
@@ -18,12 +20,15 @@ const RATE_HEADING: &str = "rate/s";
 pub(crate) struct Table {
     pub(crate) head: Vec<String>,
     pub(crate) rows: Vec<Vec<String>>,
+    /// The number of leading columns that say which run a row is about.
+    pub(crate) name_columns: usize,
 }
 
 /// A row in which each cell carries the heading of its column.
 #[derive(Default)]
 pub(super) struct Row {
     cells: Vec<Cell>,
+    name_cells: usize,
 }
 
 struct Cell {
@@ -37,6 +42,11 @@ impl Row {
             heading: heading.to_owned(),
             text,
         });
+    }
+
+    /// Marks the cells so far as those that say which run the row is about.
+    pub(super) fn end_names(&mut self) {
+        self.name_cells = self.cells.len();
     }
 
     /// Adds a cell for each of the varied options called `names`.
@@ -66,11 +76,15 @@ impl Table {
 
         let mut table = Self {
             head: Vec::new(),
+            name_columns: 0,
             rows: vec![Vec::new(); rows.len()],
         };
         for (column, cell) in first_row.cells.iter().enumerate() {
             if rows.iter().all(|row| row.cells[column].text.is_empty()) {
                 continue;
+            }
+            if column < first_row.name_cells {
+                table.name_columns += 1;
             }
             table.head.push(cell.heading.clone());
             for (texts, row) in table.rows.iter_mut().zip(&rows) {
@@ -85,6 +99,7 @@ impl Table {
         if self.head.iter().any(|heading| heading == RATE_HEADING) {
             return;
         }
+        self.name_columns += 1;
         self.head.insert(0, RATE_HEADING.to_owned());
         for row in &mut self.rows {
             row.insert(0, rate.grouped());
@@ -139,7 +154,11 @@ struct Columns<'a> {
     /// Whether the bench has turned group commit on for some variants, without varying it.
     shows_group_commit: bool,
     has_several_rates: bool,
+    /// Whether the messages are more than their timestamps.
+    shows_throughput: bool,
     shows_dollars: bool,
+    /// What follows each amount in all of several rows, and so stands in the heading instead.
+    common_prices: Option<String>,
     percentiles: Vec<f64>,
     /// The percentile whose confidence interval is shown: the highest that an objective limits, or
     /// else the p99.
@@ -166,10 +185,24 @@ impl<'a> Columns<'a> {
                 .iter()
                 .map(|(sweep, _)| sweep.context.has_group_commit()),
         );
+        let mut prices = distinct(
+            steps
+                .iter()
+                .map(|(sweep, step)| prices_suffix(step, &sweep.context)),
+        );
+        let common_prices = if prices.len() == 1 && steps.len() > 1 {
+            prices.pop()
+        } else {
+            None
+        };
         Self {
             kind,
             shows_group_commit: group_commits.len() > 1 && !varied_names.contains(&GROUP_COMMIT),
             varied_names,
+            shows_throughput: steps
+                .iter()
+                .any(|(sweep, _)| sweep.info().message.bytes() != STAMP_BYTES),
+            common_prices,
             has_several_rates: rates.len() > 1,
             shows_dollars: steps.iter().any(|(sweep, _)| sweep.context.shows_dollars()),
             percentiles,
@@ -193,6 +226,11 @@ impl<'a> Columns<'a> {
         if self.has_several_rates {
             row.push(RATE_HEADING, step.rate.grouped());
         }
+        row.end_names();
+        if self.shows_throughput {
+            let megabytes = step.rate.per_second() * sweep.info().mean_message_bytes() / 1e6;
+            row.push("MB/s", throughput_cell(megabytes));
+        }
 
         for &percentile in &self.percentiles {
             row.push(&format!("p{percentile}"), percentile_cell(step, percentile));
@@ -208,7 +246,14 @@ impl<'a> Columns<'a> {
         let objective = sweep.context.assess(step).objective_word();
         row.push_optional("objective", objective.map(str::to_owned));
         if self.shows_dollars {
-            row.push_optional("a month", cost_cell(step, &sweep.context));
+            let cost = cost_cell(step, &sweep.context);
+            match &self.common_prices {
+                Some(prices) => row.push_optional(&format!("a month{prices}"), cost),
+                None => row.push_optional(
+                    "a month",
+                    cost.map(|cost| cost + &prices_suffix(step, &sweep.context)),
+                ),
+            }
         } else {
             push_resources(&mut row, step, &sweep.context);
         }
@@ -234,6 +279,13 @@ fn push_resources(row: &mut Row, step: &StepReport, context: &RunContext) {
     row.push_optional("bytes kept", kept.map(Stored::size));
     row.push_optional("objects/month", growth.map(Stored::count));
     row.push_optional("bytes/month", growth.map(Stored::size));
+}
+
+fn throughput_cell(megabytes: f64) -> String {
+    if megabytes < 0.1 {
+        return format!("{megabytes:.3}");
+    }
+    three_digits(megabytes)
 }
 
 /// A percentile, marked `~` if the run is too short for it, or a dash if it is unknown.
@@ -278,9 +330,13 @@ fn cost_cell(step: &StepReport, context: &RunContext) -> Option<String> {
         return context.kafka_cost(step).map(|cost| cost.to_string());
     }
 
-    let mut cell = MonthlyCost::of_run(step).to_string();
-    if !context.deployment.is_billed {
-        cell += &format!(" at {} prices", context.price_list());
+    Some(MonthlyCost::of_run(step).to_string())
+}
+
+/// Names the prices, if they aren't those of the store that was measured.
+fn prices_suffix(step: &StepReport, context: &RunContext) -> String {
+    if context.deployment.is_billed || !step.has_store() {
+        return String::new();
     }
-    Some(cell)
+    format!(" at {} prices", context.price_list())
 }

@@ -68,7 +68,7 @@ pub(super) async fn run(mut args: Args) -> Result<Exit, Failure> {
                 output.display()
             ));
         }
-        print_verbatim(&short_answer(&answer, Some(&output)));
+        print_verbatim(&short_answer(&answer, &results, Some(&output)));
     }
     Ok(Exit::Ok)
 }

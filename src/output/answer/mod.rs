@@ -7,9 +7,9 @@ use std::path::Path;
 
 use super::table::Layout;
 use super::wrap::{terminal_width, wrapped};
-use crate::analysis::{Answer, MAX_NAME_CHARS, PlanAnswer, Table};
+use crate::analysis::{Answer, MAX_NAME_CHARS, PlanAnswer, ResultSet, Table};
 
-/// The limits of a short answer, without the rows of its table.
+/// The limits of a short answer, without the rows of its table and the line on CSV files.
 const MAX_LINES: usize = 12;
 const MAX_COLUMNS: usize = 100;
 
@@ -27,7 +27,7 @@ const OPTIONAL_COLUMNS: [&str; 13] = [
     "bytes/month",
     "bytes kept",
     "requests/s",
-    "objective",
+    "MB/s",
 ];
 /// Columns of words are aligned left, while figures are aligned right.
 const WORD_COLUMNS: [&str; 6] = [
@@ -44,12 +44,28 @@ pub(super) fn text_width() -> usize {
     terminal_width(std::io::stdout()).min(MAX_COLUMNS)
 }
 
-/// The verdict, the table, the caveats and remarks, and where the `report` is.
-pub(crate) fn short_answer(answer: &Answer, report: Option<&Path>) -> String {
-    render(answer, report, text_width())
+/// The verdict, the table, the caveats and remarks, and where the files are.
+pub(crate) fn short_answer(answer: &Answer, results: &ResultSet, report: Option<&Path>) -> String {
+    let mut files = Vec::from_iter(csv_line(results));
+    files.extend(report.map(|file| format!("Report: {}", file.display())));
+    render(answer, &files, text_width())
 }
 
-fn render(answer: &Answer, report: Option<&Path>, width: usize) -> String {
+/// Names the files with the latency percentiles; `None` if no run has finished.
+fn csv_line(results: &ResultSet) -> Option<String> {
+    let sweeps = &results.sweeps;
+    let mut finished = sweeps.iter().flat_map(|sweep| &sweep.finished);
+    let first = finished.next()?.file.with_extension("csv");
+    let has_more = finished.next().is_some() || results.shows_worst_runs();
+    let others = if has_more {
+        ", and one for each other run"
+    } else {
+        ""
+    };
+    Some(format!("CSV: {}{others}", first.display()))
+}
+
+fn render(answer: &Answer, files: &[String], width: usize) -> String {
     let verdict = format!("{} {}", answer.mark(), answer.headline());
     let sentences = answer.sentences();
     let caveats = sentences.caveats;
@@ -65,10 +81,7 @@ fn render(answer: &Answer, report: Option<&Path>, width: usize) -> String {
     for sentence in caveats.iter().chain(&remarks) {
         closing_lines.push(wrapped(sentence, width));
     }
-    if let Some(file) = report {
-        closing_lines.push(format!("Report: {}", file.display()));
-    }
-
+    closing_lines.extend_from_slice(files);
     lay_out(&verdict, answer.table.clone(), closing_lines, width)
 }
 
@@ -116,6 +129,7 @@ fn table_lines(table: Table, max_width: usize) -> Vec<String> {
     let layout = Layout {
         optional_columns: &OPTIONAL_COLUMNS,
         left_aligned_columns: &WORD_COLUMNS,
+        name_columns: table.name_columns.max(1),
         max_width,
     };
     layout.render(&rows).lines

@@ -4,8 +4,7 @@ use std::path::PathBuf;
 
 use super::*;
 use crate::analysis::{
-    Comparison, Conclusion, Found, Kind, RateResult, ResultSet, RunContext, RunSet, Sentences,
-    Sweep, Unfinished,
+    Comparison, Found, Kind, RateResult, ResultSet, RunSet, Sentences, Sweep, Unfinished,
 };
 use crate::compat::formats::upgrade;
 use crate::cost::{Deployment, MonthlyCost, Stored};
@@ -63,10 +62,10 @@ fn as_intervals(mut sweeps: Vec<Sweep>) -> Vec<Sweep> {
 fn within_limits(answer: &Answer) -> String {
     let text = render(
         answer,
-        Some(Path::new("benchmark-results/report.html")),
+        &["Report: benchmark-results/report.html".to_owned()],
         MAX_COLUMNS,
     );
-    let narrow = render(answer, None, 80);
+    let narrow = render(answer, &[], 80);
     assert!(
         narrow.lines().all(|line| line.chars().count() <= 80),
         "too wide for 80 columns:\n{narrow}"
@@ -105,8 +104,9 @@ fn within_limits(answer: &Answer) -> String {
 
 /// The answer for a reference sweep's first rate after a `change`.
 fn first_rate(sweep: usize, change: impl Fn(&mut RateResult)) -> Answer {
-    let mut sweep = changed(&reference().sweeps[sweep], "", change);
+    let mut sweep = reference().sweeps[sweep].clone();
     sweep.rates.truncate(1);
+    let sweep = changed(&sweep, "", change);
     ResultSet::concluded(Kind::Sweep, vec![sweep], &[])
         .answer()
         .unwrap()
@@ -492,7 +492,7 @@ fn even_a_crowded_answer_says_what_kafkas_estimate_is_for() {
         }
     });
 
-    let text = render(&answer, None, MAX_COLUMNS).replace("\n  ", " ");
+    let text = render(&answer, &[], MAX_COLUMNS).replace("\n  ", " ");
 
     assert!(text.contains("(tuned) to $"), "{text}");
     assert!(text.contains("uncompressed, kept for"), "{text}");

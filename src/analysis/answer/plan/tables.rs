@@ -5,7 +5,7 @@ use crate::analysis::answer::table::{Row, Table};
 use crate::cost::{Cheaper, ClusterName};
 use crate::model::amounts::{dollars, dollars_between};
 use crate::model::cost::bill::Bill;
-use crate::model::variant::varied_names;
+use crate::model::variant::{GROUP_COMMIT, distinct, varied_names};
 
 /// The cells of one side.
 #[derive(Default)]
@@ -81,6 +81,11 @@ fn requests_usd(bill: &Bill) -> f64 {
 pub(super) fn of_rates(all: &[PlannedRate]) -> Table {
     let names = varied_names(all.iter().map(|planned| &planned.plan.variant));
     let has_average = all.iter().any(|planned| planned.is_billed_at_average());
+    let group_commits = distinct(
+        all.iter()
+            .map(|planned| planned.plan.info.run.has_group_commit),
+    );
+    let shows_group_commit = group_commits.len() > 1 && !names.contains(&GROUP_COMMIT);
     let mut sorted = all.to_vec();
     sorted.sort_by_key(|planned| planned.rate.rate);
 
@@ -89,7 +94,14 @@ pub(super) fn of_rates(all: &[PlannedRate]) -> Table {
         let costs = &planned.rate.costs;
         let mut row = Row::default();
         row.push_variant(&names, &planned.plan.variant);
+        if shows_group_commit {
+            row.push(
+                GROUP_COMMIT,
+                planned.plan.info.run.has_group_commit.to_string(),
+            );
+        }
         row.push("rate/s", planned.rate.rate.grouped());
+        row.end_names();
         if has_average {
             row.push("billed/s", costs.store.rate.grouped());
         }

@@ -62,8 +62,8 @@ fn bill_marks(run: &Run) -> Ruling {
 fn p99_marks(run: &Run) -> Ruling {
     let shown = &run.shown;
     require_mark("progress", &shown.progress, r"sustained.*, p99 (~)?\d")?;
-    // The answer's table has p99 in its second column.
-    let second_cell = r"p50 +p99 .*\n *~?[\d.,]+ \S+ +(~)?\d";
+    // The answer's table has p99 after p50, which may follow the MB/s.
+    let second_cell = r"p50 +p99 .*\n *(?:[\d.]+  +)?~?[\d.,]+ \S+ +(~)?\d";
     require_mark("answer", &shown.answer, second_cell)?;
     if run.reported.number("/result/consumer/latency/count") < MESSAGES_FOR_P99 {
         return Ok(());
