@@ -122,7 +122,7 @@ fn a_price_file_replaces_the_assumptions_of_kafkas_estimate() {
 }
 
 #[test]
-fn the_chosen_rate_is_named_once_in_a_chart_of_two_sides() {
+fn the_chosen_rate_has_rings_in_a_chart_of_two_sides() {
     let reference = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/results/reference");
     // A rate is chosen only if the store is surely cheaper than the broker.
     let report = s3mq("report -o page.html copy/delta copy/kafka");
@@ -139,15 +139,11 @@ fn the_chosen_rate_is_named_once_in_a_chart_of_two_sides() {
     }
     let report = report.run();
     let page = report.exits(0).read("page.html");
-    // The chart's picture comes first, and draws each label twice to give it a halo.
+    // The chart's picture comes first.
     let (picture, _) = page.split_once("</template>").unwrap();
     report.check(
         picture.matches(r#"class="pin chosen""#).count() == 2,
         "not a ring for each side",
-    );
-    report.check(
-        picture.matches(">250,000/s</text>").count() == 2,
-        "not one label",
     );
 }
 

@@ -175,13 +175,17 @@ impl FindingList<Caveat> {
         sentences
     }
 
-    /// The caveats for the report, each with its evidence. Short runs share one sentence, since a
-    /// command has only one `--duration`.
+    /// The caveats for the report, each with its evidence. Caveats of one kind share a sentence,
+    /// except that every loss is named.
     pub(super) fn full_sentences(&self, sides: &[String]) -> Vec<String> {
-        let is_short = |entry: &Entry<Caveat>| matches!(entry.finding, Caveat::ShortRun(_));
+        let is_loss = |entry: &Entry<Caveat>| matches!(entry.finding, Caveat::Loss(_));
         let mut entries = self.entries().to_vec();
-        entries.retain(|entry| !is_short(entry));
-        entries.extend(self.grouped_by_kind().into_iter().filter(is_short));
+        entries.retain(is_loss);
+        entries.extend(
+            self.grouped_by_kind()
+                .into_iter()
+                .filter(|entry| !is_loss(entry)),
+        );
         entries
             .iter()
             .map(|entry| entry.sentence(&entry.finding.to_string(), sides))

@@ -41,7 +41,7 @@ pub(super) fn latency_over_rates(curves: &Curves) -> Chart {
     chart
 }
 
-/// The latency against the rate, for readers who don't have the report.
+/// The latency against the rate, with its values written beside the points.
 pub(super) fn labelled_latency_over_rates(curves: &Curves) -> Chart {
     let mut chart = percentiles_over_rates(curves);
     chart.title = "End-to-end latency against rate".to_owned();

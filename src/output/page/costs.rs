@@ -1,6 +1,6 @@
 //! The report's chart of the cost against the rate.
 
-use super::chart::{Chart, Dash, Line, Quality, colour};
+use super::chart::{AxisUnit, Chart, Dash, Line, Quality, colour};
 use super::charts::{all_rates, empty_chart_over_rates};
 use super::limits::{ShownRates, cost_limits};
 use crate::analysis::{Sweep, cost_basis};
@@ -20,6 +20,7 @@ pub(super) fn cost_over_rates(sweeps: &[Sweep]) -> Chart {
         "The same traffic on S3, $ a month"
     };
     let mut chart = empty_chart_over_rates(title, &rates, SOURCE);
+    chart.y_unit = AxisUnit::Dollars;
     chart.limits = cost_limits(sweeps, ShownRates::All);
     chart.assumptions = cost_assumptions(sweeps);
     for sweep in sweeps {

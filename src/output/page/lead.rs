@@ -3,13 +3,13 @@
 use super::PageError;
 use super::axis::{Scale, number, percentile_x};
 use super::chart::{Chart, FIRST_COLOUR, GREY, Line, Pin, PinKind, Place, colour};
-use super::charts::{all_rates, latency_by_percentile, latency_over_rates};
+use super::charts::{all_rates, labelled_latency_over_rates, latency_by_percentile};
 use super::costs::cost_assumptions;
 use super::curves::{Curves, SOURCE, Series};
 use super::limits::{ShownRates, cost_limits, latency_limits};
 use super::timelines::{MAX_PLACES, RateTimelines};
 use super::variants::latency_over_option;
-use crate::analysis::{Answer, Decision, Kind, ResultSet, Sweep, interval_name};
+use crate::analysis::{Answer, Decision, Kind, ResultSet, Sweep};
 use crate::cost::{Deployment, MonthlyCost};
 use crate::model::result::Outcome;
 use crate::model::units::Rate;
@@ -21,9 +21,9 @@ pub(super) fn chart(
 ) -> Result<Chart, PageError> {
     let rate = answer.rate;
     match results.kind {
+        _ if all_rates(curves.sweeps).len() > 1 => Ok(over_rates(curves, answer)),
         Kind::Tuning => Ok(trade_off(curves, rate, results.conclusion.winner())),
         Kind::Runs | Kind::Comparison(_) => Ok(by_run(curves, rate)),
-        _ if all_rates(curves.sweeps).len() > 1 => Ok(over_rates(curves, answer)),
         Kind::Variants => Ok(latency_over_option(curves, rate)),
         _ if is_single_unsteady_run(curves, rate) => over_time(curves.sweeps, rate),
         _ => Ok(by_percentile(curves, rate)),
@@ -84,7 +84,7 @@ fn add_pin(chart: &mut Chart, curves: &Curves, request: PinRequest) {
 }
 
 fn over_rates(curves: &Curves, answer: &Answer) -> Chart {
-    let mut chart = latency_over_rates(curves);
+    let mut chart = labelled_latency_over_rates(curves);
     for (sweep_index, sweep) in curves.sweeps.iter().enumerate() {
         for step in sweep.steps() {
             let request = PinRequest {
@@ -97,17 +97,6 @@ fn over_rates(curves: &Curves, answer: &Answer) -> Chart {
             };
             add_pin(&mut chart, curves, request);
         }
-    }
-
-    // Only one pin gets a label, since the pins of two sweeps may be close together.
-    let height = |pin: &Pin| pin.y.unwrap_or(0.0);
-    let highest_chosen = chart
-        .pins
-        .iter_mut()
-        .filter(|pin| pin.kind == PinKind::Chosen)
-        .max_by(|a, b| height(a).total_cmp(&height(b)));
-    if let Some(pin) = highest_chosen {
-        pin.label = format!("{}/s", answer.rate.grouped());
     }
     chart
 }
@@ -259,18 +248,17 @@ fn add_trial_pins(
     rate: Rate,
     winner: Option<usize>,
 ) {
-    for (index, trial) in trials.iter().enumerate() {
-        // Of two trials with the same commit interval, only the costlier gets a label, because they
-        // lie close together.
-        let interval = trial.sweep.context.commit_interval();
-        let has_costlier_twin = trials[index + 1..]
+    for trial in trials {
+        // Two trials with the same commit interval lie close together, so only one gets a label:
+        // the winner, or else the costlier.
+        let context = &trial.sweep.context;
+        let twins = trials
             .iter()
-            .any(|other| other.sweep.context.commit_interval() == interval);
-        let label = if has_costlier_twin {
-            None
-        } else {
-            Some(interval_name(interval))
-        };
+            .filter(|other| other.sweep.context.commit_interval() == context.commit_interval());
+        let labelled = twins
+            .map(|twin| twin.sweep_index)
+            .max_by_key(|&index| winner == Some(index));
+        let label = (labelled == Some(trial.sweep_index)).then(|| context.commits_name());
 
         let request = PinRequest {
             has_cost_axis: true,
@@ -286,7 +274,7 @@ fn add_trial_pins(
 
 /// The latency of each run, with a line for each set of runs. The reader can thus compare a
 /// difference between the sets with the scatter within them.
-fn by_run(curves: &Curves, rate: Rate) -> Chart {
+pub(super) fn by_run(curves: &Curves, rate: Rate) -> Chart {
     let sweeps = curves.sweeps;
     let sweep_indices: Vec<_> = (0..sweeps.len()).collect();
     let sets: Vec<_> = sweep_indices

@@ -70,6 +70,9 @@ pub(crate) fn page(results: &ResultSet, answer: &Answer) -> Result<String, PageE
     let curves = Curves::read(sweeps)?;
     let lead_chart = lead::chart(results, answer, &curves)?;
     let mut other_charts = charts::overview(&curves, answer.rate);
+    if matches!(results.kind, Kind::Runs | Kind::Comparison(_)) {
+        other_charts.insert(0, lead::by_run(&curves, answer.rate));
+    }
     other_charts.retain(|chart| chart.title != lead_chart.title);
     let sentences = answer.sentences();
     let caption = Caption::new(results);
@@ -105,15 +108,10 @@ pub(crate) fn page(results: &ResultSet, answer: &Answer) -> Result<String, PageE
     Ok(page.into_string())
 }
 
-/// The main chart as an SVG file: the latency against the rate or, if there is only one rate, the
-/// chart that the report opens with.
+/// The chart that the report opens with, as an SVG file.
 pub(crate) fn picture(results: &ResultSet, answer: &Answer) -> Result<String, PageError> {
     let curves = Curves::read(&results.sweeps)?;
-    let chart = if charts::all_rates(&results.sweeps).len() > 1 {
-        charts::labelled_latency_over_rates(&curves)
-    } else {
-        lead::chart(results, answer, &curves)?
-    };
+    let chart = lead::chart(results, answer, &curves)?;
     Ok(chart.picture(&Caption::new(results)))
 }
 

@@ -2,7 +2,7 @@
 
 use super::axis::{Scale, number};
 use super::caption::Caption;
-use super::chart::{COLOURS, Chart, FIRST_COLOUR, Limit, Line, Pin, PinKind, Place};
+use super::chart::{AxisUnit, COLOURS, Chart, FIRST_COLOUR, Limit, Line, Pin, PinKind, Place};
 use super::costs::dash_of;
 use crate::analysis::{PlanAnswer, PlannedRate};
 use crate::cost::CostComparison;
@@ -82,7 +82,7 @@ impl<'a> PlanChart<'a> {
             x_name: "average MB/s before compression".to_owned(),
             x_scale: Scale::Log,
             y_scale: Scale::Log,
-            has_dollar_labels: true,
+            y_unit: AxisUnit::Dollars,
             lines: std::mem::take(&mut self.store_lines),
             ..Chart::default()
         };

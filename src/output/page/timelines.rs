@@ -5,7 +5,7 @@ use maud::{Markup, html};
 use super::PageError;
 use super::axis::{Scale, number};
 use super::caption::Caption;
-use super::chart::{Chart, GREY, Line, Mark, Place, colour};
+use super::chart::{AxisUnit, Chart, GREY, Line, Mark, Place, colour};
 use super::charts::all_rates;
 use super::palette::{CHECKPOINT, RETENTION, STALL};
 use crate::analysis::{Interval, Sweep};
@@ -119,7 +119,10 @@ impl<'a> RateTimelines<'a> {
             .map(|timeline| self.line(timeline, "backlog", backlog))
             .collect();
         let title = format!("Backlog, messages, at {}/s", self.rate.grouped());
-        self.chart(title, Scale::Linear, lines)
+        Chart {
+            y_unit: AxisUnit::Count,
+            ..self.chart(title, Scale::Linear, lines)
+        }
     }
 
     fn line(

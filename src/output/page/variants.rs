@@ -4,8 +4,9 @@ use super::axis::Scale;
 use super::chart::{COLOURS, Chart, Dash, Line, Place, Quality};
 use super::curves::{Curves, SOURCE, Series};
 use super::limits::{ShownRates, latency_limits};
+use crate::analysis::Sweep;
 use crate::model::units::Rate;
-use crate::model::variant::{Variant, distinct, varied_names};
+use crate::model::variant::{GROUP_COMMIT, Variant, distinct, varied_names};
 
 /// The latency against the first varied option. Each combination of the other options has a colour.
 pub(super) fn latency_over_option(curves: &Curves, rate: Rate) -> Chart {
@@ -53,8 +54,23 @@ pub(super) fn latency_over_option(curves: &Curves, rate: Rate) -> Chart {
             group.add_line(&mut chart, curves, rate, percentile);
         }
     }
+    chart.assumptions = chosen_group_commit(curves.sweeps);
     chart.label_latencies();
     chart
+}
+
+/// Names the variants for which the bench has turned group commit on, unless it did so for all.
+fn chosen_group_commit(sweeps: &[Sweep]) -> Option<String> {
+    let mut names = Vec::new();
+    for Sweep { context, .. } in sweeps {
+        if context.has_group_commit() && context.variant.get(GROUP_COMMIT).is_none() {
+            names.push(context.variant.to_string());
+        }
+    }
+    if names.is_empty() || names.len() == sweeps.len() {
+        return None;
+    }
+    Some(format!("Group commit is on for {}.", names.join("; ")))
 }
 
 /// The variants that differ only in the option on the x axis.

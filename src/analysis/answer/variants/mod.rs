@@ -11,6 +11,9 @@ use super::{Body, KeyFigure};
 use crate::analysis::Sweep;
 use crate::analysis::judge::contest::Contest;
 
+/// With more variants, only the chosen one has key figures. The tables have all variants.
+const MAX_VARIANTS_WITH_FIGURES: usize = 2;
+
 impl Body {
     /// Says up to which rate each variant is sustained. With an objective, the answer first says
     /// which variants meet it. `chosen` is on the variant that a reader would choose.
@@ -73,6 +76,12 @@ impl Body {
             }
         }
         self.figures = KeyFigure::by_side(&focuses);
+        if focuses.len() > MAX_VARIANTS_WITH_FIGURES {
+            let side = focuses
+                .iter()
+                .position(|focus| focus.sweep.name == chosen.sweep.name);
+            self.figures.retain(|figure| figure.side == side);
+        }
         self.measured = place_and_duration(&runs);
 
         let findings = &mut self.findings;
@@ -92,7 +101,6 @@ impl Body {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use crate::analysis::fixtures::{answer_of, costing, sweep_of};
     use crate::analysis::{Answer, Kind, RunContext};
     use crate::model::result::{Outcome, StepReport};
@@ -132,7 +140,7 @@ mod tests {
         assert_eq!(
             answer(&[], &short, &long).headline,
             "MinIO sustains 1 messages/s with 100 ms and 3 messages/s (the highest rate \
-             tried) with 1000 ms. Nothing was lost."
+             tried) with 1000 ms. Cost at 3/s is 9.0 times as high with “100 ms” as with “1000 ms”."
         );
 
         short[1].verdict.harness_bound = true;
@@ -190,6 +198,6 @@ mod tests {
         short[0].confidence_intervals[0].high_us = None;
         long[1].confidence_intervals[0].high_us = None;
         let caveats = answer(&[], &short, &long).sentences().caveats.concat();
-        assert!(caveats.contains("1000 ms and 100 ms at 1/s, "), "{caveats}");
+        assert!(caveats.contains("100 ms at 1/s and 1000 ms, "), "{caveats}");
     }
 }

@@ -29,6 +29,9 @@ impl Chart {
                     }
                 }
                 (self.legend())
+                @if let Some(assumptions) = &self.assumptions {
+                    p { (assumptions) }
+                }
                 // hover.js shows the values at the pointer here.
                 output.tip {}
                 details {
@@ -60,9 +63,6 @@ impl Chart {
     fn notes(&self) -> Markup {
         html! {
             p { (self.source) }
-            @if let Some(assumptions) = &self.assumptions {
-                p { (assumptions) }
-            }
             @for limit in &self.limits {
                 p { (limit.name) }
             }

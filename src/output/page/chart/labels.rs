@@ -1,5 +1,5 @@
-//! Writes latencies beside their markers, because a picture has no table of values. A label that
-//! would cover a marker or other text is left out.
+//! Writes latencies beside their markers. A label that would cover a marker or other text in a
+//! picture is left out. A page shows the labels only if its plot is at least as wide.
 
 use maud::{Markup, html};
 
@@ -13,7 +13,7 @@ const FONT_SIZE: f64 = 13.0;
 const LABEL_HEIGHT: f64 = 16.0;
 const MARKER_SIZE: f64 = 10.0;
 /// The distance between the centres of a marker and its label.
-const DISTANCE: f64 = 15.0;
+const DISTANCE: f64 = 18.0;
 
 /// A rectangle in pixels.
 struct Area {
@@ -43,10 +43,12 @@ pub(super) fn latency_labels(chart: &Chart, plot: &Plot) -> Markup {
                 && let Some(label) = label(chart, line, index)
                 && let Some(area) = free_area(&label, point.in_pixels(), line.dash, &taken)
             {
-                let x = format!("{:.1}", area.centre.x);
-                let baseline = format!("{:.1}", area.centre.y + FONT_SIZE / 3.0);
-                let element = html! { text x=(x) y=(baseline) { (label) } };
-                labels.push(with_halo(chart.pen(line).ink, &element));
+                let offset = area.centre.y - point.in_pixels().y + FONT_SIZE / 3.0;
+                let element = html! { text y=(format!("{offset:.1}")) { (label) } };
+                labels.push(
+                    plot.canvas
+                        .at(point, with_halo(chart.pen(line).ink, &element)),
+                );
                 taken.push(area);
             }
         }

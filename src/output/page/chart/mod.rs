@@ -59,12 +59,20 @@ pub(super) struct Chart {
     pub(super) pins: Vec<Pin>,
     /// Whether the values, which must be milliseconds, are written beside their markers.
     pub(super) has_latency_labels: bool,
-    /// Whether the vertical axis is labelled in dollars.
-    pub(super) has_dollar_labels: bool,
+    pub(super) y_unit: AxisUnit,
     /// What the values assume, beyond what the caption of every chart says.
     pub(super) assumptions: Option<String>,
     /// Where the values are from, and what was left out.
     pub(super) source: String,
+}
+
+/// The unit that the labels of an axis carry.
+#[derive(Clone, Copy, Default)]
+pub(super) enum AxisUnit {
+    #[default]
+    Milliseconds,
+    Dollars,
+    Count,
 }
 
 /// An x position at which a chart has data points.

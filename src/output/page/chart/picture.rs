@@ -4,7 +4,6 @@
 use maud::{Markup, PreEscaped, html};
 
 use super::canvas::{Canvas, PLOT_HEIGHT};
-use super::labels::latency_labels;
 use super::legend::{Entry, SYMBOL_WIDTH};
 use super::plot::Plot;
 use super::{Chart, text};
@@ -128,11 +127,7 @@ impl Sheet {
     }
 
     fn add_plot(&mut self, chart: &Chart) {
-        let plot = Plot::new(chart, Canvas::Picture);
-        let drawing = html! {
-            (plot.draw())
-            @if chart.has_latency_labels { (latency_labels(chart, &plot)) }
-        };
+        let drawing = Plot::new(chart, Canvas::Picture).draw();
         self.add_at(LEFT_OF_PLOT, self.bottom + ABOVE_PLOT, &drawing);
         self.bottom += ABOVE_PLOT + PLOT_HEIGHT + BELOW_PLOT;
     }

@@ -3,8 +3,9 @@
 use maud::{Markup, html};
 
 use super::canvas::{Canvas, Point};
+use super::labels::latency_labels;
 use super::symbols::{cross, with_halo};
-use super::{Band, Chart, Dash, Limit, Line, Mark, Pin, Quality};
+use super::{AxisUnit, Band, Chart, Dash, Limit, Line, Mark, Pin, Quality};
 use crate::model::amounts::dollars;
 use crate::output::page::axis::{Axis, Scale, number};
 use crate::output::page::palette::{GRID, SOFT_TEXT, TEXT};
@@ -22,7 +23,7 @@ const TIMELINE_MARKERS: usize = 5;
 /// A chart with axes that have room for its values and limits.
 pub(super) struct Plot<'a> {
     chart: &'a Chart,
-    canvas: Canvas,
+    pub(super) canvas: Canvas,
     x_axis: Axis,
     y_axis: Axis,
 }
@@ -119,6 +120,9 @@ impl<'a> Plot<'a> {
                     (self.pin(pin).unwrap_or_default())
                 }
             }
+            @if chart.has_latency_labels {
+                (latency_labels(chart, self))
+            }
         }
     }
 
@@ -151,14 +155,11 @@ impl<'a> Plot<'a> {
     }
 
     fn y_label(&self, tick: f64) -> String {
-        if self.chart.has_dollar_labels {
-            dollars(tick)
-        } else if !self.chart.has_latency_labels {
-            self.y_axis.label(tick)
-        } else if tick < 1e3 {
-            format!("{} ms", number(tick))
-        } else {
-            format!("{} s", number(tick / 1e3))
+        match self.chart.y_unit {
+            AxisUnit::Count => self.y_axis.label(tick),
+            AxisUnit::Dollars => dollars(tick),
+            AxisUnit::Milliseconds if tick < 1e3 => format!("{} ms", number(tick)),
+            AxisUnit::Milliseconds => format!("{} s", number(tick / 1e3)),
         }
     }
 
