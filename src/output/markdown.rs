@@ -109,7 +109,15 @@ fn table(head: &[String], rows: &[Vec<String>]) -> String {
     let right_alignment = vec!["--:".to_owned(); head.len()];
     let mut text = table_line(head);
     text.push_str(&table_line(&right_alignment));
-    for row in rows {
+    for (index, row) in rows.iter().enumerate() {
+        // The other half of a comment is for its sentences.
+        if text.len() > MAX_BYTES / 2 {
+            text.push_str(&format!(
+                "\n{} more rows don't fit into a comment.\n",
+                rows.len() - index
+            ));
+            break;
+        }
         text.push_str(&table_line(row));
     }
     text
@@ -124,9 +132,15 @@ fn table_line(cells: &[String]) -> String {
 /// either.
 fn escaped(text: &str) -> String {
     let mut escaped = String::new();
-    for c in text.chars() {
+    let mut chars = text.chars().peekable();
+    while let Some(c) = chars.next() {
         match c {
             '\n' | '\r' => escaped.push(' '),
+            '&' => escaped.push_str("&amp;"),
+            // A space of no width keeps GitHub from notifying a user of that name.
+            '@' if chars.peek().is_some_and(|next| next.is_alphanumeric()) => {
+                escaped.push_str("@&#8203;")
+            }
             '<' => escaped.push_str("&lt;"),
             '\\' | '`' | '*' | '_' | '[' | ']' | '|' | '~' | '!' => escaped.extend(['\\', c]),
             _ => escaped.push(c),
@@ -138,6 +152,22 @@ fn escaped(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_long_table_fits_into_a_comment() {
+        let text = table(&["rate".to_owned()], &vec![vec!["x".repeat(100)]; 1_000]);
+
+        assert!(text.len() < MAX_BYTES);
+        assert!(text.ends_with("more rows don't fit into a comment.\n"));
+    }
+
+    #[test]
+    fn a_name_is_neither_a_mention_nor_an_entity() {
+        assert_eq!(
+            escaped("@ann &amp; @ 2 GHz"),
+            "@&#8203;ann &amp;amp; @ 2 GHz"
+        );
+    }
 
     #[test]
     fn details_that_exceed_a_comment_are_left_out() {
