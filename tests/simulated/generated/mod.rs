@@ -4,7 +4,7 @@
 //! A [`Scenario`] says what is done. `commands` and `roles` play it, `evidence` reads what really
 //! happened, and `judge` holds s3mq's results against that. `endings` draws the ways in which
 //! a command can end instead. `agreement` and `disturbances` draw objectives, and `costs` draws
-//! topics to price.
+//! topics to price. `kinds` crosses the kinds of commands and of reports.
 
 mod agreement;
 mod chance;
@@ -14,6 +14,7 @@ mod disturbances;
 pub(crate) mod endings;
 mod evidence;
 mod judge;
+mod kinds;
 mod phrases;
 mod rare;
 mod roles;
