@@ -164,17 +164,26 @@ impl Running {
         self.finish_within(DEADLINE)
     }
 
-    /// Waits for the command to end, which it must do within `limit` from now.
+    /// Waits for the command to end, which it must do within `limit` from now. The time that it
+    /// waits for a processor doesn't count, since that depends on the other tests.
     #[track_caller]
     pub(crate) fn finish_within(mut self, limit: Duration) -> Finished {
         let deadline = Instant::now() + limit;
         while !self.has_ended() {
-            if Instant::now() > deadline {
+            let overtime = deadline.elapsed();
+            if !overtime.is_zero() && overtime > self.time_without_processor().unwrap_or_default() {
                 self.give_up("did not end");
             }
             std::thread::sleep(Duration::from_millis(5));
         }
         self.kill_and_collect()
+    }
+
+    /// How long the command's main thread was ready to run but had to wait; `None` outside Linux.
+    fn time_without_processor(&self) -> Option<Duration> {
+        let times = fs::read_to_string(format!("/proc/{}/schedstat", self.child.id())).ok()?;
+        let nanoseconds = times.split_whitespace().nth(1)?.parse().ok()?;
+        Some(Duration::from_nanos(nanoseconds))
     }
 
     /// Kills the command and fails the test, because a deadline has passed.
