@@ -9,7 +9,6 @@
 pub(super) mod blame;
 mod capacity;
 mod caveat;
-pub(super) mod currency;
 pub(super) mod example_programs;
 mod explain;
 mod figures;
@@ -31,10 +30,9 @@ mod tune;
 mod variants;
 mod verdict;
 mod wording;
-pub(super) mod workload;
 
-use crate::analysis::answer::workload::Workload;
 use crate::analysis::judge::lead::{Lead, Theme};
+use crate::analysis::results::workload::Workload;
 use crate::analysis::{Decision, ExamplePrograms, Kind, ReadError, ResultSet, Sweep};
 use crate::model::units::Rate;
 use crate::model::variant::distinct;

@@ -7,6 +7,7 @@ pub(super) mod compare;
 pub(super) mod conclusion;
 pub(super) mod contest;
 pub(super) mod costs;
+pub(super) mod currency;
 pub(super) mod difference;
 pub(super) mod figure;
 pub(super) mod floor;

@@ -1,8 +1,8 @@
 //! The settings of a run that its answer depends on, and how the answer's sentences name them.
 
-use crate::analysis::answer::currency::Currency;
-use crate::analysis::answer::workload::Workload;
 use crate::analysis::judge::costs::KafkaRun;
+use crate::analysis::judge::currency::is_unpriced;
+use crate::analysis::results::workload::Workload;
 use crate::analysis::{Assertion, ExamplePrograms};
 use crate::cost::{Deployment, KafkaSide};
 use crate::model::config::CommitInterval;
@@ -26,7 +26,8 @@ pub(crate) struct RunContext {
     pub(crate) kafka: Option<KafkaInfo>,
     /// The name of the price table.
     pub(crate) prices: String,
-    pub(crate) currency: Currency,
+    /// Whether the store's requests and storage stand in for a bill.
+    pub(crate) is_unpriced: bool,
     pub(crate) store: StoreTraits,
     pub(crate) region: Option<String>,
     /// The store's region, if the prices are for another region of the same provider.
@@ -66,7 +67,7 @@ impl RunContext {
             variant: info.variant.clone(),
             kafka: info.kafka.clone(),
             prices: info.prices.name.clone(),
-            currency: Currency::of(info, None),
+            is_unpriced: is_unpriced(info, None),
             store: info.store_traits,
             region: info.region.clone(),
             other_region,

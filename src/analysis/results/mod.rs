@@ -10,3 +10,4 @@ pub(super) mod result_set;
 pub(super) mod settings;
 pub(super) mod sweep;
 pub(crate) mod timeline;
+pub(super) mod workload;

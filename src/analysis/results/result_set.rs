@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use super::sweep::Sweep;
-use crate::analysis::answer::currency;
 use crate::analysis::judge::costs::pair_with_kafka;
+use crate::analysis::judge::currency;
 use crate::analysis::judge::variants::{group_by_variant, one_sweep_for_each, span_variants};
 use crate::analysis::results::naming::name_by_settings;
 use crate::analysis::results::settings::{Settings, differing_settings, is_same_workload};

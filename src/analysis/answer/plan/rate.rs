@@ -4,7 +4,7 @@ use super::forecast::Reach;
 use crate::analysis::answer::money::CostFinding;
 use crate::analysis::answer::money::basis::storage_in_words;
 use crate::analysis::answer::setting::roles_in_words;
-use crate::analysis::answer::workload::Workload;
+use crate::analysis::results::workload::Workload;
 use crate::analysis::{Assertion, Decision};
 use crate::cost::plan::{Crossing, MAX_BYTES_PER_SECOND, Plan, RatePlan};
 use crate::cost::{Cheaper, ClusterSetup};

@@ -3,7 +3,7 @@
 use super::samples::RateRuns;
 use super::{RunSet, is_mixed};
 use crate::analysis::GateCheck;
-use crate::analysis::answer::currency::Currency;
+use crate::analysis::judge::currency::is_unpriced;
 use crate::analysis::judge::welch::MIN_RUNS;
 use crate::analysis::results::settings::later_kafka_defaults;
 use crate::cost::MonthlyCost;
@@ -85,7 +85,7 @@ fn on_costs(before: &RunSet, after: &RunSet) -> Vec<&'static str> {
     let mut notes = Vec::new();
     let is_own_store = after.runs.iter().flatten().all(|rate| {
         let server = rate.result.producer.store_server.as_deref();
-        Currency::of(&rate.run, server) == Currency::Resources
+        is_unpriced(&rate.run, server)
     });
     if is_own_store {
         notes.push("the cost is that of the same traffic on S3");

@@ -1,0 +1,77 @@
+//! Decides whether an answer gives costs in dollars. Amazon's prices don't apply to a self-hosted
+//! store, so the answer reports the requests and storage that it needs instead.
+
+use crate::analysis::{RunContext, Sweep};
+use crate::cost::KafkaSide;
+use crate::model::result::RunInfo;
+use crate::model::store::{StoreKind, model_in_header};
+
+/// The store models that stand for Amazon's stores.
+const AMAZON_MODELS: [&str; 2] = ["s3-standard", "s3-express"];
+
+/// Whether no prices apply to a run's store, and no option asks for a bill. `server` is the store's
+/// `Server` header. If the store is a separate `s3mq serve` process, that header names its model.
+pub(crate) fn is_unpriced(info: &RunInfo, server: Option<&str>) -> bool {
+    let model = match &info.store_model {
+        Some(model) => Some(model.name.as_str()),
+        None => server.and_then(model_in_header),
+    };
+    let is_amazons =
+        info.store_traits.kind.is_aws() || model.is_some_and(|name| AMAZON_MODELS.contains(&name));
+    // Older results lack `prices_given`, but prices other than the default must have been given.
+    let has_prices = info.prices_given || info.priced_store != Some(StoreKind::Aws);
+    let has_broker = info.kafka.is_some() || KafkaSide::new(info).is_asked_for();
+
+    !is_amazons && !has_prices && !has_broker
+}
+
+impl RunContext {
+    /// Whether the answer gives costs in dollars. It always does if the objective limits the cost.
+    pub(crate) fn shows_dollars(&self) -> bool {
+        let limits_cost = self.objective.iter().any(|limit| limit.max_usd().is_some());
+        !self.is_unpriced || limits_cost
+    }
+}
+
+/// Reports all sweeps in dollars if any of them uses dollars, so that their costs can be compared.
+pub(crate) fn unify(sweeps: &mut [Sweep]) {
+    let has_dollars = sweeps.iter().any(|sweep| {
+        let server = sweep.first().producer.store_server.as_deref();
+        sweep.context.shows_dollars() || !is_unpriced(&sweep.rates[0].run, server)
+    });
+    if has_dollars {
+        for sweep in sweeps {
+            sweep.context.is_unpriced = false;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::tests::info_of;
+
+    #[test]
+    fn only_amazons_stores_and_their_models_have_dollars_unasked() {
+        for (kind, server, has_dollars) in [
+            (StoreKind::Other, "MinIO", false),
+            (StoreKind::R2, "cloudflare", false),
+            (StoreKind::Aws, "AmazonS3", true),
+            (
+                StoreKind::Embedded,
+                "s3mq/0.1.7 (modelled: minio-lan)",
+                false,
+            ),
+            (
+                StoreKind::Embedded,
+                "s3mq/0.1.7 (modelled: s3-standard)",
+                true,
+            ),
+        ] {
+            let mut info = info_of("");
+            info.priced_store = Some(StoreKind::Aws);
+            info.store_traits.kind = kind;
+            assert_eq!(is_unpriced(&info, Some(server)), !has_dollars, "{server}");
+        }
+    }
+}
