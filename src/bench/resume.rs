@@ -18,7 +18,7 @@ pub(super) fn resume(session: &mut Session, sweeps: &mut [Config]) -> Result<(),
     };
     if !can_continue(&earlier, session, sweeps)? {
         // Only the record knows of such a loss, and a new bench would replace the record.
-        if earlier.record.has_lost_run() && earlier.directory == session.recorder.output_dir() {
+        if !earlier.lost_runs().is_empty() && earlier.directory == session.recorder.output_dir() {
             return Err(Failure::usage(format!(
                 "--resume: the latest command in {} lost messages, and had other options; give the \
                  same options, or leave --resume out to begin anew",
@@ -42,7 +42,7 @@ pub(super) fn resume(session: &mut Session, sweeps: &mut [Config]) -> Result<(),
         join_invocation(config, invocation, results.first().copied());
         if let Some(stored) = sweep_of(&earlier, config) {
             kept += keep_results(&mut session.recorder, earlier.finished(stored), config);
-            keep_losses(&mut session.recorder, stored, config);
+            keep_losses(&mut session.recorder, &earlier, stored, config);
             discard_interrupted(stored, config)?;
         }
     }
@@ -86,7 +86,7 @@ fn can_continue(
     session: &Session,
     sweeps: &[Config],
 ) -> Result<bool, Failure> {
-    if !earlier.has(Figures::OnlyFinished) && !earlier.record.has_lost_run() {
+    if !earlier.has(Figures::OnlyFinished) && earlier.lost_runs().is_empty() {
         print_wrapped("the latest bench here finished no rate, so --resume measures all rates");
         return Ok(false);
     }
@@ -216,10 +216,15 @@ fn discard_interrupted(stored: &SweepRecord, config: &Config) -> Result<(), Benc
     Ok(())
 }
 
-/// Keeps the runs that ended with a loss.
-fn keep_losses(recorder: &mut Recorder, stored: &SweepRecord, config: &mut Config) {
+/// Keeps the losses that only the record knows of.
+fn keep_losses(
+    recorder: &mut Recorder,
+    earlier: &Experiment,
+    stored: &SweepRecord,
+    config: &mut Config,
+) {
     for run in &stored.runs {
-        if run.state == RunState::Lost {
+        if earlier.loss_without_result(stored, run).is_some() {
             print_wrapped(&format!(
                 "{} lost messages and is not run again; leave --resume out to measure all rates again",
                 stored.name_of(run.rate)

@@ -277,7 +277,7 @@ fn a_rate_may_be_deleted_from_both_sides_of_a_comparison() {
 
     prune(&bench, "old");
     let passed = bench.then(compare);
-    let warning = "warning: the result of run 1, rate 40 was deleted";
+    let warning = "warning: 5 results were deleted, such as that of run 1, rate 40";
     passed.check(passed.exits(0).stderr.contains(warning), warning);
     assert!(
         !bench
@@ -305,6 +305,56 @@ fn deleting_a_lossy_result_does_not_hide_the_loss() {
             .verdict()
             .contains("messages were lost")
     );
+
+    // A record of 0.1.8 doesn't note the loss.
+    let file = "benchmark-results/bench.record";
+    let mut record = bench.json(file);
+    for sweep in record["sweeps"].as_array_mut().unwrap() {
+        sweep["runs"][1]
+            .as_object_mut()
+            .unwrap()
+            .remove("loss")
+            .unwrap();
+    }
+    fs::write(bench.path(file), record.to_string()).unwrap();
+    bench
+        .then("compare benchmark-results benchmark-results --fail-on p50>50%")
+        .exits(3);
+
+    bench.then(&sweep.replace("20,40", "20 --resume")).exits(3);
+}
+
+#[test]
+fn a_variant_may_be_deleted_from_both_sides_of_a_comparison() {
+    let sweep = format!("{BENCH} --rate 20 --vary seed=1,2,3 --repeat 5 --output-dir");
+    let compare = "compare old new --fail-on p50>50%";
+    let bench = s3mq(&format!("{sweep} old")).run();
+    bench.then(&format!("{sweep} new")).exits(0);
+
+    for (side, code) in [("new", 4), ("old", 0)] {
+        let record = bench.json(&format!("{side}/bench.record"));
+        for sweep in record["sweeps"].as_array().unwrap() {
+            let directory = sweep["directory"].as_str().unwrap();
+            if directory.contains("seed-3") {
+                fs::remove_dir_all(bench.path(side).join(directory)).unwrap();
+            }
+        }
+        bench.then(compare).exits(code);
+    }
+}
+
+#[test]
+fn a_group_of_benches_says_that_a_member_has_lost_its_results() {
+    let bench = s3mq(&format!("{BENCH} --rate 20 --output-dir group/1")).run();
+    bench
+        .then(&format!("{BENCH} --rate 20 --output-dir group/2"))
+        .exits(0);
+
+    fs::remove_file(bench.path("group/2/20.json")).unwrap();
+
+    let verdict = bench.then("report group").verdict();
+    assert!(verdict.contains("was deleted"), "{verdict}");
+    assert!(!verdict.contains("nothing was lost"), "{verdict}");
 }
 
 #[test]

@@ -26,6 +26,23 @@ pub(crate) struct RunSet {
     pub(super) notes: Vec<String>,
 }
 
+/// The number of sweeps that should have results. A variant that was deleted as a whole doesn't
+/// count, just like a deleted rate.
+fn expected_sweeps(experiment: &Experiment) -> usize {
+    let planned = &experiment.record.sweeps;
+    if !matches!(experiment.unfinished(), Some(Unfinished::Deleted { .. })) {
+        return planned.len();
+    }
+    if experiment.sweeps.is_empty() {
+        return 0;
+    }
+    let missing = experiment.missing_variants();
+    planned
+        .iter()
+        .filter(|sweep| !missing.contains(&sweep.variant))
+        .count()
+}
+
 impl RunSet {
     /// Reads the runs in `DIR,DIR,…`: directories with results, or those of `bench --repeat`, which
     /// have a subdirectory for each run.
@@ -83,7 +100,7 @@ impl RunSet {
             }
             set.runs.push(sweep.finished.clone());
         }
-        let planned: usize = experiments.iter().map(|one| one.record.sweeps.len()).sum();
+        let planned: usize = experiments.iter().map(expected_sweeps).sum();
         set.unfinished = planned - set.runs.len();
 
         for variant in set.variants_beside(&set) {

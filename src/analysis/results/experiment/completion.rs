@@ -1,10 +1,15 @@
 //! What a record says beyond the results: whether its command finished, and which runs ended with a
 //! loss.
 
+use std::collections::HashMap;
 use std::fmt;
+use std::path::Path;
 
 use super::Experiment;
-use crate::model::record::{Ending, RunState, SweepRecord};
+use crate::analysis::RateResult;
+use crate::analysis::results::ownership::SUMMARY;
+use crate::analysis::results::rate_result::read_csv;
+use crate::model::record::{CommandKind, Ending, RunRecord, RunState, SweepRecord};
 use crate::model::units::Rate;
 use crate::model::variant::Variant;
 
@@ -22,7 +27,8 @@ pub(crate) enum Unfinished {
     },
     /// The command finished, but a result has since been deleted or replaced.
     Deleted {
-        run: String,
+        first: String,
+        count: usize,
     },
 }
 
@@ -34,7 +40,10 @@ impl fmt::Display for Unfinished {
             Self::Failed { .. } => f.write_str("the command failed"),
             Self::NoEnding => f.write_str("the command was killed or is still running"),
             Self::MissingResult { run } => write!(f, "{run} has no finished result"),
-            Self::Deleted { run } => write!(f, "the result of {run} was deleted"),
+            Self::Deleted { first, count: 1 } => write!(f, "the result of {first} was deleted"),
+            Self::Deleted { first, count } => {
+                write!(f, "{count} results were deleted, such as that of {first}")
+            }
         }
     }
 }
@@ -62,20 +71,29 @@ impl Experiment {
         if self.sweeps.iter().any(|sweep| sweep.has_interrupted_run) {
             return Some(Unfinished::Interrupted);
         }
-        let mut deleted = None;
+        let mut deleted = Vec::new();
         for sweep in &self.record.sweeps {
             for planned in &sweep.runs {
-                if self.has_result(sweep, planned.rate) || planned.state == RunState::Lost {
+                if self.has_result(sweep, planned.rate)
+                    || self.loss_without_result(sweep, planned).is_some()
+                {
                     continue;
                 }
-                let run = sweep.name_of(planned.rate);
+                let mut run = sweep.name_of(planned.rate);
+                if self.record.command == CommandKind::Tune {
+                    // All candidates have the same rate.
+                    run += &format!(" in {}", sweep.directory);
+                }
                 if planned.state != RunState::Finished {
                     return Some(Unfinished::MissingResult { run });
                 }
-                deleted.get_or_insert(Unfinished::Deleted { run });
+                deleted.push(run);
             }
         }
-        deleted
+        Some(Unfinished::Deleted {
+            first: deleted.first()?.clone(),
+            count: deleted.len(),
+        })
     }
 
     fn has_result(&self, sweep: &SweepRecord, rate: Rate) -> bool {
@@ -107,12 +125,8 @@ impl Experiment {
         let mut lost = Vec::new();
         for sweep in &self.record.sweeps {
             for run in &sweep.runs {
-                let error = match &run.loss {
-                    Some(loss) if !self.has_result(sweep, run.rate) => {
-                        format!("{}: {loss}", sweep.name_of(run.rate))
-                    }
-                    _ if run.state == RunState::Lost => run.error.clone().unwrap_or_default(),
-                    _ => continue,
+                let Some(error) = self.loss_without_result(sweep, run) else {
+                    continue;
                 };
                 lost.push(LostRun {
                     rate: run.rate,
@@ -123,4 +137,49 @@ impl Experiment {
         }
         lost
     }
+
+    /// Describes the loss of a run that ended with it, or whose result was deleted.
+    pub(crate) fn loss_without_result(
+        &self,
+        sweep: &SweepRecord,
+        run: &RunRecord,
+    ) -> Option<String> {
+        if run.state == RunState::Lost {
+            return Some(run.error.clone().unwrap_or_default());
+        }
+        if self.has_result(sweep, run.rate) {
+            return None;
+        }
+        Some(format!(
+            "{}: {}",
+            sweep.name_of(run.rate),
+            run.loss.as_ref()?
+        ))
+    }
+}
+
+/// Notes the losses that the summary in `directory` shows, for finished runs without a result. The
+/// records of 0.1.8 don't note them.
+pub(super) fn add_losses_of_summary(
+    directory: &Path,
+    sweep: &mut SweepRecord,
+    results: &[RateResult],
+) {
+    for run in &mut sweep.runs {
+        let has_result = results.iter().any(|stored| stored.result.rate == run.rate);
+        if run.state == RunState::Finished
+            && !has_result
+            && is_lossy_in_summary(directory, run.rate)
+        {
+            run.loss
+                .get_or_insert(format!("{SUMMARY} says that the run was lossy"));
+        }
+    }
+}
+
+fn is_lossy_in_summary(directory: &Path, rate: Rate) -> bool {
+    let rows: Vec<HashMap<String, String>> = read_csv(&directory.join(SUMMARY)).unwrap_or_default();
+    rows.iter()
+        .filter(|row| row.get("rate") == Some(&rate.to_string()))
+        .any(|row| row.get("verdict").is_some_and(|verdict| verdict == "lossy"))
 }

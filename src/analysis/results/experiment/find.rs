@@ -5,10 +5,10 @@
 use std::path::Path;
 
 use super::stored::StoredRecords;
-use super::{Experiment, guess};
+use super::{Experiment, guess, read_record};
 use crate::analysis::results::ownership::{places_of_sweeps, rates_in, why_no_results};
 use crate::analysis::{Conclusion, ReadError, Upgrade};
-use crate::model::record::Record;
+use crate::model::record::{Ending, Record};
 
 /// Which figures a reader can use.
 #[derive(Clone, Copy, PartialEq)]
@@ -54,13 +54,32 @@ impl Finder {
         }
 
         let mut group = Vec::new();
+        let mut removed = Vec::new();
         for member in guess::members_of_group(directory) {
-            group.extend(self.latest_in(&member)?);
+            let latest = self.latest_in(&member)?;
+            if latest.is_empty() {
+                removed.extend(self.finished_in(&member)?);
+            }
+            group.extend(latest);
+        }
+        if self.has_figures(&group) {
+            // A reader must learn that the group isn't whole.
+            group.extend(removed);
         }
         if self.has_figures(&group) || found.is_empty() {
             append_earlier(&mut found, group);
         }
         Ok(found)
+    }
+
+    /// The finished command that is recorded in `directory` itself, even if its results are gone.
+    fn finished_in(&self, directory: &Path) -> Result<Option<Experiment>, ReadError> {
+        match read_record(&directory.join(Record::FILE)) {
+            Ok(Some(record)) if record.ending == Some(Ending::Finished) => {
+                Experiment::load(directory, record, self.upgrade).map(Some)
+            }
+            _ => Ok(None),
+        }
     }
 
     fn has_figures(&self, experiments: &[Experiment]) -> bool {

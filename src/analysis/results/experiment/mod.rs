@@ -38,17 +38,16 @@ impl Experiment {
     /// If one of these results is damaged.
     pub(crate) fn load(
         directory: &Path,
-        record: Record,
+        mut record: Record,
         upgrade: Upgrade,
     ) -> Result<Self, ReadError> {
         let mut sweeps = Vec::new();
-        for planned in &record.sweeps {
-            sweeps.extend(Sweep::load(
-                &planned.path_in(directory),
-                &record,
-                planned,
-                upgrade,
-            )?);
+        for index in 0..record.sweeps.len() {
+            let path = record.sweeps[index].path_in(directory);
+            let sweep = Sweep::load(&path, &record, &record.sweeps[index], upgrade)?;
+            let results = sweep.as_ref().map_or(&[][..], |sweep| &sweep.finished);
+            completion::add_losses_of_summary(&path, &mut record.sweeps[index], results);
+            sweeps.extend(sweep);
         }
         Ok(Self {
             directory: directory.to_owned(),
