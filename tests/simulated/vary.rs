@@ -162,7 +162,7 @@ fn a_plan_covers_all_variants() {
 #[test]
 fn a_command_that_drops_a_varied_setting_says_what_it_uses_instead() {
     let axis = "message-size=1KB,10KB";
-    let clause = "varies message-size, but this command uses only its default (17,";
+    let clause = "varies message-size, but this command uses its default (17,";
     for command in [
         "plan --rate 40 --vary producers=1,2",
         "bench --rate 40 --vary producers=1,2",
@@ -196,4 +196,21 @@ fn the_headline_names_a_difference_only_beyond_the_noise() {
     let words = "times as high with “poll-interval-ms=2000” as with “poll-interval-ms=10”";
     polls.check(polls.verdict().contains(words), words);
     seeds.check(!seeds.stdout.contains("times as"), "no difference");
+}
+
+#[test]
+fn a_flag_that_replaces_the_values_of_a_variable_says_so() {
+    let plan = |options: &str| {
+        s3mq(&format!("plan --rate 40 {options}"))
+            .env("S3MQ_VARY", "producers=1,2")
+            .run()
+    };
+
+    let replaced = plan("--vary producers=3,4");
+
+    replaced.check(
+        replaced.stderr.contains("uses other values: 3,4"),
+        "the warning",
+    );
+    assert_eq!(plan("").exits(0).stderr, "");
 }

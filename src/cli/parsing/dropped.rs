@@ -7,7 +7,7 @@ use super::config_file::FileOptions;
 use super::definition::variable_of;
 use super::given_options::{GivenOptions, option_values};
 use super::options::option_named;
-use super::vary::VARY;
+use super::vary::{VARY, split_axis};
 use crate::cli::storage::variable;
 use crate::model::variant::COMMIT_INTERVAL;
 
@@ -39,18 +39,32 @@ pub(super) fn dropped_settings(given: &GivenOptions, file: &FileOptions) -> Vec<
     clauses
 }
 
-/// Says what the command uses instead of an `OPTION=LIST`; `None` if it varies that option.
+/// Says what the command uses instead of an `OPTION=LIST`; `None` if it uses that list.
 fn dropped_axis(axis: &str, source: &str, given: &GivenOptions) -> Option<String> {
-    let (name, _) = axis.split_once('=')?;
-    let option = option_named(&given.command, name.trim().trim_start_matches('-'))?;
+    let (name, list) = split_axis(axis)?;
+    let mut option = option_named(&given.command, name)?;
     let name = option.get_long()?;
-    let is_tuned = given.command.get_name() == "tune" && name == COMMIT_INTERVAL;
-    if is_tuned || given.varied.iter().any(|varied| varied == name) {
-        return None;
+
+    if given.varied.iter().any(|varied| varied == name) {
+        let axes = given.matches.get_many::<String>(VARY)?;
+        let (_, used) = axes
+            .filter_map(|axis| split_axis(axis))
+            .find(|(other, _)| option_named(&given.command, other) == Some(option))?;
+        if used == list {
+            return None;
+        }
+        return Some(format!(
+            "{source} varies {name}, but this command uses other values: {used}"
+        ));
+    }
+
+    if name == COMMIT_INTERVAL {
+        // `tune` has a list of its own.
+        option = option_named(&given.command, "commit-intervals").unwrap_or(option);
     }
     let used = used_value(option, given);
     Some(format!(
-        "{source} varies {name}, but this command uses only {used}"
+        "{source} varies {name}, but this command uses {used}"
     ))
 }
 

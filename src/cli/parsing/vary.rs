@@ -70,6 +70,12 @@ pub(super) fn can_vary(option: &Arg) -> bool {
         || (VARIABLE_HEADINGS.contains(&heading) && !FIXED_OPTIONS.contains(&name))
 }
 
+/// Splits `OPTION=LIST` into the option's name, without dashes, and the list.
+pub(super) fn split_axis(text: &str) -> Option<(&str, &str)> {
+    let (name, list) = text.split_once('=')?;
+    Some((name.trim().trim_start_matches('-'), list))
+}
+
 /// Fails if `--vary` gives too many variants.
 pub(crate) fn check_count(variants: usize) -> Result<(), Failure> {
     if variants <= MAX_VARIANTS {
@@ -130,11 +136,11 @@ impl Variation {
 
     /// Adds one `OPTION=LIST`, unless a flag or a variable overrides it.
     fn add(&mut self, text: &str, given: &GivenOptions) -> Result<(), String> {
-        let Some((name, list)) = text.split_once('=') else {
+        let Some((name, list)) = split_axis(text) else {
             return Err("give an option and its values, such as producers=1,4".to_owned());
         };
         let command = &given.command;
-        let option = variable_option(command, name.trim().trim_start_matches('-'))?;
+        let option = variable_option(command, name)?;
         let name = option.get_long().unwrap_or_default();
         if self.axes.iter().any(|axis| axis.name == name) {
             return Err(format!(
