@@ -214,3 +214,15 @@ fn a_flag_that_replaces_the_values_of_a_variable_says_so() {
     );
     assert_eq!(plan("").exits(0).stderr, "");
 }
+
+#[test]
+fn the_table_sorts_varied_values() {
+    let bench = s3mq("bench --duration 2 --rate 20 --vary message-size=10kB,200B,1kB").run();
+
+    let first_words = bench
+        .stdout
+        .lines()
+        .filter_map(|line| line.split_whitespace().next());
+    let sizes: Vec<_> = first_words.filter(|word| word.ends_with('B')).collect();
+    assert_eq!(sizes, ["200B", "1kB", "10kB"]);
+}

@@ -11,7 +11,7 @@ use crate::model::units::Rate;
 /// Two single runs count as different if one figure is at least this many times the other.
 pub(crate) const DIFFERENT_RATIO: f64 = 1.1;
 
-/// The sweeps with the lowest and the highest value of a figure.
+/// The sweep with the highest value of a figure, and the lowest that one other setting gives.
 pub(crate) struct Difference<'a> {
     pub(crate) figure: Figure,
     pub(crate) lowest: &'a Sweep,
@@ -26,14 +26,17 @@ impl<'a> Difference<'a> {
         for &sweep in sweeps {
             if let Some(step) = sweep.step(rate)
                 && step.verdict.outcome == Outcome::Sustained
+                && let Ok(value) = figure.value(step)
             {
-                values.push((figure.value(step).ok()?, sweep));
+                values.push((value, sweep));
             }
         }
         values.sort_by(|(a, _), (b, _)| a.total_cmp(b));
 
-        let &(low, lowest) = values.first()?;
         let &(high, highest) = values.last()?;
+        let &(low, lowest) = values
+            .iter()
+            .find(|(_, sweep)| differ_in_one_option(sweep, highest))?;
         let ratio = high / low;
         let is_clear = is_clearly_below(figure, lowest.step(rate)?, highest.step(rate)?)?;
         let is_large = ratio.is_finite() && ratio >= DIFFERENT_RATIO;
@@ -44,6 +47,13 @@ impl<'a> Difference<'a> {
             ratio,
         })
     }
+}
+
+/// Only then can a difference be put down to an option.
+fn differ_in_one_option(a: &Sweep, b: &Sweep) -> bool {
+    let options = a.context.variant.options.iter();
+    let own = options.filter(|option| !b.context.variant.options.contains(option));
+    own.count() == 1
 }
 
 /// Returns `None` if the uncertainty of the figure is unknown.

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use crate::analysis::{RateResult, RunContext, Sweep};
 use crate::model::result::{Outcome, RunInfo, StepReport};
-use crate::model::variant::{COMMIT_INTERVAL, distinct};
+use crate::model::variant::{COMMIT_INTERVAL, VariedOption, distinct};
 
 /// Whether these runs cover more than one variant of a bench.
 pub(crate) fn span_variants<'a>(runs: impl IntoIterator<Item = &'a RunInfo>) -> bool {
@@ -12,8 +12,8 @@ pub(crate) fn span_variants<'a>(runs: impl IntoIterator<Item = &'a RunInfo>) -> 
     distinct(variants.filter(|variant| !variant.is_empty())).len() > 1
 }
 
-/// Puts the runs of each variant next to each other. Commit intervals are sorted by length, and
-/// other variants stay in the order in which they first appear.
+/// Puts the runs of each variant next to each other. Numbers are sorted, and other values stay in
+/// the order in which they first appear.
 pub(crate) fn group_by_variant(runs: &mut [Sweep]) {
     if runs
         .iter()
@@ -22,12 +22,15 @@ pub(crate) fn group_by_variant(runs: &mut [Sweep]) {
         runs.sort_by_key(|run| run.context.interval_ms);
         return;
     }
-    let order = distinct(runs.iter().map(|run| run.context.variant.clone()));
-    runs.sort_by_key(|run| {
-        order
-            .iter()
-            .position(|variant| *variant == run.context.variant)
-    });
+    let options = distinct(
+        runs.iter()
+            .flat_map(|run| run.context.variant.options.clone()),
+    );
+    let rank = |option: &VariedOption| {
+        let position = options.iter().position(|other| other == option);
+        (option.quantity().unwrap_or(u128::MAX), position)
+    };
+    runs.sort_by_cached_key(|run| Vec::from_iter(run.context.variant.options.iter().map(rank)));
 }
 
 /// Returns one sweep for each variant, named after that variant. If the bench was repeated, a

@@ -279,16 +279,19 @@ pub(super) fn warn_of_varied_list(name: &str, list: &str) {
             && parse_number(item).is_none()
             && parse_count(item).is_none()
     };
+    let last = items.last().copied().unwrap_or_default();
+    // `1,10KB` looks like two sizes in KB, but `100,1KB` doesn't.
+    let limit = parse_number(last.trim_end_matches(char::is_alphabetic)).unwrap_or(0.0);
     let bare = items
         .iter()
-        .find(|item| parse_number(item).is_some_and(|number| number > 0.0));
+        .find(|item| parse_number(item).is_some_and(|number| number > 0.0 && number < limit));
     if let Some(bare) = bare
-        && let Some(last) = items.last().filter(|item| has_unit(item))
+        && has_unit(last)
     {
         eprint_warning(&format!(
             "{flag}: the unit of {last} doesn't apply to {bare}; give each value its unit"
         ));
-    } else if let Some(last) = items.last() {
+    } else {
         warn_of_missing_unit(&flag, last);
     }
 }
