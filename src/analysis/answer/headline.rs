@@ -42,11 +42,13 @@ impl Findings {
         for run in &conclusion.lost_runs {
             self.caveats.add(Caveat::Loss(run.error.clone()));
         }
-        if let Some(gate) = conclusion.reference_gates.last() {
-            self.conditions.add(gate_clause(gate));
-        }
-        for gate in conclusion.reference_gates.iter().rev().skip(1) {
-            self.details.add(gate_clause(gate));
+        for gates in &conclusion.reference_gates {
+            if let Some(worst) = gates.first() {
+                self.conditions.add(gate_clause(worst));
+            }
+            for gate in gates.iter().skip(1) {
+                self.details.add(gate_clause(gate));
+            }
         }
 
         let conditions = &mut self.conditions;
@@ -122,7 +124,10 @@ pub(super) fn caption_clauses(conclusion: &Conclusion) -> Vec<String> {
     let mut clauses = Vec::new();
     clauses.extend(partial_clause(conclusion));
     clauses.extend(conclusion.lost_runs.iter().map(loss_clause));
-    let mut gates = conclusion.gates.iter().chain(&conclusion.reference_gates);
+    let mut gates = conclusion
+        .gates
+        .iter()
+        .chain(conclusion.reference_gates.iter().flatten());
     clauses.extend(gates.find(|gate| gate.check.fails()).map(gate_clause));
     let failures = conclusion
         .baselines

@@ -466,10 +466,15 @@ impl Assertion {
         })
     }
 
+    /// The measured value of the figure that this assertion limits from above.
+    pub(super) fn limited_value(&self, step: &StepReport) -> Option<f64> {
+        self.upper_limit()?.figure.value(step).ok()
+    }
+
     /// A pessimistic estimate of the asserted latency, in seconds: the upper confidence bound (or
     /// else the measured value), plus the clock uncertainty.
     pub(crate) fn highest_seconds(&self, step: &StepReport) -> Option<f64> {
-        let measured = self.upper_limit()?.figure.value(step).ok()?;
+        let measured = self.limited_value(step)?;
         let high_us = self
             .percentile()
             .and_then(|percentile| step.bounds(percentile)?.high_us);

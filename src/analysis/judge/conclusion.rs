@@ -30,8 +30,8 @@ pub(crate) struct Conclusion {
 
     /// The checks that decide the mark and the exit code, as far as they aren't clearly met.
     pub(crate) gates: Vec<GateCheck>,
-    /// The failed checks of benches that are shown only for comparison.
-    pub(crate) reference_gates: Vec<GateCheck>,
+    /// The failed checks of each set that is shown only for comparison, worst first.
+    pub(crate) reference_gates: Vec<Vec<GateCheck>>,
     /// Whether some workload of a bench passes with none of its alternatives at some rate.
     pub(super) has_failing_rate: bool,
     has_objective: bool,
@@ -73,8 +73,10 @@ impl Conclusion {
             // A comparison is about its second set. Other benches side by side are all references.
             let is_new_set = matches!(kind, Kind::Comparison(_)) && index + 1 == sets.len();
             if !kind.is_bench() && !is_new_set {
-                let failed = conclusion.gates.drain(..).filter(|gate| gate.check.fails());
-                conclusion.reference_gates.extend(failed);
+                let mut failed = std::mem::take(&mut conclusion.gates);
+                failed.retain(|gate| gate.check.fails());
+                failed.sort_by_key(|gate| gate.check.decision);
+                conclusion.reference_gates.push(failed);
             }
         }
         conclusion.has_failing_rate &= kind.is_bench();

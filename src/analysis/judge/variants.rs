@@ -76,6 +76,9 @@ pub(super) fn badness(step: &StepReport, context: &RunContext) -> impl Ord + use
     let outcome = step.verdict.outcome;
     let assessment = context.assess(step);
     let asserted: Vec<_> = assessment.checks_of(&context.asserted).collect();
+    let failed_value = assessment
+        .worst_failure()
+        .and_then(|check| check.condition.limited_value(step));
     (
         outcome == Outcome::Lossy,
         step.is_lossy() && !step.consumer.has_only_duplicates(),
@@ -86,6 +89,26 @@ pub(super) fn badness(step: &StepReport, context: &RunContext) -> impl Ord + use
         !assessment.passes(),
         Reverse(assessment.decision()),
         Reverse(asserted.iter().map(|check| check.decision).min()),
+        failed_value.map(|value| (value * 1e6) as u64),
         step.p99_us(),
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::analysis::fixtures::with_p99;
+
+    #[test]
+    fn the_worse_run_is_the_one_that_misses_its_limit_by_more() {
+        let context = RunContext {
+            objective: vec!["max<10ms".parse().unwrap()],
+            ..RunContext::default()
+        };
+        let slow = with_p99(290, 300, Some(310));
+        let mut stalled = with_p99(90, 100, Some(110));
+        stalled.consumer.latency.as_mut().unwrap().max_us = 5_000_000;
+
+        assert!(badness(&stalled, &context) > badness(&slow, &context));
+    }
 }

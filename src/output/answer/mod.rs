@@ -54,9 +54,15 @@ pub(crate) fn short_answer(answer: &Answer, results: &ResultSet, report: Option<
 /// Names the files with the latency percentiles; `None` if no run has finished.
 fn csv_line(results: &ResultSet) -> Option<String> {
     let sweeps = &results.sweeps;
-    let mut finished = sweeps.iter().flat_map(|sweep| &sweep.finished);
-    let first = finished.next()?.file.with_extension("csv");
-    let has_more = finished.next().is_some() || results.shows_worst_runs();
+    let finished: Vec<_> = sweeps.iter().flat_map(|sweep| &sweep.finished).collect();
+    let shown = &sweeps[results.conclusion.lead?.sweep];
+    let first = shown
+        .finished
+        .first()
+        .or(finished.first().copied())?
+        .file
+        .with_extension("csv");
+    let has_more = finished.len() > 1 || results.shows_worst_runs();
     let others = if has_more {
         ", and one for each other run"
     } else {
