@@ -18,48 +18,48 @@ pub(super) struct Caption {
 /// A warning in a chart's caption, with a predicate that selects the runs it applies to.
 struct Warning {
     words: &'static str,
-    applies: fn(&StepReport) -> bool,
+    applies: fn(&Sweep, &StepReport) -> bool,
 }
 
 const WARNINGS: [Warning; 9] = [
     Warning {
         words: "Messages were lost, duplicated or reordered",
-        applies: |step| step.verdict.outcome == Outcome::Lossy,
+        applies: |_, step| step.verdict.outcome == Outcome::Lossy,
     },
     Warning {
         words: "Not sustained",
-        applies: |step| step.verdict.outcome == Outcome::Degrading,
+        applies: |_, step| step.verdict.outcome == Outcome::Degrading,
     },
     Warning {
         words: "Collapsed, so the latency is unknown",
-        applies: |step| step.verdict.outcome == Outcome::Collapsed,
+        applies: |_, step| step.verdict.outcome == Outcome::Collapsed,
     },
     Warning {
         words: "Too few messages to show the run's p99",
-        applies: |step| lacks_messages(step, 99.0) && !lacks_messages(step, 50.0),
+        applies: |_, step| lacks_messages(step, 99.0) && !lacks_messages(step, 50.0),
     },
     Warning {
         words: "Too few messages to show the run's p50 or p99",
-        applies: |step| lacks_messages(step, 50.0),
+        applies: |_, step| lacks_messages(step, 50.0),
     },
     Warning {
         words: "Too short to show whether the backlog grows",
-        applies: |step| step.tentative,
+        applies: |_, step| step.tentative,
     },
     Warning {
         words: "The measuring machine may be the limit",
-        applies: |step| step.verdict.harness_bound && step.kafka_limits.held_back_ms == 0,
+        applies: |sweep, step| sweep.context.assess(step).is_machine_limited(),
     },
     Warning {
         words: "Other programs overloaded the machine",
-        applies: |step| {
+        applies: |_, step| {
             step.machine_load
                 .is_some_and(|load| load.is_overloaded_by_others())
         },
     },
     Warning {
         words: "Kafka's client or a quota held messages back",
-        applies: |step| !step.kafka_limits.is_empty(),
+        applies: |_, step| !step.kafka_limits.is_empty(),
     },
 ];
 
@@ -99,7 +99,8 @@ impl Caption {
 impl Warning {
     /// A sentence that names the rates to which the warning applies; `None` if there are none.
     fn note(&self, sweeps: &[Sweep]) -> Option<String> {
-        if sweeps.iter().flat_map(Sweep::steps).all(self.applies) {
+        let covers = |sweep: &Sweep| sweep.steps().all(|step| (self.applies)(sweep, step));
+        if sweeps.iter().all(covers) {
             return Some(format!("{}.", self.words));
         }
         let mut places = Vec::new();
@@ -122,7 +123,7 @@ impl Warning {
     fn rates_in_words(&self, sweep: &Sweep) -> Option<String> {
         let rates: Vec<_> = sweep
             .steps()
-            .filter(|step| (self.applies)(step))
+            .filter(|step| (self.applies)(sweep, step))
             .map(|step| format!("{}/s", step.rate.grouped()))
             .collect();
         match rates.as_slice() {

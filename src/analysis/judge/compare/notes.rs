@@ -9,6 +9,7 @@ use crate::analysis::results::settings::later_kafka_defaults;
 use crate::cost::MonthlyCost;
 use crate::model::result::StepReport;
 use crate::model::units::Rate;
+use crate::system::machine::MachineLoad;
 
 /// The notes on two sets as a whole.
 pub(super) fn on_sets(before: &RunSet, after: &RunSet) -> Vec<String> {
@@ -24,6 +25,12 @@ pub(super) fn on_sets(before: &RunSet, after: &RunSet) -> Vec<String> {
         if let Some(failure) = set.conclusion.gates.iter().find_map(GateCheck::failure) {
             notes.push(format!(
                 "the {name} set has failed its own check: {failure}"
+            ));
+        }
+        let mut loads = set.steps().filter_map(|step| step.machine_load);
+        if loads.any(MachineLoad::is_overloaded_by_others) {
+            notes.push(format!(
+                "other programs overloaded the machine during the {name} set"
             ));
         }
         notes.extend_from_slice(&set.notes);
