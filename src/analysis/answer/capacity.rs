@@ -58,7 +58,7 @@ impl Body {
 }
 
 impl Findings {
-    /// Adds the caveats about the capacity of a side, to an answer that has several sides.
+    /// Adds the caveats about the capacity of a sweep, to an answer that has several sweeps.
     pub(super) fn add_capacity(&mut self, sweep: &Sweep) {
         let Some(found) = sweep.capacity else {
             return;

@@ -160,7 +160,7 @@ impl Display for Caveat {
 
 impl FindingList<Caveat> {
     /// The caveats for the short answer: one sentence for each kind, the most serious first.
-    pub(super) fn brief_sentences(&self, sides: &[String]) -> Vec<String> {
+    pub(super) fn brief_sentences(&self, sweeps: &[String]) -> Vec<String> {
         let groups = self.grouped_by_kind();
         let mut sentences = Vec::new();
         for group in &groups {
@@ -170,14 +170,14 @@ impl FindingList<Caveat> {
             } else {
                 format!("{}{}", caveat.summary(), caveat.remedy())
             };
-            sentences.push(group.sentence(&clause, sides));
+            sentences.push(group.sentence(&clause, sweeps));
         }
         sentences
     }
 
     /// The caveats for the report, each with its evidence. Caveats of one kind share a sentence,
     /// except that every loss is named.
-    pub(super) fn full_sentences(&self, sides: &[String]) -> Vec<String> {
+    pub(super) fn full_sentences(&self, sweeps: &[String]) -> Vec<String> {
         let is_loss = |entry: &Entry<Caveat>| matches!(entry.finding, Caveat::Loss(_));
         let mut entries = self.entries().to_vec();
         entries.retain(is_loss);
@@ -188,7 +188,7 @@ impl FindingList<Caveat> {
         );
         entries
             .iter()
-            .map(|entry| entry.sentence(&entry.finding.to_string(), sides))
+            .map(|entry| entry.sentence(&entry.finding.to_string(), sweeps))
             .collect()
     }
 

@@ -1,4 +1,4 @@
-//! Collects the findings about one side: what limits its figures, why a rate fails, and where the
+//! Collects the findings about one sweep: what limits its figures, why a rate fails, and where the
 //! latency comes from.
 
 use super::caveat::Caveat;

@@ -1,4 +1,4 @@
-//! A list of findings that has each finding once, however many sides or rates share it.
+//! A list of findings that has each finding once, however many sweeps or rates share it.
 
 use std::fmt::Display;
 
@@ -12,16 +12,16 @@ const MAX_SUBJECTS: usize = 3;
 /// What a finding is about.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Subject {
-    /// `None` stands for all sides.
-    side: Option<String>,
-    /// `None` stands for the side as the answer shows it.
+    /// `None` stands for all sweeps.
+    sweep: Option<String>,
+    /// `None` stands for the sweep as the answer shows it.
     rate: Option<Rate>,
 }
 
 impl From<Option<&str>> for Subject {
-    fn from(side: Option<&str>) -> Self {
+    fn from(sweep: Option<&str>) -> Self {
         Self {
-            side: side.map(str::to_owned),
+            sweep: sweep.map(str::to_owned),
             rate: None,
         }
     }
@@ -34,16 +34,16 @@ impl Subject {
     }
 
     fn covers(&self, other: &Self) -> bool {
-        let has_side = self.side.is_none() || self.side == other.side;
-        has_side && (self.rate.is_none() || self.rate == other.rate)
+        let has_sweep = self.sweep.is_none() || self.sweep == other.sweep;
+        has_sweep && (self.rate.is_none() || self.rate == other.rate)
     }
 
     /// `MinIO at 1,000/s`. A name that is itself a list gets quotes.
     fn name(&self) -> String {
         let mut parts = Vec::new();
-        match &self.side {
-            Some(side) if side.contains(", ") => parts.push(format!("“{side}”")),
-            side => parts.extend(side.clone()),
+        match &self.sweep {
+            Some(sweep) if sweep.contains(", ") => parts.push(format!("“{sweep}”")),
+            sweep => parts.extend(sweep.clone()),
         }
         parts.extend(self.rate.map(|rate| format!("{}/s", rate.grouped())));
         parts.join(" at ")
@@ -110,19 +110,19 @@ impl<T: Display + PartialEq> FindingList<T> {
         &self.entries
     }
 
-    /// A sentence for each finding. `sides` has the names of all sides of the answer.
-    pub(super) fn sentences(&self, sides: &[String]) -> Vec<String> {
+    /// A sentence for each finding. `sweeps` has the names of all sweeps of the answer.
+    pub(super) fn sentences(&self, sweeps: &[String]) -> Vec<String> {
         self.entries
             .iter()
-            .map(|entry| entry.sentence(&entry.finding.to_string(), sides))
+            .map(|entry| entry.sentence(&entry.finding.to_string(), sweeps))
             .collect()
     }
 }
 
 impl<T> Entry<T> {
-    /// Turns `clause` into a sentence. It begins with the subjects, unless they cover all `sides`.
-    pub(super) fn sentence(&self, clause: &str, sides: &[String]) -> String {
-        let subjects = self.widest_subjects(sides);
+    /// Turns `clause` into a sentence. It begins with the subjects, unless they cover all `sweeps`.
+    pub(super) fn sentence(&self, clause: &str, sweeps: &[String]) -> String {
+        let subjects = self.widest_subjects(sweeps);
         if subjects == [Subject::default()] {
             return sentence(clause);
         }
@@ -132,30 +132,30 @@ impl<T> Entry<T> {
             let others = names.split_off(1);
             names.push(format!("{} others", others.len()));
         }
-        let are_rates = subjects.iter().all(|subject| subject.side.is_none());
+        let are_rates = subjects.iter().all(|subject| subject.sweep.is_none());
         let preposition = if are_rates { "At" } else { "For" };
         format!("{preposition} {}, {clause}.", listed(&names))
     }
 
     /// The fewest subjects that cover the same runs.
-    fn widest_subjects(&self, sides: &[String]) -> Vec<Subject> {
+    fn widest_subjects(&self, sweeps: &[String]) -> Vec<Subject> {
         let mut widened = self.subjects.clone();
         for subject in &mut widened {
-            let has_side = |side: &String| {
+            let has_sweep = |sweep: &String| {
                 self.subjects.contains(&Subject {
-                    side: Some(side.clone()),
+                    sweep: Some(sweep.clone()),
                     rate: subject.rate,
                 })
             };
-            if !sides.is_empty() && sides.iter().all(has_side) {
-                subject.side = None;
+            if !sweeps.is_empty() && sweeps.iter().all(has_sweep) {
+                subject.sweep = None;
             }
         }
 
         widened.sort_by_key(|subject| {
-            sides
+            sweeps
                 .iter()
-                .position(|side| subject.side.as_ref() == Some(side))
+                .position(|sweep| subject.sweep.as_ref() == Some(sweep))
         });
         let mut widest = distinct(widened.iter().cloned());
         widest.retain(|subject| {

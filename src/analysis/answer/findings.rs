@@ -23,8 +23,8 @@ const MAX_REMARKS: usize = 3;
 /// finding first.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Findings {
-    /// The names of all sides. A finding about all of them names none.
-    pub(super) sides: Vec<String>,
+    /// The names of all sweeps. A finding about all of them names none.
+    pub(super) sweeps: Vec<String>,
     /// The workload, and any reasons why the figures don't describe a real, healthy store. The
     /// short answer shows all of these conditions.
     pub(super) conditions: FindingList<String>,
@@ -57,8 +57,8 @@ pub(crate) struct Sentences {
 impl Findings {
     /// Puts the findings into words, and divides them between the short answer and the report.
     pub(super) fn sentences(&self) -> Sentences {
-        let brief_caveats = self.caveats.brief_sentences(&self.sides);
-        let mut report_only = self.caveats.full_sentences(&self.sides);
+        let brief_caveats = self.caveats.brief_sentences(&self.sweeps);
+        let mut report_only = self.caveats.full_sentences(&self.sweeps);
         report_only.retain(|sentence| !brief_caveats.contains(sentence));
 
         let mut remarks = Vec::new();
@@ -71,10 +71,10 @@ impl Findings {
                 }
             }
         }
-        report_only.extend(self.details.sentences(&self.sides));
+        report_only.extend(self.details.sentences(&self.sweeps));
 
         let mut caveats = Vec::new();
-        for paragraph in [self.conditions.sentences(&self.sides), brief_caveats] {
+        for paragraph in [self.conditions.sentences(&self.sweeps), brief_caveats] {
             if !paragraph.is_empty() {
                 caveats.push(paragraph.join(" "));
             }
@@ -98,12 +98,12 @@ impl Findings {
         let week = self.costs.as_ref().and_then(CostFinding::week_clause);
         [
             costs,
-            self.reasons.sentences(&self.sides),
+            self.reasons.sentences(&self.sweeps),
             kafka.iter().map(|clause| sentence(clause)).collect(),
             week.iter().map(|clause| sentence(clause)).collect(),
-            self.delays.sentences(&self.sides),
+            self.delays.sentences(&self.sweeps),
             self.saving.iter().map(Saving::to_string).collect(),
-            self.hints.sentences(&self.sides),
+            self.hints.sentences(&self.sweeps),
         ]
     }
 }
@@ -116,7 +116,7 @@ mod tests {
     #[test]
     fn a_side_is_named_once_in_a_finding() {
         let mut list = FindingList::<String>::default();
-        let at = |side| Subject::from(Some(side)).at("500".parse().unwrap());
+        let at = |sweep| Subject::from(Some(sweep)).at("500".parse().unwrap());
         for subject in [at("MinIO"), Some("MinIO").into(), at("Kafka")] {
             list.add_about(subject, "too short");
         }
@@ -154,7 +154,7 @@ mod tests {
     #[test]
     fn a_caveat_of_all_sides_is_said_once_with_its_remedy() {
         let mut found = Findings {
-            sides: vec!["100 ms".to_owned(), "1000 ms".to_owned()],
+            sweeps: vec!["100 ms".to_owned(), "1000 ms".to_owned()],
             ..Findings::default()
         };
         for (subject, cpu_percent) in [("100 ms", 70.0), ("1000 ms", 90.0)] {

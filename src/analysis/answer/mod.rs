@@ -1,7 +1,7 @@
 //! Summarises results as an answer, which consists of a verdict, one table and findings. The
 //! terminal, Markdown and HTML all show the same answer.
 //!
-//! Nothing is decided here. Each kind of result words the conclusion's lead as a [`Body`]: `sweep`,
+//! No mark is decided here. Each kind of result words the conclusion's lead as a [`Body`]: `sweep`,
 //! `capacity`, `tune`, `variants`, `transports`, `several` and `loss`. `headline` then builds the
 //! headline. `explain` collects the findings about a sweep, and `findings` chooses those that the
 //! short answer shows.
@@ -144,7 +144,7 @@ impl ResultSet {
     /// Adds the findings that every kind of answer has.
     fn add_common_findings(&self, findings: &mut Findings) {
         let sweeps = &self.sweeps;
-        findings.sides = sweeps
+        findings.sweeps = sweeps
             .iter()
             .filter_map(|sweep| sweep.label.clone())
             .collect();

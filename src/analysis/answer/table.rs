@@ -15,7 +15,7 @@ use crate::model::workload::STAMP_BYTES;
 
 const RATE_HEADING: &str = "rate/s";
 
-/// A table with one row for each rate, side or candidate. The text of a cell includes its unit.
+/// A table with one row for each rate, sweep or candidate. The text of a cell includes its unit.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Table {
     pub(crate) head: Vec<String>,

@@ -1,4 +1,4 @@
-//! Puts the outcome of a side or a rate into words. Each text is a clause for a headline.
+//! Puts the outcome of a sweep or a rate into words. Each text is a clause for a headline.
 
 use crate::analysis::{Decision, RunContext, Sweep};
 use crate::model::result::{Outcome, StepReport};

@@ -33,6 +33,7 @@ pub(crate) struct Args {
     lake_path: Option<LakePath>,
 
     /// Delete all of s3mq's queues below this prefix of the bucket, including real ones
+    // Unlike the group, a conflict lets a typed --lake-path override S3MQ_PREFIX.
     #[arg(long, value_name = "PREFIX", conflicts_with = "lake_path")]
     prefix: Option<Prefix>,
 

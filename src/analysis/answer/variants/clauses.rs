@@ -13,7 +13,7 @@ use crate::model::variant::{COMMIT_INTERVAL, TRANSPORT, distinct};
 /// A headline lists at most this many cases. If there are more, only the table has them all.
 const MAX_LISTED: usize = 3;
 
-/// What the headline calls the variants of a side's bench.
+/// What the headline calls the variants of a sweep's bench.
 fn noun_for(sweep: &Sweep) -> &'static str {
     if sweep.context.variant.has_only(COMMIT_INTERVAL) {
         "interval"
@@ -169,7 +169,7 @@ fn sustained_rates(sweeps: &[&Sweep]) -> String {
     listed(&parts)
 }
 
-/// The highest rate up to which a side sustains all rates, in words. The objective doesn't count.
+/// The highest rate up to which a sweep sustains all rates, in words. The objective doesn't count.
 fn sustained_rate(sweep: &Sweep) -> String {
     let is_sustained = |step: &&StepReport| step.verdict.outcome == Outcome::Sustained;
     let rate = match sweep.steps().take_while(is_sustained).last() {
