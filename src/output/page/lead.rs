@@ -157,7 +157,7 @@ fn trade_off(curves: &Curves, rate: Rate, winner: Option<usize>) -> Chart {
     let trials = trials_by_cost(sweeps);
 
     let mut chart = Chart {
-        title: format!("p{percentile} of each commit interval against its cost, ms"),
+        title: format!("p{percentile} of each commit interval against its cost"),
         x_name: unit.to_owned(),
         x_scale: Scale::Log,
         y_scale: Scale::Log,

@@ -81,6 +81,10 @@ impl Body {
                 .iter()
                 .position(|focus| focus.sweep.name == chosen.sweep.name);
             self.figures.retain(|figure| figure.side == side);
+            // A single group of cards needs no colour.
+            for figure in &mut self.figures {
+                figure.side = None;
+            }
         }
         self.measured = place_and_duration(&runs);
 
