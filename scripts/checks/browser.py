@@ -62,14 +62,14 @@ def expected(directory):
         dollars += cost.get("machines_usd_per_month", 0)
         if result.get("bill"):
             dollars = sum(result["bill"]["parts"].values())
-        rows.append([float(file.stem), latency["p50_us"] / 1e3, latency["p99_us"] / 1e3, float(f"{dollars:.3g}")])
+        rows.append([float(file.stem), latency["p50_us"] / 1e3, latency["p99_us"] / 1e3, round(dollars, 0 if dollars >= 10 else 2)])
     return rows
 
 
 def shown(page):
-    """The same cells as the page has them."""
+    """The same cells as the page has them. The counted bill is the low end of a range."""
     rows = page.eval_on_selector_all("[aria-label=Rates] tbody tr", "rows => rows.map(row => [...row.cells].map(cell => cell.innerText))")
-    return [[float(row[i].strip("~").replace(",", "")) for i in (0, 3, 4, 6)] for row in rows]
+    return [[float(row[i].split(" to ")[0].strip("~$").replace(",", "")) for i in (0, 3, 4, 6)] for row in rows]
 
 
 def check(browser, report, directories):
