@@ -104,7 +104,8 @@ fn kafkas_cost_is_estimated_from_the_bytes_that_its_client_compressed() {
         "bench --rate 500 --seconds-to-stream 3 --message-size 4KiB --kafka-config compression.type=lz4",
     );
     for words in [
-        "Kafka: cost a month, estimated: $",
+        "Kafka: cost a month, tuned: $",
+        "Kafka: cost a month, default: $",
         "embedded store: would cost a month: ",
         "come out too low",
     ] {
