@@ -1,21 +1,13 @@
 //! Applies the model of `cost` to results: the comparison with Kafka, and the changes that would
 //! save money.
 
+use crate::analysis::results::context::KafkaRun;
 use crate::analysis::results::settings::is_same_workload;
 use crate::analysis::{Assessment, RunContext, Sweep};
 use crate::cost::{CostComparison, KafkaCost, KafkaSide, PricedTraffic, Saving};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;
 use crate::model::variant::TRANSPORT;
-
-/// A run on Kafka, with which the store's run of the same rate is compared.
-#[derive(Clone, Debug)]
-pub(crate) struct KafkaRun {
-    rate: Rate,
-    passes: bool,
-    /// `None` if the run has no cost, such as an estimate for a rate that isn't sustained.
-    side: Option<KafkaSide>,
-}
 
 /// Gives each sweep on a store the runs of its workload on Kafka.
 pub(crate) fn pair_with_kafka(sweeps: &mut [Sweep]) {

@@ -1,29 +1,8 @@
 //! Decides whether an answer gives costs in dollars. Amazon's prices don't apply to a self-hosted
 //! store, so the answer reports the requests and storage that it needs instead.
 
+use crate::analysis::results::context::is_unpriced;
 use crate::analysis::{RunContext, Sweep};
-use crate::cost::KafkaSide;
-use crate::model::result::RunInfo;
-use crate::model::store::{StoreKind, model_in_header};
-
-/// The store models that stand for Amazon's stores.
-const AMAZON_MODELS: [&str; 2] = ["s3-standard", "s3-express"];
-
-/// Whether no prices apply to a run's store, and no option asks for a bill. `server` is the store's
-/// `Server` header. If the store is a separate `s3mq serve` process, that header names its model.
-pub(crate) fn is_unpriced(info: &RunInfo, server: Option<&str>) -> bool {
-    let model = match &info.store_model {
-        Some(model) => Some(model.name.as_str()),
-        None => server.and_then(model_in_header),
-    };
-    let is_amazons =
-        info.store_traits.kind.is_aws() || model.is_some_and(|name| AMAZON_MODELS.contains(&name));
-    // Older results lack `prices_given`, but prices other than the default must have been given.
-    let has_prices = info.prices_given || info.priced_store != Some(StoreKind::Aws);
-    let has_broker = info.kafka.is_some() || KafkaSide::new(info).is_asked_for();
-
-    !is_amazons && !has_prices && !has_broker
-}
 
 impl RunContext {
     /// Whether the answer gives costs in dollars. It always does if the objective limits the cost.
@@ -49,6 +28,7 @@ pub(crate) fn unify(sweeps: &mut [Sweep]) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::model::store::StoreKind;
     use crate::model::tests::info_of;
 
     #[test]

@@ -15,6 +15,7 @@ pub(super) mod gates;
 pub(super) mod lead;
 pub(super) mod machine;
 pub(super) mod objective;
+pub(super) mod result_set;
 pub(super) mod search;
 mod sweep;
 pub(super) mod variants;

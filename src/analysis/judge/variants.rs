@@ -3,14 +3,8 @@
 use std::cmp::Reverse;
 
 use crate::analysis::{RateResult, RunContext, Sweep};
-use crate::model::result::{Outcome, RunInfo, StepReport};
+use crate::model::result::{Outcome, StepReport};
 use crate::model::variant::{COMMIT_INTERVAL, VariedOption, distinct};
-
-/// Whether these runs cover more than one variant of a bench.
-pub(crate) fn span_variants<'a>(runs: impl IntoIterator<Item = &'a RunInfo>) -> bool {
-    let variants = runs.into_iter().map(|info| &info.variant);
-    distinct(variants.filter(|variant| !variant.is_empty())).len() > 1
-}
 
 /// Puts the runs of each variant next to each other. Numbers are sorted, and other values stay in
 /// the order in which they first appear.

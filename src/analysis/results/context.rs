@@ -1,16 +1,27 @@
 //! The settings of a run that its answer depends on, and how the answer's sentences name them.
 
-use crate::analysis::judge::costs::KafkaRun;
-use crate::analysis::judge::currency::is_unpriced;
 use crate::analysis::results::workload::Workload;
 use crate::analysis::{Assertion, ExamplePrograms};
 use crate::cost::{Deployment, KafkaSide};
 use crate::model::config::CommitInterval;
 use crate::model::kafka::KafkaInfo;
 use crate::model::result::{RunInfo, StepReport, TransportKind};
-use crate::model::store::StoreTraits;
+use crate::model::store::{StoreKind, StoreTraits, model_in_header};
+use crate::model::units::Rate;
 use crate::model::variant::{GROUP_COMMIT, Variant};
 use crate::model::workload::Arrival;
+
+/// The store models that stand for Amazon's stores.
+const AMAZON_MODELS: [&str; 2] = ["s3-standard", "s3-express"];
+
+/// A run on Kafka, with which the store's run of the same rate is compared.
+#[derive(Clone, Debug)]
+pub(crate) struct KafkaRun {
+    pub(crate) rate: Rate,
+    pub(crate) passes: bool,
+    /// `None` if the run has no cost, such as an estimate for a rate that isn't sustained.
+    pub(crate) side: Option<KafkaSide>,
+}
 
 /// The settings of a run that its answer depends on.
 #[derive(Clone, Debug)]
@@ -171,6 +182,22 @@ impl RunContext {
         }
         name
     }
+}
+
+/// Whether no prices apply to a run's store, and no option asks for a bill. `server` is the store's
+/// `Server` header. If the store is a separate `s3mq serve` process, that header names its model.
+pub(crate) fn is_unpriced(info: &RunInfo, server: Option<&str>) -> bool {
+    let model = match &info.store_model {
+        Some(model) => Some(model.name.as_str()),
+        None => server.and_then(model_in_header),
+    };
+    let is_amazons =
+        info.store_traits.kind.is_aws() || model.is_some_and(|name| AMAZON_MODELS.contains(&name));
+    // Older results lack `prices_given`, but prices other than the default must have been given.
+    let has_prices = info.prices_given || info.priced_store != Some(StoreKind::Aws);
+    let has_broker = info.kafka.is_some() || KafkaSide::new(info).is_asked_for();
+
+    !is_amazons && !has_prices && !has_broker
 }
 
 /// Parses stored conditions. Reading a record has already checked them.

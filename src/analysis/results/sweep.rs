@@ -7,13 +7,13 @@ use super::context::parse_conditions;
 use super::ownership::RateFile;
 use super::rate_result::mixed_setting;
 use super::settings::quoted_name;
-use crate::analysis::judge::variants::span_variants;
 use crate::analysis::{
     Attempt, Found, RateResult, ReadError, RunContext, Search, Upgrade, interval_name,
 };
 use crate::model::record::{CommandKind, Record, RunState, SweepRecord};
 use crate::model::result::{RunInfo, StepReport};
 use crate::model::units::Rate;
+use crate::model::variant::distinct;
 
 #[derive(Clone)]
 pub(crate) struct Sweep {
@@ -236,4 +236,10 @@ fn longest_of_each_rate(
     rates.sort_by_key(|rate| rate.result.rate);
     rates.dedup_by_key(|rate| rate.result.rate);
     rates
+}
+
+/// Whether these runs cover more than one variant of a bench.
+pub(crate) fn span_variants<'a>(runs: impl IntoIterator<Item = &'a RunInfo>) -> bool {
+    let variants = runs.into_iter().map(|info| &info.variant);
+    distinct(variants.filter(|variant| !variant.is_empty())).len() > 1
 }

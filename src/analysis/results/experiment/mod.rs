@@ -83,7 +83,7 @@ impl Experiment {
     }
 
     /// A warning if an unoptimized build has measured any result.
-    pub(super) fn note_on_build(&self) -> Option<String> {
+    pub(crate) fn note_on_build(&self) -> Option<String> {
         // An empty profile is accepted, because the oldest results don't name their build.
         let mut rates = self.sweeps.iter().flat_map(|sweep| &sweep.rates);
         if rates.all(|rate| matches!(rate.run.build_profile.as_str(), "release" | "")) {

@@ -5,14 +5,14 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use super::sweep::Sweep;
 use crate::analysis::judge::costs::pair_with_kafka;
 use crate::analysis::judge::currency;
-use crate::analysis::judge::variants::{group_by_variant, one_sweep_for_each, span_variants};
+use crate::analysis::judge::variants::{group_by_variant, one_sweep_for_each};
 use crate::analysis::results::naming::name_by_settings;
 use crate::analysis::results::settings::{Settings, differing_settings, is_same_workload};
+use crate::analysis::results::sweep::span_variants;
 use crate::analysis::{
-    Comparison, Conclusion, Experiment, Figures, Finder, Found, ReadError, RunSet, Upgrade,
+    Comparison, Conclusion, Experiment, Figures, Finder, Found, ReadError, RunSet, Sweep, Upgrade,
 };
 use crate::model::record::CommandKind;
 use crate::model::variant::{TRANSPORT, distinct};
