@@ -8,6 +8,8 @@ pub mod cli;
 mod compat;
 mod cost;
 pub mod exit;
+#[cfg(test)]
+mod fixtures;
 #[doc(hidden)]
 pub mod fuzz;
 mod input;

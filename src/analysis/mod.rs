@@ -3,8 +3,6 @@
 //! evaluated in the same way.
 
 mod answer;
-#[cfg(test)]
-pub(crate) mod fixtures;
 mod judge;
 pub(crate) mod results;
 

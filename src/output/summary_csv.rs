@@ -400,7 +400,7 @@ mod tests {
 
     #[test]
     fn a_row_says_whether_the_objective_is_decided() {
-        let step = crate::analysis::fixtures::with_p99(200, 250, Some(300));
+        let step = crate::fixtures::with_p99(200, 250, Some(300));
         for (limit, said) in [
             ("p99<400ms", Some("met")),
             ("p99<280ms", Some("undecided")),
@@ -424,7 +424,7 @@ mod tests {
     fn a_row_has_kafkas_estimate() {
         let (info, step) = (
             crate::model::tests::info_of("--retention 1d"),
-            crate::analysis::fixtures::costing(1.0),
+            crate::fixtures::costing(1.0),
         );
         assert_eq!(
             summary_json(&info, &step)["kafka_estimate_usd_per_month"],

@@ -200,7 +200,7 @@ mod tests {
             whole.record((sealed + discovered) * 1_000, count);
         }
 
-        let mut step = crate::analysis::fixtures::nothing_measured();
+        let mut step = crate::fixtures::nothing_measured();
         step.consumer.stages = stages.summary();
         step.consumer.latency = whole.summary();
         step.round_trips_us = Some(6_000);

@@ -38,9 +38,9 @@ impl Body {
 
 #[cfg(test)]
 mod tests {
-    use crate::analysis::fixtures::{answer_of, nothing_measured, sweep_of};
     use crate::analysis::{Answer, Kind, RunContext};
     use crate::cost::KafkaSide;
+    use crate::fixtures::{answer_of, nothing_measured, sweep_of};
     use crate::model::result::{Outcome, RunInfo, StepReport};
     use crate::model::store::{StoreKind, StoreTraits};
     use crate::model::tests::info_of;
@@ -161,7 +161,7 @@ mod tests {
                 &["sustains 1,000 messages/s, while 30,000 is undecided."],
             );
         }
-        let mut late = crate::analysis::fixtures::with_p99(200, 250, Some(300));
+        let mut late = crate::fixtures::with_p99(200, 250, Some(300));
         (late.verdict.harness_bound, late.bench_pause_seconds) = (true, 2.0);
         late.verdict.reasons.push("another reason".to_owned());
         let context = RunContext {
@@ -181,7 +181,7 @@ mod tests {
 
     #[test]
     fn the_headline_says_if_the_objective_is_undecided() {
-        let step = crate::analysis::fixtures::with_p99(200, 250, Some(300));
+        let step = crate::fixtures::with_p99(200, 250, Some(300));
         for (limit, mark) in [
             ("p99<400ms", '✓'),
             ("p99<280ms", '?'),
@@ -209,7 +209,7 @@ mod tests {
 
     #[test]
     fn a_percentile_of_too_few_messages_is_not_missed() {
-        let mut step = crate::analysis::fixtures::with_p99(200, 250, Some(300));
+        let mut step = crate::fixtures::with_p99(200, 250, Some(300));
         for one in &mut step.consumer.percentiles {
             one.supported = false;
         }

@@ -120,10 +120,10 @@ fn kafka_verdict(store: &Sweep, kafka: &Sweep) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::analysis::fixtures::{answer_of, costing, nothing_measured, paused, sweep_of};
     use crate::analysis::judge::search::{AtLeast, Found};
     use crate::analysis::{Answer, Kind, RunContext};
     use crate::cost::KafkaSide;
+    use crate::fixtures::{answer_of, costing, nothing_measured, paused, sweep_of};
     use crate::model::result::{Outcome, StepReport, TransportKind};
 
     fn compared(store: &[StepReport], kafka: &[StepReport], context: &RunContext) -> Answer {

@@ -551,7 +551,7 @@ pub(crate) fn misleading_pass(objective: &[Assertion], step: &StepReport) -> Opt
 mod tests {
     use super::*;
     use crate::analysis::failed_assertions;
-    use crate::analysis::fixtures::nothing_measured;
+    use crate::fixtures::nothing_measured;
     use crate::measure::Latencies;
 
     fn step(latency_us: i64, count: u64) -> StepReport {
@@ -602,7 +602,7 @@ mod tests {
 
     #[test]
     fn undecided_is_not_reported_as_missed() {
-        let step = crate::analysis::fixtures::with_p99(200, 250, Some(300));
+        let step = crate::fixtures::with_p99(200, 250, Some(300));
         assert!(failures("p99<220ms", &step)[0].contains("is undecided: it is 250 ms"));
         assert!(failures("p99<190ms", &step)[0].contains("is missed: it is 250 ms"));
     }

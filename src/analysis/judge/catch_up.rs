@@ -73,7 +73,7 @@ fn times(factor: f64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::analysis::fixtures::paused;
+    use crate::fixtures::paused;
 
     #[test]
     fn speed_is_relative_to_the_producers_of_the_same_table() {

@@ -103,7 +103,7 @@ fn closed_interval_us(step: &StepReport, percentile: f64) -> Option<RangeInclusi
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::analysis::fixtures::with_p99;
+    use crate::fixtures::with_p99;
 
     #[test]
     fn runs_whose_intervals_overlap_differ_by_noise() {

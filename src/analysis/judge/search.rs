@@ -361,7 +361,7 @@ mod tests {
     use rand::{Rng, SeedableRng};
 
     use super::*;
-    use crate::analysis::fixtures::with_p99;
+    use crate::fixtures::with_p99;
     use crate::system::machine::MachineLoad;
 
     fn rate(per_second: f64) -> Rate {

@@ -91,7 +91,7 @@ pub(super) fn badness(step: &StepReport, context: &RunContext) -> impl Ord + use
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::analysis::fixtures::with_p99;
+    use crate::fixtures::with_p99;
 
     #[test]
     fn the_worse_run_is_the_one_that_misses_its_limit_by_more() {

@@ -1,8 +1,8 @@
 //! What is planned is what a bench then counts.
 
 use super::tables::{Bench, Finished};
-use crate::analysis::fixtures::plan_of;
 use crate::cost::plan::RatePlan;
+use crate::fixtures::plan_of;
 use crate::model::workload::Records;
 
 fn check(rate: u32, flags: &str) {

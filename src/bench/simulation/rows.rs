@@ -5,7 +5,7 @@ use tempfile::NamedTempFile;
 
 use super::plans::check_bench;
 use super::tables::Bench;
-use crate::analysis::fixtures::plan_of;
+use crate::fixtures::plan_of;
 use crate::model::result::PayloadFile;
 use crate::model::workload::{KeyColumn, PayloadFormat, Records, RowTable};
 

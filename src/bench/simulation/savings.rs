@@ -1,8 +1,8 @@
 //! A change that a plan or an answer recommends saves as much as they predict.
 
 use super::tables::Bench;
-use crate::analysis::fixtures::plan_of;
 use crate::cost::Change;
+use crate::fixtures::plan_of;
 use crate::model::cost::Prices;
 use crate::model::result::PayloadFile;
 use crate::model::store::StoreKind;

@@ -148,8 +148,8 @@ impl Cost {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::analysis::fixtures::nothing_measured;
     use crate::cost::traffic::EntryReads;
+    use crate::fixtures::nothing_measured;
     use crate::model::cost::PriceFile;
     use crate::model::events::{ProducerSummary, Purpose, RequestRow, Requests};
     use crate::model::store::StoreKind;

@@ -104,7 +104,7 @@ pub(super) fn dearest_third_usd(step: &StepReport) -> Option<f64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::analysis::fixtures::nothing_measured;
+    use crate::fixtures::nothing_measured;
 
     #[test]
     fn thirds_that_are_near_the_whole_may_be_too_far_from_each_other() {

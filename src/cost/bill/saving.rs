@@ -304,7 +304,7 @@ impl fmt::Display for Saving {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::analysis::fixtures::plan_of;
+    use crate::fixtures::plan_of;
     use crate::model::result::RunInfo;
     use crate::model::store::StoreTraits;
     use crate::model::tests::info_of;

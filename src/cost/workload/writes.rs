@@ -156,7 +156,7 @@ fn capped_poisson_mean(mean: f64, cap: f64) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::analysis::fixtures::nothing_measured;
+    use crate::fixtures::nothing_measured;
     use crate::model::result::{RunInfo, StepReport};
     use crate::model::tests::{info_of, rows_of};
     use crate::model::workload::KeyColumn;

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::analysis::Answer;
-use crate::analysis::fixtures::costing;
+use crate::fixtures::costing;
 use crate::model::events::Discovery;
 use crate::model::kafka::KafkaInfo;
 use crate::model::result::{RunInfo, TransportKind};

@@ -105,8 +105,8 @@ impl Body {
 
 #[cfg(test)]
 mod tests {
-    use crate::analysis::fixtures::{answer_of, costing, sweep_of};
     use crate::analysis::{Answer, Kind, RunContext};
+    use crate::fixtures::{answer_of, costing, sweep_of};
     use crate::model::result::{Outcome, StepReport};
     use crate::model::units::Rate;
     use crate::model::variant::{COMMIT_INTERVAL, Variant, VariedOption};

@@ -158,7 +158,7 @@ pub(crate) fn failed_assertions(objective: &[Assertion], steps: &[StepReport]) -
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::analysis::fixtures::with_p99;
+    use crate::fixtures::with_p99;
 
     #[test]
     fn an_objective_is_decided_by_the_interval_and_passes_by_the_measured_value() {

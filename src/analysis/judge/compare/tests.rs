@@ -9,8 +9,8 @@ use rand::{Rng, SeedableRng};
 use statrs::distribution::{ContinuousCDF, Normal};
 
 use super::*;
-use crate::analysis::fixtures::{costing, paused};
 use crate::analysis::{Assessment, RateResult, failed_assertions};
+use crate::fixtures::{costing, paused};
 use crate::model::cost::bill::Bill;
 use crate::model::fleet::FleetReport;
 use crate::model::result::Outcome;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Answer, Kind, RateResult, ResultSet, RunContext, Sweep};
+use crate::analysis::{Answer, Kind, RateResult, ResultSet, RunContext, Sweep};
 use crate::cost::plan::{Plan, RatePlan};
 use crate::measure::{Bounds, Integrity, Latencies, Percentiles};
 use crate::model::cost::{Cost, Prices, Usage};
@@ -166,7 +166,7 @@ pub(crate) fn paused(messages: u64, seconds: f64, usual_latency_ms: u64) -> Step
 
 /// The plan of one rate, within the objective of `info`.
 pub(crate) fn plan_of(info: &RunInfo, records: Option<&Records>, rate: Rate) -> RatePlan {
-    let objective = crate::analysis::results::context::parse_conditions(&info.objective);
+    let objective = RunContext::new(info).objective;
     let limits: Vec<_> = objective
         .iter()
         .filter_map(crate::analysis::Assertion::latency_limit)
