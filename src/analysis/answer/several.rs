@@ -7,7 +7,7 @@ use super::table::Row;
 use super::verdict::success_phrase;
 use super::wording::{both_names, place_and_duration};
 use super::{Body, KeyFigure, Table};
-use crate::analysis::judge::difference::{DIFFERENT_RATIO, intervals_overlap};
+use crate::analysis::judge::difference::Difference;
 use crate::analysis::judge::figure::Figure;
 use crate::analysis::judge::lead::Lead;
 use crate::analysis::{Comparison, Decision, Sweep};
@@ -181,23 +181,14 @@ fn ranking(sweeps: &[Sweep], rate: Rate) -> String {
 
 /// Compares the two sweeps with the lowest p99, as a clause; `None` if any sweep has no p99.
 fn ranking_by_p99(passing: &[&Sweep], rate: Rate) -> Option<String> {
-    let mut ranked = Vec::new();
-    for sweep in passing {
-        let p99 = Figure::Percentile(99.0).value(sweep.step(rate)?).ok()?;
-        ranked.push((p99, sweep));
-    }
-    ranked.sort_by(|(a, _), (b, _)| a.total_cmp(b));
-
-    let (best_p99, best) = ranked.first()?;
-    let (second_p99, second) = ranked.get(1)?;
-    let both = both_names(&best.name, &second.name);
-    let is_different = second_p99 / best_p99 >= DIFFERENT_RATIO;
-    let clause = if !is_different {
-        format!("{both} have about the same p99")
-    } else if intervals_overlap(best.step(rate)?, second.step(rate)?, 99.0) {
+    let difference = Difference::of_best_two(Figure::Percentile(99.0), passing, rate)?;
+    let both = both_names(&difference.lowest.name, &difference.highest.name);
+    let clause = if difference.is_beyond_noise() {
+        format!("{} has the lowest p99", difference.lowest.full_name())
+    } else if difference.is_large() {
         format!("these runs are too short to tell {both} apart in p99")
     } else {
-        format!("{} has the lowest p99", best.full_name())
+        format!("{both} have about the same p99")
     };
     Some(clause)
 }

@@ -8,8 +8,8 @@ use super::{Body, NO_OBJECTIVE};
 use crate::analysis::Sweep;
 use crate::analysis::answer::notes::obstacles;
 use crate::analysis::judge::contest::Contest;
-use crate::analysis::judge::difference::intervals_overlap;
-use crate::cost::{Change, expense};
+use crate::analysis::judge::difference::{faster_and_cheaper_than, intervals_overlap};
+use crate::cost::Change;
 use crate::model::config::CommitInterval;
 
 impl Body {
@@ -117,28 +117,4 @@ fn drop_advice_on_commits(findings: &mut Findings, best: &Sweep) {
 /// Whether `tune` tries this change itself.
 fn is_tuned(change: Change) -> bool {
     matches!(change, Change::LongerInterval { .. } | Change::GroupCommit)
-}
-
-/// A candidate that passes, and is both clearly faster and cheaper than `sweep`.
-fn faster_and_cheaper_than<'a>(sweep: &Sweep, sweeps: &'a [Sweep]) -> Option<&'a Sweep> {
-    if !sweep.first().has_steady_state() {
-        return None;
-    }
-    let p99_to_beat = sweep.first().p99_us()?;
-    passing(sweeps).find(|other| {
-        other.first().p99_us().is_some_and(|p99| p99 < p99_to_beat)
-            && !intervals_overlap(other.first(), sweep.first(), 99.0)
-            && is_cheaper(other, sweep)
-    })
-}
-
-/// The candidates that are sustained and meet the objective.
-fn passing(sweeps: &[Sweep]) -> impl Iterator<Item = &Sweep> {
-    sweeps
-        .iter()
-        .filter(|sweep| sweep.context.assess(sweep.first()).passes())
-}
-
-fn is_cheaper(sweep: &Sweep, other: &Sweep) -> bool {
-    expense(sweep.first()) < expense(other.first())
 }

@@ -1,52 +1,94 @@
-//! Finds how far the variants of a bench differ, if that is beyond the noise of their runs.
+//! Finds how far single runs differ, and whether that is beyond their noise.
 
 use std::ops::RangeInclusive;
 
 use super::figure::Figure;
 use crate::analysis::Sweep;
-use crate::cost::MonthlyCost;
+use crate::cost::{MonthlyCost, expense};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;
 
 /// Two single runs count as different if one figure is at least this many times the other.
-pub(crate) const DIFFERENT_RATIO: f64 = 1.1;
+const DIFFERENT_RATIO: f64 = 1.1;
 
-/// The sweep with the highest value of a figure, and the lowest that one other setting gives.
+/// Two sweeps, compared by one figure at one rate.
 pub(crate) struct Difference<'a> {
     pub(crate) figure: Figure,
     pub(crate) lowest: &'a Sweep,
     pub(crate) highest: &'a Sweep,
     pub(crate) ratio: f64,
+    /// Whether the uncertainties of both values are known, and don't overlap.
+    is_clear: bool,
 }
 
 impl<'a> Difference<'a> {
-    /// Compares the sweeps that sustain a rate; `None` if chance may explain their difference.
-    pub(crate) fn find(figure: Figure, sweeps: &[&'a Sweep], rate: Rate) -> Option<Self> {
-        let mut values = Vec::new();
-        for &sweep in sweeps {
-            if let Some(step) = sweep.step(rate)
-                && step.verdict.outcome == Outcome::Sustained
-                && let Ok(value) = figure.value(step)
-            {
-                values.push((value, sweep));
-            }
-        }
-        values.sort_by(|(a, _), (b, _)| a.total_cmp(b));
-
-        let &(high, highest) = values.last()?;
-        let &(low, lowest) = values
-            .iter()
-            .find(|(_, sweep)| differ_in_one_option(sweep, highest))?;
-        let ratio = high / low;
-        let is_clear = is_clearly_below(figure, lowest.step(rate)?, highest.step(rate)?)?;
-        let is_large = ratio.is_finite() && ratio >= DIFFERENT_RATIO;
-        (is_clear && is_large).then_some(Self {
+    fn new(figure: Figure, lowest: &'a Sweep, highest: &'a Sweep, rate: Rate) -> Option<Self> {
+        let low = lowest.step(rate)?;
+        let high = highest.step(rate)?;
+        Some(Self {
             figure,
             lowest,
             highest,
-            ratio,
+            ratio: figure.value(high).ok()? / figure.value(low).ok()?,
+            is_clear: is_clearly_below(figure, low, high) == Some(true),
         })
     }
+
+    /// Compares the highest value with the lowest that one other setting gives; `None` if chance
+    /// may explain their difference.
+    pub(crate) fn find(figure: Figure, sweeps: &[&'a Sweep], rate: Rate) -> Option<Self> {
+        let ranked = ranked_by(figure, sweeps, rate);
+        let highest = ranked.last()?;
+        let lowest = ranked
+            .iter()
+            .find(|sweep| differ_in_one_option(sweep, highest))?;
+        Self::new(figure, lowest, highest, rate).filter(Self::is_beyond_noise)
+    }
+
+    /// Compares the two lowest values; `None` if any sweep has no value.
+    pub(crate) fn of_best_two(figure: Figure, sweeps: &[&'a Sweep], rate: Rate) -> Option<Self> {
+        let ranked = ranked_by(figure, sweeps, rate);
+        if ranked.len() < sweeps.len() {
+            return None;
+        }
+        Self::new(figure, ranked.first()?, ranked.get(1)?, rate)
+    }
+
+    pub(crate) fn is_large(&self) -> bool {
+        self.ratio.is_finite() && self.ratio >= DIFFERENT_RATIO
+    }
+
+    pub(crate) fn is_beyond_noise(&self) -> bool {
+        self.is_large() && self.is_clear
+    }
+}
+
+/// A candidate of a tuning that passes, and is both clearly faster and cheaper than `sweep`.
+pub(crate) fn faster_and_cheaper_than<'a>(sweep: &Sweep, sweeps: &'a [Sweep]) -> Option<&'a Sweep> {
+    let step = sweep.first();
+    if !step.has_steady_state() {
+        return None;
+    }
+    sweeps.iter().find(|other| {
+        let is_faster = Difference::new(Figure::Percentile(99.0), other, sweep, step.rate)
+            .is_some_and(|difference| difference.is_beyond_noise());
+        is_faster && other.passes_at(step.rate) && expense(other.first()) < expense(step)
+    })
+}
+
+/// The sweeps that sustain a rate and have a figure there, the lowest value first.
+fn ranked_by<'a>(figure: Figure, sweeps: &[&'a Sweep], rate: Rate) -> Vec<&'a Sweep> {
+    let mut values = Vec::new();
+    for &sweep in sweeps {
+        if let Some(step) = sweep.step(rate)
+            && step.verdict.outcome == Outcome::Sustained
+            && let Ok(value) = figure.value(step)
+        {
+            values.push((value, sweep));
+        }
+    }
+    values.sort_by(|(a, _), (b, _)| a.total_cmp(b));
+    values.into_iter().map(|(_, sweep)| sweep).collect()
 }
 
 /// Only then can a difference be put down to an option.

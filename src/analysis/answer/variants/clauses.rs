@@ -209,6 +209,7 @@ pub(super) fn difference_clauses(sweeps: &[&Sweep], rate: Rate) -> Vec<String> {
         lowest,
         highest,
         ratio,
+        ..
     } in differences
     {
         clauses.push(format!(
