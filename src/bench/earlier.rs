@@ -72,7 +72,7 @@ fn warn_of_replaced_record(output_dir: &Path, record: &Record) {
         let file = output_dir.join(name);
         let what = match read_record(&file) {
             Ok(Some(earlier))
-                if earlier.has_lost_run() && earlier.invocation != record.invocation =>
+                if earlier.has_loss_without_result() && earlier.invocation != record.invocation =>
             {
                 "says that an earlier command lost messages"
             }

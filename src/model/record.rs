@@ -42,15 +42,15 @@ impl Record {
         self.sweeps.iter().any(SweepRecord::has_results)
     }
 
-    pub(crate) fn has_lost_run(&self) -> bool {
+    pub(crate) fn has_loss_without_result(&self) -> bool {
         let mut runs = self.sweeps.iter().flat_map(|sweep| &sweep.runs);
         runs.any(|run| run.state == RunState::Lost)
     }
 
     /// Whether any run had a loss, with or without a result.
-    pub(crate) fn notes_a_loss(&self) -> bool {
+    pub(crate) fn has_any_loss(&self) -> bool {
         let mut runs = self.sweeps.iter().flat_map(|sweep| &sweep.runs);
-        self.has_lost_run() || runs.any(|run| run.loss.is_some())
+        self.has_loss_without_result() || runs.any(|run| run.loss.is_some())
     }
 
     /// The name that the record's file has now.

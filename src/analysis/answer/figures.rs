@@ -24,7 +24,7 @@ pub(crate) struct KeyFigure {
     pub(crate) note: String,
     pub(crate) bars: Option<CostBars>,
     /// The index of the store, cluster or run that the figure describes, if several are compared.
-    pub(crate) side: Option<usize>,
+    pub(crate) sweep_index: Option<usize>,
 }
 
 /// The monthly costs of the store and of the broker, to be drawn beside each other.
@@ -42,7 +42,7 @@ impl KeyFigure {
             value,
             note,
             bars: None,
-            side: None,
+            sweep_index: None,
         }
     }
 
@@ -76,14 +76,14 @@ impl KeyFigure {
         figures
     }
 
-    /// The figures of several sides, each prefixed with the name of its side.
-    pub(super) fn by_side(sides: &[Focus]) -> Vec<Self> {
+    /// The figures of several sweeps, each prefixed with the label of its sweep.
+    pub(super) fn by_sweep(focuses: &[Focus]) -> Vec<Self> {
         let mut figures = Vec::new();
-        for (index, focus) in sides.iter().enumerate() {
-            let side_name = focus.sweep.label().unwrap_or_default();
+        for (index, focus) in focuses.iter().enumerate() {
+            let label = focus.sweep.label().unwrap_or_default();
             for mut figure in Self::of_rate(focus.shown, &focus.sweep.context) {
-                figure.name = format!("{side_name}: {}", figure.name);
-                figure.side = Some(index);
+                figure.name = format!("{label}: {}", figure.name);
+                figure.sweep_index = Some(index);
                 figures.push(figure);
             }
         }

@@ -108,7 +108,7 @@ impl Body {
         Self {
             verdict,
             findings,
-            figures: KeyFigure::by_side(&focuses),
+            figures: KeyFigure::by_sweep(&focuses),
             measured: place_and_duration_at(sweeps, rate),
             ..Self::default()
         }

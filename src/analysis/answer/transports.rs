@@ -40,7 +40,7 @@ impl Body {
             (on_store.shown, &store.context),
             (on_kafka.shown, &kafka.context),
         ]);
-        body.figures = KeyFigure::by_side(&[on_store, on_kafka]);
+        body.figures = KeyFigure::by_sweep(&[on_store, on_kafka]);
         Some(body)
     }
 }

@@ -164,10 +164,9 @@ fn percentile_place(percentile: f64) -> Place {
 /// A line of latencies. Its name ends in "(slow client)" if Kafka's client held messages back at
 /// any rate.
 fn latency_line(sweeps: &[Sweep], sweep: &Sweep, name: &str, values: Vec<Option<f64>>) -> Line {
-    let mut name = sweep.name_of(sweeps, name);
-    // Beside an axis of latencies, a bare "100 ms" would look like a latency.
-    if sweeps.len() > 1 && sweep.name == sweep.context.commits_name() {
-        name.insert_str(0, "commit interval ");
+    let mut name = name.to_owned();
+    if sweeps.len() > 1 {
+        name = format!("{}: {name}", sweep.full_name());
     }
     let is_held_back = sweep
         .steps()

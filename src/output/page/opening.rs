@@ -143,8 +143,8 @@ pub(super) fn key_figures(answer: &Answer) -> Markup {
     }
     html! {
         h2 { "Key figures at " (answer.rate.grouped()) " messages/s" }
-        @for figures in answer.figures.chunk_by(|a, b| a.side == b.side) {
-            dl class=(list_classes(figures[0].side)) {
+        @for figures in answer.figures.chunk_by(|a, b| a.sweep_index == b.sweep_index) {
+            dl class=(list_classes(figures[0].sweep_index)) {
                 @for figure in figures {
                     div {
                         dt { (figure.name) }
@@ -160,10 +160,10 @@ pub(super) fn key_figures(answer: &Answer) -> Markup {
     }
 }
 
-/// The CSS classes of a list of key figures. A side's list has the side's colour.
-fn list_classes(side: Option<usize>) -> String {
-    match side {
-        Some(side) => format!("figures side c{}", side % COLOURS),
+/// The CSS classes of a list of key figures. A sweep's list has the sweep's colour.
+fn list_classes(sweep_index: Option<usize>) -> String {
+    match sweep_index {
+        Some(index) => format!("figures side c{}", index % COLOURS),
         None => "figures".to_owned(),
     }
 }

@@ -75,15 +75,15 @@ impl Body {
                 runs.push((step, &sweep.context));
             }
         }
-        self.figures = KeyFigure::by_side(&focuses);
+        self.figures = KeyFigure::by_sweep(&focuses);
         if focuses.len() > MAX_VARIANTS_WITH_FIGURES {
-            let side = focuses
+            let index = focuses
                 .iter()
                 .position(|focus| focus.sweep.name == chosen.sweep.name);
-            self.figures.retain(|figure| figure.side == side);
+            self.figures.retain(|figure| figure.sweep_index == index);
             // A single group of cards needs no colour.
             for figure in &mut self.figures {
-                figure.side = None;
+                figure.sweep_index = None;
             }
         }
         self.measured = place_and_duration(&runs);

@@ -89,7 +89,7 @@ impl Finder {
     /// Whether the user has removed all results of a command. The record of a loss still counts.
     fn was_removed(&self, experiment: &Experiment) -> bool {
         let lacks_results = experiment.record.has_results() && !experiment.has(self.figures);
-        lacks_results && !experiment.record.notes_a_loss()
+        lacks_results && !experiment.record.has_any_loss()
     }
 
     /// The commands that wrote to `directory`, from the latest back to the first that has figures.

@@ -55,7 +55,9 @@ impl StoredRecords {
             .map(|record| record.invocation.clone())
             .collect();
         stored.records.retain(|record| {
-            record.has_results() || record.has_lost_run() || !later.contains(&record.invocation)
+            record.has_results()
+                || record.has_loss_without_result()
+                || !later.contains(&record.invocation)
         });
         stored
             .records
@@ -77,7 +79,7 @@ impl StoredRecords {
     fn add(&mut self, directory: &Path, file: &Path, record: Record) {
         if !is_superseded(directory, &record) {
             self.records.push(record);
-        } else if record.has_lost_run() {
+        } else if record.has_loss_without_result() {
             self.notes.push(format!(
                 "{} says that an earlier bench lost messages; these results are of a later one",
                 file.display()
