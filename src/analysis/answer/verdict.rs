@@ -81,11 +81,12 @@ fn failure_phrase(step: &StepReport, context: &RunContext) -> Option<String> {
     let limit = &check.condition;
     let reason = check.failure.as_ref()?;
     let is_cost_limit = limit.max_usd().is_some();
+    let has_slow_client = step.verdict.harness_bound || assessment.is_machine_limited();
     let phrase = if limit.lacks_messages(step) {
         format!("has had too few messages for {limit:#} at {rate} messages/s")
     } else if assessment.has_slow_handlers() && !is_cost_limit {
         format!("misses {limit:#} at {rate} messages/s with slow handlers ({reason})")
-    } else if step.verdict.harness_bound && !is_cost_limit {
+    } else if has_slow_client && !is_cost_limit {
         format!("misses {limit:#} at {rate} messages/s with a slow client ({reason})")
     } else {
         format!("misses {limit:#} at {rate} messages/s ({reason})")

@@ -691,3 +691,16 @@ fn a_rate_that_falls_behind_on_busy_processors_is_not_blamed_on_the_store() {
         );
     }
 }
+
+#[test]
+fn a_limit_that_is_missed_on_busy_processors_names_the_client() {
+    let answer = first_rate(STORE_SWEEP, |rate| {
+        rate.run.objective = vec!["p50<1ms".to_owned()];
+        overload(rate);
+    });
+
+    assert!(
+        answer.to_string().contains("with a slow client"),
+        "{answer}"
+    );
+}

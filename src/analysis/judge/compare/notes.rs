@@ -30,7 +30,7 @@ pub(super) fn on_sets(before: &RunSet, after: &RunSet) -> Vec<String> {
         let mut loads = set.steps().filter_map(|step| step.machine_load);
         if loads.any(MachineLoad::is_overloaded_by_others) {
             notes.push(format!(
-                "other programs overloaded the machine during the {name} set"
+                "other programs overloaded a machine during the {name} set"
             ));
         }
         notes.extend_from_slice(&set.notes);

@@ -16,6 +16,7 @@ use crate::model::fleet::FleetReport;
 use crate::model::result::Outcome;
 use crate::model::tests::info_of;
 use crate::output::findings::render_comparison;
+use crate::system::machine::MachineLoad;
 
 /// A sustained rate in which every message takes 250 ms.
 static USUAL: LazyLock<RateResult> = LazyLock::new(|| {
@@ -388,4 +389,22 @@ fn a_store_that_fell_behind_passes_no_limit_on_its_cost() {
     assert!(failed_assertions(&limit, &steps).is_empty());
     steps[0].verdict.outcome = Outcome::Degrading;
     assert_eq!(failed_assertions(&limit, &steps).len(), 1);
+}
+
+#[test]
+fn a_comparison_names_the_set_whose_machine_was_overloaded() {
+    let before = five_runs(1, 1.0, Outcome::Sustained);
+    let mut after = five_runs(1, 1.0, Outcome::Sustained);
+    after.runs[2][0].result.machine_load = Some(MachineLoad {
+        busy_share: 1.0,
+        others_share: 0.9,
+    });
+
+    let mut notes = compared(&before, &after, "p99>10%").notes;
+
+    notes.retain(|note| note.contains("overloaded"));
+    assert_eq!(
+        notes,
+        ["other programs overloaded a machine during the second set"]
+    );
 }
