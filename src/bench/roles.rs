@@ -287,6 +287,15 @@ impl Roles {
             .filter_map(RoleProcess::producer_summary)
     }
 
+    /// The processor time that the producers took to hash their uploads, if they did.
+    pub(super) fn hashing_seconds(&self) -> Option<f64> {
+        let producers = self.with_kind(Kind::Producer);
+        let seconds: f64 = producers
+            .map(|process| process.transfers.hashing_seconds)
+            .sum();
+        (seconds > 0.0).then_some(seconds)
+    }
+
     /// The limit on bytes in flight that held a producer or a consumer back, if any did.
     pub(super) fn window_limit(&self) -> Option<ClientLimit> {
         let was_held_back = |kind| self.with_kind(kind).any(RoleProcess::was_held_back);

@@ -32,7 +32,7 @@ pub enum Stage {
     /// Until the encoding of the Parquet file begins: waiting for the producer to take another
     /// batch, a thread, or the processor.
     Queued,
-    /// Until the Parquet file is encoded: processor time.
+    /// Until the Parquet file is encoded, and hashed if its upload needs that: processor time.
     Encoded,
     /// Until the store has acknowledged the file.
     Stored,

@@ -15,6 +15,9 @@ pub(crate) struct Transfers {
     /// How long the process was blocked by its limit on bytes in flight, when more concurrency
     /// might have raised its throughput.
     pub(crate) held_back_seconds: f64,
+    /// The processor time for hashing the uploads.
+    #[serde(default)]
+    pub(crate) hashing_seconds: f64,
     /// The speed of a single transfer, in bytes per second. It is set only if the speed doesn't
     /// depend on the number of concurrent transfers.
     pub(crate) connection_speed: Option<f64>,

@@ -494,6 +494,10 @@ pub(crate) struct StepReport {
     /// lack it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) machine_load: Option<MachineLoad>,
+    /// The processor time that the producers took to hash their uploads, for a signature or a
+    /// checksum. `None` unless they hashed files of over 16 KiB, and in older results.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) hashing_seconds: Option<f64>,
     /// How much the memory of each role grew.
     pub(crate) rss_growth: RssGrowth,
     /// How a consumer's pause affected the others; `None` if none paused.

@@ -1,8 +1,7 @@
 //! Moves CPU-bound work, such as encoding and decoding large batches, off the async runtime.
 
 use s3mq_seam::spawn_blocking;
-
-use crate::error::CoreError;
+use tokio::task::JoinError;
 
 /// Up to this many bytes, encoding or decoding takes less time than a switch to another thread and
 /// back.
@@ -13,9 +12,9 @@ const QUICK_BYTES: usize = 64 << 10;
 pub(crate) async fn offload<T: Send + 'static>(
     bytes: usize,
     work: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, CoreError> {
+) -> Result<T, JoinError> {
     if bytes <= QUICK_BYTES {
         return Ok(work());
     }
-    Ok(spawn_blocking(work).await?)
+    spawn_blocking(work).await
 }

@@ -174,7 +174,7 @@ fn cause(stage: Stage) -> &'static str {
         Stage::HandedOver => "waiting for a producer that is behind its schedule",
         Stage::Sealed => "waiting for a slow or absent store to take earlier batches",
         Stage::Queued => "waiting for room or a processor in the producer",
-        Stage::Encoded => "encoding",
+        Stage::Encoded => "encoding or hashing the data file",
         Stage::Stored => "storing the data file and getting it to its commit",
         Stage::CommitSent => "waiting for the previous commit or for other producers",
         Stage::Discovered => "committing and finding the commit",

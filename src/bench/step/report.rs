@@ -75,6 +75,7 @@ impl Step<'_> {
         let trend = state.trend(run);
         let lost_leases = state.roles.lost_leases();
         let loads = state.roles.loads();
+        let hashing_seconds = state.roles.hashing_seconds();
         let bench_pause_seconds = state.longest_pause.as_secs_f64();
 
         let mut processes = state.roles.into_final_reports();
@@ -112,6 +113,7 @@ impl Step<'_> {
             tentative: judgement.is_tentative,
             kafka_limits: state.kafka_limits,
             loads,
+            hashing_seconds,
             round_trips_us: self.config.round_trips_us,
             unsent: producer.planned.saturating_sub(producer.committed),
             first_due_us: state.first_due_us,

@@ -95,6 +95,7 @@ fn large_transfers(store: &Store, role: Kind) -> Option<Transfers> {
         bytes: transferred.bytes,
         seconds: busy.as_secs_f64(),
         held_back_seconds: transferred.held_back.as_secs_f64(),
+        hashing_seconds: store.hashing_time().as_secs_f64(),
         connection_speed: transferred.connection_speed,
     })
 }

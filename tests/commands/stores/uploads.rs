@@ -108,3 +108,37 @@ async fn the_answers_of_a_store_show_whether_it_calls_kms_for_each_object() {
         assert_eq!(store.calls_kms(), calls_kms, "{encryption}, {bucket_key}");
     }
 }
+
+/// The value of a header in each PUT that a gateway has seen.
+fn header_of_puts(gateway: &Gateway, name: &str) -> Vec<String> {
+    let mut values = Vec::new();
+    for head in gateway
+        .heads()
+        .iter()
+        .filter(|head| head.starts_with("PUT "))
+    {
+        let value = head.lines().find_map(|line| line.strip_prefix(name));
+        values.push(value.expect(head).trim().to_owned());
+    }
+    values
+}
+
+#[test]
+fn uploads_over_plain_http_are_signed_with_a_hash_that_counts_as_the_clients_time() {
+    let store = Store::start();
+    let gateway = Gateway::before(store.endpoint(), |_| None);
+    // This address reaches the local host, but isn't a loopback address.
+    let endpoint = gateway.endpoint().replace("127.0.0.1", "0.0.0.0");
+
+    let bench = store
+        .s3mq(&format!("{BENCH} --message-size 50kB"))
+        .env("MINIO_S3_ENDPOINT", &endpoint)
+        .run();
+
+    // The store refuses a body that doesn't match its hash.
+    assert_eq!(bench.exits(0).received("100"), 100);
+    for hash in header_of_puts(&gateway, "x-amz-content-sha256:") {
+        assert_eq!(hash.len(), 64, "{hash}");
+    }
+    assert!(bench.result("100")["result"]["hashing_seconds"].as_f64() > Some(0.0));
+}

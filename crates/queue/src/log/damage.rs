@@ -19,7 +19,7 @@ pub(crate) async fn is_checkpoint_damaged(lake: &Lake, version: u64) -> Result<b
     let Some(file) = lake.read_file(&lake.checkpoint_key(version)).await? else {
         return Ok(false);
     };
-    offload(file.len(), move || !can_be_decoded(file)).await
+    Ok(offload(file.len(), move || !can_be_decoded(file)).await?)
 }
 
 fn can_be_decoded(checkpoint: Bytes) -> bool {

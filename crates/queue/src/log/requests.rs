@@ -19,7 +19,9 @@ use super::file_names::{entry_name, version_of_checkpoint, version_of_entry, ver
 use super::lake::Lake;
 use super::ranges::{BACKLOG_RANGE_BYTES, RANGE_BYTES, ranges_of, read_ranges};
 use crate::error::CoreError;
-use crate::storage::{Created, Hedge, RequestFailed, counting_attempts, one_line, poll_options};
+use crate::storage::{
+    Created, Hedge, PayloadHash, RequestFailed, counting_attempts, one_line, poll_options,
+};
 
 /// How often an entry or data file that should exist is requested before it counts as missing, and
 /// the pause between two requests.
@@ -408,8 +410,27 @@ impl Lake {
 
     /// PUTs an object without a condition. `name` is relative to the table.
     pub(crate) async fn write_file(&self, name: &str, body: Bytes) -> Result<(), CoreError> {
+        self.write_hashed_file(name, body, None).await
+    }
+
+    /// Like [`Self::write_file`], for a caller that may have hashed the body already.
+    pub(crate) async fn write_hashed_file(
+        &self,
+        name: &str,
+        body: Bytes,
+        hash: Option<PayloadHash>,
+    ) -> Result<(), CoreError> {
         let key = self.prefix().join(name);
-        match self.store().objects().put(&key, body.into()).await {
+        let mut options = object_store::PutOptions::default();
+        if let Some(hash) = hash {
+            options.extensions.insert(hash);
+        }
+        match self
+            .store()
+            .objects()
+            .put_opts(&key, body.into(), options)
+            .await
+        {
             Ok(_) => Ok(()),
             Err(error) => Err(self.failed(format!("PUT of {name} to {}", self.describe()), &error)),
         }

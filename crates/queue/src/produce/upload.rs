@@ -17,7 +17,7 @@ use crate::log::announcement::{After, Announcement};
 use crate::log::data_files::{name, predictable_name};
 use crate::log::entry::{Origin, ProducerEpoch, StoredFile, Upload, commit_of_files};
 use crate::log::lake::Lake;
-use crate::storage::{Hedge, RequestCopy};
+use crate::storage::{Hedge, PayloadHash, RequestCopy};
 use crate::table::proposal::{DependsOn, Proposal};
 use s3mq_clock::{Anchor, boottime_ns, thread_cpu_us};
 
@@ -50,6 +50,7 @@ pub(crate) async fn store_batch(
 /// A data file that isn't stored yet.
 pub(super) struct EncodedBatch {
     file: Encoded,
+    hash: Option<PayloadHash>,
     naming: FileNaming,
     origin: Origin,
     data_bytes: u64,
@@ -76,20 +77,25 @@ pub(super) async fn encode_batch(
     };
     let sealed_us = batch.sealed_us.unwrap_or_else(|| anchor.now_us());
     let stats_columns = lake.stats_columns();
+    let hasher = lake.store().payload_hasher();
     let encode = move || {
         let begun_us = thread_cpu_us();
-        let body = encode(batch, by.producer, first_seq, format, &stats_columns);
-        (body, thread_cpu_us() - begun_us)
+        let file =
+            encode(batch, by.producer, first_seq, format, &stats_columns).map_err(|error| {
+                CoreError::Batch(format!("could not be encoded as Parquet: {error}"))
+            })?;
+        // The file is hashed here, so that this time doesn't count as the store's.
+        let hash = hasher.map(|hasher| hasher.hash(&file.body.clone().into()));
+        Ok::<_, CoreError>((file, hash, thread_cpu_us() - begun_us))
     };
-    let (body, encoding_us) = offload(bytes, encode).await?;
-    let file = body
-        .map_err(|error| CoreError::Batch(format!("could not be encoded as Parquet: {error}")))?;
+    let (file, hash, encoding_us) = offload(bytes, encode).await??;
     let encoded_us = anchor.now_us();
     // Waiting for room, for a thread or for the processor doesn't count as encoding.
     let queued_us = (encoded_us - encoding_us).max(sealed_us.min(encoded_us));
 
     Ok(EncodedBatch {
         file,
+        hash,
         naming,
         origin: Origin {
             by,
@@ -114,6 +120,7 @@ pub(super) async fn store_file(
 ) -> Result<StoredFile, CoreError> {
     let EncodedBatch {
         file: Encoded { body, stats },
+        hash,
         naming,
         origin,
         data_bytes,
@@ -140,7 +147,11 @@ pub(super) async fn store_file(
         };
         let lake = lake.clone();
         let body = body.clone();
-        async move { lake.write_file(&path, body).await.map(|()| path) }
+        async move {
+            lake.write_hashed_file(&path, body, hash)
+                .await
+                .map(|()| path)
+        }
     };
     let upload = Some(Upload {
         body: body.clone(),

@@ -14,6 +14,7 @@ use object_store::{ClientOptions, RetryConfig};
 use super::client::counting::{CountingInterceptor, CountingService};
 use super::client::express::SessionSigner;
 use super::client::http::HttpClients;
+use super::client::payload_hash::{PayloadHasher, PayloadSigner};
 use super::connection::ConnectionState;
 use super::retry::RetryingStore;
 use super::{
@@ -45,8 +46,20 @@ impl Store {
         let state = Arc::new(ConnectionState::default());
         let keys = credentials::Keys::find(&config, variables.clone()).await?;
         let http = HttpClients::new(&config)?;
-        let layered = add_http_layers(&config, http.for_queue, &keys, &state);
-        let objects = queue_client(&config, layered, &keys, &variables)?;
+        let uploads = UploadSettings::of(&variables).map_err(StoreError::other)?;
+
+        let mut layered = add_http_layers(&config, http.for_queue, &keys, &state);
+        let mut hasher = None;
+        if uploads.has_checksum() || !config.unsigned_payload() {
+            hasher = Some(PayloadHasher::default());
+            layered = HttpClient::new(PayloadSigner {
+                inner: layered,
+                config: config.config.clone(),
+                credentials: Arc::new(keys.clone()),
+                sends_checksum: uploads.has_checksum(),
+            });
+        }
+        let objects = queue_client(&config, layered, &keys, uploads)?;
         let client = sdk_client(&config, http.for_sdk, keys, &state);
 
         let config = Arc::new(config);
@@ -57,6 +70,7 @@ impl Store {
             state: state.clone(),
             config: config.clone(),
             reads,
+            hasher,
             hidden: Arc::default(),
             has_succeeded: Arc::default(),
         };
@@ -102,7 +116,7 @@ fn queue_client(
     config: &Config,
     http_client: HttpClient,
     keys: &credentials::Keys,
-    variables: &Variables,
+    uploads: UploadSettings,
 ) -> Result<AmazonS3, StoreError> {
     let mut builder = AmazonS3Builder::new()
         .with_bucket_name(&config.bucket)
@@ -111,7 +125,8 @@ fn queue_client(
         .with_credentials(Arc::new(keys.clone()))
         .with_skip_signature(config.is_directory_bucket())
         .with_conditional_put(S3ConditionalPut::ETagMatch)
-        .with_unsigned_payload(config.unsigned_payload())
+        // `PayloadSigner` signs the bodies that need it.
+        .with_unsigned_payload(true)
         // The client's own retries are off, because `RetryingStore` retries.
         .with_retry(RetryConfig {
             max_retries: 0,
@@ -122,7 +137,6 @@ fn queue_client(
     if let Some(endpoint) = config.bucket_endpoint() {
         builder = builder.with_endpoint(endpoint);
     }
-    let uploads = UploadSettings::of(variables).map_err(StoreError::other)?;
     uploads
         .apply(builder)
         .and_then(AmazonS3Builder::build)

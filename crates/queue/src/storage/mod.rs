@@ -48,6 +48,7 @@ pub(crate) use checks::races::{IfMatch, RaceOutcome, races_on};
 pub(crate) use checks::round_trips::measure_round_trips;
 pub use checks::round_trips::{RoundTrip, Trip, advice_on_slow_gets};
 pub(crate) use checks::scratch::{PREFLIGHT, what_is_left};
+pub(crate) use client::payload_hash::{PayloadHash, PayloadHasher};
 pub(crate) use config::Settings;
 pub use config::lake_path::{LakePath, Prefix};
 pub use config::uploads::UploadSettings;
@@ -164,6 +165,18 @@ impl Store {
     /// The `Server` header of the store's answers; `None` until an answer has had one.
     pub fn server(&self) -> Option<String> {
         self.state.server.get().cloned()
+    }
+
+    /// `None` if uploads need no hash.
+    pub(crate) fn payload_hasher(&self) -> Option<PayloadHasher> {
+        self.retrying.hasher.clone()
+    }
+
+    /// The processor time that hashing the uploads has taken.
+    #[doc(hidden)]
+    pub fn hashing_time(&self) -> Duration {
+        self.payload_hasher()
+            .map_or(Duration::ZERO, |hasher| hasher.spent())
     }
 
     /// Whether the store calls KMS for each object that is written or read, as SSE-KMS does without

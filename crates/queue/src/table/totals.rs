@@ -123,7 +123,7 @@ async fn messages_up_to(lake: &Lake, version: u64) -> Result<Option<u64>, CoreEr
     let Some(checkpoint) = lake.read_file(&key).await? else {
         return Ok(None);
     };
-    offload(checkpoint.len(), move || count_in_checkpoint(checkpoint)).await
+    Ok(offload(checkpoint.len(), move || count_in_checkpoint(checkpoint)).await?)
 }
 
 fn count_in_checkpoint(checkpoint: Bytes) -> Option<u64> {

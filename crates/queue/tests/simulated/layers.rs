@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 /// The crate's layers, from the bottom up.
 const LAYERS: &[&[&str]] = &[
     &["subscription_spec"],
+    &["blocking"],
     &["storage", "data"],
     &["error"],
-    &["blocking"],
     &["lease", "log"],
     &["table"],
     &["produce", "consume"],

@@ -82,11 +82,16 @@ impl UploadSettings {
             .is_some_and(|encryption| calls_kms(encryption, self.bucket_key))
     }
 
+    pub(in crate::storage) fn has_checksum(&self) -> bool {
+        self.checksum.is_some()
+    }
+
+    /// Sets the encryption. The checksum is left to `PayloadSigner`.
     pub(in crate::storage) fn apply(
         self,
         mut builder: AmazonS3Builder,
     ) -> object_store::Result<AmazonS3Builder> {
-        for (name, value) in self.as_variables() {
+        for (name, value) in self.as_variables().filter(|(name, _)| *name != CHECKSUM) {
             let key: AmazonS3ConfigKey = name.to_lowercase().parse()?;
             builder = builder.with_config(key, value);
         }

@@ -37,8 +37,10 @@ pub(crate) use self::backoff::{Backoff, MAX_BACKOFF};
 use self::listing::listing;
 use self::observed_reads::{CachedObject, ObservedReads};
 use super::answers::outcome::{OUTCOME, note, with_outcome};
+use super::client::payload_hash::{PayloadHash, PayloadHasher};
 use super::config::Settings;
 use super::connection::ConnectionState;
+use crate::blocking::offload;
 
 /// The most keys of one DeleteObjects request.
 const MAX_KEYS_PER_DELETE: usize = 1_000;
@@ -64,6 +66,8 @@ pub(super) struct RetryingStore {
     pub(super) state: Arc<ConnectionState>,
     pub(super) config: Arc<Settings>,
     pub(super) reads: Option<ObservedReads>,
+    /// `None` if neither a signature nor a checksum needs the hash of an upload.
+    pub(super) hasher: Option<PayloadHasher>,
     /// The file names of objects that are neither found nor listed, in any directory.
     pub(super) hidden: Arc<[String]>,
     /// Whether any request has succeeded. Until then, a 404 that isn't from the store more likely
@@ -190,6 +194,13 @@ impl ObjectStore for RetryingStore {
             && self.state.takes_bare_etags.load(Relaxed)
         {
             super::checks::etags::unquote(version);
+        }
+        if let Some(hasher) = self.hasher.clone()
+            && options.extensions.get::<PayloadHash>().is_none()
+        {
+            let body = payload.clone();
+            let hash = offload(body.content_length(), move || hasher.hash(&body)).await?;
+            options.extensions.insert(hash);
         }
         self.retry("PUT", location.as_ref(), || {
             self.inner
