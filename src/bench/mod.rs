@@ -51,8 +51,6 @@ pub(crate) struct Config {
     pub(crate) rates: Vec<Rate>,
     /// Where results and tables are written. The output directory exists.
     pub(crate) output: OutputArgs,
-    /// The store's share of the latency floor: [`StepReport::round_trips_us`].
-    pub(crate) round_trips_us: Option<u64>,
     /// Where producers find the payload file.
     pub(crate) payload_path: Option<PathBuf>,
     /// The description of the run in the result files, which is the same for all rates.

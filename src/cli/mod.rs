@@ -12,6 +12,7 @@ mod interrupt;
 mod log_filter;
 mod parsing;
 pub mod storage;
+mod store_access;
 
 use std::ffi::OsString;
 use std::process::ExitCode;

@@ -5,12 +5,16 @@ use std::io;
 use std::process::Stdio;
 
 use async_trait::async_trait;
+use tokio::sync::Mutex;
 
 use super::child::Child;
 use super::{Launcher, Worker, WorkerEvent};
+use crate::exit::Failure;
+use crate::model::hosts::{HostFacts, RateHosts, StoreAccess};
 use crate::model::role::{Instruction, Role};
 use crate::output::console::print_verbatim;
 use crate::system::machine::LoadMeter;
+use s3mq_clock::Anchor;
 
 /// The environment variable in which a child gets its [`Role`], as JSON.
 pub(crate) const ROLE_VARIABLE: &str = "S3MQ_BENCH_ROLE";
@@ -26,17 +30,49 @@ pub(crate) struct StoreFlags {
 
 /// The launcher for roles on this host.
 pub(crate) struct Local {
-    pub(crate) store: StoreFlags,
+    store: StoreFlags,
+    access: StoreAccess,
     /// Whether to print each command.
-    pub(crate) verbose: bool,
+    verbose: bool,
+    /// Runs during a rate.
+    meter: Mutex<Option<LoadMeter>>,
 }
 
-impl Launcher for Local {
-    fn load_meter(&self) -> Option<LoadMeter> {
-        if s3mq_seam::is_simulated() {
-            return None;
+impl Local {
+    pub(crate) fn new(store: StoreFlags, access: StoreAccess, verbose: bool) -> Self {
+        Self {
+            store,
+            access,
+            verbose,
+            meter: Mutex::default(),
         }
-        Some(LoadMeter::start())
+    }
+}
+
+#[async_trait]
+impl Launcher for Local {
+    fn store_access(&self) -> Vec<&StoreAccess> {
+        vec![&self.access]
+    }
+
+    async fn begin_rate(&self, _anchor: &Anchor) -> Result<(), Failure> {
+        if !s3mq_seam::is_simulated() {
+            *self.meter.lock().await = Some(LoadMeter::start());
+        }
+        Ok(())
+    }
+
+    async fn end_rate(&self) -> Result<RateHosts, Failure> {
+        let meter = self.meter.lock().await.take();
+        let host = HostFacts {
+            worker: None,
+            round_trips: self.access.round_trips,
+            cpu: meter.and_then(LoadMeter::stop),
+        };
+        Ok(RateHosts {
+            hosts: vec![host],
+            fleet: None,
+        })
     }
 
     fn start(&self, role: &Role) -> io::Result<Box<dyn Worker>> {

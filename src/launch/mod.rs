@@ -16,10 +16,9 @@ use async_trait::async_trait;
 
 use crate::exit::Failure;
 use crate::model::events::Event;
-use crate::model::fleet::FleetReport;
+use crate::model::hosts::{RateHosts, StoreAccess};
 use crate::model::record::Record;
 use crate::model::role::{Instruction, Role};
-use crate::system::machine::LoadMeter;
 use s3mq_clock::Anchor;
 
 /// Starts roles. The default methods suit roles on this host.
@@ -40,16 +39,15 @@ pub(crate) trait Launcher: Send + Sync {
         Duration::from_millis(50)
     }
 
-    /// Starts to measure the load of this machine. Returns `None` if the roles don't run as
-    /// processes on this machine.
-    fn load_meter(&self) -> Option<LoadMeter> {
-        None
+    /// How the hosts that may run roles reach the store.
+    fn store_access(&self) -> Vec<&StoreAccess> {
+        Vec::new()
     }
 
     /// Called after each rate, when its roles have ended. The consumers' files are on this host
     /// when the call returns.
-    async fn end_rate(&self) -> Result<Option<FleetReport>, Failure> {
-        Ok(None)
+    async fn end_rate(&self) -> Result<RateHosts, Failure> {
+        Ok(RateHosts::default())
     }
 
     /// Copies `record` and its results from `output_dir` to storage that outlives this host.

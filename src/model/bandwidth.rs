@@ -82,7 +82,7 @@ pub(crate) enum ClientLimit {
     #[strum(to_string = "a consumer's download window was at its largest; use more --tables")]
     DownloadWindow,
     /// The processors were busy, mostly with the roles and any embedded store.
-    #[strum(to_string = "s3mq and any store on this machine kept all processors busy")]
+    #[strum(to_string = "s3mq and any store on its machine kept all processors busy")]
     Processors,
 }
 

@@ -231,6 +231,19 @@ impl fmt::Display for Cause {
     }
 }
 
+impl MachineSign {
+    /// The role that showed the sign; `None` for the bench itself.
+    pub(crate) fn process(&self) -> Option<&str> {
+        match self {
+            Self::BusyCore { process, .. }
+            | Self::LatePacer { process, .. }
+            | Self::Throttled { process, .. }
+            | Self::Paused { process, .. } => Some(process),
+            Self::BenchPaused { .. } => None,
+        }
+    }
+}
+
 impl fmt::Display for MachineSign {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -9,6 +9,7 @@ pub(crate) mod cost;
 pub(crate) mod events;
 pub(crate) mod fleet;
 pub(crate) mod groups;
+pub(crate) mod hosts;
 pub(crate) mod json;
 pub(crate) mod kafka;
 pub(crate) mod lease;

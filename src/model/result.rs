@@ -13,6 +13,7 @@ use strum::IntoStaticStr;
 
 use super::cause::Cause;
 use super::config::RecordStats;
+use super::hosts::WorkerLoad;
 use crate::measure::{Bounds, LatencySummary};
 use crate::model::bandwidth::{BandwidthLimit, ClientLimit};
 use crate::model::config::{CommitInterval, DeadlineArgs, FlagConflict, MessageArgs, PollPolicy};
@@ -470,7 +471,8 @@ pub(crate) struct StepReport {
     #[serde(default)]
     pub(crate) loads: Option<Loads>,
     /// The sum of the median times of a PUT, a conditional PUT and two GETs of small objects, in
-    /// microseconds. They are measured before the first rate; `None` if they weren't.
+    /// microseconds. They are measured before the first rate; `None` if they weren't. In a fleet,
+    /// they are those of the nearest producer and the nearest consumer.
     pub(crate) round_trips_us: Option<u64>,
     /// Messages planned and never committed.
     pub(crate) unsent: u64,
@@ -494,6 +496,9 @@ pub(crate) struct StepReport {
     /// lack it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) machine_load: Option<MachineLoad>,
+    /// How busy the machine of each worker was. Empty without a fleet, and in older results.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) worker_loads: Vec<WorkerLoad>,
     /// The processor time that the producers took to hash their uploads, for a signature or a
     /// checksum. `None` unless they hashed files of over 16 KiB, and in older results.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -571,21 +576,6 @@ impl StepReport {
             // exclude.
             summary.received == 0 || summary.steady_load.is_some()
         })
-    }
-
-    /// The processor time of the roles, in seconds. The whole duration of each checkpoint is
-    /// counted as processor time.
-    pub(crate) fn cpu_seconds(&self) -> f64 {
-        let producers = self
-            .producers
-            .iter()
-            .map(|producer| producer.account.summary.resources.cpu_seconds);
-        let consumers = self
-            .consumers
-            .iter()
-            .map(|consumer| consumer.account.summary.resources.cpu_seconds);
-        let checkpoints = self.marks.iter().map(|mark| mark.seconds);
-        producers.chain(consumers).chain(checkpoints).sum()
     }
 
     /// By how much the hosts' clocks can make a latency too high or too low; `None` on one host.

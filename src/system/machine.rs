@@ -117,7 +117,29 @@ impl MachineLoad {
     }
 }
 
-/// Measures a [`MachineLoad`].
+/// How the processors of a machine were used while a [`LoadMeter`] ran.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct CpuUsage {
+    /// Identifies the machine, which several workers may share.
+    pub(crate) boot_id: String,
+    pub(crate) busy_share: f64,
+    /// The time that all processors together had.
+    pub(crate) available_seconds: f64,
+    /// The processor time of the measuring process, without its children.
+    pub(crate) own_seconds: f64,
+}
+
+impl CpuUsage {
+    /// The machine's load, if s3mq's processes took `our_seconds` of processor time on it.
+    pub(crate) fn load(&self, our_seconds: f64) -> MachineLoad {
+        MachineLoad {
+            busy_share: self.busy_share,
+            others_share: (self.busy_share - our_seconds / self.available_seconds).max(0.0),
+        }
+    }
+}
+
+/// Measures a [`CpuUsage`].
 pub(crate) struct LoadMeter {
     machine: s3mq_system::CpuMeter,
     started_ns: u64,
@@ -133,22 +155,20 @@ impl LoadMeter {
         }
     }
 
-    /// Returns the machine's load since the start. `children_seconds` is the processor time of this
-    /// process's children, which counts as our own load. Returns `None` if too little time has
-    /// passed, or if the system doesn't report its load.
-    pub(crate) fn stop(self, children_seconds: f64) -> Option<MachineLoad> {
+    /// Returns the usage since the start; `None` if too little time has passed, or if the system
+    /// doesn't report its load.
+    pub(crate) fn stop(self) -> Option<CpuUsage> {
         let seconds = monotonic_ns().saturating_sub(self.started_ns) as f64 / 1e9;
         let (processors, busy_share) = self.machine.stop();
-        let own_seconds = cpu_seconds() - self.cpu_seconds_at_start + children_seconds;
         let is_measured = seconds >= 0.5 && busy_share > 0.0 && processors > 0;
         if !is_measured {
             return None;
         }
-
-        let own_share = own_seconds / seconds / processors as f64;
-        Some(MachineLoad {
+        Some(CpuUsage {
+            boot_id: s3mq_system::boot_id().to_string(),
             busy_share,
-            others_share: (busy_share - own_share).max(0.0),
+            available_seconds: seconds * processors as f64,
+            own_seconds: cpu_seconds() - self.cpu_seconds_at_start,
         })
     }
 }

@@ -92,7 +92,7 @@ fn why_capacity_may_be_higher(
             return Some("beyond it, the consumers' handlers are too slow");
         }
         if context.assess(failed).is_held_back() {
-            return Some("beyond it, this machine may be the limit");
+            return Some("beyond it, the measuring machine may be the limit");
         }
     }
     found.at_least.map(Into::into)

@@ -9,6 +9,7 @@ use super::short_run::ShortRun;
 use crate::analysis::judge::search::AtLeast;
 use crate::cost::BillRange;
 use crate::model::amounts::{dollars, dollars_between};
+use crate::model::hosts::HostNames;
 use crate::model::result::FewerCommits;
 
 /// The short answer gives the evidence for its caveats only if it has at most this many.
@@ -21,14 +22,18 @@ const MAX_EXPLAINED: usize = 2;
 pub(super) enum Caveat {
     /// Messages were lost, duplicated or reordered. The string describes what happened.
     Loss(String),
-    /// Other programs overloaded this machine.
+    /// Other programs overloaded these hosts.
     BusyMachine {
+        hosts: HostNames,
         cpu_percent: f64,
         /// Whether the store or the broker may be one of those programs.
         may_include_server: bool,
     },
-    /// s3mq or its machine may be the bottleneck. The string gives the evidence, if there is any.
-    Machine(Option<String>),
+    /// s3mq or these hosts may be the bottleneck.
+    Machine {
+        hosts: HostNames,
+        evidence: Option<String>,
+    },
     /// Kafka's client or a quota throttled the messages.
     Kafka {
         limits: String,
@@ -53,15 +58,16 @@ pub(super) enum Caveat {
 
 impl Caveat {
     /// The caveat without its explanation.
-    fn summary(&self) -> &str {
-        match self {
+    fn summary(&self) -> String {
+        let summary: &str = match self {
             Self::Loss(what) => what,
             Self::BusyMachine {
+                hosts,
                 may_include_server: true,
                 ..
-            } => "the local server or other programs overloaded this machine",
-            Self::BusyMachine { .. } => "other programs overloaded this machine",
-            Self::Machine(_) => "this machine may be the limit",
+            } => &format!("the local server or other programs overloaded {hosts}"),
+            Self::BusyMachine { hosts, .. } => &format!("other programs overloaded {hosts}"),
+            Self::Machine { hosts, .. } => &format!("{hosts} may be the limit"),
             Self::Kafka {
                 may_explain_failure: true,
                 ..
@@ -78,7 +84,8 @@ impl Caveat {
             Self::UnevenCost(_) => "the cost is uncertain (~), since the run was uneven",
             Self::UnevenRequests => "the requests are uncertain (~), since the run was uneven",
             Self::Unconfirmed => "the capacity is unconfirmed",
-        }
+        };
+        summary.to_owned()
     }
 
     /// The figures behind the caveat, in words that continue its summary.
@@ -86,14 +93,19 @@ impl Caveat {
         match self {
             Self::Loss(_)
             | Self::StretchedInterval
-            | Self::Machine(None)
+            | Self::Machine { evidence: None, .. }
             | Self::FewerCommits(None)
             | Self::UnevenCost(None)
             | Self::UnevenRequests => String::new(),
-            Self::BusyMachine { cpu_percent, .. } => {
-                format!(", taking {cpu_percent:.0} % of its CPU")
+            Self::BusyMachine {
+                hosts, cpu_percent, ..
+            } => {
+                format!(", taking {cpu_percent:.0} % of {} CPU", hosts.possessive())
             }
-            Self::Machine(Some(evidence)) => format!(": {evidence}"),
+            Self::Machine {
+                evidence: Some(evidence),
+                ..
+            } => format!(": {evidence}"),
             Self::Kafka { limits, .. } => format!(": {limits}"),
             Self::AtLeast(reason) => format!(": {reason}"),
             Self::FewerCommits(Some(fewer)) => format!(
@@ -135,12 +147,24 @@ impl Caveat {
     fn absorb(&mut self, other: &Self) -> bool {
         match (self, other) {
             (
-                Self::BusyMachine { cpu_percent, .. },
                 Self::BusyMachine {
-                    cpu_percent: other, ..
+                    hosts, cpu_percent, ..
                 },
-            ) => *cpu_percent = cpu_percent.max(*other),
-            (Self::Machine(evidence), Self::Machine(_)) => *evidence = None,
+                Self::BusyMachine {
+                    hosts: others,
+                    cpu_percent: other_percent,
+                    ..
+                },
+            ) if hosts.is_local() == others.is_local() => {
+                hosts.add(others);
+                *cpu_percent = cpu_percent.max(*other_percent);
+            }
+            (Self::Machine { hosts, evidence }, Self::Machine { hosts: others, .. })
+                if hosts.is_local() == others.is_local() =>
+            {
+                hosts.add(others);
+                *evidence = None;
+            }
             (Self::FewerCommits(fewer), Self::FewerCommits(_)) => *fewer = None,
             (Self::UnevenCost(bills), Self::UnevenCost(_)) => *bills = None,
             (Self::ShortRun(run), Self::ShortRun(other)) => run.merge(other),

@@ -2,6 +2,7 @@
 //! latency comes from.
 
 use super::caveat::Caveat;
+use super::client_limits::client_caveats;
 use super::finding_list::Subject;
 use super::findings::Findings;
 use super::short_run::ShortRun;
@@ -16,6 +17,7 @@ use crate::model::cause::Cause;
 use crate::model::result::{Outcome, StepReport};
 use crate::model::store::StoreKind;
 use crate::model::units::grouped;
+use crate::system::machine::MachineLoad;
 
 /// A store may be far away if a round trip to it takes longer than this while it is idle. S3 takes
 /// about 30 ms within its region.
@@ -114,12 +116,7 @@ impl<'a> Focus<'a> {
         let context = &self.sweep.context;
         let subject = self.subject(step);
 
-        let caveats = [
-            busy_machine_caveat(step, context),
-            slow_client_caveat(step, context),
-            kafka_caveat(step, context),
-        ];
-        for caveat in caveats.into_iter().flatten() {
+        for caveat in client_caveats(step, context) {
             findings.caveats.add_about(subject.clone(), caveat);
         }
         for obstacle in obstacles(step) {
@@ -188,9 +185,7 @@ impl<'a> Focus<'a> {
                 .failed
                 .is_none_or(|failed| can_afford_shorter_interval(failed, context));
         let interval_us = context.interval_ms.unwrap_or(0) as f64 * 1e3;
-        let is_overloaded = step
-            .machine_load
-            .is_some_and(|load| load.is_overloaded_by_others());
+        let is_overloaded = step.has_host_with(MachineLoad::is_overloaded_by_others);
         for cause in blame(step, interval_us, may_shorten) {
             // Overload can't explain the wait for the commit interval, which is the same on any
             // machine.
@@ -312,53 +307,6 @@ fn distant_store_note(step: &StepReport) -> Option<String> {
          if the store is far away, run the bench in its region",
         latency(seconds)
     ))
-}
-
-/// A caveat if this machine was overloaded. A rate that is too expensive gets none,
-/// because a busy machine can't be the reason for a high bill.
-fn busy_machine_caveat(step: &StepReport, context: &RunContext) -> Option<Caveat> {
-    let load = step.machine_load?;
-    let assessment = context.assess(step);
-    if assessment.is_too_expensive() {
-        return None;
-    }
-    if !load.is_overloaded_by_others() {
-        // A verdict with a slow client gets its caveat from `slow_client_caveat`.
-        let is_only_sign = assessment.is_machine_limited() && !step.verdict.harness_bound;
-        let evidence = format!("its processors were {:.0} % busy", 100.0 * load.busy_share);
-        return is_only_sign.then_some(Caveat::Machine(Some(evidence)));
-    }
-    Some(Caveat::BusyMachine {
-        cpu_percent: 100.0 * load.others_share,
-        may_include_server: !step.has_store() || context.store.is_on_loopback,
-    })
-}
-
-/// A caveat if s3mq or its machine may have limited a rate.
-fn slow_client_caveat(step: &StepReport, context: &RunContext) -> Option<Caveat> {
-    if !step.verdict.harness_bound {
-        return None;
-    }
-
-    let strongest_sign = context
-        .assess(step)
-        .strongest_machine_sign()
-        .map(ToString::to_string);
-    let evidence = strongest_sign.or(step.client_limit.map(|limit| limit.to_string()));
-
-    // A slow Kafka client also sets `harness_bound`, but `kafka_caveat` reports that case.
-    if evidence.is_none() && step.kafka_limits.held_back_ms != 0 {
-        return None;
-    }
-    Some(Caveat::Machine(evidence))
-}
-
-/// A caveat if Kafka's client or a quota held messages back.
-fn kafka_caveat(step: &StepReport, context: &RunContext) -> Option<Caveat> {
-    Some(Caveat::Kafka {
-        limits: step.kafka_limits.in_words()?,
-        may_explain_failure: context.assess(step).is_kafka_limited(),
-    })
 }
 
 /// Why a rate fails, as a clause.

@@ -134,9 +134,10 @@ mod tests {
         found.reasons.add_about(Some("a"), "too dear");
         found.reasons.add_about(Some("b"), "too slow");
         found.caveats.add(Caveat::Unconfirmed);
-        found
-            .caveats
-            .add(Caveat::Machine(Some("it slept".to_owned())));
+        found.caveats.add(Caveat::Machine {
+            hosts: Default::default(),
+            evidence: Some("it slept".to_owned()),
+        });
         let Sentences {
             caveats,
             remarks,
@@ -159,6 +160,7 @@ mod tests {
         };
         for (subject, cpu_percent) in [("100 ms", 70.0), ("1000 ms", 90.0)] {
             let caveat = Caveat::BusyMachine {
+                hosts: Default::default(),
                 cpu_percent,
                 may_include_server: false,
             };

@@ -9,6 +9,7 @@
 pub(super) mod blame;
 mod capacity;
 mod caveat;
+mod client_limits;
 pub(super) mod example_programs;
 mod explain;
 mod figures;

@@ -160,7 +160,7 @@ fn stalls(step: &StepReport) -> Option<String> {
 
     // A pause of the bench is mentioned only if it is long enough to explain the stall.
     let pause = step.bench_pause_seconds;
-    if pause >= longest / 2.0 {
+    if pause >= longest / 2.0 && step.fleet.is_none() {
         note += &format!(
             ", while the bench itself (and an embedded store) stood still for {pause:.1} s"
         );

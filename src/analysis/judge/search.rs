@@ -94,7 +94,7 @@ pub(crate) enum AtLeast {
     Untried,
     #[strum(to_string = "the search ended before a higher rate was decided")]
     Undecided,
-    #[strum(to_string = "beyond it, s3mq's client or this machine may be the limit")]
+    #[strum(to_string = "beyond it, s3mq's client or its machine may be the limit")]
     HeldBack,
 }
 

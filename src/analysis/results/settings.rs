@@ -13,6 +13,7 @@ use crate::model::kafka::STICKY_MS;
 use crate::model::result::{Deadlines, RunInfo};
 use crate::model::store::{comparable_header, refitted_model};
 use crate::model::units::Seconds;
+use crate::system::machine::Machine;
 
 /// The fields that an older result doesn't record. They hold placeholders, which are neither shown
 /// nor compared.
@@ -32,6 +33,8 @@ pub(crate) struct Settings {
     pub(crate) info: RunInfo,
     /// The store's `Server` header.
     pub(crate) server: Option<String>,
+    /// The machines of the workers that ran roles; empty without a fleet, and for a planned run.
+    pub(crate) worker_machines: Vec<Machine>,
     pub(crate) missing: MissingFields,
 }
 
@@ -40,6 +43,7 @@ impl Settings {
         Self {
             info: info.clone(),
             server: None,
+            worker_machines: Vec::new(),
             missing: MissingFields::default(),
         }
     }
@@ -61,6 +65,11 @@ impl Settings {
             let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(schema.to_json()) as u32;
             let columns = schema.arrow().fields().len();
             json["rows"] = format!("{columns} columns (schema {hash:08x})").into();
+        }
+
+        if self.info.workers.is_some() {
+            // The leader's machine has no effect on the figures.
+            json["machine"] = merged_machines(&self.worker_machines);
         }
 
         let mut settings = BTreeMap::new();
@@ -185,6 +194,22 @@ impl Settings {
     }
 }
 
+/// Describes several machines like one. Each property lists its different values.
+fn merged_machines(machines: &[Machine]) -> Value {
+    let mut values_by_name: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    for machine in machines {
+        let mut properties = BTreeMap::new();
+        flatten_json(String::new(), serde_json::json!(machine), &mut properties);
+        for (name, value) in properties {
+            values_by_name.entry(name).or_default().insert(value);
+        }
+    }
+    values_by_name
+        .into_iter()
+        .map(|(name, values)| (name, Vec::from_iter(values).join(", ")))
+        .collect()
+}
+
 /// Adds each leaf of `value` to `leaves` under its dotted path. Nulls and empty texts are skipped.
 fn flatten_json(path: String, value: Value, leaves: &mut BTreeMap<String, String>) {
     match value {
@@ -214,10 +239,16 @@ pub(crate) fn differing_settings(runs: &[Settings], retain: fn(&mut Settings)) -
         .flat_map(|run| run.missing.settings.iter().copied())
         .collect();
     let any_lacks_rounded_warmup = runs.iter().any(|run| run.missing.rounded_warmup);
+    let any_lacks_workers = runs
+        .iter()
+        .any(|run| run.info.workers.is_some() && run.worker_machines.is_empty());
 
     let mut values_by_run = Vec::new();
     for run in runs {
         let mut settings = run.clone();
+        if any_lacks_workers {
+            settings.worker_machines.clear();
+        }
         if any_lacks_rounded_warmup {
             settings.round_warmup();
         }

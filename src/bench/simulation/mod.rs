@@ -49,7 +49,6 @@ pub(crate) fn config_of(flags: &str, directory: &Path) -> Config {
         },
         transport_index: 0,
         repetition: None,
-        round_trips_us: None,
         payload_path: None,
         info: info_of(&format!(
             "--seconds-to-stream 0.5 --autocommit-duration-ms 10 {flags}"

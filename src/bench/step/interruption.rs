@@ -10,7 +10,7 @@ use super::state::StepState;
 use crate::bench::BenchError;
 use crate::bench::problem::Problem;
 use crate::bench::roles::Roles;
-use crate::model::fleet::FleetReport;
+use crate::model::hosts::RateHosts;
 use crate::model::role::Kind;
 use s3mq_clock::Anchor;
 
@@ -67,9 +67,9 @@ impl Step<'_> {
     }
 
     /// Gives the launcher a short time to finish the step and to fetch the consumers' files.
-    pub(super) async fn end_interrupted_rate(&self) -> Result<Option<FleetReport>, BenchError> {
+    pub(super) async fn end_interrupted_rate(&self) -> Result<RateHosts, BenchError> {
         match timeout(COLLECT_GRACE, self.launcher.end_rate()).await {
-            Ok(Ok(fleet)) => Ok(fleet),
+            Ok(Ok(hosts)) => Ok(hosts),
             _ => Err(BenchError::Interrupted),
         }
     }

@@ -2,6 +2,7 @@
 //! producers, and then the schedule, each time waiting until all processes are ready. Finally it
 //! waits until they have ended.
 
+mod hosts;
 mod interruption;
 mod preload;
 mod report;
@@ -108,15 +109,14 @@ impl Step<'_> {
 
         let anchor = Anchor::now();
         unless_stopped(self.stop, self.launcher.begin_rate(&anchor)).await?;
-        let meter = self.launcher.load_meter();
         let state = self.run_roles(&anchor, &first_versions).await?;
-        let fleet = if state.is_interrupted {
+        let hosts = if state.is_interrupted {
             self.end_interrupted_rate().await?
         } else {
             unless_stopped(self.stop, self.launcher.end_rate()).await?
         };
 
-        let Some(measurement) = self.report(state, &anchor, fleet, meter) else {
+        let Some(measurement) = self.report(state, &anchor, hosts) else {
             return Err(self.failed("producer", Problem::NoResult));
         };
         let report = &measurement.report;

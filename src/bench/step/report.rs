@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::hosts::add_hosts;
 use super::state::StepState;
 use super::{Measurement, Step};
 use crate::analysis::results::timeline::WholeTimeline;
@@ -14,10 +15,10 @@ use crate::model::bandwidth::{BandwidthLimit, ClientLimit, Direction};
 use crate::model::cause::Cause;
 use crate::model::cost::Cost;
 use crate::model::events::{CheckpointOutcome, ConsumerSummary, Mark, ProducerSummary};
-use crate::model::fleet::FleetReport;
+use crate::model::hosts::RateHosts;
 use crate::model::result::{Outcome, RssGrowth, StepReport, Verdict};
 use crate::model::run::RunSettings;
-use crate::system::machine::LoadMeter;
+use crate::system::machine::MachineLoad;
 use s3mq_clock::Anchor;
 
 impl Step<'_> {
@@ -27,8 +28,7 @@ impl Step<'_> {
         &self,
         state: StepState,
         anchor: &Anchor,
-        fleet: Option<FleetReport>,
-        meter: Option<LoadMeter>,
+        hosts: RateHosts,
     ) -> Option<Measurement> {
         let info = &self.config.info;
         let run = &info.run;
@@ -41,8 +41,8 @@ impl Step<'_> {
         let Measurement {
             mut report,
             timeline,
-        } = self.sum_up(state, anchor)?;
-        report.fleet = fleet;
+        } = self.sum_up(state, anchor, &hosts)?;
+        add_hosts(&mut report, hosts);
         if report.verdict.outcome == Outcome::Sustained {
             report.latency_shift = latency_shift;
             report.confidence_intervals = confidence_intervals(&timeline, run);
@@ -51,9 +51,6 @@ impl Step<'_> {
             report.add_cause(cause);
         }
 
-        if let Some(meter) = meter {
-            report.machine_load = meter.stop(report.cpu_seconds());
-        }
         if matches!(
             report.verdict.outcome,
             Outcome::Degrading | Outcome::Collapsed
@@ -70,7 +67,7 @@ impl Step<'_> {
     }
 
     /// Makes a report with the totals of all processes, and with the verdict.
-    fn sum_up(&self, state: StepState, anchor: &Anchor) -> Option<Measurement> {
+    fn sum_up(&self, state: StepState, anchor: &Anchor, hosts: &RateHosts) -> Option<Measurement> {
         let run = &self.config.info.run;
         let trend = state.trend(run);
         let lost_leases = state.roles.lost_leases();
@@ -94,7 +91,12 @@ impl Step<'_> {
             trend,
             commit_interval: run.commit_interval.as_duration(),
             interval_seconds: run.timeline_interval.as_f64(),
-            bench_pause_seconds,
+            // A leader's pause delays no message.
+            bench_pause_seconds: if hosts.fleet.is_some() {
+                0.0
+            } else {
+                bench_pause_seconds
+            },
             producers: &processes.producers,
             consumers: &processes.consumers,
             producer: &producer,
@@ -114,7 +116,6 @@ impl Step<'_> {
             kafka_limits: state.kafka_limits,
             loads,
             hashing_seconds,
-            round_trips_us: self.config.round_trips_us,
             unsent: producer.planned.saturating_sub(producer.committed),
             first_due_us: state.first_due_us,
             timeline_start_us: timeline
@@ -136,9 +137,11 @@ impl Step<'_> {
             // fills in the rest.
             faults: Vec::new(),
             fleet: None,
+            round_trips_us: None,
             latency_shift: None,
             confidence_intervals: Vec::new(),
             machine_load: None,
+            worker_loads: Vec::new(),
             bandwidth_limit: None,
             client_limit: None,
             cost: Cost::default(),
@@ -186,9 +189,7 @@ fn record_bottleneck(
     bandwidth_limits: &[BandwidthLimit],
     window_limit: Option<ClientLimit>,
 ) {
-    let is_busy = step
-        .machine_load
-        .is_some_and(|load| load.is_overloaded_by_us());
+    let is_busy = step.has_host_with(MachineLoad::is_overloaded_by_us);
     step.client_limit = if is_busy {
         Some(ClientLimit::Processors)
     } else {

@@ -7,6 +7,7 @@ use crate::cli::flags::transport::names_a_cluster;
 use crate::cli::interrupt::unless_interrupted;
 use crate::cli::parsing::given_options::GivenOptions;
 use crate::cli::storage::{StorageArgs, connect};
+use crate::cli::store_access::{measure_access, traits_of};
 use crate::exit::{Exit, Failure};
 use crate::launch::fleet::{Registration, Run, work};
 use crate::launch::local::{Local, StoreFlags};
@@ -72,15 +73,19 @@ pub(super) async fn run(args: Args, given: &GivenOptions) -> Result<Exit, Failur
         .iter()
         .flat_map(Cluster::child_environment)
         .collect();
-    let launcher = Local {
-        store: StoreFlags { flags, environment },
-        verbose: args.verbose,
-    };
 
     let connecting = connect(config, &args.run.prefix, args.storage.create_bucket, |_| {});
     let store = unless_interrupted(&stop, connecting).await?;
+    let access = measure_access(&store, traits_of(store.config()), &args.run.prefix, &stop).await;
+    let launcher = Local::new(
+        StoreFlags { flags, environment },
+        access.clone(),
+        args.verbose,
+    );
+
     let run = Run::new(store, &args.run.prefix);
     let mut registration = Registration::new(VERSION, args.name, args.role);
+    registration.access = access;
     registration.has_kafka = cluster.is_some();
     print_verbatim(&format!(
         "s3mq {VERSION}, worker {} for {run}",

@@ -19,6 +19,7 @@ use super::run::{FLEET, MANIFEST, Run};
 use super::{HeartbeatMonitor, POLL, no_heartbeat, pause};
 use crate::exit::Failure;
 use crate::model::fleet::{Host, Side};
+use crate::model::hosts::StoreAccess;
 use crate::system::machine::Machine;
 
 /// The directory in which each worker writes its registration, called its "hello".
@@ -36,6 +37,7 @@ pub(crate) struct Registration {
     /// Whether the worker was given an address of Kafka.
     pub(crate) has_kafka: bool,
     pub(crate) host: Host,
+    pub(crate) access: StoreAccess,
 }
 
 /// The process that wrote the registration which is stored under a worker's name.
@@ -72,6 +74,7 @@ impl Registration {
             only,
             has_kafka: false,
             host,
+            access: StoreAccess::default(),
         }
     }
 

@@ -11,7 +11,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use tokio_util::sync::CancellationToken;
 
 use super::claim::Claim;
-use super::clocks::{self, Beacon, ClockSync, Probe};
+use super::clocks::{self, Beacon, ClockSync};
 use super::member::Member;
 use super::protocol::{FILES, Order, RoleFile, files_of};
 use super::results::{Published, TRANSFERS};
@@ -20,6 +20,7 @@ use super::{POLL, Run, locked};
 use crate::exit::{Failure, interrupted};
 use crate::launch::{Launcher, Worker};
 use crate::model::fleet::{FleetArgs, FleetReport, HostReport, Side};
+use crate::model::hosts::{HostFacts, RateHosts, StoreAccess};
 use crate::model::record::Record;
 use crate::model::result::RunInfo;
 use crate::model::role::{Kind, Role};
@@ -41,8 +42,6 @@ pub(crate) struct Leader {
     shares: Mutex<Vec<Share>>,
     /// The clock of the current rate.
     anchor: Mutex<Anchor>,
-    /// The requests that workers have reported.
-    worker_requests: Mutex<Requests>,
     /// The requests, summed over all hosts, that the reports of earlier rates already include.
     recorded_requests: Mutex<Requests>,
     published: tokio::sync::Mutex<Published>,
@@ -147,7 +146,6 @@ impl Leader {
             members: Vec::new(),
             shares: Mutex::new(vec![Share::default(); workers]),
             anchor: Mutex::new(Anchor::now()),
-            worker_requests: Mutex::default(),
             recorded_requests: Mutex::default(),
             published: Default::default(),
             report_command: None,
@@ -205,17 +203,9 @@ impl Leader {
                 .members
                 .iter()
                 .filter(|member| member.hello.takes(Side::Producer));
-            try_join_all(producers.map(|member| self.ask(member, Order::FetchPayload))).await?;
+            try_join_all(producers.map(|member| member.ask(Order::FetchPayload))).await?;
         }
         Ok(())
-    }
-
-    /// Has a member carry out an order, and counts the requests that the member reports. Returns
-    /// the member's timed reads if the order was to read a beacon.
-    async fn ask(&self, member: &Member, order: Order) -> Result<Vec<Probe>, Failure> {
-        let answer = member.ask(order).await?;
-        locked(&self.worker_requests).add(&answer.requests);
-        Ok(answer.probes)
     }
 
     /// Compares the clock of each of `members` with the leader's clock for the current rate.
@@ -243,13 +233,14 @@ impl Leader {
             let workers_reading = try_join_all(
                 group
                     .iter()
-                    .map(|member| self.ask(member, Order::ReadBeacon { beacon, pause })),
+                    .map(|member| member.ask(Order::ReadBeacon { beacon, pause })),
             );
             let (writes, reads_by_worker) =
                 clocks::write_during(&self.run, beacon, &anchor, workers_reading).await?;
 
             let mut offsets = Vec::new();
             for (member, reads) in group.iter().zip(reads_by_worker) {
+                let reads = reads.probes;
                 let Some(offset) = ClockSync::new(beacon, &writes, reads) else {
                     stale_worker = &member.hello.host.name;
                     break;
@@ -266,14 +257,8 @@ impl Leader {
         )))
     }
 
-    /// Downloads the consumers' files, and marks them as partial, as a local consumer would. This
-    /// waits until the rate has ended, so that uploads don't compete with consumers for the store.
-    async fn collect_files(&self, members: &[&Member], shares: &[Share]) -> Result<(), Failure> {
-        let uploads = members
-            .iter()
-            .map(|member| self.ask(member, Order::SendFiles));
-        try_join_all(uploads).await?;
-
+    /// Downloads the consumers' files, and marks them as partial, as a local consumer would.
+    async fn collect_files(&self, shares: &[Share]) -> Result<(), Failure> {
         let files: Vec<_> = shares
             .iter()
             .flat_map(|share| &share.roles)
@@ -294,7 +279,9 @@ impl Leader {
     /// Returns the requests of all hosts since the previous call.
     fn take_unrecorded_requests(&self) -> Requests {
         let mut total = self.run.bucket.requests();
-        total.add(&locked(&self.worker_requests));
+        for member in &self.members {
+            total.add(&member.requests());
+        }
 
         let mut recorded = locked(&self.recorded_requests);
         let unrecorded = total.since(&recorded);
@@ -375,7 +362,7 @@ impl Launcher for Leader {
         4 * (POLL + request_time)
     }
 
-    async fn end_rate(&self) -> Result<Option<FleetReport>, Failure> {
+    async fn end_rate(&self) -> Result<RateHosts, Failure> {
         let all_shares = locked(&self.shares).clone();
         let mut members = Vec::new();
         let mut shares = Vec::new();
@@ -387,20 +374,44 @@ impl Launcher for Leader {
         }
 
         let clocks_after = self.read_clocks(&members).await?;
-        self.collect_files(&members, &shares).await?;
+        // The files are sent only now, so that they don't compete with the consumers for the store.
+        let answers =
+            try_join_all(members.iter().map(|member| member.ask(Order::SendFiles))).await?;
+        self.collect_files(&shares).await?;
 
-        let hosts = shares.iter().enumerate().map(|(index, share)| HostReport {
-            host: members[index].hello.host.clone(),
-            roles: share.roles.iter().map(Role::name).collect(),
-            offset_us: share.offset_us,
-            offset_before: share.clock_before.bounds,
-            offset_after: clocks_after[index].bounds,
-        });
-        Ok(Some(FleetReport {
-            hosts: hosts.collect(),
+        let mut hosts = Vec::new();
+        let mut fleet = FleetReport {
+            hosts: Vec::new(),
             requests: self.take_unrecorded_requests(),
             uncertainty_us: uncertainty_us(&shares, &clocks_after),
-        }))
+        };
+        for (index, answer) in answers.into_iter().enumerate() {
+            let hello = &members[index].hello;
+            let share = &shares[index];
+            hosts.push(HostFacts {
+                worker: Some(hello.host.name.clone()),
+                round_trips: hello.access.round_trips,
+                cpu: answer.cpu,
+            });
+            fleet.hosts.push(HostReport {
+                host: hello.host.clone(),
+                roles: share.roles.iter().map(Role::name).collect(),
+                offset_us: share.offset_us,
+                offset_before: share.clock_before.bounds,
+                offset_after: clocks_after[index].bounds,
+            });
+        }
+        Ok(RateHosts {
+            hosts,
+            fleet: Some(fleet),
+        })
+    }
+
+    fn store_access(&self) -> Vec<&StoreAccess> {
+        self.members
+            .iter()
+            .map(|member| &member.hello.access)
+            .collect()
     }
 
     async fn publish(&self, output_dir: &Path, record: &Record) -> Result<(), Failure> {

@@ -15,7 +15,7 @@ use super::protocol::{Answer, Order, Report, RoleId, WorkerCommand, orders_of, r
 use super::{GRACE, Registration, Run, locked};
 use crate::exit::Failure;
 use crate::launch::{Worker, WorkerEvent};
-use crate::model::events::Event;
+use crate::model::events::{Event, Requests};
 use crate::model::role::{Instruction, Role};
 
 /// A worker that the leader has admitted.
@@ -24,6 +24,8 @@ pub(super) struct Member {
     outbox: Arc<Outbox>,
     routes: Arc<Mutex<Routes>>,
     answers: tokio::sync::Mutex<mpsc::UnboundedReceiver<Answer>>,
+    /// The requests that the worker has reported.
+    requests: Mutex<Requests>,
     task: JoinSet<()>,
 }
 
@@ -55,6 +57,7 @@ impl Member {
             outbox,
             routes,
             answers: answers.into(),
+            requests: Mutex::default(),
             task,
         }
     }
@@ -68,7 +71,12 @@ impl Member {
             let why_lost = locked(&self.routes).why_lost.clone().unwrap_or_default();
             return Err(Failure::runtime(why_lost));
         };
+        locked(&self.requests).add(&answer.requests);
         Ok(answer)
+    }
+
+    pub(super) fn requests(&self) -> Requests {
+        locked(&self.requests).clone()
     }
 
     /// Orders the worker to start a role. `offset_us` is how far the worker's clock is ahead of the

@@ -10,6 +10,7 @@ use uuid::Uuid;
 use super::clocks::{Beacon, Probe};
 use crate::model::events::{Event, Requests};
 use crate::model::role::Role;
+use crate::system::machine::CpuUsage;
 
 /// Identifies a role among all the roles that one worker was ordered to start.
 pub(super) type RoleId = usize;
@@ -62,10 +63,12 @@ pub(super) enum Report {
 }
 
 /// A worker's confirmation that it has carried out an order.
-#[derive(Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize)]
 pub(super) struct Answer {
     /// The timed reads for [`Order::ReadBeacon`]; empty for other orders.
     pub(super) probes: Vec<Probe>,
+    /// The load during the rate for [`Order::SendFiles`]; `None` for other orders.
+    pub(super) cpu: Option<CpuUsage>,
     /// The requests that the worker has sent to the store since its previous answer.
     pub(super) requests: Requests,
 }

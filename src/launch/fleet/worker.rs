@@ -7,26 +7,27 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::OptionFuture;
 use tempfile::TempDir;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::clocks::{self, Probe};
 use super::link::{self, Inbox, Outbox};
 use super::manifest::is_over;
 use super::protocol::{
     Answer, Order, Report, RoleFile, RoleId, WorkerCommand, files_of, orders_of, reports_of,
 };
 use super::run::{PAYLOAD, unwritable};
-use super::{GRACE, Registration, Run};
+use super::{GRACE, Registration, Run, clocks};
 use crate::exit::{Failure, interrupted};
 use crate::launch::{Launcher, Worker, WorkerEvent};
 use crate::model::config::ConsumerFiles;
 use crate::model::events::{Event, Requests};
 use crate::model::role::{Instruction, Kind, Paths, Role};
 use crate::output;
+use crate::system::machine::CpuUsage;
 use s3mq_clock::Anchor;
 
 /// Joins a run, and carries out orders until the leader ends the run. `clock` is this host's clock.
@@ -56,6 +57,9 @@ pub(crate) async fn work(
         command_senders: HashMap::new(),
         roles: JoinSet::new(),
         files: Vec::new(),
+        starts_at: None,
+        cpu: None,
+        offset_us: 0,
         reported_requests: Requests::default(),
     };
     let served = stop
@@ -110,6 +114,13 @@ struct Session<'a> {
     roles: JoinSet<()>,
     /// The result files that haven't been uploaded for the leader yet.
     files: Vec<RoleFile>,
+    /// How far this host's clock is ahead of the leader's during the current rate.
+    offset_us: i64,
+    /// When the schedule starts; `None` once it has.
+    starts_at: Option<Instant>,
+    /// The load from the start of the schedule until this worker's last role ended. The waits for
+    /// the leader are left out, since they would make a busy machine look idle.
+    cpu: Option<CpuUsage>,
     /// The cumulative requests that were already reported to the leader.
     reported_requests: Requests,
 }
@@ -118,14 +129,17 @@ impl Session<'_> {
     /// Carries out orders until the leader dismisses this worker.
     async fn serve(&mut self, inbox: &mut Inbox<Order>) -> Result<(), Failure> {
         loop {
-            match inbox.next().await? {
+            match self.next_order(inbox).await? {
                 Order::FetchPayload => {
                     self.run.download(PAYLOAD, &self.payload()).await?;
-                    self.answer(Vec::new());
+                    self.answer(Answer::default());
                 }
                 Order::ReadBeacon { beacon, pause } => {
                     let probes = clocks::read(self.run, beacon, &self.clock, pause).await?;
-                    self.answer(probes);
+                    self.answer(Answer {
+                        probes,
+                        ..Answer::default()
+                    });
                 }
                 Order::Start {
                     id,
@@ -133,12 +147,16 @@ impl Session<'_> {
                     offset_us,
                     has_raw_output,
                 } => {
-                    if let Err(error) = self.start(id, *role, offset_us, has_raw_output) {
+                    self.offset_us = offset_us;
+                    if let Err(error) = self.start(id, *role, has_raw_output) {
                         let problem = format!("it could not be started: {error}");
                         self.outbox.send(&Report::Ended(id, Err(problem)));
                     }
                 }
                 Order::Tell(id, command) => {
+                    if let WorkerCommand::StartAt(unix_us) = command {
+                        self.starts_at = Some(self.instant_at(unix_us));
+                    }
                     // The role may have ended meanwhile.
                     if let Some(sender) = self.command_senders.get(&id) {
                         let _ = sender.send(command);
@@ -146,17 +164,44 @@ impl Session<'_> {
                 }
                 Order::SendFiles => {
                     self.upload_files().await?;
-                    self.answer(Vec::new());
+                    let cpu = self.cpu.take();
+                    self.answer(Answer {
+                        cpu,
+                        ..Answer::default()
+                    });
                 }
                 Order::Leave => return Ok(()),
             }
-            self.forget_ended_roles();
         }
     }
 
-    fn forget_ended_roles(&mut self) {
-        self.command_senders.retain(|_, sender| !sender.is_closed());
-        while self.roles.try_join_next().is_some() {}
+    /// Waits for an order. Meanwhile, it begins and ends the rate on this host.
+    async fn next_order(&mut self, inbox: &mut Inbox<Order>) -> Result<Order, Failure> {
+        loop {
+            let start = OptionFuture::from(self.starts_at.map(sleep_until));
+            tokio::select! {
+                biased;
+                Some(()) = start => {
+                    self.starts_at = None;
+                    self.launcher.begin_rate(&self.clock).await?;
+                }
+                Some(_) = self.roles.join_next() => {
+                    self.command_senders.retain(|_, sender| !sender.is_closed());
+                    if self.roles.is_empty() {
+                        let this_host = self.launcher.end_rate().await?.hosts.pop();
+                        self.cpu = this_host.and_then(|host| host.cpu);
+                    }
+                }
+                order = inbox.next() => return order,
+            }
+        }
+    }
+
+    /// When the leader's clock will show `unix_us`.
+    fn instant_at(&self, unix_us: i64) -> Instant {
+        let local_us = unix_us.saturating_add(self.offset_us);
+        let wait_us = local_us.saturating_sub(self.clock.now_us()).max(0);
+        Instant::now() + Duration::from_micros(wait_us.unsigned_abs())
     }
 
     /// Moves the consumers' files from this host to the bucket.
@@ -171,12 +216,11 @@ impl Session<'_> {
         Ok(())
     }
 
-    /// Tells the leader that its order was carried out.
-    fn answer(&mut self, probes: Vec<Probe>) {
-        let requests = self.run.bucket.requests().since(&self.reported_requests);
-        self.reported_requests.add(&requests);
-        self.outbox
-            .send(&Report::Answer(Answer { probes, requests }));
+    /// Tells the leader that its order was carried out, and adds the requests since the last answer.
+    fn answer(&mut self, mut answer: Answer) {
+        answer.requests = self.run.bucket.requests().since(&self.reported_requests);
+        self.reported_requests.add(&answer.requests);
+        self.outbox.send(&Report::Answer(answer));
     }
 
     fn payload(&self) -> PathBuf {
@@ -184,13 +228,7 @@ impl Session<'_> {
     }
 
     /// Starts a role with this host's paths and clock, and a task that relays its events.
-    fn start(
-        &mut self,
-        id: RoleId,
-        role: Role,
-        offset_us: i64,
-        has_raw_output: bool,
-    ) -> io::Result<()> {
+    fn start(&mut self, id: RoleId, role: Role, has_raw_output: bool) -> io::Result<()> {
         let mut results = ConsumerFiles::default();
         if role.kind == Kind::Consumer {
             let path = |extension| self.directory.join(format!("{id}.{extension}"));
@@ -208,7 +246,7 @@ impl Session<'_> {
             // A preload runs before the clock offset is known. It measures no latency, so the local
             // clock will do.
             Kind::Preload => self.clock.clone(),
-            _ => self.anchor_at(role.anchor.origin_us(), offset_us)?,
+            _ => self.anchor_at(role.anchor.origin_us())?,
         };
         let role = Role {
             anchor,
@@ -230,10 +268,9 @@ impl Session<'_> {
     }
 
     /// Builds an anchor that converts this host's monotonic clock to the leader's time, with the
-    /// same origin as the leader's anchor. `origin_us` is a time on the leader's clock. This host's
-    /// clock is `offset_us` ahead of the leader's.
-    fn anchor_at(&self, origin_us: i64, offset_us: i64) -> io::Result<Anchor> {
-        let local_origin_us = origin_us.saturating_add(offset_us);
+    /// same origin as the leader's anchor. `origin_us` is a time on the leader's clock.
+    fn anchor_at(&self, origin_us: i64) -> io::Result<Anchor> {
+        let local_origin_us = origin_us.saturating_add(self.offset_us);
         let monotonic_ns = self
             .clock
             .ns_at(local_origin_us)

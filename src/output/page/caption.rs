@@ -4,6 +4,7 @@
 use crate::analysis::{ResultSet, Sweep, latency};
 use crate::measure::is_supported;
 use crate::model::result::{Outcome, StepReport};
+use crate::system::machine::MachineLoad;
 
 /// A note lists at most this many rates of a sweep, and otherwise gives their range.
 const MAX_LISTED_RATES: usize = 4;
@@ -52,10 +53,7 @@ const WARNINGS: [Warning; 9] = [
     },
     Warning {
         words: "Other programs overloaded the machine",
-        applies: |_, step| {
-            step.machine_load
-                .is_some_and(|load| load.is_overloaded_by_others())
-        },
+        applies: |_, step| step.has_host_with(MachineLoad::is_overloaded_by_others),
     },
     Warning {
         words: "Kafka's client or a quota held messages back",

@@ -150,6 +150,7 @@ pub(super) fn hosts(sweeps: &[Sweep]) -> Markup {
             rows.push(vec![
                 ("worker", sweep.name_of(sweeps, &worker.host.name)),
                 ("roles", worker.roles.join(", ")),
+                ("processors", worker.host.machine.processors.to_string()),
                 ("CPU quota", cpu_quota),
                 ("clock ahead, ms", format!("{offset_ms:.1}")),
             ]);

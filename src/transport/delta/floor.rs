@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 
+use crate::model::hosts::RoundTrips;
 use crate::output::console::eprint_warning;
 use s3mq_queue::command::measure_round_trips;
 use s3mq_queue::storage::{Prefix, RoundTrip, Store, Trip, advice_on_slow_gets};
@@ -18,10 +19,14 @@ const TIMEOUT: Duration = Duration::from_secs(40);
 
 /// The sum of the median times of a PUT, a conditional PUT and two GETs, in microseconds.
 pub(crate) fn floor_us(trips: &[RoundTrip]) -> Option<u64> {
-    [Trip::Put, Trip::ConditionalPut, Trip::Get, Trip::Get]
-        .into_iter()
-        .map(|trip| median_us(trips, trip))
-        .sum()
+    by_role(trips).map(RoundTrips::total_us)
+}
+
+fn by_role(trips: &[RoundTrip]) -> Option<RoundTrips> {
+    Some(RoundTrips {
+        producer_us: median_us(trips, Trip::Put)? + median_us(trips, Trip::ConditionalPut)?,
+        consumer_us: 2 * median_us(trips, Trip::Get)?,
+    })
 }
 
 /// Returns advice for the user if the measured round trips suggest that the store is misconfigured.
@@ -38,7 +43,7 @@ pub(crate) async fn measure(
     store: &Store,
     prefix: &Prefix,
     stop: &CancellationToken,
-) -> Option<u64> {
+) -> Option<RoundTrips> {
     let given_up = async {
         let _ = tokio::time::timeout(TIMEOUT, stop.cancelled()).await;
     };
@@ -63,5 +68,5 @@ pub(crate) async fn measure(
     if let Some(advice) = advice(&trips) {
         eprint_warning(advice);
     }
-    floor_us(&trips)
+    by_role(&trips)
 }

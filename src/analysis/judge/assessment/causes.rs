@@ -74,8 +74,7 @@ impl OtherLimit {
         if has_waited_for_handlers(step) {
             return Some(Self::Handlers);
         }
-        step.machine_load
-            .is_some_and(MachineLoad::is_busy)
+        step.has_host_with(MachineLoad::is_busy)
             .then_some(Self::Harness)
     }
 

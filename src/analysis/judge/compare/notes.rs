@@ -27,8 +27,10 @@ pub(super) fn on_sets(before: &RunSet, after: &RunSet) -> Vec<String> {
                 "the {name} set has failed its own check: {failure}"
             ));
         }
-        let mut loads = set.steps().filter_map(|step| step.machine_load);
-        if loads.any(MachineLoad::is_overloaded_by_others) {
+        if set
+            .steps()
+            .any(|step| step.has_host_with(MachineLoad::is_overloaded_by_others))
+        {
             notes.push(format!(
                 "other programs overloaded a machine during the {name} set"
             ));

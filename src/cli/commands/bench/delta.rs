@@ -4,30 +4,78 @@ use tokio_util::sync::CancellationToken;
 
 use super::SetupArgs;
 use super::embedded::InjectedBehavior;
-use super::prices::{KnownStore, record_prices, traits_of};
+use super::prices::{KnownStore, record_prices};
 use super::setup::VariantSetup;
 use crate::cli::VERSION;
 use crate::cli::storage::{BackendArg, StorageArgs, connect};
+use crate::cli::store_access::{measure_access, traits_of};
 use crate::exit::{Failure, interrupted};
 use crate::launch::local::StoreFlags;
 use crate::model::config::value_name;
+use crate::model::hosts::StoreAccess;
 use crate::model::result::RunInfo;
 use crate::model::store::{StoreKind, StoreTraits};
+use crate::model::variant::distinct;
 use crate::output::console::{print_faults, print_wrapped};
-use crate::transport::delta::{Tables, fault_counts, floor};
-use s3mq_queue::storage::{self, Backend, Credentials, UploadSettings};
+use crate::transport::delta::{Tables, fault_counts};
+use s3mq_queue::storage::{self, Backend, Credentials, Prefix, Store, UploadSettings};
 use s3mq_server::Server;
 
+/// The store of a bench, once it is connected.
+pub(super) struct ConnectedStore {
+    store: Store,
+    traits: StoreTraits,
+    /// The store's backend and address, for the results.
+    description: String,
+    pub(super) flags: StoreFlags,
+}
+
+impl ConnectedStore {
+    pub(super) async fn measure_access(
+        &self,
+        prefix: &Prefix,
+        stop: &CancellationToken,
+    ) -> StoreAccess {
+        measure_access(&self.store, self.traits, prefix, stop).await
+    }
+
+    /// Describes the store in the settings of a `variant`, as the `hosts` of its roles reach it.
+    pub(super) fn describe(
+        &self,
+        variant: &mut VariantSetup,
+        hosts: &[&StoreAccess],
+    ) -> Result<(), Failure> {
+        let info = &mut variant.config.info;
+        let mut notes = vec![self.description.clone()];
+        notes.extend(distinct(
+            hosts.iter().filter_map(|host| host.upload_settings.clone()),
+        ));
+        notes.extend(info.injected());
+        info.store = notes.join(", ");
+
+        let server_header = self.store.server();
+        info.store_traits = self.traits.with_header(server_header.as_deref());
+        info.store_traits.is_on_loopback = hosts.iter().all(|host| host.is_on_loopback);
+        info.unsigned_payload = hosts.iter().all(|host| host.unsigned_payload);
+
+        let known = KnownStore {
+            config: Some(self.store.config()),
+            server_header: server_header.as_deref(),
+            calls_kms: hosts.iter().any(|host| host.calls_kms),
+        };
+        record_prices(info, &variant.prices, &known)
+    }
+}
+
 impl SetupArgs {
-    /// Starts the embedded store, or connects to the `remote` one. Describes the store in the
-    /// settings of the `variants`, of which there must be at least one.
+    /// Starts the embedded store, or connects to the `remote` one.
     pub(super) async fn connect_delta(
         &self,
         remote: Option<storage::Config>,
         injected: InjectedBehavior,
-        variants: Vec<&mut VariantSetup>,
+        info: &RunInfo,
         stop: &CancellationToken,
-    ) -> Result<(Tables, StoreFlags), Failure> {
+    ) -> Result<(Tables, ConnectedStore), Failure> {
         let uploads = UploadSettings::from_env().map_err(Failure::usage)?;
         let (store_config, server) = match remote {
             Some(store_config) => (store_config, None),
@@ -37,7 +85,6 @@ impl SetupArgs {
             }
         };
 
-        let info = &variants[0].config.info;
         let description = self.announce_store(info, &store_config, server.as_ref(), &uploads);
         let traits = configured_traits(info, &store_config, server.as_ref());
         let flags = self.store_flags(&store_config);
@@ -62,29 +109,14 @@ impl SetupArgs {
         }
         let store = connected?.with_hedging(info.hedging);
 
-        // Round trips are not measured if faults are injected, because the probe requests would use
-        // up faults that are meant for the run.
-        let mut round_trips_us = None;
-        if !traits.with_header(store.server().as_deref()).has_faults {
-            round_trips_us = floor::measure(&store, prefix, stop).await;
-        }
-
-        // The `Server` header is read again, because the round trips may have brought this
-        // connection's first response.
-        let server_header = store.server();
-        let known = KnownStore {
-            config: Some(&store_config),
-            server_header: server_header.as_deref(),
-            calls_kms: store.calls_kms(),
+        let tables = Tables::new(store.clone(), prefix.clone(), server);
+        let connected = ConnectedStore {
+            store,
+            traits,
+            description,
+            flags,
         };
-        for VariantSetup { config, prices, .. } in variants {
-            config.round_trips_us = round_trips_us;
-            config.info.store.clone_from(&description);
-            config.info.unsigned_payload = store_config.unsigned_payload();
-            config.info.store_traits = traits.with_header(server_header.as_deref());
-            record_prices(&mut config.info, prices, &known)?;
-        }
-        Ok((Tables::new(store, prefix.clone(), server), flags))
+        Ok((tables, connected))
     }
 
     /// Prints which store the bench uses, and returns its description for the results.
@@ -112,7 +144,7 @@ impl SetupArgs {
             (Some(_), None) => "in memory",
             (Some(_), Some(_)) => "in files",
         };
-        format!("{backend}, {place}{notes}")
+        format!("{backend}, {place}")
     }
 
     /// The flags and secrets that make the children use this store.

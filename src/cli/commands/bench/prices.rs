@@ -7,11 +7,12 @@ use clap::Args;
 
 use crate::cli::given_file::TextFiles;
 use crate::cli::parsing::values::built_in_name;
+use crate::cli::store_access::traits_of;
 use crate::exit::Failure;
 use crate::model::cost::{KafkaPrices, PriceFile, Prices, StorePrices};
 use crate::model::kafka::KafkaArgs;
 use crate::model::result::RunInfo;
-use crate::model::store::{BucketType, StoreKind, StoreTraits, model_in_header};
+use crate::model::store::{StoreKind, model_in_header};
 use crate::model::units::{Rate, Seconds, parse_number};
 use s3mq_queue::storage;
 
@@ -133,20 +134,6 @@ pub(super) fn record_prices(
         None
     };
     Ok(())
-}
-
-/// The traits of a store that follow from its address.
-pub(super) fn traits_of(store: &storage::Config) -> StoreTraits {
-    let host_outside_aws = match &store.endpoint {
-        Some(url) if !store.is_aws() => Some(url.host_str().unwrap_or_default()),
-        _ => None,
-    };
-    let bucket_type = if store.is_directory_bucket() {
-        BucketType::Directory
-    } else {
-        BucketType::GeneralPurpose
-    };
-    StoreTraits::at(host_outside_aws, bucket_type)
 }
 
 #[cfg(test)]

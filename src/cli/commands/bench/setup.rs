@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::embedded::InjectedBehavior;
-use super::prices::{KnownStore, record_prices, traits_of};
+use super::prices::{KnownStore, record_prices};
 use super::setup_args::Inputs;
 use super::variants::{VariantArgs, with_variant_name};
 use super::{ObjectiveArgs, SetupArgs};
@@ -11,6 +11,7 @@ use crate::analysis::Assertion;
 use crate::bench::Config;
 use crate::cli::parsing::given_options::GivenOptions;
 use crate::cli::storage::BackendArg;
+use crate::cli::store_access::traits_of;
 use crate::cost::Deployment;
 use crate::exit::Failure;
 use crate::input::Rereadable;

@@ -246,7 +246,6 @@ impl SetupArgs {
             payload_path: payload_source
                 .as_ref()
                 .map(|source| source.path().to_owned()),
-            round_trips_us: None,
         };
         Ok(VariantSetup {
             config,

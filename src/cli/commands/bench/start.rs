@@ -23,6 +23,7 @@ use crate::launch::Launcher;
 use crate::launch::fleet::Leader;
 use crate::launch::local::{Local, StoreFlags};
 use crate::model::config::{CommitInterval, MAX_LOCAL_PROCESSES};
+use crate::model::hosts::StoreAccess;
 use crate::model::record::{BaselineRecord, CommandKind};
 use crate::model::result::TransportKind;
 use crate::model::run::RunSettings;
@@ -154,6 +155,7 @@ impl Setup {
         stop: &CancellationToken,
     ) -> Result<Connections, Failure> {
         let args = self.args().clone();
+        let config = self.config().clone();
         let (on_delta, on_kafka): (Vec<_>, Vec<_>) = self
             .variants
             .iter_mut()
@@ -161,12 +163,14 @@ impl Setup {
 
         let mut transports: Vec<Box<dyn Transport>> = Vec::new();
         let mut store_flags = StoreFlags::default();
-        if !on_delta.is_empty() {
+        let mut store = None;
+        if let Some(first) = on_delta.first() {
             let injected = std::mem::take(&mut self.injected);
-            let connecting = args.connect_delta(remote.clone(), injected, on_delta, stop);
-            let (tables, flags) = Box::pin(connecting).await?;
+            let connecting = args.connect_delta(remote.clone(), injected, &first.config.info, stop);
+            let (tables, connected) = Box::pin(connecting).await?;
             transports.push(Box::new(tables));
-            store_flags = flags;
+            store_flags = connected.flags.clone();
+            store = Some(connected);
         }
         if let Some(cluster) = &cluster {
             print_wrapped(&format!("s3mq {VERSION}, {}", cluster.describe()));
@@ -179,14 +183,25 @@ impl Setup {
 
         let launcher: Box<dyn Launcher> = match (&args.fleet.run, remote) {
             (Some(run), Some(remote)) => Box::new(
-                args.assemble_fleet(run, remote, self.config(), given, stop)
+                args.assemble_fleet(run, remote, &config, given, stop)
                     .await?,
             ),
-            _ => Box::new(Local {
-                store: store_flags,
-                verbose: args.verbose,
-            }),
+            _ => {
+                let mut access = StoreAccess::default();
+                if let Some(store) = &store {
+                    access = store.measure_access(&args.output.prefix, stop).await;
+                }
+                Box::new(Local::new(store_flags, access, args.verbose))
+            }
         };
+        if let Some(store) = &store {
+            for variant in on_delta {
+                if let Err(failure) = store.describe(variant, &launcher.store_access()) {
+                    launcher.end().await;
+                    return Err(failure);
+                }
+            }
+        }
         Ok(Connections {
             transports,
             launcher,
