@@ -68,7 +68,9 @@ impl Step<'_> {
 
     /// Gives the launcher a short time to finish the step and to fetch the consumers' files.
     pub(super) async fn end_interrupted_rate(&self) -> Result<RateHosts, BenchError> {
-        match timeout(COLLECT_GRACE, self.launcher.end_rate()).await {
+        // The lead grows with the distance of the hosts.
+        let grace = COLLECT_GRACE + 2 * self.launcher.start_lead();
+        match timeout(grace, self.launcher.end_rate()).await {
             Ok(Ok(hosts)) => Ok(hosts),
             _ => Err(BenchError::Interrupted),
         }

@@ -1,6 +1,6 @@
 //! Bounds on the offsets between clocks, from causality alone.
 //!
-//! The leader keeps incrementing a count in one object, the beacon, while workers read it. If a
+//! One host keeps incrementing a count in one object, the beacon, while all hosts read it. If a
 //! read returns the count N, two things hold, whatever the clocks show. The read was answered after
 //! write N was sent, and the read was sent before write N + 1 was answered. Each such pair of a
 //! read and a write bounds the offset between the two clocks. Delays widen the bounds, but can't
@@ -8,10 +8,12 @@
 
 use std::time::Duration;
 
+use futures::future::try_join_all;
 use object_store::PutMode;
 use object_store::path::Path as Key;
 use serde::{Deserialize, Serialize};
-use tokio::time::{Instant, sleep};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
@@ -20,11 +22,14 @@ use crate::exit::Failure;
 use crate::model::fleet::Bounds;
 use s3mq_clock::Anchor;
 
-/// A worker reads the beacon for at least `MIN_READING_TIME`, and at least `MIN_READS` times.
+/// A host reads the beacon for at least `MIN_READING_TIME`, and at least `MIN_READS` times.
 const MIN_READING_TIME: Duration = Duration::from_secs(2);
 const MIN_READS: usize = 8;
+/// By this time, healthy hosts have finished reading, so a host may be lost. Detecting that takes
+/// longer, and the beacon is written less often in the meantime.
+const MAX_READING_TIME: Duration = Duration::from_secs(10);
 
-/// How many beacons the workers share. The leader keeps one write in flight for each beacon.
+/// How many beacons the workers share. The writer keeps one write in flight for each beacon.
 pub(super) fn beacon_count(workers: usize) -> usize {
     const WORKERS_PER_BEACON: usize = 8;
     const MAX_BEACONS: usize = 16;
@@ -98,52 +103,95 @@ impl Beacon {
     }
 }
 
-/// Keeps incrementing the beacon's count while the future `reading` runs. Returns the timed writes
-/// and the output of `reading`.
-///
-/// The first write ends before `reading` starts, and the last write starts after `reading` has
-/// ended. So every read lies between two writes.
-pub(super) async fn write_during<T>(
-    run: &Run,
-    beacon: Beacon,
-    clock: &Anchor,
-    reading: impl Future<Output = Result<T, Failure>>,
-) -> Result<(Vec<Probe>, T), Failure> {
-    let key = beacon.key(run);
-    let mut writes = vec![write_count(run, &key, 0, clock).await?];
-    let began = Instant::now();
-    let reading_done = CancellationToken::new();
-
-    let writing = async {
-        while !reading_done.is_cancelled() {
-            writes.push(write_count(run, &key, writes.len(), clock).await?);
-            // By now, healthy workers have finished reading, so a worker may be lost. Detecting
-            // that takes much longer, so write less often in the meantime.
-            if began.elapsed() > 2 * MIN_READING_TIME {
-                sleep(Duration::from_millis(50)).await;
-            }
-        }
-        writes.push(write_count(run, &key, writes.len(), clock).await?);
-        Ok(writes)
-    };
-    let reading_then_stop = async {
-        let reads = reading.await?;
-        reading_done.cancel();
-        Ok(reads)
-    };
-    tokio::try_join!(writing, reading_then_stop)
+/// Keeps incrementing the counts of some beacons in the background, until it is dropped.
+#[derive(Default)]
+pub(super) struct BeaconWriter {
+    tasks: JoinSet<Result<BeaconWrites, Failure>>,
+    stop: CancellationToken,
 }
 
-/// Sets the beacon at `key` to `count`, and times the request.
-async fn write_count(run: &Run, key: &Key, count: usize, clock: &Anchor) -> Result<Probe, Failure> {
+/// The timed writes of one beacon.
+#[derive(Serialize, Deserialize)]
+pub(super) struct BeaconWrites {
+    pub(super) beacon: Beacon,
+    pub(super) probes: Vec<Probe>,
+}
+
+impl BeaconWriter {
+    /// Returns once each beacon exists.
+    pub(super) async fn start(
+        run: &Run,
+        beacons: &[Beacon],
+        clock: &Anchor,
+    ) -> Result<Self, Failure> {
+        let first_writes = beacons
+            .iter()
+            .map(|&beacon| write_count(run, beacon, 0, clock));
+        let first_writes = try_join_all(first_writes).await?;
+
+        let mut writer = Self::default();
+        for (&beacon, first) in beacons.iter().zip(first_writes) {
+            let writing = keep_writing(
+                run.clone(),
+                beacon,
+                first,
+                clock.clone(),
+                writer.stop.clone(),
+            );
+            writer.tasks.spawn(writing);
+        }
+        Ok(writer)
+    }
+
+    /// Writes each beacon once more, so that every earlier read lies between two writes.
+    pub(super) async fn finish(self) -> Result<Vec<BeaconWrites>, Failure> {
+        self.stop.cancel();
+        self.tasks.join_all().await.into_iter().collect()
+    }
+}
+
+async fn keep_writing(
+    run: Run,
+    beacon: Beacon,
+    first: Probe,
+    clock: Anchor,
+    stop: CancellationToken,
+) -> Result<BeaconWrites, Failure> {
+    let began = Instant::now();
+    let mut probes = vec![first];
+    loop {
+        let is_last = stop.is_cancelled();
+        let sent = Instant::now();
+        probes.push(write_count(&run, beacon, probes.len(), &clock).await?);
+        if is_last {
+            return Ok(BeaconWrites { beacon, probes });
+        }
+        // All writes go to the leader in one message, so a fast store must not get too many.
+        let spacing_ms = if began.elapsed() > MAX_READING_TIME {
+            50
+        } else {
+            1
+        };
+        sleep_until(sent + Duration::from_millis(spacing_ms)).await;
+    }
+}
+
+/// Sets the beacon to `count`, and times the request.
+async fn write_count(
+    run: &Run,
+    beacon: Beacon,
+    count: usize,
+    clock: &Anchor,
+) -> Result<Probe, Failure> {
     let sent_us = clock.now_us();
     let body = vec![0; count];
-    run.bucket.put(key, body.into(), PutMode::Overwrite).await?;
+    run.bucket
+        .put(&beacon.key(run), body.into(), PutMode::Overwrite)
+        .await?;
     Ok(Probe::answered(2 * count as u64, sent_us, clock))
 }
 
-/// Reads a beacon repeatedly, and times each request. A worker runs this while the leader runs
-/// [`write_during`].
+/// Reads a beacon repeatedly, and times each request.
 pub(super) async fn read(
     run: &Run,
     beacon: Beacon,
@@ -178,17 +226,17 @@ fn max_ahead_us(ours: &[Probe], theirs: &[Probe]) -> Option<i64> {
     bounds_us.min()
 }
 
-/// One measurement of the offset between a worker's clock and the leader's clock.
+/// One measurement of the offset between a host's clock and that of the beacon's writer.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ClockSync {
-    pub(super) bounds: Bounds,
+    bounds: Bounds,
     beacon: Beacon,
     reads: Vec<Probe>,
 }
 
 impl ClockSync {
-    /// Computes a lower and an upper bound on a worker's clock offset, from the leader's `writes`
-    /// and the worker's `reads` of a beacon.
+    /// Computes a lower and an upper bound on a host's clock offset, from the `writes` of a beacon
+    /// and the host's `reads` of it.
     ///
     /// Returns `None` if the reads give no bounds, or if they contradict the order of the writes,
     /// as stale reads do.
@@ -237,18 +285,26 @@ impl ClockSync {
         error_if_ahead_us.max(error_if_behind_us)
     }
 
+    /// How far this host's clock is ahead of the other host's.
+    pub(super) fn bounds_against(&self, other: &Self) -> Bounds {
+        Bounds {
+            min_us: -other.max_ahead_us(self),
+            max_us: self.max_ahead_us(other),
+        }
+    }
+
     /// An upper bound on how far this worker's clock is ahead of the other worker's.
     fn max_ahead_us(&self, other: &Self) -> i64 {
-        let by_leader = self.bounds.max_us - other.bounds.min_us;
+        let by_writer = self.bounds.max_us - other.bounds.min_us;
         // If both workers read the same beacon by GET, their reads can be compared directly. This
         // bound may be tighter, because it doesn't include the duration of a PUT.
         if self.beacon == other.beacon
             && !self.beacon.is_listed
             && let Some(direct) = max_ahead_us(&self.reads, &other.reads)
         {
-            return direct.min(by_leader);
+            return direct.min(by_writer);
         }
-        by_leader
+        by_writer
     }
 }
 

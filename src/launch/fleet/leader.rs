@@ -11,7 +11,8 @@ use futures::{StreamExt, TryStreamExt, stream};
 use tokio_util::sync::CancellationToken;
 
 use super::claim::Claim;
-use super::clocks::{self, Beacon, ClockSync};
+use super::clock_comparison::ClockComparison;
+use super::clocks::ClockSync;
 use super::member::Member;
 use super::protocol::{FILES, Order, RoleFile, files_of};
 use super::results::{Published, TRANSFERS};
@@ -30,10 +31,6 @@ use crate::output::partial_name;
 use s3mq_clock::Anchor;
 use s3mq_queue::storage::{Requests, Store};
 
-/// The maximum number of attempts to compare clocks. An attempt may read stale counts, because a
-/// write that timed out may reach the store after later writes.
-const CLOCK_ATTEMPTS: usize = 3;
-
 pub(crate) struct Leader {
     run: Run,
     claim: Claim,
@@ -42,6 +39,8 @@ pub(crate) struct Leader {
     shares: Mutex<Vec<Share>>,
     /// The clock of the current rate.
     anchor: Mutex<Anchor>,
+    /// The comparison of that clock before the rate.
+    clock_before: Mutex<ClockSync>,
     /// The requests, summed over all hosts, that the reports of earlier rates already include.
     recorded_requests: Mutex<Requests>,
     published: tokio::sync::Mutex<Published>,
@@ -146,6 +145,7 @@ impl Leader {
             members: Vec::new(),
             shares: Mutex::new(vec![Share::default(); workers]),
             anchor: Mutex::new(Anchor::now()),
+            clock_before: Mutex::default(),
             recorded_requests: Mutex::default(),
             published: Default::default(),
             report_command: None,
@@ -206,55 +206,6 @@ impl Leader {
             try_join_all(producers.map(|member| member.ask(Order::FetchPayload))).await?;
         }
         Ok(())
-    }
-
-    /// Compares the clock of each of `members` with the leader's clock for the current rate.
-    async fn read_clocks(&self, members: &[&Member]) -> Result<Vec<ClockSync>, Failure> {
-        let beacons = clocks::beacon_count(members.len()).max(1);
-        let group_size = members.len().div_ceil(beacons).max(1);
-        let pause = clocks::read_pause(members.len());
-        let comparisons = members
-            .chunks(group_size)
-            .map(|group| self.measure_clock_offsets(group, pause));
-        Ok(try_join_all(comparisons).await?.concat())
-    }
-
-    /// Measures the clock offset of each worker in `group`: the leader writes a beacon while the
-    /// workers read it. If any worker's reads are stale, retries with a new beacon.
-    async fn measure_clock_offsets(
-        &self,
-        group: &[&Member],
-        pause: Duration,
-    ) -> Result<Vec<ClockSync>, Failure> {
-        let anchor = locked(&self.anchor).clone();
-        let mut stale_worker = "";
-        for _ in 0..CLOCK_ATTEMPTS {
-            let beacon = Beacon::new(&self.run);
-            let workers_reading = try_join_all(
-                group
-                    .iter()
-                    .map(|member| member.ask(Order::ReadBeacon { beacon, pause })),
-            );
-            let (writes, reads_by_worker) =
-                clocks::write_during(&self.run, beacon, &anchor, workers_reading).await?;
-
-            let mut offsets = Vec::new();
-            for (member, reads) in group.iter().zip(reads_by_worker) {
-                let reads = reads.probes;
-                let Some(offset) = ClockSync::new(beacon, &writes, reads) else {
-                    stale_worker = &member.hello.host.name;
-                    break;
-                };
-                offsets.push(offset);
-            }
-            if offsets.len() == group.len() {
-                return Ok(offsets);
-            }
-        }
-        Err(Failure::runtime(format!(
-            "cannot compare clocks with worker {stale_worker}: it reads stale objects; is a \
-             cache in front of the store?"
-        )))
     }
 
     /// Downloads the consumers' files, and marks them as partial, as a local consumer would.
@@ -335,26 +286,27 @@ impl Launcher for Leader {
     async fn begin_rate(&self, anchor: &Anchor) -> Result<(), Failure> {
         *locked(&self.anchor) = anchor.clone();
         let members: Vec<_> = self.members.iter().collect();
-        let readings = self.read_clocks(&members).await?;
+        let clocks = ClockComparison::measure(&self.run, &members, anchor).await?;
 
-        // If every clock's bounds include an offset of zero, no clock is corrected, because NTP is
-        // more exact than these bounds.
-        let clocks_agree = readings.iter().all(ClockSync::may_be_exact);
-        let shares = readings.into_iter().map(|reading| Share {
-            roles: Vec::new(),
-            offset_us: if clocks_agree { 0 } else { reading.middle_us() },
-            clock_before: reading,
-        });
-        *locked(&self.shares) = shares.collect();
+        let mut shares = Vec::new();
+        for (offset_us, clock_before) in clocks.offsets_us().into_iter().zip(clocks.workers) {
+            shares.push(Share {
+                roles: Vec::new(),
+                clock_before,
+                offset_us,
+            });
+        }
+        *locked(&self.shares) = shares;
+        *locked(&self.clock_before) = clocks.leader;
         Ok(())
     }
 
     fn start_lead(&self) -> Duration {
+        let own_read = locked(&self.clock_before).slowest_read();
         let slowest_read = locked(&self.shares)
             .iter()
             .map(|share| share.clock_before.slowest_read())
-            .max()
-            .unwrap_or_default();
+            .fold(own_read, Duration::max);
         let request_time = slowest_read.min(Duration::from_secs(5));
 
         // The start time may take four requests to reach a worker: a write and a read that are
@@ -373,7 +325,8 @@ impl Launcher for Leader {
             }
         }
 
-        let clocks_after = self.read_clocks(&members).await?;
+        let anchor = locked(&self.anchor).clone();
+        let after = ClockComparison::measure(&self.run, &members, &anchor).await?;
         // The files are sent only now, so that they don't compete with the consumers for the store.
         let answers =
             try_join_all(members.iter().map(|member| member.ask(Order::SendFiles))).await?;
@@ -383,7 +336,7 @@ impl Launcher for Leader {
         let mut fleet = FleetReport {
             hosts: Vec::new(),
             requests: self.take_unrecorded_requests(),
-            uncertainty_us: uncertainty_us(&shares, &clocks_after),
+            uncertainty_us: uncertainty_us(&shares, &after.workers),
         };
         for (index, answer) in answers.into_iter().enumerate() {
             let hello = &members[index].hello;
@@ -397,8 +350,10 @@ impl Launcher for Leader {
                 host: hello.host.clone(),
                 roles: share.roles.iter().map(Role::name).collect(),
                 offset_us: share.offset_us,
-                offset_before: share.clock_before.bounds,
-                offset_after: clocks_after[index].bounds,
+                offset_before: share
+                    .clock_before
+                    .bounds_against(&locked(&self.clock_before)),
+                offset_after: after.workers[index].bounds_against(&after.leader),
             });
         }
         Ok(RateHosts {

@@ -7,6 +7,7 @@
 
 mod bucket;
 mod claim;
+mod clock_comparison;
 mod clocks;
 mod join;
 mod leader;

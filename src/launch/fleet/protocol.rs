@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::clocks::{Beacon, Probe};
+use super::clocks::{Beacon, BeaconWrites, Probe};
 use crate::model::events::{Event, Requests};
 use crate::model::role::Role;
 use crate::system::machine::CpuUsage;
@@ -21,6 +21,10 @@ pub(super) type RoleId = usize;
 pub(super) enum Order {
     /// Download the payload file, and then send an [`Answer`].
     FetchPayload,
+    /// Begin to write these beacons, and send an [`Answer`] once they exist.
+    StartBeacons(Vec<Beacon>),
+    /// Stop writing the beacons, and then send an [`Answer`].
+    FinishBeacons,
     /// Read the beacon repeatedly, with about `pause` between reads, and then send an [`Answer`].
     ReadBeacon {
         beacon: Beacon,
@@ -67,6 +71,8 @@ pub(super) enum Report {
 pub(super) struct Answer {
     /// The timed reads for [`Order::ReadBeacon`]; empty for other orders.
     pub(super) probes: Vec<Probe>,
+    /// The timed writes for [`Order::FinishBeacons`]; empty for other orders.
+    pub(super) writes: Vec<BeaconWrites>,
     /// The load during the rate for [`Order::SendFiles`]; `None` for other orders.
     pub(super) cpu: Option<CpuUsage>,
     /// The requests that the worker has sent to the store since its previous answer.

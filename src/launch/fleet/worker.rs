@@ -14,6 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 
+use super::clocks::BeaconWriter;
 use super::link::{self, Inbox, Outbox};
 use super::manifest::is_over;
 use super::protocol::{
@@ -128,11 +129,23 @@ struct Session<'a> {
 impl Session<'_> {
     /// Carries out orders until the leader dismisses this worker.
     async fn serve(&mut self, inbox: &mut Inbox<Order>) -> Result<(), Failure> {
+        let mut writer = BeaconWriter::default();
         loop {
             match self.next_order(inbox).await? {
                 Order::FetchPayload => {
                     self.run.download(PAYLOAD, &self.payload()).await?;
                     self.answer(Answer::default());
+                }
+                Order::StartBeacons(beacons) => {
+                    writer = BeaconWriter::start(self.run, &beacons, &self.clock).await?;
+                    self.answer(Answer::default());
+                }
+                Order::FinishBeacons => {
+                    let writes = std::mem::take(&mut writer).finish().await?;
+                    self.answer(Answer {
+                        writes,
+                        ..Answer::default()
+                    });
                 }
                 Order::ReadBeacon { beacon, pause } => {
                     let probes = clocks::read(self.run, beacon, &self.clock, pause).await?;

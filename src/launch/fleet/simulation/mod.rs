@@ -1,5 +1,6 @@
 //! Whole benches over simulated hosts. The deadlines are those of deploy/README.md.
 
+mod sites;
 mod world;
 
 use std::fs;
@@ -467,7 +468,7 @@ async fn a_worker_without_kafka_is_named_before_the_first_rate() {
     let mut with_kafka = hello("a", None);
     with_kafka.has_kafka = true;
     let workers = [world.worker_with(with_kafka, 0), world.worker("b")];
-    let leader = world.spawn(|run, stop| async move {
+    let leader = world.spawn(Default::default(), |run, stop| async move {
         let leader = Leader::gather_workers(run, BUILD, 2, Duration::from_secs(5), None, &stop)
             .await
             .unwrap();

@@ -4,6 +4,7 @@
 //! fleet needs:
 //!
 //! - Each worker has a wall clock of its own, which may be wrong by a known offset.
+//! - Each host has its distance from the bucket, and each worker its load.
 //! - A test can kill one host, stop it, or cut it off from the bucket.
 //! - Roles replay a recording, and requests go straight to a map without an S3 client. So one test
 //!   can afford hundreds of workers.
@@ -20,11 +21,14 @@ use tokio::task::JoinHandle;
 
 use super::*;
 use crate::bench::simulation::{config_of, run_sweep};
+use crate::launch::Worker;
 use crate::launch::fake::{Actor, Fake};
 use crate::launch::fleet::bucket::Bucket;
 use crate::launch::fleet::protocol::files_of;
 use crate::model::events::{Event, Purpose, RequestRow, Requests};
-use crate::model::role::Kind;
+use crate::model::hosts::{HostFacts, RateHosts, RoundTrips};
+use crate::model::role::{Kind, Role};
+use crate::system::machine::CpuUsage;
 use crate::transport::memory::Memory;
 
 pub(super) const BUILD: &str = "1.0";
@@ -40,6 +44,8 @@ pub(super) struct World {
     pub(super) written: Mutex<Option<String>>,
     pub(super) requests: Mutex<Requests>,
     pub(super) is_down: AtomicBool,
+    /// Whether the hosts take the bucket for MinIO, and read beacons by LIST.
+    pub(super) locks_keys: AtomicBool,
     /// Whether every other GET of a key by a host is answered with 404, and every other listing is
     /// empty.
     pub(super) is_forgetful: AtomicBool,
@@ -47,8 +53,55 @@ pub(super) struct World {
     pub(super) starts_ns: Mutex<Vec<u64>>,
 }
 
+/// What differs between hosts.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Site {
+    pub(super) ahead_us: i64,
+    /// What the host's distance adds to each request and to each answer.
+    pub(super) outward_ms: u64,
+    pub(super) back_ms: u64,
+    /// The share of the processors' time that other programs take.
+    pub(super) busy_share: f64,
+}
+
+impl Site {
+    pub(super) fn round_trips(self) -> RoundTrips {
+        let distance_ms = self.outward_ms + self.back_ms;
+        RoundTrips {
+            producer_us: 2_000 * (PUT_MS + distance_ms),
+            consumer_us: 2_000 * (GET_MS + distance_ms),
+        }
+    }
+}
+
+/// A worker's launcher, which replays roles on a machine with a given load.
+struct Replayer {
+    world: Arc<World>,
+    cpu: CpuUsage,
+}
+
+#[async_trait]
+impl Launcher for Replayer {
+    fn start(&self, role: &Role) -> std::io::Result<Box<dyn Worker>> {
+        Fake(|actor| replay(actor, self.world.clone())).start(role)
+    }
+
+    async fn end_rate(&self) -> Result<RateHosts, Failure> {
+        let host = HostFacts {
+            worker: None,
+            round_trips: None,
+            cpu: Some(self.cpu.clone()),
+        };
+        Ok(RateHosts {
+            hosts: vec![host],
+            fleet: None,
+        })
+    }
+}
+
 /// One host's way to the bucket.
 struct Connection {
+    site: Site,
     world: Arc<World>,
     is_cut: Arc<AtomicBool>,
     requests: Mutex<Requests>,
@@ -96,9 +149,9 @@ impl Connection {
         } else {
             PUT_MS
         };
-        sleep(one_way_delay(median_ms)).await;
+        sleep(one_way_delay(median_ms) + Duration::from_millis(self.site.outward_ms)).await;
         let answer = act(&mut locked(&self.world.objects));
-        sleep(one_way_delay(median_ms)).await;
+        sleep(one_way_delay(median_ms) + Duration::from_millis(self.site.back_ms)).await;
         Ok(answer)
     }
 }
@@ -170,7 +223,7 @@ impl Bucket for Connection {
     }
 
     fn locks_keys(&self) -> bool {
-        false
+        self.world.locks_keys.load(Relaxed)
     }
 
     fn requests(&self) -> Requests {
@@ -204,8 +257,9 @@ impl World {
         Arc::default()
     }
 
-    fn connect(self: &Arc<Self>, is_cut: Arc<AtomicBool>) -> Run {
+    fn connect(self: &Arc<Self>, site: Site, is_cut: Arc<AtomicBool>) -> Run {
         let connection = Connection {
+            site,
             world: self.clone(),
             is_cut,
             requests: Mutex::default(),
@@ -215,7 +269,7 @@ impl World {
     }
 
     pub(super) fn run(self: &Arc<Self>) -> Run {
-        self.connect(Arc::default())
+        self.connect(Site::default(), Arc::default())
     }
 
     pub(super) fn keys(&self) -> Vec<String> {
@@ -228,11 +282,12 @@ impl World {
     /// Starts a host with a connection of its own.
     pub(super) fn spawn<F: Future + 'static>(
         self: &Arc<Self>,
+        site: Site,
         host: impl FnOnce(Run, CancellationToken) -> F,
     ) -> Process<F::Output> {
         let stop = CancellationToken::new();
         let is_cut = Arc::default();
-        let run = self.connect(Arc::clone(&is_cut));
+        let run = self.connect(site, Arc::clone(&is_cut));
         Process {
             task: tokio::task::spawn_local(host(run, stop.clone())),
             stop,
@@ -250,14 +305,36 @@ impl World {
         hello: Registration,
         ahead_us: i64,
     ) -> Process<String> {
+        self.worker_at(
+            Site {
+                ahead_us,
+                ..Site::default()
+            },
+            hello,
+        )
+    }
+
+    pub(super) fn worker_at(
+        self: &Arc<Self>,
+        site: Site,
+        mut hello: Registration,
+    ) -> Process<String> {
+        hello.access.round_trips = Some(site.round_trips());
         let clock = format!(
             "{}:{}:boot",
-            s3mq_clock::wall_us() + ahead_us,
+            s3mq_clock::wall_us() + site.ahead_us,
             s3mq_clock::monotonic_ns()
         );
-        let world = self.clone();
-        self.spawn(|run, stop| async move {
-            let launcher = Fake(|actor| replay(actor, world.clone()));
+        let launcher = Replayer {
+            world: self.clone(),
+            cpu: CpuUsage {
+                boot_id: hello.host.name.clone(),
+                busy_share: site.busy_share,
+                available_seconds: 20.0,
+                own_seconds: 0.0,
+            },
+        };
+        self.spawn(site, |run, stop| async move {
             let clock = clock.parse().unwrap();
             match work(&run, &hello, &launcher, clock, JOIN_TIMEOUT, &stop).await {
                 Ok(()) => String::new(),
@@ -268,13 +345,22 @@ impl World {
 
     /// A bench of two rates. It returns the finished ones, and its error or an empty text.
     pub(super) fn leader(self: &Arc<Self>, workers: usize, flags: &str) -> Process<SweepOutcome> {
+        self.leader_at(Site::default(), workers, flags)
+    }
+
+    pub(super) fn leader_at(
+        self: &Arc<Self>,
+        site: Site,
+        workers: usize,
+        flags: &str,
+    ) -> Process<SweepOutcome> {
         let directory = tempfile::Builder::new()
             .prefix("private")
             .tempdir()
             .unwrap();
         let mut config = config_of(flags, directory.path());
         config.info.store = "http://private:9000".to_owned();
-        self.spawn(|run, stop| async move {
+        self.spawn(site, |run, stop| async move {
             let gathered =
                 Leader::gather_workers(run, BUILD, workers, JOIN_TIMEOUT, None, &stop).await;
             let leader = match gathered {
