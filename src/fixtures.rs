@@ -9,6 +9,7 @@ use crate::model::cost::{Cost, Prices, Usage};
 use crate::model::events::{
     Consumed, ConsumerSummary, PauseSummary, Produced, ProducerEpoch, ProducerSummary, Requests,
 };
+use crate::model::fleet::FleetReport;
 use crate::model::result::{
     Outcome, Process, RssGrowth, RunInfo, StepReport, TransportKind, Verdict,
 };
@@ -199,4 +200,13 @@ pub(crate) fn sweep_of<'a>(
 /// The answer for sweeps that have no record.
 pub(crate) fn answer_of(kind: Kind, sweeps: Vec<Sweep>) -> Answer {
     ResultSet::concluded(kind, sweeps, &[]).answer().unwrap()
+}
+
+/// A fleet whose clocks may shift a latency by this much.
+pub(crate) fn uncertain_fleet(uncertainty_ms: u64) -> FleetReport {
+    FleetReport {
+        hosts: Vec::new(),
+        requests: Requests::default(),
+        uncertainty_us: uncertainty_ms * 1_000,
+    }
 }

@@ -225,6 +225,9 @@ pub(crate) struct ComparisonRecord {
     pub(crate) verdict: String,
     /// The limits of `--fail-on` that are exceeded, or that can't be checked.
     pub(crate) failures: Vec<String>,
+    /// Whether all `failures` are limits that the hosts' clocks can't resolve.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_left_open_by_clocks: bool,
     pub(crate) notes: Vec<String>,
     pub(crate) figures: Vec<ComparedFigure>,
 }

@@ -7,6 +7,7 @@ use strum::EnumDiscriminants;
 use super::finding_list::{Entry, FindingList};
 use super::short_run::ShortRun;
 use crate::analysis::judge::search::AtLeast;
+use crate::analysis::latency;
 use crate::cost::BillRange;
 use crate::model::amounts::{dollars, dollars_between};
 use crate::model::hosts::HostNames;
@@ -39,6 +40,10 @@ pub(super) enum Caveat {
         limits: String,
         /// Whether the run failed, and might have passed without the throttling.
         may_explain_failure: bool,
+    },
+    /// The hosts' clocks are too uncertain for a limit, by this much.
+    Clocks {
+        seconds: f64,
     },
     /// A search found only a lower bound of the capacity.
     AtLeast(AtLeast),
@@ -73,6 +78,7 @@ impl Caveat {
                 ..
             } => "the cluster may not be the limit",
             Self::Kafka { .. } => "not all of the latency is the cluster's",
+            Self::Clocks { .. } => "the hosts' clocks leave a limit open",
             Self::AtLeast(_) => "the capacity may be higher",
             Self::FewerCommits(_) => {
                 "the run made fewer commits than planned, so the higher bill counts"
@@ -107,6 +113,9 @@ impl Caveat {
                 ..
             } => format!(": {evidence}"),
             Self::Kafka { limits, .. } => format!(": {limits}"),
+            Self::Clocks { seconds } => {
+                format!(": they may shift a latency by ± {}", latency(*seconds))
+            }
             Self::AtLeast(reason) => format!(": {reason}"),
             Self::FewerCommits(Some(fewer)) => format!(
                 ". With {:.1} commits a second instead of {:.1}, a month costs {}",
@@ -137,6 +146,7 @@ impl Caveat {
             } => "give s3mq a machine of its own",
             Self::BusyMachine { .. } => "repeat the run",
             Self::UnevenCost(_) | Self::UnevenRequests => "repeat the run",
+            Self::Clocks { .. } => "run the roles on one host to avoid that",
             Self::ShortRun(run) => &run.remedy(),
             _ => return String::new(),
         };
@@ -164,6 +174,9 @@ impl Caveat {
             {
                 hosts.add(others);
                 *evidence = None;
+            }
+            (Self::Clocks { seconds }, Self::Clocks { seconds: other }) => {
+                *seconds = seconds.max(*other)
             }
             (Self::FewerCommits(fewer), Self::FewerCommits(_)) => *fewer = None,
             (Self::UnevenCost(bills), Self::UnevenCost(_)) => *bills = None,

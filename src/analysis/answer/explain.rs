@@ -213,8 +213,14 @@ impl Findings {
             );
             self.reasons.add_about(subject.clone(), reason);
         }
-        for rival in contest.undecided_rivals.iter().copied().map(name) {
-            let reason = format!("{rival} is cheaper, and may meet the objective in a longer run");
+        for &index in &contest.undecided_rivals {
+            let rival = &sweeps[index];
+            let mut reason = format!("{} is cheaper, and may meet the objective", name(index));
+            if let Some(step) = rival.step(contest.rate)
+                && !rival.context.assess(step).is_left_open_by_clocks()
+            {
+                reason += " in a longer run";
+            }
             self.reasons.add_about(subject.clone(), reason);
         }
     }
@@ -233,7 +239,15 @@ impl Findings {
         let is_relied_on = step.tentative
             || assessment.passes()
             || assessment.doubts.iter().any(Doubt::is_about_cost);
-        let may_change_answer = is_undecided || (relevance == Relevance::Deciding && is_relied_on);
+        let mut may_change_answer =
+            is_undecided || (relevance == Relevance::Deciding && is_relied_on);
+        if assessment.is_left_open_by_clocks()
+            && let Some(seconds) = step.uncertainty_seconds()
+        {
+            self.caveats
+                .add_about(subject.clone(), Caveat::Clocks { seconds });
+            may_change_answer = false;
+        }
 
         let mut caveats = Vec::new();
         caveats.extend(ShortRun::new(step, context).map(Caveat::ShortRun));

@@ -363,7 +363,7 @@ impl Assertion {
         self.limit()?.allows_range(low - margin, high + margin)
     }
 
-    /// Whether a longer run might change the assertion's outcome. Figures without a confidence
+    /// Whether the run is too uncertain for the assertion. Figures without a confidence
     /// interval count as decided.
     pub(crate) fn is_undecided(&self, step: &StepReport) -> bool {
         if !self.applies_to(step.rate) {
@@ -492,6 +492,32 @@ impl Assertion {
             Condition::Sustained => why_not_sustained(step),
             Condition::Limit(limit) => limit.failure(step),
         }
+    }
+
+    /// Whether the hosts' clocks leave a limit on a latency open, rather than the run's length.
+    pub(crate) fn is_left_open_by_clocks(&self, step: &StepReport) -> bool {
+        let (Some(margin), Some(limit)) = (step.uncertainty_seconds(), self.limit()) else {
+            return false;
+        };
+        let Ok(value) = limit.figure.value(step) else {
+            return false;
+        };
+        if limit.figure.unit() != Unit::Seconds || step.verdict.outcome != Outcome::Sustained {
+            return false;
+        }
+        if self
+            .is_surely_met(&step.confidence_intervals, 0.0)
+            .is_some()
+        {
+            return self.is_undecided(step);
+        }
+
+        // Both may leave the limit open, so the larger uncertainty counts.
+        let bounds = self
+            .bounded_percentile()
+            .and_then(|percentile| step.bounds(percentile));
+        let noise = bounds.map_or(0.0, |bounds| value - bounds.low_us as f64 / 1e6);
+        margin >= noise && limit.allows_range(value - margin, value + margin).is_none()
     }
 
     /// Whether this is an upper limit on a latency, which a sustained rate might meet if the hosts'

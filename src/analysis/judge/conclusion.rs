@@ -171,11 +171,18 @@ impl Conclusion {
             // The missing runs might have failed.
             decisions.push(Decision::Undecided);
         }
-        let has_regression = self
+        for comparison in self
             .baselines
             .iter()
-            .any(|baseline| !baseline.failures().is_empty());
-        if has_regression || !self.lost_runs.is_empty() {
+            .flat_map(|baseline| &baseline.comparison)
+        {
+            if comparison.is_left_open_by_clocks {
+                decisions.push(Decision::Undecided);
+            } else if !comparison.failures.is_empty() {
+                decisions.push(Decision::Missed);
+            }
+        }
+        if !self.lost_runs.is_empty() {
             decisions.push(Decision::Missed);
         }
 

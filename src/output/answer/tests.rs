@@ -8,6 +8,7 @@ use crate::analysis::{
 };
 use crate::compat::formats::upgrade;
 use crate::cost::{Deployment, MonthlyCost, Stored};
+use crate::fixtures::uncertain_fleet;
 use crate::measure::Stage;
 use crate::model::config::CommitInterval;
 use crate::model::cost::GIGABYTE;
@@ -703,4 +704,18 @@ fn a_limit_that_is_missed_on_busy_processors_names_the_client() {
         answer.to_string().contains("with a slow client"),
         "{answer}"
     );
+}
+
+#[test]
+fn no_longer_run_is_advised_for_a_limit_that_the_clocks_leave_open() {
+    let answer = first_rate(STORE_SWEEP, |rate| {
+        let p50_ms = rate.result.consumer.latency.as_ref().unwrap().p50_us / 1_000;
+        rate.run.objective = vec![format!("p50<{}ms", 2 * p50_ms)];
+        rate.result.fleet = Some(uncertain_fleet(3 * p50_ms));
+    });
+
+    let text = within_limits(&answer);
+    assert_eq!(answer.mark(), '?');
+    assert!(text.contains("clocks leave a limit open"), "{text}");
+    assert!(!text.contains("--duration"), "{text}");
 }

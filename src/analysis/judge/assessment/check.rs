@@ -22,6 +22,7 @@ pub(crate) struct Check {
     pub(crate) decision: Decision,
     /// Whether the run had too few messages or commits to decide the condition.
     pub(super) needs_longer_run: bool,
+    pub(super) is_left_open_by_clocks: bool,
 }
 
 impl Check {
@@ -31,8 +32,11 @@ impl Check {
         other_limit: Option<OtherLimit>,
     ) -> Self {
         let failure = condition.failure(step);
-        let needs_longer_run = condition.is_undecided(step) || condition.lacks_messages(step);
-        let is_rough = needs_longer_run || condition.is_near_rough_cost(step);
+        let is_left_open_by_clocks = condition.is_left_open_by_clocks(step);
+        let is_noisy = condition.is_undecided(step) && !is_left_open_by_clocks;
+        let needs_longer_run = is_noisy || condition.lacks_messages(step);
+        let is_rough =
+            needs_longer_run || is_left_open_by_clocks || condition.is_near_rough_cost(step);
         let is_excused = condition.may_pass_with_exact_clocks(step)
             || other_limit.is_some_and(|limit| limit.excuses(step.verdict.outcome));
 
@@ -48,6 +52,7 @@ impl Check {
             failure,
             decision,
             needs_longer_run,
+            is_left_open_by_clocks,
         }
     }
 

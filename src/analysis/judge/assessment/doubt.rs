@@ -49,6 +49,7 @@ pub(super) fn doubts(step: &StepReport, checks: &[Check]) -> Vec<Doubt> {
         };
         doubts.extend(percentile_doubt(step, percentile));
         if check.condition.is_undecided(step)
+            && !check.is_left_open_by_clocks
             && let Some(bounds) = step.bounds(percentile)
             && let Some(high_us) = bounds.high_us
         {

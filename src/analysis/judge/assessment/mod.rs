@@ -96,7 +96,14 @@ impl Assessment {
     /// Whether the objective is undecided for lack of messages or commits.
     pub(crate) fn needs_longer_run(&self) -> bool {
         self.decision() == Decision::Undecided
+            && !self.is_left_open_by_clocks()
             && self.all_checks().any(|check| check.needs_longer_run)
+    }
+
+    /// Whether the objective is undecided because of the hosts' clocks.
+    pub(crate) fn is_left_open_by_clocks(&self) -> bool {
+        self.decision() == Decision::Undecided
+            && self.checks.iter().any(|check| check.is_left_open_by_clocks)
     }
 
     /// Whether a sustained rate costs more than the objective allows.

@@ -67,10 +67,20 @@ impl Comparison {
         }
 
         let p_values: Vec<_> = tests.iter().map(|test| test.p_value).collect();
-        for (test, adjusted_p_value) in tests.into_iter().zip(holm(&p_values)) {
+        let mut failed = Vec::new();
+        for (test, adjusted_p_value) in tests.iter().zip(holm(&p_values)) {
             if adjusted_p_value < LEVEL {
-                self.record_failure(test);
+                failed.push(test);
             }
+        }
+        // A headline names the first failure, which should be a certain one.
+        failed.sort_by_key(|test| test.smallest_limit().is_some());
+        self.is_left_open_by_clocks = self.failures.is_empty()
+            && failed
+                .first()
+                .is_some_and(|test| test.smallest_limit().is_some());
+        for test in failed {
+            self.record_failure(test, &tests);
         }
         if self.failures.is_empty() {
             self.check_commands_finished(after);
@@ -128,21 +138,33 @@ impl Comparison {
         }
     }
 
-    /// Records that a limit is significantly exceeded.
-    fn record_failure(&mut self, test: LimitTest) {
+    /// Records that a limit is significantly exceeded in one of all `tests`.
+    fn record_failure(&mut self, test: &LimitTest, tests: &[LimitTest]) {
         let LimitTest { point, limit, .. } = test;
         let reason = match test.excess {
             Excess::Measured(ratio) => {
                 // The table's row is marked as worse too. The table uses Welch's test, which can
                 // miss the difference if one run is very slow.
                 for row in &mut self.rows {
-                    if row.point == point && row.figure == Some(limit.figure) {
+                    if row.point == *point && row.figure == Some(limit.figure) {
                         row.finding = Finding::Worse;
                     }
                 }
                 format!("{} changed by {}", limit.figure, percent(ratio))
             }
-            Excess::WithinClocks => "the hosts' clocks leave it open".to_owned(),
+            Excess::WithinClocks { smallest_share } => {
+                // A limit applies to every rate, so the advised one has to suit them all.
+                let same_limit = tests.iter().filter(|other| other.limit == *limit);
+                let share = same_limit
+                    .filter_map(LimitTest::smallest_limit)
+                    .fold(smallest_share, f64::max);
+                let smallest = Limit { share, ..*limit };
+                self.failures.push(format!(
+                    "{point}: the hosts' clocks leave '{limit}' open; the smallest limit that they \
+                     can resolve is '{smallest}'"
+                ));
+                return;
+            }
             Excess::NotSustained => {
                 "new runs don't sustain the rate, so their cost says too little".to_owned()
             }
@@ -172,12 +194,23 @@ struct LimitTest {
     excess: Excess,
 }
 
+impl LimitTest {
+    /// The share of the smallest limit that the clocks can resolve, if they can't resolve this one.
+    fn smallest_limit(&self) -> Option<f64> {
+        match self.excess {
+            Excess::WithinClocks { smallest_share } => Some(smallest_share),
+            Excess::Measured(_) | Excess::NotSustained => None,
+        }
+    }
+}
+
 /// Why a limit is exceeded, if its test is significant.
 enum Excess {
     /// The ratio of the new runs to the baseline.
     Measured(f64),
-    /// The uncertainty of the hosts' clocks could account for the excess.
-    WithinClocks,
+    /// The uncertainty of the hosts' clocks could account for the excess. A limit of
+    /// `smallest_share` covers both that uncertainty and the measured change.
+    WithinClocks { smallest_share: f64 },
     /// New runs fell behind, so they count as exceeding a limit on the cost.
     NotSustained,
 }
@@ -252,7 +285,10 @@ impl Limit {
         let ratio = samples.ratio();
         let clock_share = samples.clock_share;
         let mut excess = if clock_share > 0.0 && ratio < 1.0 + self.share + clock_share {
-            Excess::WithinClocks
+            let needed = clock_share + (samples.median_ratio() - 1.0).max(0.0);
+            Excess::WithinClocks {
+                smallest_share: (100.0 * needed).ceil() / 100.0,
+            }
         } else {
             Excess::Measured(ratio)
         };

@@ -172,6 +172,8 @@ pub(crate) struct Comparison {
     pub(crate) notes: Vec<String>,
     /// The limits of `--fail-on` that the second set exceeds, or that can't be checked.
     pub(crate) failures: Vec<String>,
+    /// Whether all `failures` are limits that the hosts' clocks can't resolve.
+    is_left_open_by_clocks: bool,
     limits: Vec<Limit>,
 }
 
@@ -226,6 +228,7 @@ impl Comparison {
         ComparisonRecord {
             verdict: self.verdict("the baseline", "this bench"),
             failures: self.failures.clone(),
+            is_left_open_by_clocks: self.is_left_open_by_clocks,
             notes: self.notes.clone(),
             figures: self.figures(),
         }
@@ -337,6 +340,8 @@ impl Comparison {
                 "lost, duplicated or reordered"
             };
             format!("In {after}, messages were {fault}.")
+        } else if self.is_left_open_by_clocks && !self.has(Finding::Worse) {
+            format!("The hosts' clocks are too uncertain to check {after} against {before}.")
         } else if !self.failures.is_empty() && !self.has(Finding::Worse) {
             format!("Compared with {before}, {after} fails a limit.")
         } else if !changes.is_empty() {

@@ -92,6 +92,17 @@ pub(super) struct Samples {
 }
 
 impl Samples {
+    /// The median ratio of a second run to a first run, over all pairs. If the first set is scaled
+    /// by it, a test of ranks finds no difference.
+    pub(super) fn median_ratio(&self) -> f64 {
+        let mut ratios = Vec::new();
+        for after in &self.after {
+            ratios.extend(self.before.iter().map(|before| after / before));
+        }
+        ratios.sort_by(f64::total_cmp);
+        ratios[ratios.len() / 2]
+    }
+
     /// The second set's geometric mean, divided by that of the first set.
     pub(super) fn ratio(&self) -> f64 {
         geometric_mean(&self.after) / geometric_mean(&self.before)

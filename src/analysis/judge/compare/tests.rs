@@ -10,7 +10,7 @@ use statrs::distribution::{ContinuousCDF, Normal};
 
 use super::*;
 use crate::analysis::{Assessment, RateResult, failed_assertions};
-use crate::fixtures::{costing, paused};
+use crate::fixtures::{costing, paused, uncertain_fleet};
 use crate::model::cost::bill::Bill;
 use crate::model::fleet::FleetReport;
 use crate::model::result::Outcome;
@@ -407,4 +407,37 @@ fn a_comparison_names_the_set_whose_machine_was_overloaded() {
         notes,
         ["other programs overloaded a machine during the second set"]
     );
+}
+
+/// Five runs of two rates, whose clocks are uncertain by 25 ms and by 50 ms.
+fn runs_of_a_fleet(factor: f64) -> RunSet {
+    let mut set = five_runs(2, factor, Outcome::Sustained);
+    for run in &mut set.runs {
+        run[0].result.fleet = Some(uncertain_fleet(25));
+        run[1].result.fleet = Some(uncertain_fleet(50));
+    }
+    set
+}
+
+#[test]
+fn a_limit_that_the_clocks_leave_open_names_a_limit_that_passes() {
+    for (factor, advised) in [(1.0, "p99>40%"), (1.15, "p99>55%")] {
+        let before = runs_of_a_fleet(1.0);
+        let after = runs_of_a_fleet(factor);
+
+        let record = compared(&before, &after, "p99>10%").to_record();
+
+        assert!(record.is_left_open_by_clocks);
+        assert!(!record.verdict.contains("fails"), "{record:?}");
+        assert!(record.failures[0].contains(advised), "{record:?}");
+        assert!(!fails(&before, &after, advised));
+    }
+}
+
+#[test]
+fn a_regression_beyond_the_clocks_is_still_a_regression() {
+    let record = compared(&runs_of_a_fleet(1.0), &runs_of_a_fleet(1.4), "p99>10%").to_record();
+
+    assert!(!record.is_left_open_by_clocks);
+    assert!(record.failures[0].contains("p99 changed by"), "{record:?}");
 }
