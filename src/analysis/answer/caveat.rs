@@ -30,6 +30,12 @@ pub(super) enum Caveat {
         /// Whether the store or the broker may be one of those programs.
         may_include_server: bool,
     },
+    /// Hashing the uploads may be the bottleneck.
+    Hashing {
+        cpu_percent: f64,
+        /// Whether plain HTTP needs the hash, rather than only a checksum.
+        is_for_signature: bool,
+    },
     /// s3mq or these hosts may be the bottleneck.
     Machine {
         hosts: HostNames,
@@ -79,6 +85,7 @@ impl Caveat {
             } => "the cluster may not be the limit",
             Self::Kafka { .. } => "not all of the latency is the cluster's",
             Self::Clocks { .. } => "the hosts' clocks leave a limit open",
+            Self::Hashing { .. } => "hashing the uploads may be the limit",
             Self::AtLeast(_) => "the capacity may be higher",
             Self::FewerCommits(_) => {
                 "the run made fewer commits than planned, so the higher bill counts"
@@ -116,6 +123,9 @@ impl Caveat {
             Self::Clocks { seconds } => {
                 format!(": they may shift a latency by ± {}", latency(*seconds))
             }
+            Self::Hashing { cpu_percent, .. } => {
+                format!(": it took {cpu_percent:.0} % of the producers' CPU time")
+            }
             Self::AtLeast(reason) => format!(": {reason}"),
             Self::FewerCommits(Some(fewer)) => format!(
                 ". With {:.1} commits a second instead of {:.1}, a month costs {}",
@@ -147,6 +157,11 @@ impl Caveat {
             Self::BusyMachine { .. } => "repeat the run",
             Self::UnevenCost(_) | Self::UnevenRequests => "repeat the run",
             Self::Clocks { .. } => "run the roles on one host to avoid that",
+            Self::Hashing {
+                is_for_signature: true,
+                ..
+            } => "HTTPS needs no such hash",
+            Self::Hashing { .. } => "unset AWS_CHECKSUM_ALGORITHM unless the bucket demands it",
             Self::ShortRun(run) => &run.remedy(),
             _ => return String::new(),
         };
@@ -178,6 +193,12 @@ impl Caveat {
             (Self::Clocks { seconds }, Self::Clocks { seconds: other }) => {
                 *seconds = seconds.max(*other)
             }
+            (
+                Self::Hashing { cpu_percent, .. },
+                Self::Hashing {
+                    cpu_percent: other, ..
+                },
+            ) => *cpu_percent = cpu_percent.max(*other),
             (Self::FewerCommits(fewer), Self::FewerCommits(_)) => *fewer = None,
             (Self::UnevenCost(bills), Self::UnevenCost(_)) => *bills = None,
             (Self::ShortRun(run), Self::ShortRun(other)) => run.merge(other),

@@ -10,6 +10,7 @@ pub(super) fn client_caveats(step: &StepReport, context: &RunContext) -> Vec<Cav
     let mut caveats = Vec::new();
     caveats.extend(overload_caveat(step, context));
     caveats.extend(slow_client_caveat(step, context).or_else(|| busy_caveat(step, context)));
+    caveats.extend(hashing_caveat(step, context));
     caveats.extend(kafka_caveat(step, context));
     caveats
 }
@@ -81,6 +82,13 @@ fn slow_client_caveat(step: &StepReport, context: &RunContext) -> Option<Caveat>
     Some(Caveat::Machine {
         hosts,
         evidence: step.client_limit.map(|limit| limit.to_string()),
+    })
+}
+
+fn hashing_caveat(step: &StepReport, context: &RunContext) -> Option<Caveat> {
+    Some(Caveat::Hashing {
+        cpu_percent: 100.0 * context.assess(step).limiting_hash_share?,
+        is_for_signature: context.signs_payloads,
     })
 }
 

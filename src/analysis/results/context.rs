@@ -40,6 +40,8 @@ pub(crate) struct RunContext {
     /// Whether the store's requests and storage stand in for a bill.
     pub(crate) is_unpriced: bool,
     pub(crate) store: StoreTraits,
+    /// Whether the signature of an upload covers its body.
+    pub(crate) signs_payloads: bool,
     pub(crate) region: Option<String>,
     /// The store's region, if the prices are for another region of the same provider.
     pub(crate) other_region: Option<String>,
@@ -80,6 +82,7 @@ impl RunContext {
             prices: info.prices.name.clone(),
             is_unpriced: is_unpriced(info, None),
             store: info.store_traits,
+            signs_payloads: !info.unsigned_payload,
             region: info.region.clone(),
             other_region,
             workload: Workload::new(info),

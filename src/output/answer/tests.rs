@@ -719,3 +719,38 @@ fn no_longer_run_is_advised_for_a_limit_that_the_clocks_leave_open() {
     assert!(text.contains("clocks leave a limit open"), "{text}");
     assert!(!text.contains("--duration"), "{text}");
 }
+
+/// Makes hashing take this share of the producer's processor time, on a busy machine.
+fn hash_uploads(rate: &mut RateResult, share: f64) {
+    let resources = rate.result.producers[0].account.summary.resources;
+    rate.run.unsigned_payload = false;
+    rate.result.hashing_seconds = Some(share * resources.cpu_seconds);
+    rate.result.machine_load = Some(MachineLoad {
+        busy_share: 0.9,
+        others_share: 0.3,
+    });
+}
+
+#[test]
+fn hashing_is_blamed_for_a_backlog_only_if_it_takes_most_of_the_time() {
+    for (share, is_blamed) in [(0.8, true), (0.1, false)] {
+        let answer = first_rate(STORE_SWEEP, |rate| {
+            grow_backlog(rate);
+            hash_uploads(rate, share);
+        });
+
+        let text = within_limits(&answer);
+        assert_eq!(
+            text.contains("HTTPS needs no such hash"),
+            is_blamed,
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn hashing_is_not_mentioned_for_a_rate_that_passes() {
+    let answer = first_rate(STORE_SWEEP, |rate| hash_uploads(rate, 0.8));
+
+    assert!(!within_limits(&answer).contains("HTTPS"), "{answer}");
+}

@@ -2,7 +2,7 @@
 
 use crate::analysis::{Assertion, machine_limits};
 use crate::measure::Stage;
-use crate::model::cause::Cause;
+use crate::model::cause::{Cause, MachineSign};
 use crate::model::events::SubscriptionSummary;
 use crate::model::result::{Outcome, StepReport};
 use crate::model::role::Kind;
@@ -74,8 +74,9 @@ impl OtherLimit {
         if has_waited_for_handlers(step) {
             return Some(Self::Handlers);
         }
-        step.has_host_with(MachineLoad::is_busy)
-            .then_some(Self::Harness)
+        let is_limited = step.has_host_with(MachineLoad::is_busy)
+            || limiting_hash_share(objective, step).is_some();
+        is_limited.then_some(Self::Harness)
     }
 
     /// Whether a failure of this run leaves the objective undecided.
@@ -118,6 +119,47 @@ fn has_waited_for_handlers(step: &StepReport) -> bool {
         )
     });
     is_in_consumer && matches!(wait, Some(WaitReason::Permits | WaitReason::Keys))
+}
+
+/// The share of the producers' processor time that went into hashing uploads, if the run is too
+/// slow and that may be the reason.
+pub(super) fn limiting_hash_share(objective: &[Assertion], step: &StepReport) -> Option<f64> {
+    let seconds = step.hashing_seconds?;
+    if !is_too_slow(objective, step) || has_waited_for_handlers(step) {
+        return None;
+    }
+    let producers = step
+        .producers
+        .iter()
+        .map(|process| &process.account.summary);
+    let cpu_seconds: f64 = producers.map(|summary| summary.resources.cpu_seconds).sum();
+    let share = seconds / cpu_seconds.max(seconds);
+    let limits_rate = share >= 0.5 && producers_are_busy(step);
+
+    // Each message waits while its own file is hashed.
+    let file_us = 1e6 * seconds / step.producer.files.max(1) as f64;
+    let limits_latency = !is_too_slow(objective, &with_lower_latency(step, file_us as u64));
+    (limits_rate || limits_latency).then_some(share)
+}
+
+/// Whether a producer, or its host, had no processor time to spare.
+fn producers_are_busy(step: &StepReport) -> bool {
+    let signs = machine_limits(&step.producers, &[], 0.0, step.verdict.outcome);
+    if signs.iter().any(|sign| {
+        matches!(
+            sign,
+            MachineSign::BusyCore { .. } | MachineSign::Throttled { .. }
+        )
+    }) {
+        return true;
+    }
+    let busy_hosts = step.hosts_with(MachineLoad::is_busy);
+    step.producers.iter().any(|producer| {
+        let name = Kind::Producer.name(producer.number, step.producers.len());
+        busy_hosts
+            .iter()
+            .any(|host| host.worker == step.worker_of(&name))
+    })
 }
 
 fn may_fail_for_kafka_limits(objective: &[Assertion], step: &StepReport) -> bool {

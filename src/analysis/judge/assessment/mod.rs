@@ -5,7 +5,7 @@ mod causes;
 mod check;
 mod doubt;
 
-use self::causes::{OtherLimit, causes, has_fallen_behind};
+use self::causes::{OtherLimit, causes, has_fallen_behind, limiting_hash_share};
 use crate::analysis::Assertion;
 use crate::model::cause::{Cause, MachineSign};
 use crate::model::result::{Outcome, StepReport};
@@ -18,6 +18,8 @@ pub(crate) struct Assessment {
     /// The causes of the verdict, in the order of their rank.
     pub(crate) causes: Vec<Cause>,
     other_limit: Option<OtherLimit>,
+    /// The share of the producers' processor time that hashing took, if that may be the limit.
+    pub(crate) limiting_hash_share: Option<f64>,
     /// Whether the rate is sustained. Every objective implies this, but `--assert` doesn't.
     sustained: Check,
     /// A check for each condition of the objective that applies to the run's rate.
@@ -37,6 +39,7 @@ impl Assessment {
             outcome: step.verdict.outcome,
             causes: causes(step),
             other_limit,
+            limiting_hash_share: limiting_hash_share(objective, step),
             sustained: Check::new(&Assertion::SUSTAINED, step, other_limit),
             doubts: doubt::doubts(step, &checks),
             checks,
