@@ -42,6 +42,7 @@ from . import (
     python,
     queries,
     rows,
+    schemes,
     short,
     small,
     subscriptions,
@@ -130,6 +131,19 @@ PARTS = {
         {MEASUREMENTS: heavy.render},
         {"megabytes": 3_000, "minio_megabytes": 500, "message_bytes": 1_000, "runs": 3},
         {"megabytes": 100, "minio_megabytes": 100},
+    ),
+    "schemes": Part(
+        schemes.measure,
+        {MEASUREMENTS: schemes.render, NO_PAGE: schemes.render_send},
+        {
+            "seconds": 15,
+            "rates": [10_000, 40_000, 80_000],
+            "message_bytes": 1_000,
+            "megabytes": 1_000,
+            "runs": 3,
+            "beside": "",
+        },
+        {"rates": [1_000], "megabytes": 10},
     ),
     "old": Part(
         old.measure,

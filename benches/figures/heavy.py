@@ -86,11 +86,15 @@ def one_round(run: Run) -> Json:
     return {command: figures | {"plain": plain[COMMANDS[command]]} for command, figures in ours.items()}
 
 
-def on_store(run: Run) -> Json:
+def write_lines(run: Run) -> None:
     size = run["message_bytes"]
     with (run.scratch / "lines").open("wb") as lines:
         lines.writelines(b"%0*d\n" % (size, number) for number in range(run["megabytes"] * 10**6 // size))
         os.fsync(lines)
+
+
+def on_store(run: Run) -> Json:
+    write_lines(run)
     rounds = [one_round(run) for _ in range(run["runs"])]
     return {
         command: {
