@@ -10,7 +10,7 @@ use s3mq_queue::{BatchPart, LostFile, Messages, Position, ReceivedBatch};
 
 /// Rows of one data file.
 pub(crate) enum Rows {
-    OfTable(ReceivedBatch),
+    OfTable(Box<ReceivedBatch>),
     OfSubscription(Messages),
 }
 

@@ -96,7 +96,7 @@ impl Receiver for TableReceiver {
         Ok(match consumer.receive_stamped().await? {
             Some(s3mq_queue::Received::Batch(batch)) => {
                 self.link.sample();
-                Received::Batch(Rows::OfTable(batch))
+                Received::Batch(Rows::OfTable(Box::new(batch)))
             }
             Some(s3mq_queue::Received::End(end)) => Received::End(end),
             Some(s3mq_queue::Received::Lost(file)) => Received::Lost(report_loss(&file)),

@@ -404,6 +404,7 @@ impl FileFetch {
             nulls: decoded.nulls,
             stamps,
             committed_ms: self.committed_ms,
+            file_hash: twox_hash::XxHash64::oneshot(0, self.add.path.as_bytes()),
             chunks: decoded.chunks.into_iter().collect(),
             numbers: None,
             permits: self.room.in_flight(),

@@ -18,9 +18,8 @@ use crate::log::lake::Lake;
 pub(crate) struct AppendedOnce {
     /// The version of the commit.
     pub version: u64,
-    /// The application ids that other writers have committed meanwhile. They come from the `txn`
-    /// actions in the entries that this append read on its way to a free version.
-    pub app_ids_of_others: Vec<String>,
+    /// The `txn` actions in the entries that this append read on its way to a free version.
+    pub transactions_of_others: Vec<Txn>,
 }
 
 /// Commits a file together with the `txn` actions in `transactions`. Fails with
@@ -42,24 +41,24 @@ pub(crate) async fn append_once(
         transactions: &transactions,
         last: &mut last,
     };
-    let mut collector = AppIdCollector {
+    let mut collector = TxnCollector {
         proposal,
-        app_ids: Vec::new(),
+        passed: Vec::new(),
     };
     let committed = committer.commit_proposal(&mut collector).await?;
     Ok(AppendedOnce {
         version: committed.version,
-        app_ids_of_others: collector.app_ids,
+        transactions_of_others: collector.passed,
     })
 }
 
-/// A proposal that also collects the application ids in the entries of other writers.
-struct AppIdCollector<'a> {
+/// A proposal that also collects the `txn` actions in the entries of other writers.
+struct TxnCollector<'a> {
     proposal: TxnProposal<'a, Fixed>,
-    app_ids: Vec<String>,
+    passed: Vec<Txn>,
 }
 
-impl Proposal for AppIdCollector<'_> {
+impl Proposal for TxnCollector<'_> {
     type Error = CoreError;
 
     fn commit_id(&self) -> Uuid {
@@ -73,7 +72,7 @@ impl Proposal for AppIdCollector<'_> {
     fn passed(&mut self, version: u64, entry: &Entry) -> Result<(), CoreError> {
         for txn in &entry.transactions {
             match txn.value() {
-                Some(_) => self.app_ids.push(txn.app_id.clone()),
+                Some(_) => self.passed.push(txn.clone()),
                 // A `txn` without a value undoes a commit that was meant for an earlier table at
                 // this path. The versions that were read before it may therefore be wrong.
                 None => return Err(conflict(self.proposal.lake, &txn.app_id)),

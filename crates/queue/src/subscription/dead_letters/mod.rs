@@ -6,6 +6,7 @@
 //! each dead letter sets a transaction identifier (see `table`). The module `delivery` decides
 //! which messages become dead letters.
 
+mod contents;
 mod table;
 
 use std::collections::HashSet;

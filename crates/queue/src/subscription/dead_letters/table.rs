@@ -7,8 +7,11 @@
 //! Each dead letter sets a transaction identifier, which keeps any consumer from adding it again.
 //! The identifiers never expire, because a consumer may be frozen for any length of time between
 //! checking its lease and reading the identifiers.
+//!
+//! After a restore, another message may have the same position. So the transaction's version is a
+//! fingerprint of the message's data file. Earlier releases ignore that version, and write 1.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::iter;
 use std::sync::Arc;
 
@@ -22,6 +25,7 @@ use parquet::errors::ParquetError;
 use parquet::file::properties::WriterProperties;
 use s3mq_seam::random;
 
+use super::contents::{ContentHashes, hash_letters, read_contents};
 use crate::consume::position::Position;
 use crate::data::columns::{DATA, DEAD_LETTER, KEY, PRODUCER, SEQ};
 use crate::data::parquet_file::{CREATED_BY, checksum};
@@ -45,6 +49,11 @@ use crate::table::transaction::find_transactions;
 /// be many times larger than the rows, and an Arrow array holds at most 2 GiB.
 const PART_BYTES: usize = 1 << 20;
 
+/// The transaction version of the dead letters of releases up to 0.1.8.
+const NO_FINGERPRINT: i64 = 1;
+/// Marks such a letter if it was written while this consumer ran, so that no restore lies between.
+const OF_THIS_HISTORY: i64 = 0;
+
 /// Messages for the dead-letter table. Here `redeliveries` counts all deliveries, including the
 /// first.
 #[derive(Clone, Debug)]
@@ -55,6 +64,11 @@ pub(super) struct PendingDeadLetters {
 }
 
 impl PendingDeadLetters {
+    /// Identifies the data file. It has 52 bits, so that any reader of JSON keeps it exact.
+    fn fingerprint(&self) -> i64 {
+        NO_FINGERPRINT + 1 + (self.messages.part().batch.file_hash >> 12) as i64
+    }
+
     fn singles(&self) -> impl Iterator<Item = Self> {
         self.messages.singles().map(|messages| Self {
             messages,
@@ -100,7 +114,7 @@ impl TransactionIds {
         Self { prefix, suffix }
     }
 
-    fn txn(&self, position: Position) -> Txn {
+    fn txn(&self, position: Position, fingerprint: i64) -> Txn {
         let Position {
             version,
             file,
@@ -108,7 +122,7 @@ impl TransactionIds {
         } = position;
         Txn {
             app_id: format!("{}{version}.{file}.{message}{}", self.prefix, self.suffix),
-            version: 1,
+            version: fingerprint,
         }
     }
 
@@ -128,17 +142,30 @@ impl TransactionIds {
 struct OpenDeadLetterTable {
     committer: Committer,
     names: TransactionIds,
-    /// The original positions of the dead letters in the table, as of the committer's latest
-    /// version. Positions before `known_from` are left out.
-    letters: BTreeSet<Position>,
+    /// The original positions of the dead letters in the table with their fingerprints, as of the
+    /// committer's latest version. Positions before `known_from` are left out.
+    letters: BTreeMap<Position, i64>,
     known_from: Position,
+    /// The content of the letters without a fingerprint, as far as it was needed.
+    contents: ContentHashes,
 }
 
 impl OpenDeadLetterTable {
-    /// Whether the table has none of these messages.
-    fn lacks(&self, dead: &PendingDeadLetters) -> bool {
+    /// Whether the table has no letter at any position of these messages.
+    fn lacks_positions(&self, dead: &PendingDeadLetters) -> bool {
         let mut positions = dead.messages.positions();
-        positions.all(|position| !self.letters.contains(&position))
+        positions.all(|position| !self.letters.contains_key(&position))
+    }
+
+    /// Notes a letter that was committed after the table was opened.
+    fn note(&mut self, txn: &Txn) {
+        let fingerprint = match txn.version {
+            NO_FINGERPRINT => OF_THIS_HISTORY,
+            fingerprint => fingerprint,
+        };
+        if let Some(position) = self.names.position(&txn.app_id) {
+            self.letters.insert(position, fingerprint);
+        }
     }
 }
 
@@ -232,8 +259,8 @@ impl DeadLetterTable {
         let is_wanted = move |app_id: &str| wanted.position(app_id) >= Some(known_from);
         let found = find_transactions(&keeping, table.version, usize::MAX, is_wanted).await?;
         let letters = found
-            .keys()
-            .filter_map(|app_id| names.position(app_id))
+            .into_iter()
+            .filter_map(|(app_id, fingerprint)| Some((names.position(&app_id)?, fingerprint)))
             .collect();
         let committer = Committer::of_table(&self.lake, &table);
         Ok(OpenDeadLetterTable {
@@ -241,7 +268,42 @@ impl DeadLetterTable {
             names,
             letters,
             known_from,
+            contents: ContentHashes::new(),
         })
+    }
+
+    /// Whether the table has the letter of a single `message`.
+    async fn has_letter(
+        &self,
+        table: &mut OpenDeadLetterTable,
+        message: &PendingDeadLetters,
+    ) -> Result<bool, CoreError> {
+        let position = message.messages.positions().next().unwrap_or_default();
+        match table.letters.get(&position).copied() {
+            None => return Ok(false),
+            Some(OF_THIS_HISTORY) => return Ok(true),
+            Some(NO_FINGERPRINT) => {}
+            Some(fingerprint) => return Ok(fingerprint == message.fingerprint()),
+        }
+
+        if !table.contents.contains_key(&position) {
+            let mut wanted = table.letters.clone();
+            wanted.retain(|_, fingerprint| *fingerprint == NO_FINGERPRINT);
+            let positions = wanted.into_keys().collect();
+            table.contents = read_contents(
+                &self.lake,
+                table.committer.tip(),
+                &self.subscription,
+                positions,
+            )
+            .await?;
+        }
+        let Some(Some(stored)) = table.contents.get(&position) else {
+            return Ok(false);
+        };
+        let rows = self.rows(message).ok();
+        let own = rows.and_then(|rows| hash_letters(&rows, &self.subscription.to_string()));
+        Ok(own.is_some_and(|own| own.get(&position) == Some(stored)))
     }
 
     /// Commits the messages that the table doesn't have.
@@ -250,12 +312,18 @@ impl DeadLetterTable {
         table: &mut OpenDeadLetterTable,
         dead: &[PendingDeadLetters],
     ) -> Result<(), CoreError> {
-        let missing: Vec<_> = if dead.iter().all(|run| table.lacks(run)) {
-            dead.to_vec()
-        } else {
-            let singles = dead.iter().flat_map(PendingDeadLetters::singles);
-            singles.filter(|message| table.lacks(message)).collect()
-        };
+        let mut missing = Vec::new();
+        for run in dead {
+            if table.lacks_positions(run) {
+                missing.push(run.clone());
+                continue;
+            }
+            for message in Vec::from_iter(run.singles()) {
+                if !self.has_letter(table, &message).await? {
+                    missing.push(message);
+                }
+            }
+        }
         if missing.is_empty() {
             return Ok(());
         }
@@ -267,26 +335,22 @@ impl DeadLetterTable {
         let size = file.len() as u64;
         self.lake.write_file(&path, file).await?;
 
-        let positions: Vec<_> = missing
-            .iter()
-            .flat_map(|dead| dead.messages.positions())
-            .collect();
-        let transactions = positions
-            .iter()
-            .map(|position| table.names.txn(*position))
-            .collect();
+        let mut transactions = Vec::new();
+        for run in &missing {
+            for position in run.messages.positions() {
+                transactions.push(table.names.txn(position, run.fingerprint()));
+            }
+        }
         let file = PlainFile {
             path: &path,
             size,
-            rows: positions.len() as u64,
+            rows: transactions.len() as u64,
         };
-        let appended = append_once(&self.lake, &mut table.committer, transactions, file).await?;
-        for app_id in &appended.app_ids_of_others {
-            if let Some(position) = table.names.position(app_id) {
-                table.letters.insert(position);
-            }
+        let appended =
+            append_once(&self.lake, &mut table.committer, transactions.clone(), file).await?;
+        for txn in appended.transactions_of_others.iter().chain(&transactions) {
+            table.note(txn);
         }
-        table.letters.extend(positions);
         self.checkpoints.committed(appended.version);
         Ok(())
     }

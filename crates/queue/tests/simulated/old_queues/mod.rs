@@ -1,6 +1,7 @@
 //! Queues with long logs: what opening and retention request, and the doubts that make them list.
 
 mod opening;
+mod restores;
 mod upkeep;
 
 use std::ops::Range;
