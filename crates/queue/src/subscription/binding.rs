@@ -8,9 +8,11 @@ use futures::future::BoxFuture;
 
 use super::SubscriptionType;
 use super::directory::{cursor_object, take_from_members};
+use super::log_fit::LogFit;
 use super::state::SubscriptionState;
 use crate::consume::beginning::KnownTable;
 use crate::consume::options::Start;
+use crate::consume::position::Position;
 use crate::error::CoreError;
 use crate::lease::{Record, Version};
 use crate::log::lake::Lake;
@@ -83,48 +85,91 @@ impl StoredSubscription {
         Ok(())
     }
 
-    /// Fails if the subscription's position is beyond the end of the log, or follows a commit that
-    /// the log doesn't have, since messages would be skipped. The position of a new subscription is
-    /// `start`.
-    pub(super) async fn check_position(
+    /// Rewinds a subscription that has read ahead into commits which a restore has undone. Fails if
+    /// it has acknowledged such a commit, since messages would be skipped.
+    pub(super) async fn fit_to_log(
+        &mut self,
+        lake: &Lake,
+        name: &SubscriptionName,
+    ) -> Result<(), CoreError> {
+        while let Some(state) = self.begun_state()
+            && let Some(table) = &self.table
+            && let Some((mut record, version)) = self.cursor.clone()
+        {
+            refuse_unknown_id(lake, name, state)?;
+            let latest = table.opened.version;
+            record.state = match state.log_fit(&table.keeping, latest).await? {
+                LogFit::Rewound(rewound) => *rewound,
+                LogFit::Intact => break,
+                LogFit::Undone => {
+                    return Err(lake.cannot("consume", state.describe_undone(name, latest)));
+                }
+            };
+            tracing::warn!(
+                "the subscription {name} has read commits that the log doesn't have, as after a \
+                 restored backup; it had acknowledged nothing of them, and goes on with its backlog"
+            );
+            cursor_object(lake, name)
+                .fence_holder(record, version)
+                .await?;
+            *self = Self::read(lake, name).await?;
+        }
+        Ok(())
+    }
+
+    /// Fails if a new subscription would `start` beyond the end of the log, and so skip messages.
+    pub(super) fn check_start(
         &self,
         lake: &Lake,
         name: &SubscriptionName,
         start: Start,
     ) -> Result<(), CoreError> {
-        let saved = self.state().filter(|state| !state.slots.is_empty());
-        let position = match (saved, start) {
-            (Some(state), _) => {
-                refuse_unknown_id(lake, name, state)?;
-                if let Some(KnownTable {
-                    keeping, opened, ..
-                }) = &self.table
-                    && let Some(commit) = state.undone_commit(keeping, opened.version).await?
-                {
-                    return Err(lake.cannot("consume", commit.describe_undone(name)));
-                }
-                state.read_until().version
-            }
-            (None, Start::Version(version)) => version,
-            (None, Start::Earliest | Start::Latest) => 0,
-        };
-
         let next = self.opened().map_or(0, |table| table.version + 1);
-        if position <= next.max(1) {
-            return Ok(());
+        if self.begun_state().is_none()
+            && let Start::Version(version) = start
+            && version > next.max(1)
+        {
+            return Err(CoreError::OutsideLog {
+                action: "consume",
+                place: lake.describe(),
+                detail: format!(
+                    "the subscription `{name}` would be at version {version}, and the next version \
+                     is {next}; start it at an earlier version, or seek it to one"
+                ),
+            });
         }
-        let problem = format!(
-            "the subscription `{name}` would be at version {position}, and the next version is \
-             {next}; start it at an earlier version, or seek it to one"
-        );
-        if saved.is_some() {
-            return Err(lake.cannot("consume", problem));
+        Ok(())
+    }
+
+    /// The saved state, if it has a position.
+    fn begun_state(&self) -> Option<&SubscriptionState> {
+        self.state().filter(|state| !state.slots.is_empty())
+    }
+}
+
+/// The state with which a subscription will go on, if that isn't its saved `state`. One that belongs
+/// to an earlier table or history may need every message.
+pub(super) async fn corrected_state(
+    lake: &Lake,
+    name: &SubscriptionName,
+    state: &SubscriptionState,
+    table: Option<&OpenedTable>,
+) -> Result<Option<SubscriptionState>, CoreError> {
+    let anew = || SubscriptionState::beginning_at(state.subscription_type, Position::default());
+    if is_stale(lake, name, state, table).await? {
+        return Ok(Some(anew()));
+    }
+    let Some(table) = table else {
+        return Ok(None);
+    };
+    // The table may have grown since it was opened, but then the log has the commit.
+    match state.log_fit(lake, table.version).await? {
+        LogFit::Intact => Ok(None),
+        LogFit::Rewound(rewound) => Ok(Some(*rewound)),
+        LogFit::Undone => {
+            tracing::warn!("{}", state.describe_undone(name, table.version));
+            Ok(Some(anew()))
         }
-        Err(CoreError::OutsideLog {
-            action: "consume",
-            place: lake.describe(),
-            detail: problem,
-        })
     }
 }
 
@@ -141,18 +186,23 @@ fn refuse_unknown_id(
     if table.has(id) {
         return Ok(());
     }
-    let version = state.mark_delete().version;
+    let mark = state.mark_delete();
+    let target = if mark.is_in_snapshot() {
+        "`snapshot`".to_owned()
+    } else {
+        format!("version {}", mark.version)
+    };
     let problem = format!(
         "its id has changed since the subscription `{name}` was opened, and the log no longer \
          shows whether it is the same table; if only its schema changed, seek the subscription to \
-         version {version}; if it was created again, seek to `earliest`"
+         {target}; if it was created again or restored, seek to `earliest`"
     );
     Err(lake.cannot("consume", problem))
 }
 
 /// Whether `state` is known to belong to an earlier table at the same path as `table`. If `state`
 /// names an earlier id of the same table, `lake` accepts that id from now on.
-pub(super) async fn is_stale(
+async fn is_stale(
     lake: &Lake,
     name: &SubscriptionName,
     state: &SubscriptionState,

@@ -2,7 +2,10 @@
 //!
 //! A backup may copy a cursor later than the log. The restored table has the same id, but its next
 //! versions get other messages than those that the cursor has passed. So a subscription saves the
-//! last commit that it knows, and is valid only while the log has that commit.
+//! last commit that it has read, and the last one of which it has acknowledged a message. The module
+//! `log_fit` holds both against the log.
+
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -11,7 +14,6 @@ use crate::consume::position::Position;
 use crate::error::CoreError;
 use crate::log::entry::Entry;
 use crate::log::lake::Lake;
-use crate::log::subscription_keys::SubscriptionName;
 use crate::table::commit::is_cleaned;
 
 /// Identifies a commit. Values sort by version.
@@ -25,6 +27,13 @@ pub(super) struct KnownCommit {
 }
 
 impl KnownCommit {
+    /// Stands for the table's first commit, which all of its histories share.
+    const CREATION: Self = Self {
+        version: 0,
+        id: None,
+        committed_ms: None,
+    };
+
     pub(super) fn new(version: u64, entry: &Entry) -> Self {
         Self {
             version,
@@ -41,9 +50,13 @@ impl KnownCommit {
         if position != Position::of_version(position.version) {
             return Self::read(lake, position.version).await;
         }
-        match position.version.checked_sub(1) {
-            Some(previous) => Self::read(lake, previous).await,
-            None => Ok(None),
+        let Some(previous) = position.version.checked_sub(1) else {
+            return Ok(None);
+        };
+        match Self::read(lake, previous).await? {
+            Some(commit) => Ok(Some(commit)),
+            // The log begins at this position.
+            None => Self::read(lake, position.version).await,
         }
     }
 
@@ -59,6 +72,9 @@ impl KnownCommit {
 
     /// Whether the log, which ends at `latest`, has been set back to before this commit.
     pub(super) async fn is_undone(self, lake: &Lake, latest: u64) -> Result<bool, CoreError> {
+        if self == Self::CREATION {
+            return Ok(false);
+        }
         match Self::read(lake, self.version).await? {
             None => Ok(self.version > latest),
             Some(found) if found == self => Ok(false),
@@ -66,14 +82,51 @@ impl KnownCommit {
             Some(_) => Ok(!is_cleaned(lake, self.version).await?),
         }
     }
+}
 
-    /// Tells the user that the commit is undone, and what to do.
-    pub(super) fn describe_undone(self, name: &SubscriptionName) -> String {
-        format!(
-            "the subscription `{name}` has read another version {} than the log has, as after a \
-             restored backup, and would skip messages; seek the subscription to `earliest`, or to \
-             the first version after the restore",
-            self.version
-        )
+/// The commits that a consumer has read.
+#[derive(Debug)]
+pub(super) struct ReadCommits {
+    pub last: Option<KnownCommit>,
+    /// The last commit with an acknowledged message, as of the last [`Self::settle`].
+    acknowledged: KnownCommit,
+    /// The later commits, whose messages may yet be acknowledged.
+    open: BTreeMap<u64, KnownCommit>,
+}
+
+impl ReadCommits {
+    pub(super) fn new(last: Option<KnownCommit>, acknowledged: Option<KnownCommit>) -> Self {
+        Self {
+            last,
+            acknowledged: acknowledged.unwrap_or(KnownCommit::CREATION),
+            open: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn note_read(&mut self, commit: KnownCommit) {
+        self.last = self.last.max(Some(commit));
+        self.open.insert(commit.version, commit);
+    }
+
+    /// Notes the commit after which a new subscription begins.
+    pub(super) fn note_start(&mut self, commit: KnownCommit) {
+        self.last = self.last.max(Some(commit));
+        self.acknowledged = commit;
+    }
+
+    /// Returns the last commit with an acknowledged message, which is in `acknowledged_version` or
+    /// was known before. Forgets the commits before `first_open_version`.
+    pub(super) fn settle(
+        &mut self,
+        acknowledged_version: u64,
+        first_open_version: u64,
+    ) -> KnownCommit {
+        if let Some(&commit) = self.open.get(&acknowledged_version) {
+            self.acknowledged = self.acknowledged.max(commit);
+        }
+        self.open = self
+            .open
+            .split_off(&first_open_version.max(acknowledged_version));
+        self.acknowledged
     }
 }

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::binding::is_stale;
+use super::binding::corrected_state;
 use super::directory::{cursor_object, listed_names, read, register, take_from_members};
 use super::state::SubscriptionState;
 use crate::consume::position::Position;
@@ -109,12 +109,6 @@ async fn mark_in_table(
     state: &SubscriptionState,
     table: &OpenedTable,
 ) -> Result<Position, CoreError> {
-    if is_stale(lake, name, state, Some(table)).await? {
-        return Ok(Position::default());
-    }
-    // The table may have grown since it was opened, but then the log has the commit.
-    match state.undone_commit(lake, table.version).await? {
-        Some(_) => Ok(Position::default()),
-        None => Ok(state.mark_delete()),
-    }
+    let corrected = corrected_state(lake, name, state, Some(table)).await?;
+    Ok(corrected.as_ref().unwrap_or(state).mark_delete())
 }

@@ -44,6 +44,7 @@ mod dead_letters;
 mod delivery;
 mod directory;
 mod known_commit;
+mod log_fit;
 mod manage;
 mod marks;
 mod messages;

@@ -5,11 +5,10 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use uuid::Uuid;
 
-use super::SubscriptionOptions;
-use super::SubscriptionType;
 use super::cursor::{Cursor, SavedCursor};
 use super::known_commit::KnownCommit;
 use super::slot::Slot;
+use super::{SubscriptionOptions, SubscriptionType};
 use crate::consume::position::Position;
 use crate::error::CoreError;
 use crate::lease::Record;
@@ -31,6 +30,10 @@ pub(super) struct SubscriptionState {
     /// this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_commit: Option<KnownCommit>,
+    /// The last commit with an acknowledged message, if that is before `last_commit`. Releases up
+    /// to 0.1.8 drop this field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_acknowledged: Option<KnownCommit>,
     /// Whether the subscription was deleted. The object is marked instead of being removed, since
     /// on some stores a frozen consumer could write a removed object again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -379,16 +382,31 @@ impl SubscriptionState {
         })
     }
 
-    /// The last known commit, if the log that ends at `latest` has been set back to before it.
-    pub(super) async fn undone_commit(
-        &self,
-        lake: &Lake,
-        latest: u64,
-    ) -> Result<Option<KnownCommit>, CoreError> {
-        match self.last_commit {
-            Some(commit) if commit.is_undone(lake, latest).await? => Ok(Some(commit)),
-            _ => Ok(None),
-        }
+    /// The last commit that may have an acknowledged message.
+    pub(super) fn acknowledged_commit(&self) -> Option<KnownCommit> {
+        self.last_acknowledged.or(self.last_commit)
+    }
+
+    /// Adds the last commits that a consumer has `read` and `acknowledged`.
+    pub(super) fn add_commits(
+        &mut self,
+        read: Option<KnownCommit>,
+        acknowledged: Option<KnownCommit>,
+    ) {
+        let acknowledged = self.acknowledged_commit().max(acknowledged);
+        self.last_commit = self.last_commit.max(read);
+        self.last_acknowledged = if acknowledged < self.last_commit {
+            acknowledged
+        } else {
+            None
+        };
+    }
+
+    pub(super) fn cursors(&self) -> BTreeMap<Slot, Cursor> {
+        self.slots
+            .iter()
+            .map(|(slot, record)| (*slot, Cursor::from(&record.cursor)))
+            .collect()
     }
 
     /// Whether this member owns any slot.
@@ -408,6 +426,7 @@ impl SubscriptionState {
     /// Returns whether every owner's state had a cursor for each of its slots.
     pub(super) fn update_from(&mut self, members: &BTreeMap<Uuid, SubscriptionState>) -> bool {
         let mut is_complete = true;
+        let mut sources = Vec::new();
         for (slot, record) in &mut self.slots {
             let Some(owner) = record.owner else { continue };
             if let Some(owner) = members.get(&owner)
@@ -415,7 +434,7 @@ impl SubscriptionState {
                 && newer.generation == record.generation
             {
                 record.cursor = newer.cursor.clone();
-                self.last_commit = self.last_commit.max(owner.last_commit);
+                sources.push(owner);
                 // The assignment has no table id if it was saved before the table was created.
                 if self.table.is_none() {
                     self.table = owner.table.clone();
@@ -423,6 +442,9 @@ impl SubscriptionState {
             } else {
                 is_complete = false;
             }
+        }
+        for owner in sources {
+            self.add_commits(owner.last_commit, owner.acknowledged_commit());
         }
         is_complete
     }

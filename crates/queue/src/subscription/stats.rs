@@ -1,13 +1,11 @@
 //! Statistics of subscriptions.
 
-use std::collections::BTreeMap;
-
 use futures::future::BoxFuture;
 use serde::Serialize;
 
 use super::SubscriptionType;
 use super::backlog::BacklogCounter;
-use super::binding::is_stale;
+use super::binding::corrected_state;
 use super::cursor::Cursor;
 use super::directory::{SavedSubscription, count_unassigned, read};
 use super::known_commit::KnownCommit;
@@ -60,6 +58,8 @@ pub(crate) struct SubscriptionMonitor {
     /// The id of the table in which `backlog` was counted.
     table: Option<String>,
     backlog: BacklogCounter,
+    /// Whether the last saved state didn't fit the table, so that the next one needs a check too.
+    is_corrected: bool,
     has_warned: bool,
 }
 
@@ -71,6 +71,7 @@ impl SubscriptionMonitor {
             name,
             table: None,
             backlog: BacklogCounter::default(),
+            is_corrected: false,
             has_warned: false,
         }
     }
@@ -95,19 +96,16 @@ impl SubscriptionMonitor {
 
     async fn stats_of(&mut self, saved: SavedSubscription) -> Result<SubscriptionStats, CoreError> {
         let mut state = saved.state;
-        let Self { lake, name, .. } = &*self;
+        let lake = &self.lake;
+        let name = &self.name;
         let mut table = state.table.clone();
-        let is_known = table.is_some() && table == self.table;
+        let is_known = table.is_some() && table == self.table && !self.is_corrected;
+        self.is_corrected = false;
         if !is_known && !is_of_this_log(lake, &state).await? {
             let opened = open_if_there(lake).await?;
-            if is_stale(lake, name, &state, opened.as_ref()).await? {
-                state =
-                    SubscriptionState::beginning_at(state.subscription_type, Position::default());
-            } else if let Some(opened) = &opened
-                && let Some(commit) = state.undone_commit(lake, opened.version).await?
-            {
-                tracing::warn!("{}", commit.describe_undone(name));
-            }
+            let corrected = corrected_state(lake, name, &state, opened.as_ref()).await?;
+            self.is_corrected = corrected.is_some();
+            state = corrected.unwrap_or(state);
             table = opened.map(|opened| opened.metadata.id);
         }
         if table != self.table {
@@ -115,11 +113,7 @@ impl SubscriptionMonitor {
             self.backlog = BacklogCounter::default();
         }
 
-        let cursors: BTreeMap<_, Cursor> = state
-            .slots
-            .iter()
-            .map(|(slot, record)| (*slot, Cursor::from(&record.cursor)))
-            .collect();
+        let cursors = state.cursors();
         let mark_delete_position = state.mark_delete();
         let counted = self.backlog.count(&self.lake, &state, &cursors).await?;
         if mark_delete_position.version < counted.first_version && !self.has_warned {

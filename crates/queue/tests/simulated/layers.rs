@@ -24,7 +24,7 @@ const SUBSCRIPTION: &[&[&str]] = &[
     &["SubscriptionOptions", "SubscriptionType"],
     &["cursor", "slot", "known_commit"],
     &["state", "messages"],
-    &["delivery", "directory", "backlog"],
+    &["delivery", "directory", "backlog", "log_fit"],
     &["ownership", "binding"],
     &["dead_letters"],
     &["consumer", "manage", "marks", "stats"],

@@ -23,7 +23,7 @@ use crate::subscription::binding::StoredSubscription;
 use crate::subscription::dead_letters::DeadLetters;
 use crate::subscription::delivery::DeliverySchedule;
 use crate::subscription::directory::{cursor_object, holder, member_object, register};
-use crate::subscription::known_commit::KnownCommit;
+use crate::subscription::known_commit::{KnownCommit, ReadCommits};
 use crate::subscription::ownership::{Membership, SlotOwner};
 use crate::subscription::state::SubscriptionState;
 use crate::subscription::{SubscriptionOptions, SubscriptionType};
@@ -71,13 +71,12 @@ impl Subscription {
         lake: &Lake,
         name: SubscriptionName,
         mut options: SubscriptionOptions,
-        stored: StoredSubscription,
+        mut stored: StoredSubscription,
         on_standby: &(dyn Fn() + Sync),
     ) -> Result<Self, CoreError> {
         Lease::warn_if_short(options.lease);
-        stored
-            .check_position(lake, &name, options.consumer.start)
-            .await?;
+        stored.fit_to_log(lake, &name).await?;
+        stored.check_start(lake, &name, options.consumer.start)?;
         let StoredSubscription { cursor, mut table } = stored;
         let latest_version = table.as_ref().map(|table| table.opened.version);
         let id = random::id();
@@ -122,7 +121,7 @@ impl Subscription {
         let mut schedule = DeliverySchedule::new(&options, lake.store().now_ms());
         schedule.take(&before.slots);
         schedule.seeks = before.seeks;
-        schedule.last_commit = before.last_commit;
+        schedule.commits = ReadCommits::new(before.last_commit, before.acknowledged_commit());
         // A standby keeps its predecessor's count of ended streams, even if the predecessor has
         // finished. The standby then finishes too, instead of waiting for more streams.
         schedule.ended = if has_waited {
@@ -225,7 +224,7 @@ impl Subscription {
                 slot.generation = shared.lease.generation();
             }
             if let Some(commit) = KnownCommit::of_position(&shared.lake, first).await? {
-                shared.schedule.lock().note_commit(commit);
+                shared.schedule.lock().commits.note_start(commit);
             }
             shared.schedule.lock().take(&state.slots);
             shared.lease.flush().await?;
@@ -246,12 +245,11 @@ fn state_to_save(
     let reading = options.consumer.reading.clone();
     let skips_change_commits = options.consumer.skip_change_commits;
     move || {
-        let schedule = schedule.lock();
+        let mut schedule = schedule.lock();
         let age_and_idle_ms = progress.lock().age_and_idle();
-        let state = SubscriptionState {
+        let mut state = SubscriptionState {
             subscription_type,
             seeks: schedule.seeks,
-            last_commit: schedule.last_commit,
             has_rows: schedule.has_rows,
             skips_change_commits,
             ended: schedule.ended,
@@ -260,6 +258,7 @@ fn state_to_save(
             slots: schedule.save(id),
             ..SubscriptionState::default()
         };
+        state.add_commits(schedule.commits.last, Some(schedule.settle_commits()));
         state.in_table(&lake, &reading)
     }
 }

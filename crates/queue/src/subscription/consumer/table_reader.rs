@@ -93,7 +93,8 @@ impl TableReader {
             on_entry: Box::new(move |version, entry| {
                 schedule
                     .lock()
-                    .note_commit(KnownCommit::new(version, entry));
+                    .commits
+                    .note_read(KnownCommit::new(version, entry));
             }),
             wants: Box::new(wants),
             wants_all: subscription_type != SubscriptionType::Shared,

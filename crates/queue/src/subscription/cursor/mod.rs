@@ -333,6 +333,16 @@ impl Cursor {
         self.done.insert(offsets, ());
     }
 
+    /// Forgets everything from this position on, as if it had never been read.
+    pub(super) fn rewind(&mut self, position: Position) {
+        let forgotten = position.offset()..Offset::MAX;
+        self.received = self.received.min(forgotten.start);
+        self.deliveries.remove(forgotten.clone());
+        self.due.remove(forgotten.clone());
+        self.alone.remove(forgotten.clone());
+        self.done.remove(forgotten);
+    }
+
     /// How many gaps there are between acknowledged messages.
     pub(super) fn holes(&self) -> usize {
         self.done.len() - usize::from(self.done.get(0).is_some())

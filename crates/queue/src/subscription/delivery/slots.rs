@@ -43,6 +43,8 @@ struct OwnedSlot {
     /// Messages that a handler has, or that are certain to reach a handler or the dead-letter
     /// table. A revoked slot is released once it has no pending messages.
     pending: OffsetRanges,
+    /// The offset of the last run of messages that this consumer has acknowledged.
+    last_acknowledged: Offset,
     /// Messages that were dispatched and aren't acknowledged.
     unacknowledged: u64,
     /// When the assignment named another consumer as the slot's next owner. From then on, no more
@@ -93,6 +95,7 @@ impl OwnedSlot {
     #[inline]
     fn ack(&mut self, offsets: Range<Offset>, count: u64) -> u64 {
         self.pending.remove(offsets.clone());
+        self.last_acknowledged = self.last_acknowledged.max(offsets.start);
         let new = self.cursor.ack(offsets).min(count);
         self.unacknowledged = self.unacknowledged.saturating_sub(new);
         new
@@ -161,6 +164,7 @@ impl OwnedSlots {
             sent: record.cursor.mark_delete.offset(),
             cursor,
             pending: OffsetRanges::Empty,
+            last_acknowledged: 0,
             unacknowledged: 0,
             revoked: None,
             suspected_until,
@@ -230,6 +234,12 @@ impl OwnedSlots {
                 .is_some_and(|held| first < held.suspected_until);
         });
         is_suspected
+    }
+
+    /// The last version of which this consumer has acknowledged a message in its present slots.
+    pub(super) fn acknowledged_version(&self) -> u64 {
+        let offsets = self.held.values().map(|held| held.last_acknowledged);
+        Position::of(offsets.max().unwrap_or(0)).version
     }
 
     /// The generation (fencing token) that deliveries carry now.

@@ -45,6 +45,7 @@ fn unused_generation(assignment: &SubscriptionState, members: &BTreeMap<Uuid, Me
 /// cursors into the assignment.
 fn free_slots(assignment: &mut SubscriptionState, members: &BTreeMap<Uuid, MemberState>) {
     let is_there = |id: &Uuid| members.get(id).is_some_and(|member| !member.is_gone);
+    let mut sources = Vec::new();
     for (slot, record) in &mut assignment.slots {
         record.next_owner = record.next_owner.filter(is_there);
         let Some(owner) = record.owner else { continue };
@@ -68,12 +69,14 @@ fn free_slots(assignment: &mut SubscriptionState, members: &BTreeMap<Uuid, Membe
                 }
             };
             if let Some(newer) = of_owner {
-                let last_commit = members[&owner].state.last_commit;
-                assignment.last_commit = assignment.last_commit.max(last_commit);
+                sources.push(&members[&owner].state);
                 record.cursor = newer.cursor.clone();
                 record.suspected_until = newer.suspected_until;
             }
         }
+    }
+    for owner in sources {
+        assignment.add_commits(owner.last_commit, owner.acknowledged_commit());
     }
 }
 

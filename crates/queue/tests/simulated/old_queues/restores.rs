@@ -4,9 +4,14 @@ use s3mq_queue::Error;
 use s3mq_testkit::bucket::Objects;
 
 use super::*;
-use crate::support::{open_consumer, queue_at, remaining_texts};
+use crate::support::{open_consumer, queue_at, remaining_texts, utf8};
 
 const NAME: &str = "billing";
+const TYPES: [SubscriptionType; 3] = [
+    SubscriptionType::Exclusive,
+    SubscriptionType::Shared,
+    SubscriptionType::KeyShared,
+];
 
 impl Table {
     fn back_up(&self) -> Objects {
@@ -24,6 +29,46 @@ impl Table {
                 self.put(key, object.body.clone());
             }
         }
+    }
+
+    /// Receives all messages of the subscription, acknowledges only `acknowledged`, and returns all.
+    async fn receive(
+        &self,
+        kind: SubscriptionType,
+        acknowledged: &[&str],
+    ) -> Result<Vec<String>, Error> {
+        let builder = self
+            .queue()
+            .await
+            .subscription(NAME)
+            .subscription_type(kind);
+        let mut subscription = builder.open().await?;
+        let mut texts = Vec::new();
+        let mut held = Vec::new();
+        while let Some(message) = subscription.receive_timeout(10 * SECOND).await? {
+            let text = utf8(message.data());
+            if acknowledged.contains(&text.as_str()) {
+                message.ack();
+            } else {
+                held.push(message);
+            }
+            texts.push(text);
+        }
+        subscription.close().await?;
+        Ok(texts)
+    }
+
+    /// A queue of `a`, `b` and `new`, whose cursor has also read `undone`.
+    async fn with_late_cursor(kind: SubscriptionType, acknowledged: &[&str]) -> Self {
+        let table = Self::default();
+        table.send("a").await;
+        table.send("b").await;
+        let backup = table.back_up();
+        table.send("undone").await;
+        table.receive(kind, acknowledged).await.unwrap();
+        table.restore(&backup, WHOLE_LOG);
+        table.send("new").await;
+        table
     }
 
     /// Buries all messages of the subscription.
@@ -77,4 +122,65 @@ async fn a_position_that_comes_again_gets_a_dead_letter_only_for_a_new_message()
 
         assert_eq!(table.dead_letters().await, ["backed up", "undone", "new"]);
     }
+}
+
+#[s3mq_testkit::test]
+async fn a_cursor_that_has_only_read_undone_commits_goes_on_with_its_backlog() {
+    for kind in TYPES {
+        for (acknowledged, backlog) in [("a", ["b", "new"]), ("b", ["a", "new"])] {
+            let table = Table::with_late_cursor(kind, &[acknowledged]).await;
+
+            let stats = table.queue().await.stats(NAME).await.unwrap();
+            let received = table.receive(kind, &backlog).await.unwrap();
+
+            assert_eq!(stats.backlog, 2, "{kind}");
+            assert_eq!(received, backlog, "{kind}");
+        }
+    }
+}
+
+#[s3mq_testkit::test]
+async fn the_advice_for_a_refused_cursor_skips_nothing() {
+    const FIRST_AFTER_RESTORE: u64 = 5;
+    for kind in TYPES {
+        let table = Table::with_late_cursor(kind, &["a", "undone"]).await;
+        let error = table.receive(kind, &[]).await.unwrap_err().to_string();
+        let (_, advice) = error.split_once("or to version ").expect(&error);
+        let named: u64 = advice.split(' ').next().unwrap().parse().unwrap();
+
+        for start in [
+            StartAt::Version(named.min(FIRST_AFTER_RESTORE)),
+            StartAt::Earliest,
+        ] {
+            table.queue().await.seek(NAME, start).await.unwrap();
+            let received = table.receive(kind, &["a", "b", "new"]).await.unwrap();
+
+            assert!(
+                received.join(" ").ends_with("b new"),
+                "{kind}: {received:?}"
+            );
+        }
+    }
+}
+
+#[s3mq_testkit::test]
+async fn a_cursor_in_an_undone_snapshot_is_sent_to_a_new_snapshot() {
+    let table = Table::default();
+    table.send("a").await;
+    let backup = table.back_up();
+    table.send("undone").await;
+    let builder = table
+        .queue()
+        .await
+        .subscription(NAME)
+        .start(StartAt::Snapshot);
+    builder.open().await.unwrap().close().await.unwrap();
+    table.restore(&backup, WHOLE_LOG);
+
+    let error = table.receive(TYPES[0], &[]).await.unwrap_err().to_string();
+    let advised: StartAt = error.rsplit('`').nth(1).unwrap().parse().unwrap();
+    table.queue().await.seek(NAME, advised).await.unwrap();
+
+    assert_eq!(advised, StartAt::Snapshot);
+    assert_eq!(table.receive(TYPES[0], &["a"]).await.unwrap(), ["a"]);
 }

@@ -26,7 +26,7 @@ use crate::consume::received::ReceivedBatch;
 use crate::error::CoreError;
 use crate::subscription::SubscriptionOptions;
 use crate::subscription::cursor::FailureKind;
-use crate::subscription::known_commit::KnownCommit;
+use crate::subscription::known_commit::{KnownCommit, ReadCommits};
 use crate::subscription::messages::Messages;
 use crate::subscription::slot::Slot;
 use crate::subscription::state::{EndedStreams, SlotRecord, SubscriptionState};
@@ -99,8 +99,7 @@ pub(in crate::subscription) struct DeliverySchedule {
     pub counts: DeliveryCounts,
     /// The latest version in which a data file was found, even if the file is for other members.
     pub last_version_with_data: u64,
-    /// See [`SubscriptionState::last_commit`].
-    pub last_commit: Option<KnownCommit>,
+    pub commits: ReadCommits,
     /// See [`SubscriptionState::seeks`]. It doesn't change while a consumer has slots.
     pub seeks: u64,
     /// Whether the table has turned out to hold rows. A subscription that was opened before its
@@ -141,7 +140,7 @@ impl DeliverySchedule {
             commit_times: CommitTimes::default(),
             counts: DeliveryCounts::default(),
             last_version_with_data: 0,
-            last_commit: None,
+            commits: ReadCommits::new(None, None),
             seeks: 0,
             has_rows: false,
             ended: EndedStreams::default(),
@@ -201,8 +200,17 @@ impl DeliverySchedule {
         self.window_files = WindowFiles::default();
     }
 
-    pub(crate) fn note_commit(&mut self, commit: KnownCommit) {
-        self.last_commit = self.last_commit.max(Some(commit));
+    /// Returns the last commit with an acknowledged message, and forgets the commits that are done.
+    pub(crate) fn settle_commits(&mut self) -> KnownCommit {
+        // A member without slots can acknowledge nothing. A sole consumer lacks its slot only while
+        // it creates the subscription, and still needs all that it has read.
+        let first_open = match self.slots.mark_delete() {
+            Some(mark) => mark.version,
+            None if self.options.subscription_type.has_members() => u64::MAX,
+            None => 0,
+        };
+        self.commits
+            .settle(self.slots.acknowledged_version(), first_open)
     }
 
     pub(crate) fn read_batch(
