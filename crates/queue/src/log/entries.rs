@@ -40,6 +40,18 @@ pub(crate) struct ReadEntry {
 }
 
 impl ReadEntry {
+    /// The commit's time by its writer's clock, if the entry has one.
+    pub(crate) fn stamp_ms(&self) -> Option<i64> {
+        self.parse().ok()??.committed_ms
+    }
+
+    /// The earlier of the store's date and the writer's. A copy of the table gives the object a new
+    /// date, so the store's date alone may be far too late.
+    pub(crate) fn earliest_ms(&self) -> i64 {
+        let stamp_ms = self.stamp_ms();
+        stamp_ms.map_or(self.written_ms, |stamp_ms| stamp_ms.min(self.written_ms))
+    }
+
     /// Parses the entry; `None` if it doesn't exist.
     pub(crate) fn parse(&self) -> Result<Option<Entry>, CoreError> {
         match &self.bytes {

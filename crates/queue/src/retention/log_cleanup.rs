@@ -10,6 +10,7 @@
 //! tell whether it has committed into the cleaned part of the log (`table::commit::late`).
 
 use std::collections::BTreeSet;
+use std::ops::{Range, RangeInclusive};
 
 use futures::{StreamExt, stream};
 use object_store::ObjectMeta;
@@ -39,10 +40,21 @@ const MAX_PENDING_FILES: usize = 100_000;
 #[derive(Default)]
 pub(super) struct CleanedLog {
     pub deleted_files: u64,
+    /// The versions that were cut off. The log now begins at the end of this range.
+    pub versions: Range<u64>,
     /// When the oldest remaining entry was written, in Unix milliseconds, if that is known.
     pub oldest_entry_ms: Option<i64>,
     /// The requests for repairing checkpoints, which have connections of their own.
     pub checkpoint_requests: Requests,
+}
+
+impl CleanedLog {
+    fn uncut(oldest: u64) -> Self {
+        Self {
+            versions: oldest..oldest,
+            ..Self::default()
+        }
+    }
 }
 
 /// Deletes the files of the log that were written before `before_ms`, in Unix milliseconds, up to
@@ -68,7 +80,7 @@ async fn if_too_young(
     if second_ms.is_none_or(|written_ms| written_ms < before_ms) {
         return Ok(None);
     }
-    let mut cleaned = CleanedLog::default();
+    let mut cleaned = CleanedLog::uncut(oldest);
     // A first entry without a checkpoint may be a late one, which is younger than the rest.
     if lake.head(&lake.checkpoint_key(oldest)).await?.is_some() {
         cleaned.oldest_entry_ms = lake.written_ms(&lake.entry_key(oldest)).await?;
@@ -117,7 +129,7 @@ async fn clean_once(
         listing.map_err(|error| lake.failed_log_list(&error))?
     };
     let mut cleanup = ExpiredLog {
-        oldest,
+        result: CleanedLog::uncut(oldest),
         ..ExpiredLog::default()
     };
     let mut checkpoint = None;
@@ -173,7 +185,6 @@ async fn clean_once(
 /// The expired part of a log, as far as it is listed.
 #[derive(Default)]
 struct ExpiredLog {
-    oldest: u64,
     /// The files that aren't deleted yet, with the version at the start of their names.
     files: BTreeSet<(u64, Path)>,
     /// The versions that have a checkpoint, with their entries.
@@ -185,17 +196,17 @@ impl ExpiredLog {
     /// Deletes the files before the newest intact checkpoint.
     async fn cut(&mut self, lake: &Lake) -> Result<(), CoreError> {
         for (version, entry) in std::mem::take(&mut self.possible_cuts).into_iter().rev() {
-            if version > self.oldest && !self.check_or_repair(lake, version).await? {
+            if version > self.result.versions.end && !self.check_or_repair(lake, version).await? {
                 continue;
             }
             // If the store has no room for the note, the log is cleaned without it.
-            let note = note_before(lake, self.oldest, version);
+            let note = note_before(lake, self.result.versions.end, version);
             lake.store().unless_full(note).await.transpose()?;
 
             let old_keys = take_keys_before(&mut self.files, version);
             self.result.deleted_files += delete_before(lake, &entry, old_keys).await?;
             self.result.oldest_entry_ms = Some(entry.last_modified.timestamp_millis());
-            self.oldest = version;
+            self.result.versions.end = version;
             break;
         }
         Ok(())
@@ -208,7 +219,7 @@ impl ExpiredLog {
             return Ok(true);
         }
         let options = CheckpointOptions {
-            requests_at_once: requests_for(version - self.oldest),
+            requests_at_once: requests_for(version - self.result.versions.end),
             ..CheckpointOptions::default()
         };
         let (requests, made) = make_checkpoint(lake, version, options).await;
@@ -250,4 +261,22 @@ fn take_keys_before(files: &mut BTreeSet<(u64, Path)>, version: u64) -> Vec<Path
     let kept = files.split_off(&(version, Path::default()));
     let old = std::mem::replace(files, kept);
     old.into_iter().map(|(_, key)| key).collect()
+}
+
+/// The time of the first commit among these `versions`. Other clients' entries without a time are
+/// passed over. The result is 0 if an entry can't be read, and `i64::MAX` if all are passed over.
+pub(super) async fn first_commit_ms(
+    lake: &Lake,
+    versions: RangeInclusive<u64>,
+) -> Result<i64, CoreError> {
+    for version in versions {
+        let read = lake.read_backlog_entry(version).await?;
+        let Ok(Some(entry)) = read.parse() else {
+            return Ok(0);
+        };
+        if entry.commit_id.is_some() || entry.committed_ms.is_some() {
+            return Ok(read.earliest_ms());
+        }
+    }
+    Ok(i64::MAX)
 }

@@ -358,7 +358,10 @@ async fn delete_old(
     let cleaned = log_cleanup::clean(lake, table.version, expires_ms, previous).await?;
     let mut data_files = 0;
     if let Some(oldest_ms) = cleaned.oldest_entry_ms {
-        let before_ms = oldest_ms.min(known_ms);
+        // In a copied table, an entry may be dated long after the files that it adds.
+        let committed_ms =
+            log_cleanup::first_commit_ms(lake, cleaned.versions.end..=table.version).await?;
+        let before_ms = oldest_ms.min(known_ms).min(committed_ms);
         data_files = vacuum.delete_unused(lake, files, before_ms).await?;
     }
     Ok(DeletedCounts {

@@ -54,7 +54,7 @@ pub(super) async fn needed_since_ms(
             tracing::info!(
                 "the subscription {name} keeps what was committed from version {version} on"
             );
-            return Ok(read.written_ms - MAX_COMMIT_TIME.as_millis() as i64);
+            return Ok(read.earliest_ms() - MAX_COMMIT_TIME.as_millis() as i64);
         }
     }
     Ok(i64::MAX)

@@ -36,7 +36,7 @@ impl FileTotals {
     }
 }
 
-/// The state of a queue. Times are Unix milliseconds of the store's clock.
+/// The state of a queue. Times are Unix milliseconds.
 #[derive(Clone, Debug)]
 pub struct QueueSummary {
     /// The files that are in the table, and so haven't expired.
@@ -54,7 +54,7 @@ pub struct QueueSummary {
 pub struct CommitSummary {
     /// The commit's version.
     pub version: u64,
-    /// When its entry was stored; `None` if the entry was deleted just now.
+    /// The earlier of the store's date and the writer's; `None` if the entry was deleted just now.
     pub written_ms: Option<i64>,
 }
 
@@ -91,7 +91,8 @@ pub(crate) async fn summarize(lake: &Lake) -> Result<QueueSummary, CoreError> {
 }
 
 async fn summarize_commit(lake: &Lake, version: u64) -> Result<CommitSummary, CoreError> {
-    let written_ms = lake.written_ms(&lake.entry_key(version)).await?;
+    let entry = lake.read_backlog_entry(version).await?;
+    let written_ms = entry.bytes.is_some().then(|| entry.earliest_ms());
     Ok(CommitSummary {
         version,
         written_ms,

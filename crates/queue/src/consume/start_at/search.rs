@@ -66,7 +66,7 @@ impl StartAt {
             }
             let read = lake.read_backlog_entry(oldest).await?;
             let committed_ms = match read.bytes {
-                Some(_) => stamp_ms(&read).unwrap_or(read.written_ms),
+                Some(_) => read.stamp_ms().unwrap_or(read.written_ms),
                 // The entry was cleaned away just now, so its time is unknown.
                 None => time_ms,
             };
@@ -128,10 +128,6 @@ async fn first_since(lake: &Lake, oldest: u64, time_ms: i64) -> Result<u64, Core
     Ok(first)
 }
 
-fn stamp_ms(read: &ReadEntry) -> Option<i64> {
-    read.parse().ok()??.committed_ms
-}
-
 /// The latest time at which an entry may have become readable. The store rounds its time down to a
 /// second, and one more second is allowed for the PUT.
 fn stored_by_ms(read: &ReadEntry) -> i64 {
@@ -141,7 +137,7 @@ fn stored_by_ms(read: &ReadEntry) -> i64 {
 /// The time that the search uses for an entry. If the store's time is later than clock skew can
 /// explain, the table was copied, and only the writer's time counts.
 pub(super) fn counts_from_ms(read: &ReadEntry) -> i64 {
-    match stamp_ms(read) {
+    match read.stamp_ms() {
         Some(stamp_ms) if read.written_ms.saturating_sub(stamp_ms) > MAX_SKEW_MS => stamp_ms,
         stamp_ms => stamp_ms.unwrap_or(0).max(stored_by_ms(read)),
     }

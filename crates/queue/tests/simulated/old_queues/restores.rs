@@ -184,3 +184,29 @@ async fn a_cursor_in_an_undone_snapshot_is_sent_to_a_new_snapshot() {
     assert_eq!(advised, StartAt::Snapshot);
     assert_eq!(table.receive(TYPES[0], &["a"]).await.unwrap(), ["a"]);
 }
+
+#[s3mq_testkit::test]
+async fn data_files_that_were_restored_long_before_their_log_stay_with_it() {
+    let table = Table::default();
+    table.send("a").await;
+    table.send("b").await;
+    let options = RetentionOptions {
+        retention: 100 * HOUR,
+        compact: true,
+        ..an_hour()
+    };
+    table.queue().await.maintain(&options).await.unwrap();
+    let before = table.queue().await.summarize().await.unwrap();
+    advance(3 * HOUR).await;
+    table.restore(&table.back_up(), WHOLE_LOG);
+
+    let round = table.queue().await.maintain(&options).await.unwrap();
+
+    assert_eq!(round.deleted_data_files, 0);
+    let after = table.queue().await.summarize().await.unwrap();
+    let second = |ms: Option<i64>| ms.unwrap() / 1_000;
+    assert_eq!(
+        second(after.oldest.written_ms),
+        second(before.oldest.written_ms)
+    );
+}
