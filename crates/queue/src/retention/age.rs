@@ -7,7 +7,7 @@
 //! see it. Consumers that follow the log still get its messages for the whole retention, because a
 //! log entry's age counts from when it was written.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 use futures::{StreamExt, TryStreamExt, stream};
 
@@ -65,9 +65,25 @@ pub(super) async fn split<'a>(
         kept.extend(&files[count..]);
     }
     expired.sort_by_key(|file| file.committed_ms);
+    keep_backdated(&mut expired, &mut kept);
 
     warn_of_foreign_files(lake, &kept);
     Ok(ByAge { expired, kept })
+}
+
+/// Compaction's `first_date_ms` may date files a millisecond apart just before another client's file,
+/// to keep their order. Such a date may be too early, so they stay as long as that file.
+fn keep_backdated<'a>(expired: &mut Vec<&'a LiveFile>, kept: &mut Vec<&'a LiveFile>) {
+    let foreign = kept.iter().filter(|file| !is_data_file(&file.path));
+    let mut kept_ms: HashSet<_> = foreign.map(|file| file.committed_ms).collect();
+    for index in (0..expired.len()).rev() {
+        let file = expired[index];
+        let is_compacted = file.origin.is_none() && is_data_file(&file.path);
+        if is_compacted && kept_ms.contains(&(file.committed_ms + 1)) {
+            kept_ms.insert(file.committed_ms);
+            kept.push(expired.remove(index));
+        }
+    }
 }
 
 fn warn_of_foreign_files(lake: &Lake, kept: &[&LiveFile]) {
@@ -141,7 +157,7 @@ pub(super) fn streams<'a>(files: impl IntoIterator<Item = &'a LiveFile>) -> Vec<
 }
 
 /// When a file was written, by the store's clock if that can be found out.
-async fn written_ms(lake: &Lake, file: &LiveFile) -> Result<i64, CoreError> {
+pub(super) async fn written_ms(lake: &Lake, file: &LiveFile) -> Result<i64, CoreError> {
     // For our compacted files and dead letters, the time in the log is already from the store's
     // clock, so no request is needed.
     if file.origin.is_none() && is_data_file(&file.path) {

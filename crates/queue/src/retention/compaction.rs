@@ -18,13 +18,13 @@
 //! clocks of that client, the producers and the store must agree.
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use futures::{StreamExt, stream};
 use s3mq_seam::random;
 
-use super::age::youngest_ms;
+use super::age::{written_ms, youngest_ms};
 use super::change::MaintenanceProposal;
 use super::commit_order;
 use super::vacuum::{StoredFiles, list_files};
@@ -92,7 +92,7 @@ pub(super) async fn compact(
         listing: listing.map(Cow::Borrowed),
         layout,
         latest_ms,
-        foreign_ms: foreign.map(|file| file.committed_ms).collect(),
+        foreign: foreign.map(|&file| (file.committed_ms, file)).collect(),
     };
     let mut merged = 0;
     for group in groups(&batches, files_at_once) {
@@ -148,8 +148,8 @@ struct Compaction<'a> {
     layout: Layout,
     /// The time of the last compacted file, in Unix milliseconds.
     latest_ms: i64,
-    /// The times of other clients' files.
-    foreign_ms: BTreeSet<i64>,
+    /// Other clients' files, by their times.
+    foreign: BTreeMap<i64, &'a LiveFile>,
 }
 
 /// The result of fetching a batch.
@@ -208,8 +208,8 @@ impl Compaction<'_> {
         let mut latest_ms = i64::MIN;
         for (index, [batch, next]) in batches.array_windows().enumerate() {
             latest_ms = latest_ms.max(batch.committed_ms);
-            let next_foreign_ms = self.foreign_ms.range(latest_ms..).next();
-            if next_foreign_ms.is_some_and(|foreign_ms| *foreign_ms <= next.committed_ms) {
+            let next_foreign = self.foreign.range(latest_ms..).next();
+            if next_foreign.is_some_and(|(foreign_ms, _)| *foreign_ms <= next.committed_ms) {
                 stretches.push(&batches[first..=index]);
                 first = index + 1;
             }
@@ -255,11 +255,37 @@ impl Compaction<'_> {
         }
         added.extend(merge(lake, run, removed).await?);
 
+        let first_ms = self
+            .first_date_ms(batches, youngest_ms, added.len())
+            .await?;
         for file in &mut added {
-            self.latest_ms = youngest_ms.max(self.latest_ms + 1);
+            self.latest_ms = first_ms.max(self.latest_ms + 1);
             file.dated_ms = self.latest_ms;
         }
         Ok(added)
+    }
+
+    /// The date for the first of `count` files that replace `batches`, which the store dates at
+    /// `stored_ms`. In a copied table, that is the time of the copy, and would put the batches after
+    /// another client's later file. The store then dates that file too late as well.
+    async fn first_date_ms(
+        &self,
+        batches: &[&LiveFile],
+        stored_ms: i64,
+        count: usize,
+    ) -> Result<i64, CoreError> {
+        let committed_ms = batches
+            .iter()
+            .map(|file| file.committed_ms)
+            .max()
+            .unwrap_or(0);
+        if let Some((&foreign_ms, foreign)) = self.foreign.range(committed_ms..).next()
+            && foreign_ms <= stored_ms
+            && written_ms(self.lake, foreign).await? > foreign_ms
+        {
+            return Ok(committed_ms.max(foreign_ms - count as i64));
+        }
+        Ok(stored_ms)
     }
 }
 

@@ -210,3 +210,44 @@ async fn data_files_that_were_restored_long_before_their_log_stay_with_it() {
         second(before.oldest.written_ms)
     );
 }
+
+#[s3mq_testkit::test]
+async fn compaction_of_a_copy_keeps_the_order_and_the_retention_beside_another_client() {
+    let table = Table::default();
+    table.send("placed").await;
+    table.send("paid").await;
+    advance(10 * SECOND).await;
+    let file = crate::common::foreign::plain(&["cancelled".to_owned()]);
+    let add = json!({ "add": {
+        "path": "other.parquet",
+        "size": file.len(),
+        "partitionValues": {},
+        "modificationTime": s3mq_clock::wall_us() / 1_000,
+        "dataChange": true,
+    }});
+    table.put("t/other.parquet", file);
+    table.put(&entry(table.latest() + 1), format!("{add}\n"));
+    advance(HOUR + 60 * SECOND).await;
+    table.restore(&table.back_up(), "t/");
+    let options = RetentionOptions {
+        compact: true,
+        ..an_hour()
+    };
+
+    let queue = table.queue().await;
+    let first = queue.maintain(&options).await.unwrap();
+    let second = queue.maintain(&options).await.unwrap();
+
+    assert_eq!(first.compacted_files, 2);
+    assert_eq!(second.expired_files, 0);
+    let mut snapshot = queue
+        .consumer()
+        .start(StartAt::Snapshot)
+        .open()
+        .await
+        .unwrap();
+    assert_eq!(
+        remaining_texts(&mut snapshot).await,
+        ["placed", "paid", "cancelled"]
+    );
+}
