@@ -130,7 +130,14 @@ async fn a_cursor_that_has_only_read_undone_commits_goes_on_with_its_backlog() {
         for (acknowledged, backlog) in [("a", ["b", "new"]), ("b", ["a", "new"])] {
             let table = Table::with_late_cursor(kind, &[acknowledged]).await;
 
-            let stats = table.queue().await.stats(NAME).await.unwrap();
+            let stats = table
+                .queue()
+                .await
+                .monitor(NAME)
+                .unwrap()
+                .stats()
+                .await
+                .unwrap();
             let received = table.receive(kind, &backlog).await.unwrap();
 
             assert_eq!(stats.backlog, 2, "{kind}");
@@ -250,4 +257,36 @@ async fn compaction_of_a_copy_keeps_the_order_and_the_retention_beside_another_c
         remaining_texts(&mut snapshot).await,
         ["placed", "paid", "cancelled"]
     );
+}
+
+fn hinted_version(table: &Table) -> Value {
+    let hint: Value = serde_json::from_slice(&table.get(LAST_CHECKPOINT)).unwrap();
+    hint["version"].clone()
+}
+
+#[s3mq_testkit::test]
+async fn a_round_replaces_a_hint_that_names_no_checkpoint() {
+    let table = Table::default();
+    table.send("a").await;
+
+    for case in ["the round writes a checkpoint", "the checkpoint exists"] {
+        table.point_at(99);
+        table.round().await;
+
+        assert_eq!(hinted_version(&table), 2, "{case}");
+    }
+}
+
+#[s3mq_testkit::test]
+async fn an_older_checkpoint_never_moves_a_valid_hint_back() {
+    let table = Table::default();
+    table.send("a").await;
+    table.round().await;
+    let queue = table.queue().await;
+
+    for case in ["the checkpoint is new", "the checkpoint exists"] {
+        crate::support::checkpoint(&queue, 1).await;
+
+        assert_eq!(hinted_version(&table), 2, "{case}");
+    }
 }

@@ -26,7 +26,7 @@ use crate::log::file_names::checkpoint_name;
 use crate::log::kernel::engine;
 use crate::log::lake::Lake;
 use crate::storage::{ObservedReads, Requests};
-use crate::table::last_checkpoint::{LAST_CHECKPOINT, last_checkpoint};
+use crate::table::last_checkpoint::{LAST_CHECKPOINT, advance_hint, last_checkpoint, repair_hint};
 use crate::table::last_round::LastRound;
 use crate::table::objects::delete;
 use crate::table::open::protocol_and_metadata;
@@ -287,7 +287,7 @@ fn write_with_kernel(
         if block_on(is_checkpoint_damaged(lake, job.version))? {
             return Err("the existing checkpoint is damaged".into());
         }
-        return Ok(());
+        return Ok(block_on(repair_hint(lake, job.version))?);
     }
     write_counted(lake, &engine(lake), snapshot, entries, &job.is_deleted)
 }
@@ -334,13 +334,7 @@ fn write_counted(
         "sizeInBytes": size_bytes,
         "numOfAddFiles": files,
     });
-    block_on(async {
-        if last_checkpoint(lake).await? <= Some(version) {
-            let name = format!("_delta_log/{LAST_CHECKPOINT}");
-            lake.write_file(&name, hint.to_string().into()).await?;
-        }
-        Ok(())
-    })
+    Ok(block_on(advance_hint(lake, version, hint))?)
 }
 
 /// Fails unless the table has exactly `files` data files at `version`, by our own count.
