@@ -14,12 +14,29 @@ use super::lake::Lake;
 use crate::blocking::offload;
 use crate::error::CoreError;
 
-/// Whether a version has a checkpoint in a single file that can't be decoded.
+/// The result of downloading a checkpoint that is a single file.
+pub(crate) enum CheckpointFile {
+    Whole(Bytes),
+    Missing,
+    Unreadable,
+}
+
+/// Whether a version has a checkpoint in a single file that can't be decoded, or that the store
+/// always fails to read.
 pub(crate) async fn is_checkpoint_damaged(lake: &Lake, version: u64) -> Result<bool, CoreError> {
-    let Some(file) = lake.read_file(&lake.checkpoint_key(version)).await? else {
-        return Ok(false);
-    };
-    Ok(offload(file.len(), move || !can_be_decoded(file)).await?)
+    let mut read = lake.try_read_checkpoint(version).await?;
+    if matches!(read, CheckpointFile::Unreadable) {
+        // An outage fails other downloads too, so this GET waits for its end.
+        lake.read_file(&lake.entry_key(version)).await?;
+        read = lake.try_read_checkpoint(version).await?;
+    }
+    match read {
+        CheckpointFile::Whole(file) => {
+            Ok(offload(file.len(), move || !can_be_decoded(file)).await?)
+        }
+        CheckpointFile::Missing => Ok(false),
+        CheckpointFile::Unreadable => Ok(true),
+    }
 }
 
 fn can_be_decoded(checkpoint: Bytes) -> bool {

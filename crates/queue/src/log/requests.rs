@@ -14,13 +14,15 @@ use object_store::{GetOptions, ObjectMeta, ObjectStore, ObjectStoreExt};
 use s3mq_clock::BootInstant;
 use uuid::Uuid;
 
+use super::damage::CheckpointFile;
 use super::entries::ReadEntry;
 use super::file_names::{entry_name, version_of_checkpoint, version_of_entry, version_of_log_file};
 use super::lake::Lake;
 use super::ranges::{BACKLOG_RANGE_BYTES, RANGE_BYTES, ranges_of, read_ranges};
 use crate::error::CoreError;
 use crate::storage::{
-    Created, Hedge, PayloadHash, RequestFailed, counting_attempts, one_line, poll_options,
+    Created, Hedge, Indispensable, PayloadHash, RequestFailed, counting_attempts, one_line,
+    poll_options,
 };
 
 /// How often an entry or data file that should exist is requested before it counts as missing, and
@@ -300,8 +302,24 @@ impl Lake {
 
     /// GETs a whole object without a hedge; `None` if it isn't there.
     pub(crate) async fn read_file(&self, key: &Path) -> Result<Option<Bytes>, CoreError> {
-        let read = self.owned_get(key.clone(), GetOptions::default()).await;
+        let mut options = GetOptions::default();
+        options.extensions.insert(Indispensable);
+        let read = self.owned_get(key.clone(), options).await;
         read.map_err(|error| self.failed_file(key, &error))
+    }
+
+    /// GETs a checkpoint that the caller can do without.
+    pub(crate) async fn try_read_checkpoint(
+        &self,
+        version: u64,
+    ) -> Result<CheckpointFile, CoreError> {
+        let key = self.checkpoint_key(version);
+        match self.owned_get(key.clone(), GetOptions::default()).await {
+            Ok(Some(file)) => Ok(CheckpointFile::Whole(file)),
+            Ok(None) => Ok(CheckpointFile::Missing),
+            Err(error) if RequestFailed::is_unreadable(&error) => Ok(CheckpointFile::Unreadable),
+            Err(error) => Err(self.failed_file(&key, &error)),
+        }
     }
 
     /// Like [`Lake::read_file`], for an object whose absence decides nothing.

@@ -16,7 +16,7 @@ use serde_json::{Deserializer, Value};
 
 use super::key_forms::is_data_file;
 use super::open::OpenedTable;
-use super::snapshot::{AnyError, is_store_error, with_snapshot};
+use super::snapshot::{AnyError, is_store_error, may_be_damage, with_snapshot};
 use crate::error::CoreError;
 use crate::log::action_columns::{ActionColumn, paths};
 use crate::log::entry::{Add, AddLine};
@@ -234,7 +234,7 @@ pub(crate) async fn survey(lake: &Lake, table: &OpenedTable) -> Result<Survey, C
     let task_lake = lake.clone();
     let task = spawn_blocking(move || match read_survey(&task_lake, &snapshot) {
         // The checkpoint may be damaged in a column that opening doesn't read.
-        Err(error) if !is_store_error(&*error) => {
+        Err(error) if may_be_damage(&error) => {
             with_snapshot(&task_lake, Some(snapshot.version()), &|table| {
                 read_survey(&task_lake, &table.kernel)
             })

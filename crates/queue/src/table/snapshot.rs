@@ -41,27 +41,32 @@ pub(crate) fn with_snapshot<T>(
     }
 }
 
-fn may_be_damage(error: &AnyError) -> bool {
+pub(super) fn may_be_damage(error: &AnyError) -> bool {
     match error.downcast_ref::<CoreError>() {
         Some(error) => matches!(
             error,
             CoreError::Request {
-                cause: Cause::Other,
+                cause: Cause::Other | Cause::Temporary,
                 ..
             } | CoreError::Table { .. }
         ),
-        None => !is_store_error(&**error),
+        None => !is_store_error(&**error) || RequestFailed::is_unreadable(&**error),
     }
 }
 
-/// Builds a snapshot from the last intact checkpoint. Fails with `problem` if none is damaged.
+/// Builds a snapshot from the last intact checkpoint. If none is damaged, fails with `problem`,
+/// unless that was a download which works again.
 fn without_damaged_checkpoints(
     lake: &Lake,
     version: Option<u64>,
     problem: AnyError,
 ) -> Result<TableSnapshot, AnyError> {
     let damaged = block_on(newest_damaged_checkpoints(lake, version)).unwrap_or_default();
+    let is_unreadable = RequestFailed::is_unreadable(&*problem);
     let Some(&newest) = damaged.first() else {
+        if is_unreadable {
+            return Ok(snapshot(lake, version)?);
+        }
         return Err(problem);
     };
     let file = lake.describe_key(&lake.checkpoint_key(newest));
@@ -74,6 +79,11 @@ fn without_damaged_checkpoints(
             Ok(snapshot)
         }
         Err(error) if is_store_error(&error) => Err(error.into()),
+        // Nothing replaces the checkpoint, so it gets the whole retry timeout.
+        Err(_) if is_unreadable => match block_on(lake.read_file(&lake.checkpoint_key(newest))) {
+            Ok(_) => Ok(snapshot(lake, version)?),
+            Err(_) => Err(problem),
+        },
         Err(_) => Err(format!("the checkpoint {file} is damaged; restore it from a backup").into()),
     }
 }

@@ -15,6 +15,7 @@ use super::last_checkpoint::last_checkpoint;
 use crate::blocking::offload;
 use crate::error::CoreError;
 use crate::log::action_columns::{ActionColumn, read_checkpoint};
+use crate::log::damage::CheckpointFile;
 use crate::log::file_names::{checkpoint_name, version_of_log_file};
 use crate::log::lake::Lake;
 
@@ -119,8 +120,7 @@ async fn first_checkpoint(lake: &Lake, versions: Range<u64>) -> Result<Option<u6
 /// The cumulative number of messages up to the checkpoint at `version`; `None` if the checkpoint
 /// doesn't allow counting them.
 async fn messages_up_to(lake: &Lake, version: u64) -> Result<Option<u64>, CoreError> {
-    let key = lake.checkpoint_key(version);
-    let Some(checkpoint) = lake.read_file(&key).await? else {
+    let CheckpointFile::Whole(checkpoint) = lake.try_read_checkpoint(version).await? else {
         return Ok(None);
     };
     Ok(offload(checkpoint.len(), move || count_in_checkpoint(checkpoint)).await?)

@@ -1,5 +1,7 @@
 //! Checkpoints, and the preloads that make a table old, on every store.
 
+use std::time::Duration;
+
 use arrow_select::concat::concat_batches;
 use object_store::ObjectStoreExt;
 use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
@@ -8,6 +10,7 @@ use s3mq_queue::command::ProducerSettings;
 use s3mq_queue::storage::Purpose;
 use s3mq_queue::{Checkpoint, CheckpointOutcome, Notice, Queue, Received, StartAt};
 use serde_json::json;
+use tokio::time::{Instant, sleep};
 
 use crate::common::TestStore;
 use crate::common::rows::file;
@@ -230,5 +233,52 @@ async fn a_preload_that_is_ended_early_leaves_no_holes(store: &TestStore) {
     for version in 0..=34 {
         let found = store.store.objects().head(&entry(&queue, version)).await;
         assert_eq!(found.is_ok(), version <= 33, "version {version}");
+    }
+}
+
+/// The two ways in which MinIO serves an object that is corrupt on its drive.
+const FAILED_READS: [&str; 2] = [
+    "action = 'truncate'\nbytes = 1",
+    "action = 'status'\nmethod = 'GET'\nstatus = 503\ncode = 'SlowDownRead'",
+];
+
+/// A store that applies a `fault` to some checkpoints from its tenth second on.
+async fn failing_to_read(checkpoints: &str, fault: &str) -> TestStore {
+    let key = format!("{checkpoints}.checkpoint.parquet");
+    TestStore::injecting(&format!("[[rule]]\nafter = 10\nkey = '{key}'\n{fault}")).await
+}
+
+#[s3mq_testkit::test]
+async fn a_checkpoint_that_the_store_cannot_read_is_passed_over_without_waiting() {
+    for fault in FAILED_READS {
+        let store = failing_to_read("*04", fault).await;
+        let queue = new_queue(&store, "rotten");
+        send_each(&queue, 4).await;
+        checkpoint(&queue, 2).await;
+        checkpoint(&queue, 4).await;
+        sleep(Duration::from_secs(10)).await;
+        let began = Instant::now();
+
+        let received = receive(&mut open_consumer(&queue).await, 1).await;
+        checkpoint(&queue, 5).await;
+
+        assert_eq!(received.of(0), whole_stream(4));
+        assert!(began.elapsed() < queue.store().config().retry_timeout);
+    }
+}
+
+#[s3mq_testkit::test]
+async fn the_only_checkpoint_is_waited_for_while_the_store_cannot_read_it() {
+    for fault in FAILED_READS {
+        let store = failing_to_read("*", &format!("{fault}\nuntil = 20")).await;
+        let queue = new_queue(&store, "outage");
+        send_each(&queue, 4).await;
+        checkpoint(&queue, 4).await;
+        clean(&store, &queue, 0..4).await;
+        sleep(Duration::from_secs(10)).await;
+
+        let consumer = queue.consumer().open().await.unwrap();
+
+        assert_eq!(consumer.latest_version(), Some(5));
     }
 }

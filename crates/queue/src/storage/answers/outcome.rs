@@ -78,6 +78,12 @@ pub(crate) struct Outcome {
 }
 
 impl Outcome {
+    /// Whether the store couldn't deliver an object. MinIO cuts off the download of an object that is
+    /// corrupt on its drive, or answers `SlowDownRead` if it notices the damage in time.
+    pub(in crate::storage) fn is_failed_read(&self) -> bool {
+        self.is_cut_off || self.code.as_deref() == Some("SlowDownRead")
+    }
+
     fn has_code_among(&self, codes: &[&str]) -> bool {
         self.code
             .as_deref()
@@ -253,6 +259,13 @@ pub(crate) struct RequestFailed {
 }
 
 impl RequestFailed {
+    /// Whether `error` comes from an object that the store kept failing to read, outside an outage.
+    pub(crate) fn is_unreadable(error: &(dyn std::error::Error + 'static)) -> bool {
+        Self::among_causes(error).is_some_and(|failed| {
+            failed.outcome.is_failed_read() && !failed.is_timed_out && failed.outage.is_none()
+        })
+    }
+
     /// The failed request among the causes of an error.
     pub(crate) fn among_causes<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a Self> {
         std::iter::successors(Some(error), |cause| (*cause).source())

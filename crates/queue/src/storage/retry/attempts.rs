@@ -9,9 +9,8 @@ use object_store::{Error, Result};
 use s3mq_clock::monotonic_ns;
 use tokio::time::Instant;
 
-use super::RetryingStore;
 use super::backoff::{Backoff, MAX_BACKOFF};
-use super::failure;
+use super::{RetryingStore, failure};
 use crate::storage::answers::outcome::{Outcome, RequestFailed, with_outcome};
 use crate::storage::connection::availability::{
     Availability, AvailableTime, MIN_PAUSE, OutageText, WARN_AFTER,
@@ -45,6 +44,20 @@ impl RetryingStore {
         &self,
         method: &str,
         key: &str,
+        attempt: impl FnMut() -> F,
+    ) -> Result<T>
+    where
+        F: Future<Output = Result<T>>,
+    {
+        self.retry_read(method, key, u32::MAX, attempt).await
+    }
+
+    /// Like [`Self::retry`], but also gives up after `max_failed_reads` failed reads in a row.
+    pub(super) async fn retry_read<T, F>(
+        &self,
+        method: &str,
+        key: &str,
+        max_failed_reads: u32,
         mut attempt: impl FnMut() -> F,
     ) -> Result<T>
     where
@@ -52,7 +65,7 @@ impl RetryingStore {
     {
         let availability = &self.state.availability;
         let _waiting = availability.begin_request();
-        let mut request = Request::begin(self, method, key);
+        let mut request = Request::begin(self, method, key, max_failed_reads);
         let describe = || format!("{method} {key}");
         let stall_timeout = self.config.stall_timeout;
         let mut stall = pin!(wait_for_stall(availability, stall_timeout, describe));
@@ -83,12 +96,20 @@ struct Request<'a> {
     retry_timeout: Duration,
     backoff: Backoff,
     attempts: u32,
+    /// How many attempts in a row were [failed reads](Outcome::is_failed_read).
+    failed_reads: u32,
+    max_failed_reads: u32,
     /// The outcome of the last attempt that failed.
     last_outcome: Outcome,
 }
 
 impl<'a> Request<'a> {
-    fn begin(store: &'a RetryingStore, method: &'a str, key: &'a str) -> Self {
+    fn begin(
+        store: &'a RetryingStore,
+        method: &'a str,
+        key: &'a str,
+        max_failed_reads: u32,
+    ) -> Self {
         Self {
             store,
             method,
@@ -98,6 +119,8 @@ impl<'a> Request<'a> {
             retry_timeout: store.config.retry_timeout,
             backoff: Backoff(FIRST_BACKOFF),
             attempts: 0,
+            failed_reads: 0,
+            max_failed_reads,
             last_outcome: Outcome::default(),
         }
     }
@@ -150,7 +173,16 @@ impl<'a> Request<'a> {
         let took = self.timer.elapsed().saturating_sub(elapsed_before);
         let overtime = took.saturating_sub(config.request_timeout);
         self.retry_timeout = self.retry_timeout.saturating_add(overtime);
-        if is_retryable && self.timer.elapsed() < self.retry_timeout {
+        let is_failed_read = outcome.is_failed_read() && !failure::is_timeout(&error);
+        self.failed_reads = if is_failed_read {
+            self.failed_reads + 1
+        } else {
+            0
+        };
+        if is_retryable
+            && self.failed_reads < self.max_failed_reads
+            && self.timer.elapsed() < self.retry_timeout
+        {
             self.log_retry(&error, took);
             return Ok(());
         }
