@@ -6,7 +6,7 @@ use indicatif::HumanBytes;
 use crate::cost::Stored;
 use crate::model::amounts::counted;
 use s3mq_queue::RetentionOptions;
-use s3mq_queue::command::{CommitSummary, FileTotals, QueueSummary, RoundPreview};
+use s3mq_queue::command::{CommitSummary, FileTotals, QueueSummary, RoundEffects};
 
 /// The lines of `s3mq stats` about the queue itself.
 pub(crate) fn summary_lines(summary: &QueueSummary) -> Vec<String> {
@@ -26,11 +26,25 @@ pub(crate) fn summary_lines(summary: &QueueSummary) -> Vec<String> {
 }
 
 /// The lines of `s3mq maintain --dry-run`.
-pub(crate) fn preview_lines(preview: &RoundPreview, options: &RetentionOptions) -> Vec<String> {
-    let mut lines = vec![
-        format!("A round would expire {}.", totals_text(preview.expired)),
-        format!("It would keep {}.", totals_text(preview.kept)),
-    ];
+pub(crate) fn preview_lines(effects: &RoundEffects, options: &RetentionOptions) -> Vec<String> {
+    let preview = &effects.preview;
+    let mut lines = vec![format!(
+        "A round would expire {}.",
+        totals_text(preview.expired)
+    )];
+    if effects.cleaned_messages > 0 {
+        lines.push(format!(
+            "It would delete the log entries of {}, which consumers could then no longer replay.",
+            counted(effects.cleaned_messages, "message")
+        ));
+    }
+    lines.push(format!("It would keep {}.", totals_text(preview.kept)));
+    if options.compact {
+        lines.push(format!(
+            "It would merge {}.",
+            counted(effects.compacted_files, "small data file")
+        ));
+    }
     for (name, version) in &preview.subscriptions_behind {
         let effect = if options.keep_unacknowledged {
             "holds back"

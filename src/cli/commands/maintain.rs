@@ -125,7 +125,7 @@ pub(super) async fn run(args: Args, given: &GivenOptions) -> Result<Exit, Failur
 }
 
 async fn print_preview(queue: &Queue, options: &RetentionOptions) -> Result<Exit, Failure> {
-    let preview = match queue.preview_round(options).await {
+    let preview = match queue.round_effects(options).await {
         Ok(preview) => preview,
         Err(error) => return Err(explain_failure(queue, error).await),
     };

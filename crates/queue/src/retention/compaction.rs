@@ -27,6 +27,7 @@ use s3mq_seam::random;
 use super::age::{written_ms, youngest_ms};
 use super::change::MaintenanceProposal;
 use super::commit_order;
+use super::plan::RoundPlan;
 use super::vacuum::{StoredFiles, list_files};
 use crate::blocking::offload;
 use crate::data::columns::{Layout, RowLayout};
@@ -51,15 +52,36 @@ const GETS_AT_ONCE: usize = 64;
 /// The placeholder for a file's time, until `merge_stretch` has dated the file.
 const UNDATED: i64 = 0;
 
-/// Merges small files, `files_at_once` at a time or fewer if they reach [`MAX_BYTES`]. Returns how
-/// many were merged.
+/// Chooses the batches to merge, `files_at_once` at a time or fewer if they reach [`MAX_BYTES`].
+pub(super) async fn plan_merges<'a>(
+    lake: &Lake,
+    version: u64,
+    files: &[&'a LiveFile],
+    files_at_once: usize,
+) -> Result<Vec<Vec<&'a LiveFile>>, CoreError> {
+    let batches: Vec<_> = files
+        .iter()
+        .copied()
+        .filter(|file| file.origin.is_some())
+        .collect();
+    // Sorting takes requests, so it is skipped if there is nothing to merge.
+    if groups(&batches, files_at_once).is_empty() {
+        return Ok(Vec::new());
+    }
+    let batches = commit_order::sort(lake, version, batches).await?;
+    Ok(groups(&batches, files_at_once)
+        .into_iter()
+        .map(Vec::from)
+        .collect())
+}
+
+/// Carries out the merges of a plan, and returns how many files were merged.
 pub(super) async fn compact(
     lake: &Lake,
     committer: &mut Committer,
     table: &Table,
     listing: Option<&StoredFiles>,
-    files: &[&LiveFile],
-    files_at_once: usize,
+    plan: &RoundPlan<'_>,
 ) -> Result<u64, CoreError> {
     let layout = if has_rows(&table.metadata) {
         let schema = schema_for_reading(&table.protocol, &table.metadata)
@@ -69,16 +91,7 @@ pub(super) async fn compact(
         Layout::OURS
     };
 
-    let batches: Vec<_> = files
-        .iter()
-        .copied()
-        .filter(|file| file.origin.is_some())
-        .collect();
-    // Sorting takes requests, so it is skipped if there is nothing to merge.
-    if groups(&batches, files_at_once).is_empty() {
-        return Ok(0);
-    }
-    let batches = commit_order::sort(lake, table.version, batches).await?;
+    let files = &plan.kept;
     let compacted = files
         .iter()
         .filter(|file| file.origin.is_none() && is_data_file(&file.path));
@@ -95,13 +108,13 @@ pub(super) async fn compact(
         foreign: foreign.map(|&file| (file.committed_ms, file)).collect(),
     };
     let mut merged = 0;
-    for group in groups(&batches, files_at_once) {
+    for group in &plan.merges {
         merged += compaction.replace(group).await?;
     }
     Ok(merged)
 }
 
-fn is_small(file: &LiveFile) -> bool {
+pub(super) fn is_small(file: &LiveFile) -> bool {
     file.size <= MAX_SMALL_BYTES
 }
 
@@ -110,7 +123,7 @@ fn is_small(file: &LiveFile) -> bool {
 /// A group ends when enough small batches have come together. It also ends after `files_at_once`
 /// large batches, which limits the size of its entry. The batches after the last full set of small
 /// ones are left for a later round.
-fn groups<'a>(batches: &'a [&'a LiveFile], files_at_once: usize) -> Vec<&'a [&'a LiveFile]> {
+fn groups<'b, 'f>(batches: &'b [&'f LiveFile], files_at_once: usize) -> Vec<&'b [&'f LiveFile]> {
     let mut groups = Vec::new();
     let mut ready_groups = 0;
     let mut first = 0;

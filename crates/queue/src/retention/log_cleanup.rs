@@ -66,8 +66,25 @@ pub(super) async fn clean(
     previous: Option<LastRound>,
 ) -> Result<CleanedLog, CoreError> {
     lake.store()
-        .again_if_unsorted(|| clean_once(lake, latest, before_ms, previous))
+        .again_if_unsorted(|| clean_once(lake, latest, before_ms, previous, Mode::Delete))
         .await
+}
+
+/// The versions that [`clean`] would delete, once the round has made its checkpoint of `latest`.
+/// It assumes that the round can repair any damaged checkpoint.
+pub(super) async fn preview(
+    lake: &Lake,
+    latest: u64,
+    before_ms: i64,
+) -> Result<Range<u64>, CoreError> {
+    let scan = || clean_once(lake, latest, before_ms, None, Mode::Preview);
+    Ok(lake.store().again_if_unsorted(scan).await?.versions)
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Mode {
+    Delete,
+    Preview,
 }
 
 /// The result for a log whose second entry is too young for a cut; `None` for any other log.
@@ -112,6 +129,7 @@ async fn clean_once(
     latest: u64,
     before_ms: i64,
     previous: Option<LastRound>,
+    mode: Mode,
 ) -> Result<CleanedLog, CoreError> {
     let Some(oldest) = lake.oldest_version().await? else {
         return Ok(CleanedLog::default());
@@ -145,6 +163,9 @@ async fn clean_once(
         if name == checkpoint_name(version) {
             checkpoint = Some(version);
         } else if version_of_entry(name).is_some() {
+            if mode == Mode::Preview && version == latest {
+                checkpoint = Some(version);
+            }
             let written_ms = object.last_modified.timestamp_millis();
             let oldest_ms = &mut cleanup.result.oldest_entry_ms;
             if version <= oldest {
@@ -172,13 +193,13 @@ async fn clean_once(
             if checkpoint == Some(version) {
                 cleanup.possible_cuts.push((version, object.clone()));
                 if cleanup.files.len() >= MAX_PENDING_FILES {
-                    cleanup.cut(lake).await?;
+                    cleanup.cut(lake, mode).await?;
                 }
             }
         }
         cleanup.files.insert((version, object.location));
     }
-    cleanup.cut(lake).await?;
+    cleanup.cut(lake, mode).await?;
     Ok(cleanup.result)
 }
 
@@ -194,8 +215,13 @@ struct ExpiredLog {
 
 impl ExpiredLog {
     /// Deletes the files before the newest intact checkpoint.
-    async fn cut(&mut self, lake: &Lake) -> Result<(), CoreError> {
+    async fn cut(&mut self, lake: &Lake, mode: Mode) -> Result<(), CoreError> {
         for (version, entry) in std::mem::take(&mut self.possible_cuts).into_iter().rev() {
+            if mode == Mode::Preview {
+                self.files.clear();
+                self.result.versions.end = version;
+                break;
+            }
             if version > self.result.versions.end && !self.check_or_repair(lake, version).await? {
                 continue;
             }

@@ -36,11 +36,12 @@ mod append_only;
 mod change;
 mod commit_order;
 mod compaction;
+mod cutoffs;
 mod log_cleanup;
+mod plan;
 pub(crate) mod preview;
 mod rounds;
 mod table_files;
-mod unacknowledged;
 mod vacuum;
 
 use std::sync::Arc;
@@ -51,10 +52,11 @@ use s3mq_seam::scaled;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use self::age::ByAge;
 use self::append_only::open_for_removal;
 use self::change::{commit_nothing, expire};
 use self::compaction::compact;
+use self::cutoffs::Cutoffs;
+use self::plan::RoundPlan;
 pub(crate) use self::rounds::RetentionTask;
 use self::table_files::TableFiles;
 use self::vacuum::Vacuum;
@@ -218,29 +220,22 @@ async fn round(
     let checked_version = check_for_gaps(lake, previous, checkpoint_version, opened.version).await;
     let files = TableFiles::read(lake, opened.version).await?;
 
-    let expires_ms = expires_ms(lake, &opened, options, now_ms).await?;
-    let ByAge { expired, kept } = age::split(lake, &files.live, expires_ms).await?;
+    let cutoffs = Cutoffs::for_round(lake, &opened, options, now_ms).await?;
+    let plan = RoundPlan::new(lake, opened.version, &files.live, &cutoffs, options).await?;
     let mut committer = Committer::for_maintenance(lake, &opened);
     expire(
         lake,
         &mut committer,
-        &expired,
-        expires_ms,
+        &plan.expired,
+        cutoffs.messages_ms,
         options.files_a_commit,
     )
     .await?;
-    let expired_files = expired.len() as u64;
+    let expired_files = plan.expired.len() as u64;
     let mut compacted_files = 0;
     if options.compact {
-        compacted_files = compact(
-            lake,
-            &mut committer,
-            &opened,
-            vacuum.listing.as_ref(),
-            &kept,
-            options.files_a_commit,
-        )
-        .await?;
+        let listing = vacuum.listing.as_ref();
+        compacted_files = compact(lake, &mut committer, &opened, listing, &plan).await?;
     }
 
     if committer.tip() == opened.version
@@ -255,7 +250,16 @@ async fn round(
     // worth one.
     let named_files = (files.live.len() + files.removed.len()) as u64;
     let is_worth_a_checkpoint = compacted_files > named_files / 20;
-    let deleted = delete_old(lake, &opened, files, &vacuum, now_ms, expires_ms, previous).await?;
+    let deleted = delete_old(
+        lake,
+        &opened,
+        files,
+        &vacuum,
+        now_ms,
+        cutoffs.log_ms,
+        previous,
+    )
+    .await?;
     checkpoint_requests.add(&deleted.checkpoint_requests);
     if is_worth_a_checkpoint {
         let (checkpoint, made) = make_checkpoint(lake, committer.tip(), checkpoint_options).await;
@@ -282,7 +286,7 @@ async fn round(
         ended_ms: lake.store().now_ms(),
         checked_version,
         retention_seconds: options.retention.as_secs(),
-        kept_seconds: now_ms.abs_diff(expires_ms) / 1_000,
+        kept_seconds: now_ms.abs_diff(cutoffs.log_ms) / 1_000,
     };
     Ok(FinishedRound { maintained, record })
 }
@@ -314,26 +318,6 @@ async fn check_for_gaps(
         CoreError::Gap { .. } => latest,
         _ => previous.checked_version,
     }
-}
-
-/// The time before which messages have expired at `now_ms`, both of the store's clock.
-async fn expires_ms(
-    lake: &Lake,
-    table: &OpenedTable,
-    options: &RetentionOptions,
-    now_ms: i64,
-) -> Result<i64, CoreError> {
-    let expires_ms = now_ms - options.retention.as_millis() as i64;
-    if options.keep_unacknowledged {
-        return Ok(expires_ms.min(unacknowledged::since_ms(lake, table).await?));
-    }
-    if let Err(error) = unacknowledged::warn_if_older(lake, table, expires_ms).await {
-        tracing::warn!(
-            "cannot check whether the expiring messages of {} are acknowledged: {error}",
-            lake.describe()
-        );
-    }
-    Ok(expires_ms)
 }
 
 /// How many objects were deleted.
@@ -378,14 +362,14 @@ async fn make_room_and_fail<T>(
     table: &OpenedTable,
     options: &RetentionOptions,
 ) -> Result<T, CoreError> {
-    let expires_ms = expires_ms(lake, table, options, lake.store().now_ms()).await?;
+    let cutoffs = Cutoffs::for_round(lake, table, options, lake.store().now_ms()).await?;
     let mut deleted = DeletedCounts::default();
     if let Some(&version) = lake.list_checkpoints(None).await?.last()
         && let Some(known_ms) = lake.written_ms(&lake.entry_key(version)).await?
     {
         let vacuum = Vacuum::with_listing(lake, options.deleted_file_retention).await?;
         let files = TableFiles::read(lake, version).await?;
-        deleted = delete_old(lake, table, files, &vacuum, known_ms, expires_ms, None).await?;
+        deleted = delete_old(lake, table, files, &vacuum, known_ms, cutoffs.log_ms, None).await?;
     }
     let problem = format!(
         "the store is full, and expiring messages takes a commit; \

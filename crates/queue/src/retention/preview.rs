@@ -2,13 +2,15 @@
 
 use std::collections::HashSet;
 
-use super::unacknowledged::{needed_since_ms, subscriptions_behind};
-use super::{RetentionOptions, age};
+use super::compaction::is_small;
+use super::cutoffs::Cutoffs;
+use super::plan::RoundPlan;
+use super::{RetentionOptions, log_cleanup};
 use crate::error::{CoreError, Obstacle};
 use crate::log::entry::LiveFile;
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
-use crate::subscription::mark_delete_positions;
+use crate::subscription::count_messages;
 use crate::table::access::is_append_only;
 use crate::table::live_files::{TimedFile, fold_live_files};
 use crate::table::open::open;
@@ -27,10 +29,23 @@ pub struct RoundPreview {
     pub subscriptions_behind: Vec<(SubscriptionName, u64)>,
 }
 
+/// A [`RoundPreview`], with what the round would do besides expiring files.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct RoundEffects {
+    /// What would expire.
+    pub preview: RoundPreview,
+    /// The small files that would be merged, unless they turn out to be damaged.
+    pub compacted_files: u64,
+    /// The messages whose log entries would be deleted. Some may have expired in earlier rounds,
+    /// and some may stay in the table in a merged file.
+    pub cleaned_messages: u64,
+}
+
 pub(crate) async fn preview(
     lake: &Lake,
     options: &RetentionOptions,
-) -> Result<RoundPreview, CoreError> {
+) -> Result<RoundEffects, CoreError> {
     let lake = &lake.bound();
     let table = open(lake).await?;
     check_writable(lake, &table.protocol, &table.metadata, IfForeign::Refuse).await?;
@@ -38,23 +53,18 @@ pub(crate) async fn preview(
         return Err(lake.obstructed(Obstacle::AppendOnly));
     }
 
-    let mut expires_ms = lake.store().now_ms() - options.retention.as_millis() as i64;
-    let mut preview = RoundPreview {
-        subscriptions_behind: subscriptions_behind(lake, &table, expires_ms).await?,
-        ..RoundPreview::default()
-    };
-    // The round's search for the slowest subscription isn't used here, because it may write.
-    if options.keep_unacknowledged {
-        for (name, mark) in mark_delete_positions(lake, &table).await? {
-            expires_ms = expires_ms.min(needed_since_ms(lake, &table, &name, mark).await?);
-        }
-    }
-
+    let cutoffs = Cutoffs::without_writes(lake, &table, options, lake.store().now_ms()).await?;
     let files = fold_live_files(lake, table.version, Vec::push).await?;
     let mut oldest_first: Vec<_> = files.iter().map(as_live_file).collect();
     oldest_first.sort_by_key(|file| file.committed_ms);
-    let by_age = age::split(lake, &oldest_first, expires_ms).await?;
-    let expired: HashSet<_> = by_age.expired.iter().map(|file| &file.path).collect();
+    let plan = RoundPlan::new(lake, table.version, &oldest_first, &cutoffs, options).await?;
+    let cleaned_versions = log_cleanup::preview(lake, table.version, cutoffs.log_ms).await?;
+
+    let mut preview = RoundPreview {
+        subscriptions_behind: cutoffs.behind,
+        ..RoundPreview::default()
+    };
+    let expired: HashSet<_> = plan.expired.iter().map(|file| &file.path).collect();
     for file in &files {
         if expired.contains(&file.add.path) {
             preview.expired.add(&file.add);
@@ -62,7 +72,17 @@ pub(crate) async fn preview(
             preview.kept.add(&file.add);
         }
     }
-    Ok(preview)
+    let compacted_files = plan
+        .merges
+        .iter()
+        .flatten()
+        .filter(|file| is_small(file))
+        .count() as u64;
+    Ok(RoundEffects {
+        preview,
+        compacted_files,
+        cleaned_messages: count_messages(lake, cleaned_versions).await?,
+    })
 }
 
 fn as_live_file(file: &TimedFile) -> LiveFile {

@@ -24,7 +24,7 @@ use crate::data::columns::Layout;
 use crate::data::parquet_file::{self, FileError, IsDeleted};
 use crate::error::CoreError;
 use crate::log::entries::{Entries, latest_version};
-use crate::log::entry::Add;
+use crate::log::entry::{Add, Entry};
 use crate::log::lake::Lake;
 use crate::table::deletion_vectors::deleted_rows;
 use crate::table::live_files::{Order, live_files};
@@ -265,6 +265,31 @@ impl BacklogCounter {
     }
 }
 
+/// Whether the backlog has a message of a `version`, whose entry this is.
+pub(super) async fn has_backlog_in(
+    lake: &Lake,
+    state: &SubscriptionState,
+    version: u64,
+    entry: Entry,
+) -> Result<bool, CoreError> {
+    let mut counter = VersionCounter::new(lake, state, Arc::default());
+    if state.subscription_type == SubscriptionType::KeyShared {
+        counter.keyed = state.mark_delete().offset()..state.read_until().offset();
+    }
+    let cursors = state.cursors();
+    let mut counted = BacklogCount::default();
+    for file in counter.files(version, entry).await? {
+        file.count(state.subscription_type, &cursors, &mut counted);
+    }
+    Ok(counted.backlog > 0)
+}
+
+/// How many messages a new subscription would get from these versions.
+pub(crate) async fn count_messages(lake: &Lake, versions: Range<u64>) -> Result<u64, CoreError> {
+    let counter = VersionCounter::new(lake, &SubscriptionState::default(), Arc::default());
+    counter.sum_by_checkpoints(versions).await
+}
+
 fn overlaps(file: Position, offsets: &Range<Offset>) -> bool {
     file.offset() < offsets.end && offsets.start < file.rest_of_file().end
 }
@@ -453,14 +478,9 @@ impl VersionCounter {
                 let Some(entry) = read.parse()? else {
                     return Ok(None);
                 };
-                let adds = if entry.is_change() && reader.skips_change_commits {
-                    Vec::new()
-                } else {
-                    entry.adds
-                };
                 Ok(Some((
                     read.version,
-                    reader.files(read.version, adds).await?,
+                    reader.files(read.version, entry).await?,
                 )))
             }
         });
@@ -473,13 +493,14 @@ impl VersionCounter {
         Ok(())
     }
 
-    async fn files(self, version: u64, adds: Vec<Add>) -> Result<Vec<CountedFile>, CoreError> {
+    async fn files(self, version: u64, entry: Entry) -> Result<Vec<CountedFile>, CoreError> {
         let (start, adds) = match self.snapshot {
             Some((of, order)) if of == version => (
                 Position::of_snapshot(version, order),
                 live_files(&self.lake, version, order).await?,
             ),
-            _ => (Position::of_version(version), adds),
+            _ if entry.is_change() && self.skips_change_commits => return Ok(Vec::new()),
+            _ => (Position::of_version(version), entry.adds),
         };
         let files: Vec<_> = (start.file..)
             .zip(adds)

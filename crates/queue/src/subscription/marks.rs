@@ -4,11 +4,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::backlog::has_backlog_in;
 use super::binding::corrected_state;
 use super::directory::{cursor_object, listed_names, read, register, take_from_members};
 use super::state::SubscriptionState;
 use crate::consume::position::Position;
 use crate::error::CoreError;
+use crate::log::entry::Entry;
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
 use crate::table::open::OpenedTable;
@@ -41,21 +43,63 @@ async fn all_names(lake: &Lake) -> Result<BTreeMap<SubscriptionName, bool>, Core
     Ok(names)
 }
 
-/// The subscription that is furthest behind, with its mark-delete position; `None` if there is no
-/// subscription. Retention deletes messages based on this answer.
-pub(crate) async fn slowest_subscription(
+/// What a subscription has acknowledged in the table as it is now.
+pub(crate) struct SubscriptionProgress {
+    pub name: SubscriptionName,
+    state: SubscriptionState,
+}
+
+impl SubscriptionProgress {
+    async fn new(
+        lake: &Lake,
+        name: SubscriptionName,
+        saved: SubscriptionState,
+        table: &OpenedTable,
+    ) -> Result<Self, CoreError> {
+        if saved.slots.is_empty() {
+            return Ok(Self::unknown(name));
+        }
+        let corrected = corrected_state(lake, &name, &saved, Some(table)).await?;
+        Ok(Self {
+            name,
+            state: corrected.unwrap_or(saved),
+        })
+    }
+
+    /// A subscription that may need every message, such as one that is being created.
+    fn unknown(name: SubscriptionName) -> Self {
+        let state = SubscriptionState::beginning_at(Default::default(), Position::default());
+        Self { name, state }
+    }
+
+    /// The position at which a consumer will resume.
+    pub(crate) fn mark_delete(&self) -> Position {
+        self.state.mark_delete()
+    }
+
+    /// Whether a message of this version is in the backlog that `stats` counts. A message that can't
+    /// be counted may be.
+    pub(crate) async fn is_behind_in(&self, lake: &Lake, version: u64, entry: Entry) -> bool {
+        has_backlog_in(lake, &self.state, version, entry)
+            .await
+            .unwrap_or(true)
+    }
+}
+
+/// All subscriptions, for a round that must overlook none. It writes to prove that a cursor is absent.
+pub(crate) async fn confirmed_subscriptions(
     lake: &Lake,
     table: &OpenedTable,
-) -> Result<Option<(Position, SubscriptionName)>, CoreError> {
+) -> Result<Vec<SubscriptionProgress>, CoreError> {
     let names = all_names(lake).await?;
     let failed = |error: CoreError| lake.cannot("maintain", error.to_string());
-    let mut marks = Vec::new();
+    let mut subscriptions = Vec::new();
     for (name, is_registered) in names {
         let object = cursor_object(lake, &name);
         let cursor = object.read_or_fence(SubscriptionState::deleted(Default::default()));
         let Some(cursor) = lake.store().unless_full(cursor).await else {
             // The store is full, and the cursor is unknown. So retention must keep everything.
-            return Ok(Some((Position::default(), name)));
+            return Ok(vec![SubscriptionProgress::unknown(name)]);
         };
         let (mut cursor, _) = cursor.map_err(failed)?;
         // The subscription was deleted, or a consumer failed while creating it.
@@ -70,45 +114,26 @@ pub(crate) async fn slowest_subscription(
         take_from_members(lake, &name, &mut cursor.state)
             .await
             .map_err(failed)?;
-        let mark = mark_in_table(lake, &name, &cursor.state, table).await?;
-        marks.push((mark, name));
+        subscriptions.push(SubscriptionProgress::new(lake, name, cursor.state, table).await?);
     }
-
-    // A position in a snapshot counts as furthest behind, since a snapshot needs the rows of all
-    // earlier versions.
-    Ok(marks
-        .into_iter()
-        .min_by_key(|(mark, _)| (!mark.is_in_snapshot(), *mark)))
+    Ok(subscriptions)
 }
 
-/// The mark-delete position of each subscription that one listing shows. Unlike
-/// [`slowest_subscription`], it writes nothing.
-pub(crate) async fn mark_delete_positions(
+/// The subscriptions that one listing shows. Unlike [`confirmed_subscriptions`], it writes nothing.
+pub(crate) async fn listed_subscriptions(
     lake: &Lake,
     table: &OpenedTable,
-) -> Result<Vec<(SubscriptionName, Position)>, CoreError> {
-    let mut marks = Vec::new();
+) -> Result<Vec<SubscriptionProgress>, CoreError> {
+    let mut subscriptions = Vec::new();
     for name in listed_names(lake).await?.into_keys() {
         match read(lake, &name).await {
-            Ok(saved) if !saved.state.slots.is_empty() => {
-                let mark = mark_in_table(lake, &name, &saved.state, table).await?;
-                marks.push((name, mark));
+            Ok(saved) if saved.holder.is_some() || !saved.state.slots.is_empty() => {
+                subscriptions
+                    .push(SubscriptionProgress::new(lake, name, saved.state, table).await?);
             }
             Ok(_) | Err(CoreError::Missing { .. }) => {}
             Err(error) => return Err(error),
         }
     }
-    Ok(marks)
-}
-
-/// The position before which a subscription needs nothing. One that is being created, or that
-/// belongs to an earlier table or history, may start at version 0.
-async fn mark_in_table(
-    lake: &Lake,
-    name: &SubscriptionName,
-    state: &SubscriptionState,
-    table: &OpenedTable,
-) -> Result<Position, CoreError> {
-    let corrected = corrected_state(lake, name, state, Some(table)).await?;
-    Ok(corrected.as_ref().unwrap_or(state).mark_delete())
+    Ok(subscriptions)
 }

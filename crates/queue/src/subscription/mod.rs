@@ -57,6 +57,7 @@ use std::time::Duration;
 
 use crate::consume::options::ConsumerOptions;
 pub(crate) use crate::subscription_spec::SubscriptionType;
+pub(super) use backlog::count_messages;
 pub(crate) use binding::StoredSubscription;
 pub use consumer::{Activity, SubscriptionHandle, WaitReason};
 pub(crate) use consumer::{
@@ -66,7 +67,7 @@ pub(crate) use cursor::FailureKind;
 pub use delivery::{CloseReason, Delivery};
 pub(crate) use directory::list_subscriptions;
 pub(crate) use manage::{delete_subscription, seek_position, seek_snapshot, seek_subscription};
-pub(super) use marks::{mark_delete_positions, slowest_subscription};
+pub(super) use marks::{SubscriptionProgress, confirmed_subscriptions, listed_subscriptions};
 pub use messages::Messages;
 pub use stats::SubscriptionStats;
 pub(crate) use stats::{SubscriptionMonitor, subscription_stats};

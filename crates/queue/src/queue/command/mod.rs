@@ -22,7 +22,7 @@ pub use crate::consume::options::ConsumerOptions as ConsumerSettings;
 pub use crate::log::ranges::{RANGE_BYTES, ranges_of};
 pub use crate::produce::batcher::Batcher;
 pub use crate::produce::options::ProducerOptions as ProducerSettings;
-pub use crate::retention::preview::RoundPreview;
+pub use crate::retention::preview::{RoundEffects, RoundPreview};
 pub use crate::storage::allow_wide_windows;
 pub use crate::subscription::SubscriptionOptions as SubscriptionSettings;
 pub use crate::table::checkpoint::CheckpointCost;

@@ -10,7 +10,7 @@ use crate::log::lake::{Discovery, Lake};
 use crate::produce::preload::{PreloadOptions, Preloaded, Writers, preload};
 use crate::queue::preflight::{Preflights, SharedPreflight};
 use crate::queue::{Error, Queue};
-use crate::retention::preview::{RoundPreview, preview};
+use crate::retention::preview::{RoundEffects, RoundPreview, preview};
 use crate::retention::{self, Maintained, RetentionOptions};
 use crate::storage::{self, Prefix, Requests, Store};
 use crate::table::checkpoint::{self, CheckpointOptions};
@@ -106,6 +106,14 @@ impl Queue {
         &'a self,
         options: &'a RetentionOptions,
     ) -> BoxFuture<'a, Result<RoundPreview, Error>> {
+        Box::pin(async move { Ok(self.round_effects(options).await?.preview) })
+    }
+
+    /// Like [`Self::preview_round`], with the round's effects on small files and on the log.
+    pub fn round_effects<'a>(
+        &'a self,
+        options: &'a RetentionOptions,
+    ) -> BoxFuture<'a, Result<RoundEffects, Error>> {
         Box::pin(async move { Ok(preview(&self.lake, options).await?) })
     }
 

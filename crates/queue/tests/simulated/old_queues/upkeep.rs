@@ -100,3 +100,62 @@ async fn a_round_replaces_a_checkpoint_that_is_damaged_where_opening_does_not_re
     table.round().await;
     assert_ne!(table.get(&key), damaged);
 }
+
+#[s3mq_testkit::test]
+async fn a_preview_counts_merged_messages_whose_log_entries_go() {
+    let table = Table::default();
+    let queue = table.queue().await;
+    table.send("old").await;
+    table.round().await;
+    advance(2 * HOUR).await;
+    table.send("young").await;
+    let merging = RetentionOptions {
+        retention: 9 * HOUR,
+        compact: true,
+        ..an_hour()
+    };
+    queue.maintain(&merging).await.unwrap();
+
+    let effects = queue.round_effects(&an_hour()).await.unwrap();
+
+    assert_eq!(effects.preview.expired.messages, 0);
+    assert_eq!(effects.cleaned_messages, 1);
+}
+
+#[s3mq_testkit::test]
+async fn a_subscription_without_a_backlog_holds_no_message_back() {
+    let table = Table::default();
+    let queue = table.queue().await;
+    let producer = table.commit_each(queue.producer(), 1).await;
+    let mut subscription = queue.subscription("billing").open().await.unwrap();
+    subscription
+        .receive_timeout(SECOND)
+        .await
+        .unwrap()
+        .unwrap()
+        .ack();
+    subscription.close().await.unwrap();
+    // The end of the stream is all that the subscription hasn't read.
+    producer.close().await.unwrap();
+    advance(2 * HOUR).await;
+    let options = RetentionOptions {
+        keep_unacknowledged: true,
+        ..an_hour()
+    };
+
+    let preview = queue.preview_round(&options).await.unwrap();
+    let round = queue.maintain(&options).await.unwrap();
+
+    assert_eq!(
+        queue
+            .monitor("billing")
+            .unwrap()
+            .stats()
+            .await
+            .unwrap()
+            .backlog,
+        0
+    );
+    assert_eq!(preview.subscriptions_behind, []);
+    assert_eq!(round.expired_files, 1);
+}

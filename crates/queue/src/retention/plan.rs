@@ -1,0 +1,41 @@
+//! What a round does to the table. A round carries its plan out, and a preview describes it.
+//!
+//! The log's cut isn't in the plan, since a long log is cut while it is being listed. A preview runs
+//! the same listing without its writes (`log_cleanup`).
+
+use super::age::{self, ByAge};
+use super::cutoffs::Cutoffs;
+use super::{RetentionOptions, compaction};
+use crate::error::CoreError;
+use crate::log::entry::LiveFile;
+use crate::log::lake::Lake;
+
+pub(super) struct RoundPlan<'a> {
+    /// The files that leave the table, the oldest first.
+    pub expired: Vec<&'a LiveFile>,
+    pub kept: Vec<&'a LiveFile>,
+    /// The groups of kept files that are compacted, each by one commit.
+    pub merges: Vec<Vec<&'a LiveFile>>,
+}
+
+impl<'a> RoundPlan<'a> {
+    /// Plans for the `files` of a `version`, which are sorted with the oldest first. Writes nothing.
+    pub(super) async fn new(
+        lake: &Lake,
+        version: u64,
+        files: &'a [LiveFile],
+        cutoffs: &Cutoffs,
+        options: &RetentionOptions,
+    ) -> Result<Self, CoreError> {
+        let ByAge { expired, kept } = age::split(lake, files, cutoffs.messages_ms).await?;
+        let mut merges = Vec::new();
+        if options.compact {
+            merges = compaction::plan_merges(lake, version, &kept, options.files_a_commit).await?;
+        }
+        Ok(Self {
+            expired,
+            kept,
+            merges,
+        })
+    }
+}
