@@ -282,7 +282,7 @@ pub async fn connect_for(
     let preflight_store = connect_for_preflight(&config, create_bucket).await?;
     let is_versioned = check_store(needs, &preflight_store, prefix, report).await?;
     if is_versioned {
-        eprint_warning(&lifecycle_advice(&config.bucket, prefix));
+        eprint_warning(&lifecycle_advice(&preflight_store, prefix).await);
     }
 
     let store = connect_store(config).await?;
@@ -313,7 +313,7 @@ impl UncheckedStore {
         let preflight = async move {
             let is_versioned = check_objects(needs, &preflight_store, &prefix).await?;
             if is_versioned {
-                eprint_warning(&lifecycle_advice(&learner.config().bucket, &prefix));
+                eprint_warning(&lifecycle_advice(&preflight_store, &prefix).await);
             }
             learner.learn_from(&preflight_store);
             Ok(())
@@ -349,18 +349,34 @@ async fn connect_for_preflight(
     Ok(preflight_store)
 }
 
-/// Says which lifecycle rules free the space below `prefix` in a versioned bucket. A cursor gets a
-/// rule of its own, since it is overwritten every second.
-fn lifecycle_advice(bucket: &str, prefix: &Prefix) -> String {
+/// The warning for a versioned bucket. It has lifecycle rules only for a queue of s3mq's own, since
+/// they destroy the old versions of everything below their prefix.
+async fn lifecycle_advice(store: &Store, prefix: &Prefix) -> String {
+    let problem = "the bucket is versioned, so what s3mq deletes or overwrites stays, is paid for, \
+                   and slows the store down";
+    if let Ok(queue) = s3mq_queue::Queue::at(store, prefix.clone())
+        && queue.is_created_by_s3mq().await.unwrap_or(false)
+    {
+        return format!(
+            "{problem}; {}",
+            lifecycle_rules(&store.config().bucket, prefix)
+        );
+    }
+    format!(
+        "{problem}; use a bucket without versioning, or run `s3mq check --prefix` with the path of \
+         an existing queue to get lifecycle rules for it"
+    )
+}
+
+/// A cursor gets a rule of its own, since it is overwritten every second.
+fn lifecycle_rules(bucket: &str, prefix: &Prefix) -> String {
     let table = quoted(&format!("{prefix}/")).into_owned();
     let state = quoted(&format!("{prefix}/_s3mq/")).into_owned();
     format!(
-        "the bucket is versioned, so what s3mq deletes or overwrites stays, is paid for, and slows \
-         the store down; add lifecycle rules with NoncurrentVersionExpiration and \
-         ExpiredObjectDeleteMarker, after which a deleted message or queue can be recovered for \
-         only 7 days (MinIO: mc ilm rule add --prefix {table} --noncurrent-expire-days 7 \
-         --expire-delete-marker ALIAS/{bucket}; mc ilm rule add --prefix {state} \
-         --noncurrent-expire-newer 1 ALIAS/{bucket})"
+        "add lifecycle rules with NoncurrentVersionExpiration and ExpiredObjectDeleteMarker, after \
+         which a deleted message or queue can be recovered for only 7 days (MinIO: mc ilm rule add \
+         --prefix {table} --noncurrent-expire-days 7 --expire-delete-marker ALIAS/{bucket}; mc ilm \
+         rule add --prefix {state} --noncurrent-expire-newer 1 ALIAS/{bucket})"
     )
 }
 

@@ -357,6 +357,18 @@ async fn what_stays_behind_in_a_versioned_bucket_is_said() {
         .await
         .unwrap();
     assert!(!versions.delete_markers().is_empty() && !versions.versions().is_empty());
+
+    let in_bucket = |arguments: &str| {
+        run(
+            s3mq_on(&store, arguments).env("MINIO_S3_BUCKET", &bucket),
+            0,
+        )
+    };
+    in_bucket("producer --lake-path finance/queue --rate 10 --messages 1");
+    for (prefix, has_rule) in [("finance", false), ("finance/queue", true)] {
+        let warning = in_bucket(&format!("check --round-trips 1 --prefix {prefix}"));
+        assert_eq!(warning.contains("ilm rule add"), has_rule, "{warning}");
+    }
 }
 
 /// A lease that is held for a second at a time.

@@ -13,7 +13,9 @@ use crate::queue::{Error, Queue};
 use crate::retention::preview::{RoundEffects, RoundPreview, preview};
 use crate::retention::{self, Maintained, RetentionOptions};
 use crate::storage::{self, Prefix, Requests, Store};
+use crate::table::access::is_created_by_s3mq;
 use crate::table::checkpoint::{self, CheckpointOptions};
+use crate::table::open::open_if_there;
 use crate::table::summary::{QueueSummary, summarize};
 use crate::table::{bench_lock, clean, ownership};
 
@@ -99,6 +101,14 @@ impl Queue {
 
     pub async fn maintain(&self, options: &RetentionOptions) -> Result<Maintained, Error> {
         Ok(retention::maintain(&self.lake, options).await?)
+    }
+
+    /// Whether the path has a table that s3mq has created, which it does only where nothing else is.
+    pub fn is_created_by_s3mq(&self) -> BoxFuture<'_, Result<bool, Error>> {
+        Box::pin(async move {
+            let table = open_if_there(&self.lake).await?;
+            Ok(table.is_some_and(|table| is_created_by_s3mq(&table.metadata)))
+        })
     }
 
     /// What [`Self::maintain`] would expire. Writes nothing.
