@@ -420,3 +420,24 @@ fn lines_with_keys_are_not_taken_for_csv() {
     let store = Store::start();
     send(&store, "-K ,", "ann,paid\nbob,\"oops\n").exits(0);
 }
+
+#[test]
+fn a_producer_warns_before_it_adds_test_messages_to_a_real_queue() {
+    let store = Store::start();
+    send_bytes(&store, "", b"order\n");
+
+    for (path, warns) in [("t", true), ("new", false)] {
+        let producer = store
+            .s3mq(&format!(
+                "producer --lake-path {path} --rate 10 --messages 1"
+            ))
+            .run();
+
+        let stderr = &producer.exits(0).stderr;
+        assert_eq!(
+            stderr.contains("not created for test messages"),
+            warns,
+            "{stderr}"
+        );
+    }
+}

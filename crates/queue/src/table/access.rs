@@ -59,6 +59,14 @@ pub(crate) fn is_created_by_s3mq(metadata: &Metadata) -> bool {
     creator.is_some_and(|creator| creator.starts_with("s3mq/")) || is_of_an_older_build(metadata)
 }
 
+/// Whether the table has the property that marks it as made for test messages.
+pub(crate) fn is_for_test_messages(metadata: &Metadata) -> bool {
+    metadata
+        .configuration
+        .get(TEST_MESSAGES)
+        .is_some_and(|value| value == "true")
+}
+
 /// Who created the table, according to its `metaData`.
 pub(crate) fn creator_of(metadata: &Metadata) -> Creator {
     if is_created_by_s3mq(metadata) {

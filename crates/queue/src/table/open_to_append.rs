@@ -4,7 +4,7 @@
 use futures::future::BoxFuture;
 use s3mq_rows::Schema;
 
-use super::access::{Access, check_columns};
+use super::access::{Access, check_columns, is_for_test_messages};
 use super::create::{NewTable, create_if_absent};
 use super::open::{OpenedTable, open};
 use super::ownership::{IfForeign, check_writable};
@@ -29,6 +29,7 @@ pub(crate) fn open_for_bytes<'a>(
         Access::Write.check(lake, Some(&opened.protocol), Some(&opened.metadata))?;
         check_writable(lake, &opened.protocol, &opened.metadata, if_foreign).await?;
         check_columns(lake, &opened.metadata, columns)?;
+        warn_of_real_queue(lake, &opened);
         Ok(opened)
     })
 }
@@ -53,6 +54,18 @@ pub(crate) fn open_for_rows<'a>(
         access.check(lake, Some(&opened.protocol), Some(&opened.metadata))?;
         check_key(&opened.metadata, key).map_err(|reason| access.refused(lake, reason))?;
         check_writable(lake, &opened.protocol, &opened.metadata, if_foreign).await?;
+        warn_of_real_queue(lake, &opened);
         Ok(opened)
     })
+}
+
+/// Warns if test messages are about to go to a table that wasn't created for them.
+fn warn_of_real_queue(lake: &Lake, table: &OpenedTable) {
+    if lake.is_for_tests && !is_for_test_messages(&table.metadata) {
+        tracing::warn!(
+            "{} was not created for test messages, and its consumers will receive them; if it has \
+             real messages, interrupt this command and use another path",
+            lake.describe()
+        );
+    }
 }

@@ -7,12 +7,11 @@ use crate::consume::follower::{FileSelection, LogEvent};
 use crate::consume::options::{ConsumerOptions, Start};
 use crate::consume::received::Received;
 use crate::error::CoreError;
-use crate::log::entry::Metadata;
 use crate::log::lake::Lake;
 use crate::queue::producer_builder::DEFAULT_PRODUCER_ID;
 use crate::queue::{Error, Queue};
 use crate::storage::MAX_SKEW_MS;
-use crate::table::access::TEST_MESSAGES;
+use crate::table::access::is_for_test_messages;
 use crate::table::identity::metadata_of_broken_log;
 use crate::table::open::{OpenedTable, open_if_there};
 use crate::table::ownership::is_deleted;
@@ -41,7 +40,8 @@ impl Queue {
                         || matches!(error, CoreError::Unsupported { .. }) =>
                 {
                     let metadata = metadata_of_broken_log(lake).await?;
-                    return Ok(metadata.as_ref().is_some_and(is_marked) || is_deleted(lake).await?);
+                    return Ok(metadata.as_ref().is_some_and(is_for_test_messages)
+                        || is_deleted(lake).await?);
                 }
                 Err(error) => return Err(error.into()),
             };
@@ -49,12 +49,12 @@ impl Queue {
             if table.snapshot.is_none() {
                 // delta-rs's kernel can't read this table's transactions or files, so the table
                 // property is the only evidence.
-                return Ok(is_marked(&table.metadata));
+                return Ok(is_for_test_messages(&table.metadata));
             }
             if has_producer(lake, Some(table.version), DEFAULT_PRODUCER_ID).await? {
                 return Ok(false);
             }
-            if is_marked(&table.metadata) {
+            if is_for_test_messages(&table.metadata) {
                 return Ok(true);
             }
             Ok(has_only_due_times(&self.lake, &table, read_stamp).await?)
@@ -67,14 +67,6 @@ impl Queue {
             Ok(has_producer(&self.lake.keeping_log(), None, DEFAULT_PRODUCER_ID).await?)
         })
     }
-}
-
-/// Whether the table has the property that marks it as made for test messages.
-fn is_marked(metadata: &Metadata) -> bool {
-    metadata
-        .configuration
-        .get(TEST_MESSAGES)
-        .is_some_and(|value| value == "true")
 }
 
 /// Recognizes the tables of benches before 0.1.5, which set no table property. Such a table has
