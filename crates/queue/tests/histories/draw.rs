@@ -29,11 +29,12 @@ enum Feature {
     Backup,
     LowThresholds,
     Weeks,
+    ListingGaps,
 }
 
 /// The share of the histories that have each feature. A feature is rare if it is slow to simulate,
 /// or if it excuses the queue from many promises.
-const FEATURES: [(Feature, f64); 16] = [
+const FEATURES: [(Feature, f64); 17] = [
     (Feature::GroupCommit, 0.4),
     (Feature::BusyProducers, 0.06),
     (Feature::Distance, 0.5),
@@ -50,6 +51,7 @@ const FEATURES: [(Feature, f64); 16] = [
     (Feature::Backup, 0.2),
     (Feature::LowThresholds, 0.5),
     (Feature::Weeks, 0.25),
+    (Feature::ListingGaps, 0.25),
 ];
 
 pub(crate) fn history(seed: u64) -> History {
@@ -65,6 +67,9 @@ pub(crate) fn history(seed: u64) -> History {
         processes: draw.processes(),
         ..History::default()
     };
+    if draw.has(Feature::ListingGaps) {
+        history.log_listing_time = draw.time(20..200);
+    }
     if draw.has(Feature::Expiry) {
         history.retention = 10 * SECOND;
     }

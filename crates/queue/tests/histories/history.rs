@@ -30,6 +30,8 @@ pub(crate) struct History {
     pub checkpoint_interval: Option<u64>,
     /// Whether a few dozen versions make a long log.
     pub has_low_thresholds: bool,
+    /// How long a listing of the log takes, which may lack the commits of that time.
+    pub log_listing_time: Duration,
     pub processes: Vec<Process>,
 }
 
@@ -261,6 +263,7 @@ impl Default for History {
             keeps_unacknowledged: false,
             checkpoint_interval: Some(100),
             has_low_thresholds: false,
+            log_listing_time: Duration::ZERO,
             processes: Vec::new(),
         }
     }

@@ -1,22 +1,31 @@
-//! Makes listings leave out keys that exist, as a MinIO cluster does while a key is overwritten.
+//! Makes listings leave out keys that exist, as a MinIO cluster does while a key is overwritten, and
+//! as any MinIO does with a key that is created while a large directory is being read.
+//!
 //! The answer's XML is edited, so that this also works in front of another store.
 
 use std::collections::HashMap;
 use std::ops::Range;
 
-use http::header::{CONTENT_LENGTH, IF_MATCH, IF_NONE_MATCH};
+use http::header::{ACCEPT_ENCODING, AUTHORIZATION, CONTENT_LENGTH, IF_MATCH, IF_NONE_MATCH};
 use http::{HeaderMap, Response};
 use http_body_util::BodyExt;
 use parking_lot::Mutex;
 use percent_encoding::percent_decode_str;
 use s3s::{Body, HttpError, HttpResponse};
+use tokio::time::Instant;
 
 use super::rules::Omission;
 use crate::listing::NameEncoding;
 
-/// For each key that was written through this server: whether the last PUT replaced an object.
+#[derive(Clone, Copy, Debug)]
+struct LastPut {
+    has_replaced: bool,
+    ended: Instant,
+}
+
+/// The last PUT of each key that was written through this server.
 #[derive(Debug, Default)]
-pub(super) struct Writes(Mutex<HashMap<String, bool>>);
+pub(super) struct Writes(Mutex<HashMap<String, LastPut>>);
 
 impl Writes {
     /// Infers from a PUT's conditional headers whether it overwrites an object if it succeeds;
@@ -36,11 +45,28 @@ impl Writes {
     pub(super) fn note(&self, key: &str, replaces: Option<bool>) {
         let mut keys = self.0.lock();
         let replaces = replaces.unwrap_or_else(|| keys.contains_key(key));
-        keys.insert(key.to_owned(), replaces);
+        keys.insert(
+            key.to_owned(),
+            LastPut {
+                has_replaced: replaces,
+                ended: Instant::now(),
+            },
+        );
     }
 
-    fn is_overwritten(&self, key: &str) -> bool {
-        self.0.lock().get(key) == Some(&true)
+    fn last_put(&self, key: &str) -> Option<LastPut> {
+        self.0.lock().get(key).copied()
+    }
+}
+
+/// Keeps a store behind the proxy from compressing its listing, which couldn't be edited then. A
+/// header that the client has signed must stay.
+pub(super) fn ask_for_plain_xml(headers: &mut HeaderMap) {
+    let signature = headers
+        .get(AUTHORIZATION)
+        .and_then(|value| value.to_str().ok());
+    if signature.is_none_or(|text| !text.contains(ACCEPT_ENCODING.as_str())) {
+        headers.remove(ACCEPT_ENCODING);
     }
 }
 
@@ -51,13 +77,14 @@ impl Omission {
         &self,
         answer: HttpResponse,
         nth: u64,
+        began: Instant,
         writes: Option<&Writes>,
     ) -> Result<(HttpResponse, bool), HttpError> {
         let (mut head, body) = answer.into_parts();
         let body = body.collect().await.map_err(HttpError::new)?.to_bytes();
         let shorter = str::from_utf8(&body)
             .ok()
-            .and_then(|xml| self.without(xml, nth, writes));
+            .and_then(|xml| self.without(xml, nth, began, writes));
         let has_omitted = shorter.is_some();
         let body = shorter.map_or(body, Into::into);
         head.headers.insert(CONTENT_LENGTH, body.len().into());
@@ -65,17 +92,27 @@ impl Omission {
     }
 
     /// Whether the rule may omit this key or common prefix.
-    fn may_omit(&self, name: &str, writes: Option<&Writes>) -> bool {
+    fn may_omit(&self, name: &str, began: Instant, writes: Option<&Writes>) -> bool {
         if let Some(pattern) = &self.listed
             && !pattern.matches(name)
         {
             return false;
         }
-        !self.overwritten || writes.is_some_and(|writes| writes.is_overwritten(name))
+        let put = writes.and_then(|writes| writes.last_put(name));
+        if self.delay_ms.is_some() && put.is_none_or(|put| put.ended <= began) {
+            return false;
+        }
+        !self.overwritten || put.is_some_and(|put| put.has_replaced)
     }
 
     /// The listing without the omitted entries; `None` if it has none that may be omitted.
-    fn without(&self, xml: &str, nth: u64, writes: Option<&Writes>) -> Option<String> {
+    fn without(
+        &self,
+        xml: &str,
+        nth: u64,
+        began: Instant,
+        writes: Option<&Writes>,
+    ) -> Option<String> {
         let encoding = match text_of(xml, "EncodingType") {
             Some("url") => NameEncoding::Url,
             _ => NameEncoding::Plain,
@@ -86,7 +123,7 @@ impl Omission {
             let entry = &xml[range.clone()];
             let name = text_of(entry, "Key").or_else(|| text_of(entry, "Prefix"));
             if let Some(name) = name
-                && self.may_omit(&decoded(name, encoding), writes)
+                && self.may_omit(&decoded(name, encoding), began, writes)
             {
                 omitted.push(range);
             }

@@ -113,7 +113,7 @@ impl Plan {
     }
 
     /// Serves a request with the handler `work`. Records a successful PUT if an `omit` rule needs
-    /// to know which keys were overwritten.
+    /// to know how or when keys were written.
     async fn noting_writes<F>(
         &self,
         key: &str,
@@ -191,9 +191,14 @@ impl Plan {
                 work(request).await
             }
             Action::Omit(omission) => {
+                listings::ask_for_plain_xml(request.headers_mut());
+                let began = tokio::time::Instant::now();
+                if let Some(delay_ms) = omission.delay_ms {
+                    tokio::time::sleep(Duration::from_millis(delay_ms.0)).await;
+                }
                 let answer = work(request).await?;
                 let (answer, has_omitted) = omission
-                    .apply(answer, hit.nth, self.writes.as_ref())
+                    .apply(answer, hit.nth, began, self.writes.as_ref())
                     .await?;
                 if has_omitted {
                     self.log(hit, summary);

@@ -94,7 +94,7 @@ impl Plan {
             let seed = faults.seed.wrapping_add((index as u64) << 32);
             states.push(RuleState::new(rule, seed));
             if let Action::Omit(omission) = &rule.action
-                && omission.overwritten
+                && (omission.overwritten || omission.delay_ms.is_some())
             {
                 writes = Some(Writes::default());
             }

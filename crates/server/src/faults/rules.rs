@@ -123,6 +123,8 @@ pub(super) struct Omission {
     /// Whether to leave out only keys whose last PUT replaced an object.
     #[serde(default)]
     pub(super) overwritten: bool,
+    /// How long the listing takes. Only the keys that are written meanwhile are left out.
+    pub(super) delay_ms: Option<Bounded<1, MAX_DELAY_MS>>,
     /// The maximum number of keys to omit from one listing.
     pub(super) keys: Option<Bounded<1, 1_000>>,
 }

@@ -246,7 +246,7 @@ async fn a_condition_can_be_ignored() {
 }
 
 /// The keys and common prefixes of a listing.
-async fn listed(s: &TestServer, delimiter: &str) -> String {
+pub(super) async fn listed(s: &TestServer, delimiter: &str) -> String {
     let list = s
         .sdk
         .list_objects_v2()

@@ -56,11 +56,18 @@ impl<L: Ledger> HttpService for Connection<L> {
         let is_put = request.method == Method::PUT;
         let table_when_sent = self.bucket.lock().ledger.table();
 
-        let delay = if is_put {
+        let mut delay = if is_put {
             self.bucket.lock().put_delay
         } else {
             self.bucket.lock().other_delay
         };
+        if request
+            .uri
+            .query()
+            .is_some_and(|query| query.contains("_delta_log"))
+        {
+            delay += self.bucket.lock().log_listing_time;
+        }
         let one_way = *self.round_trip.lock() / 2;
         tokio::time::sleep(one_way + delay).await;
 

@@ -83,6 +83,8 @@ pub struct Bucket<L = ()> {
     /// Whether to imitate a MinIO cluster, whose listings and GETs sometimes miss a key that was
     /// just overwritten.
     pub is_a_cluster: bool,
+    /// How long a listing of a log takes. As on MinIO, it may lack the keys that are written meanwhile.
+    pub log_listing_time: Duration,
     /// `(text, count)`: keys that contain `text` are omitted from the next `count` listings that
     /// should include them.
     pub unlisted: (&'static str, u32),
@@ -253,6 +255,11 @@ impl<L: Ledger> Bucket<L> {
         self.is_a_cluster && was_just_overwritten && random::fraction() < 0.3
     }
 
+    fn is_too_new_to_list(&self, prefix: &str, object: &Object) -> bool {
+        let age = Duration::from_millis(self.now_ms.abs_diff(object.written_ms));
+        prefix.contains("_delta_log") && age < self.log_listing_time && random::fraction() < 0.5
+    }
+
     /// Whether a GET is answered with 404 although the key exists. Random misses are more than
     /// three seconds apart, so that a prompt retry finds the key.
     fn hides(&mut self, key: &str) -> bool {
@@ -396,7 +403,7 @@ impl<L: Ledger> Bucket<L> {
             }
             if wrong_listings > 0 && key.contains(unlisted_text) {
                 has_left_out = true;
-            } else if !self.seems_missing(object) {
+            } else if !self.seems_missing(object) && !self.is_too_new_to_list(prefix, object) {
                 contents += &listing_entry(key, object);
             }
         }

@@ -54,6 +54,7 @@ pub(crate) fn run(history: &History) -> Record {
         backups: RefCell::default(),
         writers_left: Cell::new(roles.filter(|role| role.is_brief_writer()).count()),
     });
+    world.bucket.lock().log_listing_time = history.log_listing_time;
     s3mq_testkit::run_seeded(history.seed, async {
         let _recording = warnings::record_in(&world.bucket);
         if history.has_low_thresholds {

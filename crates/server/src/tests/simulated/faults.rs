@@ -8,7 +8,7 @@ use tokio::time::{sleep, timeout};
 
 use super::{HOUR, connect, stopwatch};
 use crate::Faults;
-use crate::tests::faults::{counts, with_rules};
+use crate::tests::faults::{counts, listed, with_rules};
 use crate::tests::{BUCKET, refusal};
 
 #[s3mq_testkit::test]
@@ -132,4 +132,20 @@ async fn a_rule_applies_only_in_its_time_window() {
             "what comes outside its time is no match"
         );
     }
+}
+
+#[s3mq_testkit::test]
+async fn a_slow_listing_omits_only_keys_that_are_written_meanwhile() {
+    let s = with_rules("[[rule]]\naction = 'omit'\ndelay_ms = 100\nkeys = 1").await;
+    s.put("1", "value").await;
+    let writing = async {
+        sleep(Duration::from_millis(50)).await;
+        s.put("2", "value").await;
+        s.put("3", "value").await;
+    };
+
+    let (during, ()) = tokio::join!(listed(&s, ""), writing);
+
+    assert_eq!(during, "1 3");
+    assert_eq!(listed(&s, "").await, "1 2 3");
 }
