@@ -2,6 +2,7 @@
 
 mod backup;
 mod other_client;
+mod preview;
 mod reader;
 mod store;
 mod warnings;
@@ -37,6 +38,7 @@ struct World {
     /// How many producers and maintainers have yet to end, not counting the busy producers.
     writers_left: Cell<usize>,
     backups: RefCell<Vec<backup::QueueCopy>>,
+    round_starts: RefCell<Vec<preview::RoundStart>>,
 }
 
 /// One process's way to the queue. Dropping it ends the process.
@@ -52,6 +54,7 @@ pub(crate) fn run(history: &History) -> Record {
         history: history.clone(),
         bucket: Arc::default(),
         backups: RefCell::default(),
+        round_starts: RefCell::default(),
         writers_left: Cell::new(roles.filter(|role| role.is_brief_writer()).count()),
     });
     world.bucket.lock().log_listing_time = history.log_listing_time;
@@ -86,14 +89,38 @@ async fn run_all(world: &Rc<World>) {
         reader::read(world, MILLISECOND, start).await;
     }
 
-    // The warnings of a restored queue say nothing about the original.
+    // The warnings of a copied queue say nothing about the original.
     let warnings = std::mem::take(&mut world.record().warnings);
     for copy in world.backups.take() {
-        if let Err(problem) = copy.restore_and_use(&world.history).await {
+        if let Err(problem) = copy.restore_and_use(world).await {
             world.fail(format!("a restored queue fails: {problem}"));
         }
     }
+    check_previews(world).await;
     world.record().warnings = warnings;
+}
+
+/// Previews and repeats a few of the history's rounds, which are evenly spread.
+async fn check_previews(world: &World) {
+    const MAX_PREVIEWS: usize = 3;
+    // The cutoffs must lie at least the shortest retention back.
+    sleep(20 * SECOND).await;
+    let has_lost_file = world
+        .record()
+        .messages
+        .values()
+        .any(|one| one.is_in_lost_file);
+    let starts = world.round_starts.take();
+    let step = starts.len().div_ceil(MAX_PREVIEWS).max(1);
+    for start in starts
+        .into_iter()
+        .skip(world.history.seed as usize % step)
+        .step_by(step)
+    {
+        if let Err(problem) = start.check_preview(has_lost_file).await {
+            world.fail(format!("a preview is wrong: {problem}"));
+        }
+    }
 }
 
 async fn run_process(world: Rc<World>, number: usize) {

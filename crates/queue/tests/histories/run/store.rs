@@ -125,7 +125,7 @@ pub(super) fn version_of(table: &str, key: &str) -> Option<u64> {
     name.strip_suffix(".json")?.parse().ok()
 }
 
-fn actions(entry: &[u8], kind: &str) -> Vec<Value> {
+pub(super) fn actions(entry: &[u8], kind: &str) -> Vec<Value> {
     let lines = Deserializer::from_slice(entry).into_iter::<Value>();
     lines
         .filter_map(|line| line.unwrap().get(kind).cloned())
@@ -136,7 +136,7 @@ fn path_of(action: &Value) -> &str {
     action["path"].as_str().unwrap()
 }
 
-fn messages_in(file: &Bytes) -> Vec<Id> {
+pub(super) fn messages_in(file: &Bytes) -> Vec<Id> {
     let reader = ParquetRecordBatchReaderBuilder::try_new(file.clone()).unwrap();
     let mut messages = Vec::new();
     for rows in reader.build().unwrap() {

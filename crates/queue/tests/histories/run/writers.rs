@@ -7,6 +7,7 @@ use s3mq_queue::{Confirmation, Error, QueueProducer};
 use tokio::time::{sleep, timeout};
 
 use super::World;
+use super::preview::RoundStart;
 use super::store::version_of;
 use crate::history::{Bursts, Cron, LARGE_BYTES, Maintainer, Producer};
 use crate::record::{Id, Message, Moment, Round};
@@ -221,6 +222,10 @@ pub(super) async fn maintain(world: &World, round_trip: Duration, plan: &Maintai
         clear_append_only: false,
     };
 
+    world
+        .round_starts
+        .borrow_mut()
+        .push(RoundStart::now(world, &options));
     let began = world.record().note("a round begins");
     let mut round = Box::pin(client.queue.maintain(&options));
     let mut outcome = timeout(plan.killed_after.unwrap_or(PATIENCE), &mut round).await;
