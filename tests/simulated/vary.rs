@@ -226,3 +226,19 @@ fn the_table_sorts_varied_values() {
     let sizes: Vec<_> = first_words.filter(|word| word.ends_with('B')).collect();
     assert_eq!(sizes, ["200B", "1kB", "10kB"]);
 }
+
+#[test]
+fn a_headline_does_not_call_a_missed_assertion_met() {
+    let bench = s3mq(&format!("{BENCH} --vary seed=1,2 --assert max<1ms")).run();
+
+    let verdict = bench.exits(4).verdict();
+    assert!(!verdict.contains("every workload meets"), "{verdict}");
+}
+
+#[test]
+fn a_headline_names_the_limit_that_a_single_rate_misses() {
+    let bench = s3mq("bench --duration 60 --rates 20,40 --quiet --assert 40:max<1ms").run();
+
+    let verdict = bench.exits(4).verdict();
+    assert!(verdict.contains("but misses max < 1 ms at 40"), "{verdict}");
+}

@@ -26,6 +26,11 @@ impl Sweep {
             format!("{verdict}, while {failed_rate} is undecided")
         } else if self.context.assess(failed).has_slow_handlers() {
             format!("{verdict}, but {SLOW_HANDLERS} {failed_rate}")
+        } else if failed.verdict.outcome == Outcome::Sustained
+            && self.context.objective_name(failed) != self.context.objective_name(passed)
+            && let Some(failure) = failure_phrase(failed, &self.context)
+        {
+            format!("{verdict}, but {failure}")
         } else if self.context.limits(passed).is_empty() {
             format!("{verdict}, but not {failed_rate}")
         } else if failed.verdict.outcome != Outcome::Sustained {

@@ -38,11 +38,7 @@ pub(super) fn objective_clause(contests: &[Contest], sweeps: &[Sweep]) -> String
     }
 
     let objective = objective_name(contests, sweeps);
-    let counted: Vec<_> = contests
-        .iter()
-        .filter(|contest| contest.counts_for_mark)
-        .collect();
-    let decisions = counted.iter().map(|contest| contest.decision);
+    let decisions = contests.iter().map(|contest| contest.decision);
     let decision = decisions.min().unwrap_or(Decision::Met);
     if decision == Decision::Met {
         if contests.iter().any(|contest| contest.alternatives > 1) {
@@ -51,14 +47,22 @@ pub(super) fn objective_clause(contests: &[Contest], sweeps: &[Sweep]) -> String
         return format!("every workload meets {objective}");
     }
 
-    let worst: Vec<_> = counted
-        .into_iter()
+    let worst: Vec<_> = contests
+        .iter()
         .filter(|contest| contest.decision == decision)
         .collect();
     let count = distinct(worst.iter().map(|contest| &contest.workload)).len();
     let first = format!("{} at {}/s", worst[0].workload, worst[0].rate.grouped());
     // A run may be undecided for its backlog alone, while the objective's limits clearly hold.
-    let outcome = if decision == Decision::Missed {
+    let misses_limit = worst[0].entrants.iter().any(|&index| {
+        let sweep = &sweeps[index];
+        sweep
+            .step(worst[0].rate)
+            .is_some_and(|step| sweep.context.assess(step).worst_failure().is_some())
+    });
+    let outcome = if decision == Decision::Missed && !misses_limit {
+        "a rate isn't sustained".to_owned()
+    } else if decision == Decision::Missed {
         format!("{objective} is missed")
     } else {
         "the result is still open".to_owned()
