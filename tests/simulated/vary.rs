@@ -242,3 +242,16 @@ fn a_headline_names_the_limit_that_a_single_rate_misses() {
     let verdict = bench.exits(4).verdict();
     assert!(verdict.contains("but misses max < 1 ms at 40"), "{verdict}");
 }
+
+#[test]
+fn no_check_fails_for_lack_of_the_result_of_an_alternative() {
+    let bench = s3mq(&format!(
+        "{BENCH} --commit-interval 50ms,500ms --slo mean<200ms"
+    ))
+    .run();
+    fs::remove_dir_all(bench.exits(0).path("benchmark-results/interval-50ms")).unwrap();
+
+    let verdict = bench.then("report").verdict();
+
+    assert!(!verdict.contains("the check"), "{verdict}");
+}

@@ -9,6 +9,7 @@ use crate::model::groups::loss_cause;
 use crate::model::record::{CommandKind, SweepRecord};
 use crate::model::result::StepReport;
 use crate::model::units::Rate;
+use crate::model::variant::distinct;
 
 /// A check of one run that the exit code depends on.
 #[derive(Clone, Debug)]
@@ -117,6 +118,14 @@ impl Experiment {
             .filter(|sweep| sweep.variant.is_gated())
     }
 
+    /// Whether every planned alternative has a result in a contest. A missing one might have won.
+    fn has_all_runs_of(&self, contest: &Contest) -> bool {
+        let variants = self.gated().map(|planned| &planned.variant);
+        let alternatives =
+            distinct(variants.filter(|variant| variant.workload() == contest.workload));
+        contest.entrants.len() >= alternatives.len()
+    }
+
     /// The contests among the finished runs, in which each variant has its worst repetition.
     fn finished_contests(&self) -> Vec<Contest> {
         let mut sweeps = Vec::new();
@@ -143,7 +152,7 @@ impl Conclusion {
             return;
         }
         let mut failed = experiment.finished_contests();
-        failed.retain(|contest| contest.winner.is_none());
+        failed.retain(|contest| contest.winner.is_none() && experiment.has_all_runs_of(contest));
         self.has_failing_rate |= !failed.is_empty();
 
         for planned in experiment.gated() {
