@@ -255,3 +255,20 @@ fn no_check_fails_for_lack_of_the_result_of_an_alternative() {
 
     assert!(!verdict.contains("the check"), "{verdict}");
 }
+
+#[test]
+fn the_common_summary_shows_the_loss_of_a_deleted_variant() {
+    let bench = s3mq(&format!("{BENCH} --vary seed=1,2")).run();
+    // A record of 0.1.8 notes no loss, so only the summaries have it.
+    let summary = "benchmark-results/summary.csv";
+    let lossy = bench
+        .exits(0)
+        .read(summary)
+        .replacen(",sustained,", ",lossy,", 1);
+    fs::write(bench.path(summary), lossy).unwrap();
+    fs::remove_dir_all(bench.path("benchmark-results/seed-1")).unwrap();
+
+    let verdict = bench.then("report").verdict();
+
+    assert!(verdict.contains("messages were lost"), "{verdict}");
+}

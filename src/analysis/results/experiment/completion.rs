@@ -158,27 +158,37 @@ impl Experiment {
     }
 }
 
-/// Notes the losses that the summary in `directory` shows, for finished runs without a result. The
-/// records of 0.1.8 don't note them.
+/// Notes the losses that the summaries show, for finished runs without a result. The records of
+/// 0.1.8 don't note them. `directory` is that of the record.
 pub(super) fn add_losses_of_summary(
     directory: &Path,
     sweep: &mut SweepRecord,
     results: &[RateResult],
 ) {
-    for run in &mut sweep.runs {
+    for index in 0..sweep.runs.len() {
+        let run = &sweep.runs[index];
         let has_result = results.iter().any(|stored| stored.result.rate == run.rate);
         if run.state == RunState::Finished
             && !has_result
-            && is_lossy_in_summary(directory, run.rate)
+            && is_lossy_in_summary(directory, sweep, run.rate)
         {
-            run.loss
+            sweep.runs[index]
+                .loss
                 .get_or_insert(format!("{SUMMARY} says that the run was lossy"));
         }
     }
 }
 
-fn is_lossy_in_summary(directory: &Path, rate: Rate) -> bool {
-    let rows: Vec<HashMap<String, String>> = read_csv(&directory.join(SUMMARY)).unwrap_or_default();
+/// Looks into the sweep's summary, and into the one above the variants, which outlives a deleted
+/// directory.
+fn is_lossy_in_summary(directory: &Path, sweep: &SweepRecord, rate: Rate) -> bool {
+    let read = |directory: &Path| -> Vec<HashMap<String, String>> {
+        read_csv(&directory.join(SUMMARY)).unwrap_or_default()
+    };
+    let mut rows = read(directory);
+    rows.retain(|row| row.get("variant") == Some(&sweep.variant.to_text()));
+    rows.retain(|row| row.get("repetition") == Some(&sweep.repetition.unwrap_or(1).to_string()));
+    rows.extend(read(&sweep.path_in(directory)));
     rows.iter()
         .filter(|row| row.get("rate") == Some(&rate.to_string()))
         .any(|row| row.get("verdict").is_some_and(|verdict| verdict == "lossy"))

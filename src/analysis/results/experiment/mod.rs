@@ -46,7 +46,7 @@ impl Experiment {
             let path = record.sweeps[index].path_in(directory);
             let sweep = Sweep::load(&path, &record, &record.sweeps[index], upgrade)?;
             let results = sweep.as_ref().map_or(&[][..], |sweep| &sweep.finished);
-            completion::add_losses_of_summary(&path, &mut record.sweeps[index], results);
+            completion::add_losses_of_summary(directory, &mut record.sweeps[index], results);
             sweeps.extend(sweep);
         }
         Ok(Self {
