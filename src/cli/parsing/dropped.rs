@@ -6,10 +6,10 @@ use clap::Arg;
 use super::config_file::FileOptions;
 use super::definition::variable_of;
 use super::given_options::{GivenOptions, option_values};
-use super::options::option_named;
+use super::options::{is_switch, option_named};
 use super::vary::{VARY, split_axis};
 use crate::cli::storage::variable;
-use crate::model::variant::COMMIT_INTERVAL;
+use crate::model::variant::{COMMIT_INTERVAL, VariedOption};
 
 /// The options that a search doesn't take, although a reader might believe that they held.
 const BENCH_OPTIONS: [&str; 3] = ["repeat", "baseline", "fail-on"];
@@ -50,7 +50,7 @@ fn dropped_axis(axis: &str, source: &str, given: &GivenOptions) -> Option<String
         let (_, used) = axes
             .filter_map(|axis| split_axis(axis))
             .find(|(other, _)| option_named(&given.command, other) == Some(option))?;
-        if used == list {
+        if values_of(name, used) == values_of(name, list) {
             return None;
         }
         return Some(format!(
@@ -68,9 +68,18 @@ fn dropped_axis(axis: &str, source: &str, given: &GivenOptions) -> Option<String
     ))
 }
 
+fn values_of(name: &str, list: &str) -> Vec<VariedOption> {
+    list.split(',')
+        .map(|value| VariedOption::new(name, value.trim()))
+        .collect()
+}
+
 fn used_value(option: &Arg, given: &GivenOptions) -> String {
     for own in option_values(&given.matches, &given.command) {
         if own.option == option && !own.values.is_empty() {
+            if is_switch(option) {
+                return format!("the value {}", own.values[0]);
+            }
             return own.flags().join(" ");
         }
     }
