@@ -204,6 +204,22 @@ pub(crate) fn varied_names<'a>(variants: impl IntoIterator<Item = &'a Variant>) 
     distinct(options.map(|option| option.name.as_str()))
 }
 
+/// Sorts items by the values of their variants. Words come first, such as the interval `auto`, in the
+/// order in which they first appear. Numbers follow in rising order.
+pub(crate) fn sort_by_variant<T>(items: &mut [T], variant_of: impl Fn(&T) -> &Variant) {
+    let options = items
+        .iter()
+        .flat_map(|item| variant_of(item).options.clone());
+    let words = distinct(options.filter(|option| option.quantity().is_none()));
+    let rank = |option: &VariedOption| {
+        (
+            option.quantity(),
+            words.iter().position(|word| word == option),
+        )
+    };
+    items.sort_by_cached_key(|item| Vec::from_iter(variant_of(item).options.iter().map(rank)));
+}
+
 /// Each item once, in the order of first appearance.
 pub(crate) fn distinct<T: PartialEq>(items: impl IntoIterator<Item = T>) -> Vec<T> {
     let mut distinct = Vec::new();

@@ -272,3 +272,15 @@ fn the_common_summary_shows_the_loss_of_a_deleted_variant() {
 
     assert!(verdict.contains("messages were lost"), "{verdict}");
 }
+
+#[test]
+fn a_plan_sorts_its_rows_by_the_varied_values() {
+    let plan = s3mq("plan --rate 100 --vary retention=7d,1h,1d").run();
+
+    let lines = plan.exits(0).stdout.lines();
+    let mut values: Vec<_> = lines
+        .filter_map(|line| line.split_whitespace().next())
+        .collect();
+    values.retain(|word| ["7d", "1h", "1d"].contains(word));
+    assert_eq!(values[..3], ["1h", "1d", "7d"]);
+}

@@ -4,27 +4,11 @@ use std::cmp::Reverse;
 
 use crate::analysis::{RateResult, RunContext, Sweep};
 use crate::model::result::{Outcome, StepReport};
-use crate::model::variant::{COMMIT_INTERVAL, VariedOption, distinct};
+use crate::model::variant::sort_by_variant;
 
-/// Puts the runs of each variant next to each other. Numbers are sorted, and other values stay in
-/// the order in which they first appear.
+/// Puts the runs of each variant next to each other.
 pub(crate) fn group_by_variant(runs: &mut [Sweep]) {
-    if runs
-        .iter()
-        .all(|run| run.context.variant.has_only(COMMIT_INTERVAL))
-    {
-        runs.sort_by_key(|run| run.context.interval_ms);
-        return;
-    }
-    let options = distinct(
-        runs.iter()
-            .flat_map(|run| run.context.variant.options.clone()),
-    );
-    let rank = |option: &VariedOption| {
-        let position = options.iter().position(|other| other == option);
-        (option.quantity().unwrap_or(u128::MAX), position)
-    };
-    runs.sort_by_cached_key(|run| Vec::from_iter(run.context.variant.options.iter().map(rank)));
+    sort_by_variant(runs, |run| &run.context.variant);
 }
 
 /// Returns one sweep for each variant, named after that variant. If the bench was repeated, a

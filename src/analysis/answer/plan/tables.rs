@@ -5,7 +5,7 @@ use crate::analysis::answer::table::{Row, Table};
 use crate::cost::{Cheaper, ClusterName};
 use crate::model::amounts::{dollars, dollars_between};
 use crate::model::cost::bill::Bill;
-use crate::model::variant::{GROUP_COMMIT, distinct, varied_names};
+use crate::model::variant::{GROUP_COMMIT, distinct, sort_by_variant, varied_names};
 
 /// The cells of one side.
 #[derive(Default)]
@@ -87,6 +87,7 @@ pub(super) fn of_rates(all: &[PlannedRate]) -> Table {
     );
     let shows_group_commit = group_commits.len() > 1 && !names.contains(&GROUP_COMMIT);
     let mut sorted = all.to_vec();
+    sort_by_variant(&mut sorted, |planned| &planned.plan.variant);
     sorted.sort_by_key(|planned| planned.rate.rate);
 
     let mut rows = Vec::new();
