@@ -47,7 +47,7 @@ pub(super) enum Caveat {
         /// Whether the run failed, and might have passed without the throttling.
         may_explain_failure: bool,
     },
-    /// The hosts' clocks are too uncertain for a limit, by this much.
+    /// The hosts' clocks are too uncertain for a limit. `seconds` is their uncertainty.
     Clocks {
         seconds: f64,
     },

@@ -505,11 +505,14 @@ impl Assertion {
         if limit.figure.unit() != Unit::Seconds || step.verdict.outcome != Outcome::Sustained {
             return false;
         }
+        if limit.allows_range(value - margin, value + margin).is_some() {
+            return false;
+        }
         if self
             .is_surely_met(&step.confidence_intervals, 0.0)
             .is_some()
         {
-            return self.is_undecided(step);
+            return true;
         }
 
         // Both may leave the limit open, so the larger uncertainty counts.
@@ -517,7 +520,7 @@ impl Assertion {
             .bounded_percentile()
             .and_then(|percentile| step.bounds(percentile));
         let noise = bounds.map_or(0.0, |bounds| value - bounds.low_us as f64 / 1e6);
-        margin >= noise && limit.allows_range(value - margin, value + margin).is_none()
+        margin >= noise
     }
 
     /// Whether this is an upper limit on a latency, which a sustained rate might meet if the hosts'

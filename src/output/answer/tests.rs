@@ -754,3 +754,13 @@ fn hashing_is_not_mentioned_for_a_rate_that_passes() {
 
     assert!(!within_limits(&answer).contains("HTTPS"), "{answer}");
 }
+
+#[test]
+fn the_clocks_are_not_blamed_if_a_narrower_interval_would_decide() {
+    let mut step = crate::fixtures::with_p99(120, 150, Some(199));
+    step.fleet = Some(uncertain_fleet(2));
+
+    let assessment = crate::analysis::Assessment::new(&["p99<200ms".parse().unwrap()], &step);
+
+    assert!(assessment.needs_longer_run());
+}

@@ -75,15 +75,13 @@ impl Comparison {
         }
         // A headline names the first failure, which should be a certain one.
         failed.sort_by_key(|test| test.smallest_limit().is_some());
-        self.is_left_open_by_clocks = self.failures.is_empty()
-            && failed
-                .first()
-                .is_some_and(|test| test.smallest_limit().is_some());
+        let has_no_regression = failed.iter().all(|test| test.smallest_limit().is_some());
+        if has_no_regression && self.failures.is_empty() {
+            self.check_commands_finished(after);
+            self.is_left_open_by_clocks = self.failures.is_empty() && !failed.is_empty();
+        }
         for test in failed {
             self.record_failure(test, &tests);
-        }
-        if self.failures.is_empty() {
-            self.check_commands_finished(after);
         }
     }
 
@@ -152,7 +150,11 @@ impl Comparison {
                 }
                 format!("{} changed by {}", limit.figure, percent(ratio))
             }
-            Excess::WithinClocks { smallest_share } => {
+            Excess::WithinClocks {
+                ratio,
+                clock_share,
+                smallest_share,
+            } => {
                 // A limit applies to every rate, so the advised one has to suit them all.
                 let same_limit = tests.iter().filter(|other| other.limit == *limit);
                 let share = same_limit
@@ -160,8 +162,9 @@ impl Comparison {
                     .fold(smallest_share, f64::max);
                 let smallest = Limit { share, ..*limit };
                 self.failures.push(format!(
-                    "{point}: the hosts' clocks leave '{limit}' open; the smallest limit that they \
-                     can resolve is '{smallest}'"
+                    "{point}: the hosts' clocks leave '{limit}' open, since they make the change of {} \
+                     uncertain by ± {:.0} %; the smallest limit that they can resolve is '{smallest}'",
+ percent(ratio), 100.0 * clock_share
                 ));
                 return;
             }
@@ -198,7 +201,7 @@ impl LimitTest {
     /// The share of the smallest limit that the clocks can resolve, if they can't resolve this one.
     fn smallest_limit(&self) -> Option<f64> {
         match self.excess {
-            Excess::WithinClocks { smallest_share } => Some(smallest_share),
+            Excess::WithinClocks { smallest_share, .. } => Some(smallest_share),
             Excess::Measured(_) | Excess::NotSustained => None,
         }
     }
@@ -210,7 +213,11 @@ enum Excess {
     Measured(f64),
     /// The uncertainty of the hosts' clocks could account for the excess. A limit of
     /// `smallest_share` covers both that uncertainty and the measured change.
-    WithinClocks { smallest_share: f64 },
+    WithinClocks {
+        ratio: f64,
+        clock_share: f64,
+        smallest_share: f64,
+    },
     /// New runs fell behind, so they count as exceeding a limit on the cost.
     NotSustained,
 }
@@ -287,6 +294,8 @@ impl Limit {
         let mut excess = if clock_share > 0.0 && ratio < 1.0 + self.share + clock_share {
             let needed = clock_share + (samples.median_ratio() - 1.0).max(0.0);
             Excess::WithinClocks {
+                ratio,
+                clock_share,
                 smallest_share: (100.0 * needed).ceil() / 100.0,
             }
         } else {
