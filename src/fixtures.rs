@@ -64,7 +64,7 @@ pub(crate) fn nothing_measured() -> StepReport {
         faults: Vec::new(),
         bench_pause_seconds: 0.0,
         machine_load: None,
-        worker_loads: Vec::new(),
+        workers: Vec::new(),
         hashing_seconds: None,
         rss_growth: RssGrowth {
             producer: None,

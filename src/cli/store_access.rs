@@ -34,13 +34,18 @@ pub(super) async fn measure_access(
     if !traits.with_header(store.server().as_deref()).has_faults {
         round_trips = floor::measure(store, prefix, stop).await;
     }
+    let mut description = store.config().describe();
     // Wrong settings have already failed the connection.
-    let uploads = UploadSettings::from_env().ok();
+    if let Ok(uploads) = UploadSettings::from_env()
+        && let Some(settings) = uploads.describe()
+    {
+        description += &format!(", {settings}");
+    }
     StoreAccess {
         round_trips,
         is_on_loopback: traits.is_on_loopback,
         unsigned_payload: store.config().unsigned_payload(),
         calls_kms: store.calls_kms(),
-        upload_settings: uploads.and_then(|uploads| uploads.describe()),
+        description,
     }
 }

@@ -66,7 +66,7 @@ impl Launcher for Local {
         let meter = self.meter.lock().await.take();
         let host = HostFacts {
             worker: None,
-            round_trips: self.access.round_trips,
+            access: self.access.clone(),
             cpu: meter.and_then(LoadMeter::stop),
         };
         Ok(RateHosts {

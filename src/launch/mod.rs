@@ -16,8 +16,9 @@ use async_trait::async_trait;
 
 use crate::exit::Failure;
 use crate::model::events::Event;
-use crate::model::hosts::{RateHosts, StoreAccess};
+use crate::model::hosts::{RateHosts, StoreAccess, WorkerSettings};
 use crate::model::record::Record;
+use crate::model::result::TransportKind;
 use crate::model::role::{Instruction, Role};
 use s3mq_clock::Anchor;
 
@@ -39,7 +40,12 @@ pub(crate) trait Launcher: Send + Sync {
         Duration::from_millis(50)
     }
 
-    /// How the hosts that may run roles reach the store.
+    /// The settings of the workers for a `transport`; `None` without a fleet.
+    fn worker_settings(&self, _transport: TransportKind) -> Option<WorkerSettings> {
+        None
+    }
+
+    /// How the hosts that may run producers reach the store.
     fn store_access(&self) -> Vec<&StoreAccess> {
         Vec::new()
     }

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::fleet::FleetReport;
 use super::result::StepReport;
-use crate::system::machine::{CpuUsage, MachineLoad};
+use crate::system::machine::{CpuUsage, Machine, MachineLoad};
 
 /// The idle store's median times for the requests that carry a message.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -33,15 +33,24 @@ pub(crate) struct StoreAccess {
     pub(crate) is_on_loopback: bool,
     pub(crate) unsigned_payload: bool,
     pub(crate) calls_kms: bool,
-    /// The variables for encryption and checksums, in words.
-    pub(crate) upload_settings: Option<String>,
+    /// The store's address and the settings of uploads, in words.
+    pub(crate) description: String,
+}
+
+/// The settings that a fleet's workers bring along. Each different value is listed once.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct WorkerSettings {
+    /// The workers' machines.
+    pub(crate) machines: Vec<Machine>,
+    /// The addresses at which the workers reach the store or Kafka, in words.
+    pub(crate) stores: BTreeSet<String>,
 }
 
 /// What a launcher has measured on one host.
 pub(crate) struct HostFacts {
     /// `None` for the bench's own host.
     pub(crate) worker: Option<String>,
-    pub(crate) round_trips: Option<RoundTrips>,
+    pub(crate) access: StoreAccess,
     pub(crate) cpu: Option<CpuUsage>,
 }
 
@@ -52,13 +61,17 @@ pub(crate) struct RateHosts {
     pub(crate) fleet: Option<FleetReport>,
 }
 
-/// How busy a worker's machine was.
+/// What was measured on a worker that ran a role.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub(crate) struct WorkerLoad {
+pub(crate) struct WorkerReport {
     /// The worker's name.
-    pub(crate) worker: String,
-    #[serde(flatten)]
-    pub(crate) load: MachineLoad,
+    pub(crate) name: String,
+    /// How busy the worker's machine was, if that is known.
+    pub(crate) machine_load: Option<MachineLoad>,
+    /// Like the result's `round_trips_us`, for this worker alone.
+    pub(crate) round_trips_us: Option<u64>,
+    /// Whether the worker reached the measured store without a network.
+    pub(crate) is_on_loopback: bool,
 }
 
 /// The load of a host of either kind.
@@ -124,11 +137,13 @@ impl StepReport {
         if let Some(load) = self.machine_load {
             hosts.push(HostLoad { worker: None, load });
         }
-        for host in &self.worker_loads {
-            hosts.push(HostLoad {
-                worker: Some(&host.worker),
-                load: host.load,
-            });
+        for worker in &self.workers {
+            if let Some(load) = worker.machine_load {
+                hosts.push(HostLoad {
+                    worker: Some(&worker.name),
+                    load,
+                });
+            }
         }
         hosts.retain(|host| condition(host.load));
         hosts

@@ -13,7 +13,7 @@ use strum::IntoStaticStr;
 
 use super::cause::Cause;
 use super::config::RecordStats;
-use super::hosts::WorkerLoad;
+use super::hosts::{WorkerReport, WorkerSettings};
 use crate::measure::{Bounds, LatencySummary};
 use crate::model::bandwidth::{BandwidthLimit, ClientLimit};
 use crate::model::config::{CommitInterval, DeadlineArgs, FlagConflict, MessageArgs, PollPolicy};
@@ -251,6 +251,9 @@ pub(crate) struct RunInfo {
     pub(crate) broker_usd_per_month: Option<f64>,
     /// The machine of the bench. Without a fleet, the roles ran on it.
     pub(crate) machine: Machine,
+    /// What takes the place of `machine` and `store` for a fleet. Older results lack it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) worker_settings: Option<WorkerSettings>,
 }
 
 /// A file whose records were sent as messages, repeatedly.
@@ -496,9 +499,9 @@ pub(crate) struct StepReport {
     /// lack it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) machine_load: Option<MachineLoad>,
-    /// How busy the machine of each worker was. Empty without a fleet, and in older results.
+    /// The load and the round trips of each worker. Empty without a fleet, and in older results.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) worker_loads: Vec<WorkerLoad>,
+    pub(crate) workers: Vec<WorkerReport>,
     /// The processor time that the producers took to hash their uploads, for a signature or a
     /// checksum. `None` unless they hashed files of over 16 KiB, and in older results.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -127,6 +127,7 @@ impl Role {
         };
         let info = &mut role.info;
         info.store.clear();
+        info.worker_settings = None;
         info.store_model = None;
         info.faults = None;
         info.tags.clear();

@@ -88,6 +88,7 @@ pub(crate) fn info_of(flags: &str) -> RunInfo {
         asserted: Vec::new(),
         broker_usd_per_month: None,
         machine: Machine::this(),
+        worker_settings: None,
     }
 }
 

@@ -29,8 +29,18 @@ fn overload_caveat(step: &StepReport, context: &RunContext) -> Option<Caveat> {
     Some(Caveat::BusyMachine {
         hosts: names_of(&hosts),
         cpu_percent: 100.0 * share,
-        may_include_server: !step.has_store() || context.store.is_on_loopback,
+        may_include_server: hosts.iter().any(|host| may_run_server(host, step, context)),
     })
+}
+
+fn may_run_server(host: &HostLoad, step: &StepReport, context: &RunContext) -> bool {
+    match host.worker {
+        Some(name) => step
+            .workers
+            .iter()
+            .any(|worker| worker.name == name && worker.is_on_loopback),
+        None => !step.has_store() || context.store.is_on_loopback,
+    }
 }
 
 /// A caveat if busy processors are the only sign that a host limited a rate.

@@ -309,15 +309,23 @@ fn can_afford_shorter_interval(step: &StepReport, context: &RunContext) -> bool 
     step.verdict.outcome == Outcome::Sustained && !context.assess(step).is_too_expensive()
 }
 
-/// A note if the idle store answered so slowly that it may be in another region.
+/// A note if the idle store answered the farthest host so slowly that it may be in another region.
 fn distant_store_note(step: &StepReport) -> Option<String> {
+    let farthest = step
+        .workers
+        .iter()
+        .max_by_key(|worker| worker.round_trips_us);
+    let round_trips_us = farthest.map_or(step.round_trips_us, |worker| worker.round_trips_us)?;
     // `round_trips_us` is the sum of four round trips.
-    let seconds = step.round_trips_us? as f64 / 4e6;
+    let seconds = round_trips_us as f64 / 4e6;
     if seconds <= DISTANT_ROUND_TRIP_SECONDS {
         return None;
     }
+    let from = farthest.map_or(String::new(), |worker| {
+        format!(" from worker {}", worker.name)
+    });
     Some(format!(
-        "a round trip to the idle store takes {}; \
+        "a round trip{from} to the idle store takes {}; \
          if the store is far away, run the bench in its region",
         latency(seconds)
     ))

@@ -90,9 +90,7 @@ impl RateResult {
 
     pub(crate) fn settings(&self) -> Settings {
         let server = self.result.producer.store_server.clone();
-        let workers = self.result.fleet.iter().flat_map(|fleet| &fleet.hosts);
         Settings {
-            worker_machines: workers.map(|worker| worker.host.machine.clone()).collect(),
             info: self.run.clone(),
             server,
             missing: self.missing.clone(),

@@ -33,8 +33,6 @@ pub(crate) struct Settings {
     pub(crate) info: RunInfo,
     /// The store's `Server` header.
     pub(crate) server: Option<String>,
-    /// The machines of the workers that ran roles; empty without a fleet, and for a planned run.
-    pub(crate) worker_machines: Vec<Machine>,
     pub(crate) missing: MissingFields,
 }
 
@@ -43,7 +41,6 @@ impl Settings {
         Self {
             info: info.clone(),
             server: None,
-            worker_machines: Vec::new(),
             missing: MissingFields::default(),
         }
     }
@@ -56,6 +53,7 @@ impl Settings {
         info.invocation = None;
         // The variant only repeats some of the other settings.
         info.variant = Default::default();
+        let workers = info.worker_settings.take();
         let mut json = serde_json::to_value(info).unwrap_or_default();
 
         if let Some(rows) = &self.info.rows {
@@ -67,9 +65,10 @@ impl Settings {
             json["rows"] = format!("{columns} columns (schema {hash:08x})").into();
         }
 
-        if self.info.workers.is_some() {
-            // The leader's machine has no effect on the figures.
-            json["machine"] = merged_machines(&self.worker_machines);
+        if let Some(workers) = workers {
+            // The leader's machine and its way to the store have no effect on the figures.
+            json["machine"] = merged_machines(&workers.machines);
+            json["store"] = Vec::from_iter(workers.stores).join("; ").into();
         }
 
         let mut settings = BTreeMap::new();
@@ -239,15 +238,17 @@ pub(crate) fn differing_settings(runs: &[Settings], retain: fn(&mut Settings)) -
         .flat_map(|run| run.missing.settings.iter().copied())
         .collect();
     let any_lacks_rounded_warmup = runs.iter().any(|run| run.missing.rounded_warmup);
-    let any_lacks_workers = runs
+    let has_older_fleet = runs
         .iter()
-        .any(|run| run.info.workers.is_some() && run.worker_machines.is_empty());
+        .any(|run| run.info.workers.is_some() && run.info.worker_settings.is_none());
 
     let mut values_by_run = Vec::new();
     for run in runs {
         let mut settings = run.clone();
-        if any_lacks_workers {
-            settings.worker_machines.clear();
+        if has_older_fleet {
+            // Only the leaders can be compared, since the older fleet describes nothing else.
+            settings.info.worker_settings = None;
+            settings.info.unsigned_payload = false;
         }
         if any_lacks_rounded_warmup {
             settings.round_warmup();
@@ -417,5 +418,34 @@ mod tests {
         assert_eq!(differs(&faster, Settings::retain_untuned), ["keys"]);
         faster.missing.settings.push("keys");
         assert!(differs(&faster, Settings::retain_untuned).is_empty());
+    }
+
+    /// A fleet whose leader and workers reach the store at these addresses.
+    fn fleet(leader: &str, workers: Option<&str>) -> Settings {
+        let mut info = info_of("");
+        info.workers = Some(2);
+        info.store = leader.to_owned();
+        info.machine.cpu = leader.to_owned();
+        info.unsigned_payload = workers.is_none();
+        info.worker_settings = workers.map(|store| crate::model::hosts::WorkerSettings {
+            machines: vec![Machine::this()],
+            stores: [store.to_owned()].into(),
+        });
+        Settings::planned(&info)
+    }
+
+    #[test]
+    fn fleets_are_compared_by_their_workers() {
+        for (case, other, expected) in [
+            ("another leader", fleet("laptop", Some("minio")), &[][..]),
+            ("another store", fleet("pod", Some("ceph")), &["store"]),
+            ("an older result", fleet("pod", None), &[]),
+        ] {
+            let runs = [fleet("pod", Some("minio")), other];
+
+            let differing = differing_settings(&runs, Settings::retain_comparable);
+
+            assert_eq!(Vec::from_iter(differing), expected, "{case}");
+        }
     }
 }

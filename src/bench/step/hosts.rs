@@ -2,8 +2,9 @@
 
 use std::collections::HashMap;
 
-use crate::model::hosts::{HostFacts, RateHosts, WorkerLoad};
+use crate::model::hosts::{HostFacts, RateHosts, RoundTrips, StoreAccess, WorkerReport};
 use crate::model::result::StepReport;
+use crate::system::machine::CpuUsage;
 
 pub(super) fn add_hosts(report: &mut StepReport, measured: RateHosts) {
     let RateHosts { hosts, fleet } = measured;
@@ -14,20 +15,41 @@ pub(super) fn add_hosts(report: &mut StepReport, measured: RateHosts) {
 
     let our_seconds = our_cpu_seconds(report, &hosts);
     for host in &hosts {
-        let Some(cpu) = &host.cpu else {
+        let machine_load = host
+            .cpu
+            .as_ref()
+            .map(|cpu| longest_usage(&hosts, cpu).load(our_seconds[&cpu.boot_id]));
+        let Some(name) = host.worker.clone() else {
+            report.machine_load = machine_load;
             continue;
         };
-        let load = cpu.load(our_seconds[&cpu.boot_id]);
-        match host.worker.clone() {
-            Some(worker) => report.worker_loads.push(WorkerLoad { worker, load }),
-            None => report.machine_load = Some(load),
-        }
+        // On Kafka, the way to the store has no part in the figures.
+        let access = if report.has_store() {
+            &host.access
+        } else {
+            &StoreAccess::default()
+        };
+        report.workers.push(WorkerReport {
+            name,
+            machine_load,
+            round_trips_us: access.round_trips.map(RoundTrips::total_us),
+            is_on_loopback: access.is_on_loopback,
+        });
     }
+}
+
+/// The longest measurement of the machine of `cpu`, which covers the roles of all its workers.
+fn longest_usage<'a>(hosts: &'a [HostFacts], cpu: &'a CpuUsage) -> &'a CpuUsage {
+    let usages = hosts.iter().filter_map(|host| host.cpu.as_ref());
+    usages
+        .filter(|other| other.boot_id == cpu.boot_id)
+        .max_by(|a, b| a.available_seconds.total_cmp(&b.available_seconds))
+        .unwrap_or(cpu)
 }
 
 /// The round trips of a message from the nearest producer to the nearest consumer.
 fn best_round_trips_us(report: &StepReport, hosts: &[HostFacts]) -> Option<u64> {
-    let trips_of = |role: &str| host_of(report, hosts, role)?.round_trips;
+    let trips_of = |role: &str| host_of(report, hosts, role)?.access.round_trips;
     let producers = report
         .producers
         .iter()

@@ -141,7 +141,7 @@ impl Step<'_> {
             latency_shift: None,
             confidence_intervals: Vec::new(),
             machine_load: None,
-            worker_loads: Vec::new(),
+            workers: Vec::new(),
             bandwidth_limit: None,
             client_limit: None,
             cost: Cost::default(),

@@ -86,7 +86,7 @@ pub(super) async fn run(args: Args, given: &GivenOptions) -> Result<Exit, Failur
     let run = Run::new(store, &args.run.prefix);
     let mut registration = Registration::new(VERSION, args.name, args.role);
     registration.access = access;
-    registration.has_kafka = cluster.is_some();
+    registration.kafka = cluster.as_ref().map(Cluster::describe);
     print_verbatim(&format!(
         "s3mq {VERSION}, worker {} for {run}",
         registration.host.name

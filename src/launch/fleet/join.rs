@@ -34,8 +34,8 @@ pub(crate) struct Registration {
     pub(super) id: Uuid,
     /// Restricts the worker to producers or to consumers; `None` if it runs both.
     pub(super) only: Option<Side>,
-    /// Whether the worker was given an address of Kafka.
-    pub(crate) has_kafka: bool,
+    /// Kafka's address in words, if the worker was given one.
+    pub(crate) kafka: Option<String>,
     pub(crate) host: Host,
     pub(crate) access: StoreAccess,
 }
@@ -72,7 +72,7 @@ impl Registration {
             build: build.to_owned(),
             id: s3mq_seam::random::id(),
             only,
-            has_kafka: false,
+            kafka: None,
             host,
             access: StoreAccess::default(),
         }

@@ -21,10 +21,11 @@ use super::{POLL, Run, locked};
 use crate::exit::{Failure, interrupted};
 use crate::launch::{Launcher, Worker};
 use crate::model::fleet::{FleetArgs, FleetReport, HostReport, Side};
-use crate::model::hosts::{HostFacts, RateHosts, StoreAccess};
+use crate::model::hosts::{HostFacts, RateHosts, StoreAccess, WorkerSettings};
 use crate::model::record::Record;
-use crate::model::result::RunInfo;
+use crate::model::result::{RunInfo, TransportKind};
 use crate::model::role::{Kind, Role};
+use crate::model::variant::distinct;
 use crate::output::advice::{on_same_store, quoted};
 use crate::output::console::print_verbatim;
 use crate::output::partial_name;
@@ -173,7 +174,11 @@ impl Leader {
     /// Ends the run if a worker was given no Kafka address. Without this check, the mistake would
     /// only be noticed when the worker starts its first role.
     pub(super) async fn require_kafka(self) -> Result<Self, Failure> {
-        let Some(member) = self.members.iter().find(|member| !member.hello.has_kafka) else {
+        let Some(member) = self
+            .members
+            .iter()
+            .find(|member| member.hello.kafka.is_none())
+        else {
             return Ok(self);
         };
         let failure = Failure::usage(format!(
@@ -343,7 +348,7 @@ impl Launcher for Leader {
             let share = &shares[index];
             hosts.push(HostFacts {
                 worker: Some(hello.host.name.clone()),
-                round_trips: hello.access.round_trips,
+                access: hello.access.clone(),
                 cpu: answer.cpu,
             });
             fleet.hosts.push(HostReport {
@@ -363,10 +368,23 @@ impl Launcher for Leader {
     }
 
     fn store_access(&self) -> Vec<&StoreAccess> {
-        self.members
-            .iter()
-            .map(|member| &member.hello.access)
+        let hellos = self.members.iter().map(|member| &member.hello);
+        hellos
+            .filter(|hello| hello.takes(Side::Producer))
+            .map(|hello| &hello.access)
             .collect()
+    }
+
+    fn worker_settings(&self, transport: TransportKind) -> Option<WorkerSettings> {
+        let hellos = || self.members.iter().map(|member| &member.hello);
+        let stores = hellos().filter_map(|hello| match transport {
+            TransportKind::Delta => Some(hello.access.description.clone()),
+            TransportKind::Kafka => hello.kafka.clone(),
+        });
+        Some(WorkerSettings {
+            machines: distinct(hellos().map(|hello| hello.host.machine.clone())),
+            stores: stores.collect(),
+        })
     }
 
     async fn publish(&self, output_dir: &Path, record: &Record) -> Result<(), Failure> {

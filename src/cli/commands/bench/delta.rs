@@ -15,7 +15,6 @@ use crate::model::config::value_name;
 use crate::model::hosts::StoreAccess;
 use crate::model::result::RunInfo;
 use crate::model::store::{StoreKind, StoreTraits};
-use crate::model::variant::distinct;
 use crate::output::console::{print_faults, print_wrapped};
 use crate::transport::delta::{Tables, fault_counts};
 use s3mq_queue::storage::{self, Backend, Credentials, Prefix, Store, UploadSettings};
@@ -39,19 +38,14 @@ impl ConnectedStore {
         measure_access(&self.store, self.traits, prefix, stop).await
     }
 
-    /// Describes the store in the settings of a `variant`, as the `hosts` of its roles reach it.
+    /// Describes the store in the settings of a `variant`, as the `hosts` of producers reach it.
     pub(super) fn describe(
         &self,
         variant: &mut VariantSetup,
         hosts: &[&StoreAccess],
     ) -> Result<(), Failure> {
         let info = &mut variant.config.info;
-        let mut notes = vec![self.description.clone()];
-        notes.extend(distinct(
-            hosts.iter().filter_map(|host| host.upload_settings.clone()),
-        ));
-        notes.extend(info.injected());
-        info.store = notes.join(", ");
+        info.store.clone_from(&self.description);
 
         let server_header = self.store.server();
         info.store_traits = self.traits.with_header(server_header.as_deref());
@@ -144,7 +138,7 @@ impl SetupArgs {
             (Some(_), None) => "in memory",
             (Some(_), Some(_)) => "in files",
         };
-        format!("{backend}, {place}")
+        format!("{backend}, {place}{notes}")
     }
 
     /// The flags and secrets that make the children use this store.

@@ -235,6 +235,7 @@ impl SetupArgs {
             asserted: Vec::new(),
             broker_usd_per_month: self.prices.broker_cost_per_month,
             machine: Machine::this(),
+            worker_settings: None,
         };
         info.sampled_compression_ratio = sampled_compression_ratio(&info, records.as_ref());
         let config = Config {

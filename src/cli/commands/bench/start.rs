@@ -202,6 +202,9 @@ impl Setup {
                 }
             }
         }
+        for variant in &mut self.variants {
+            variant.config.info.worker_settings = launcher.worker_settings(variant.transport);
+        }
         Ok(Connections {
             transports,
             launcher,

@@ -466,7 +466,7 @@ async fn a_join_timeout_lists_the_workers_that_joined() {
 async fn a_worker_without_kafka_is_named_before_the_first_rate() {
     let world = World::new();
     let mut with_kafka = hello("a", None);
-    with_kafka.has_kafka = true;
+    with_kafka.kafka = Some("Kafka at broker:9092".to_owned());
     let workers = [world.worker_with(with_kafka, 0), world.worker("b")];
     let leader = world.spawn(Default::default(), |run, stop| async move {
         let leader = Leader::gather_workers(run, BUILD, 2, Duration::from_secs(5), None, &stop)

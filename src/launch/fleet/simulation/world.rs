@@ -89,7 +89,7 @@ impl Launcher for Replayer {
     async fn end_rate(&self) -> Result<RateHosts, Failure> {
         let host = HostFacts {
             worker: None,
-            round_trips: None,
+            access: Default::default(),
             cpu: Some(self.cpu.clone()),
         };
         Ok(RateHosts {
