@@ -1,0 +1,117 @@
+"""Runs the manual's backup as it is printed, on a running queue whose log is listed with gaps.
+
+The store is the MinIO that the environment names, behind a proxy with that fault.
+"""
+
+import argparse
+import os
+import re
+import subprocess
+import sys
+import tempfile
+import threading
+import uuid
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from scripts.built import ROOT, program
+
+from .manual import blocks
+
+FAULT = """
+[[rule]]
+action = "omit"
+key = "*/_delta_log/*"
+delay_ms = 500
+keys = 1
+"""
+
+
+@contextmanager
+def faulty_proxy() -> Iterator[str]:
+    """Gives the proxy's address."""
+    Path("faults.toml").write_text(FAULT)
+    command = ["s3mq", "serve", "--listen=127.0.0.1:0", "--exit-on-stdin-eof", "--faults=faults.toml"]
+    command.append(f"--proxy={os.environ['MINIO_S3_ENDPOINT']}")
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as proxy:
+        for line in proxy.stdout or ():
+            if found := re.match(r"export MINIO_S3_ENDPOINT=http://(\S+)", line):
+                yield found[1]
+                return
+    sys.exit("`s3mq serve` didn't start")
+
+
+@contextmanager
+def running_producer(path: str, address: str) -> Iterator[subprocess.Popen[str]]:
+    command = ["s3mq", "send", f"--lake-path={path}", "--commit-interval=50ms", f"--endpoint=http://{address}"]
+    stop = threading.Event()
+    with subprocess.Popen(command, stdin=subprocess.PIPE, text=True) as producer:
+
+        def send() -> None:
+            while not stop.wait(0.02):
+                print("message", file=producer.stdin, flush=True)
+
+        sender = threading.Thread(target=send)
+        sender.start()
+        try:
+            yield producer
+        finally:
+            stop.set()
+            sender.join()
+
+
+def shell(script: str) -> int:
+    return subprocess.run(["bash", "-ec", script], stdout=subprocess.DEVNULL, check=False).returncode
+
+
+def wait_for_gaps(queue: str, producer: subprocess.Popen[str]) -> None:
+    """Returns once a listing has had a gap, which shows that the producer commits and the fault works."""
+    while producer.poll() is None:
+        listing = subprocess.check_output(["mc", "ls", f"{queue}/_delta_log/"], text=True)
+        versions = [int(version) for version in re.findall(r"(\d{20})\.json", listing)]
+        if len(versions) <= max(versions):
+            return
+    sys.exit("the producer has ended")
+
+
+def check_recipe(address: str) -> None:
+    path = f"backup-{uuid.uuid4()}"
+    bucket = f"store/{os.environ['MINIO_S3_BUCKET']}"
+    printed = [code for code in blocks(ROOT / "docs/operating.md", "sh") if "mc mirror" in code]
+    backup, proof = (code.replace("ALIAS/BUCKET", bucket).replace("events", path) for code in printed)
+    if shell(f"echo first | s3mq send --lake-path {path}; s3mq receive --lake-path {path} --subscription billing"):
+        sys.exit("the queue can't be created")
+
+    with running_producer(path, address) as producer:
+        wait_for_gaps(f"{bucket}/{path}", producer)
+        if shell(backup + proof):
+            sys.exit("the manual's backup fails")
+
+    # The copy also has the data files of later commits, which it doesn't need.
+    needed = re.findall(r"part-[\w-]+\.parquet", Path(f"backup/_delta_log/{1:020}.json").read_text())[0]
+    for pattern in (f"_delta_log/{2:020}.json", needed, "_s3mq/*/billing/cursor.json"):
+        file = next(Path("backup").glob(pattern))
+        moved = file.rename("moved")
+        if shell(proof) == 0:
+            sys.exit(f"the manual's proof accepts a backup without {file}")
+        moved.rename(file)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--binary", type=program, required=True, help="a program named s3mq")
+    binary = Path(parser.parse_args().binary).absolute()
+    mc = Path(subprocess.check_output([ROOT / "scripts/setup/program.sh", "mc"], text=True).strip())
+    os.environ["PATH"] = f"{binary.parent}:{mc.parent}:{os.environ['PATH']}"
+    keys = f"{os.environ['MINIO_S3_ACCESS_KEY']}:{os.environ['MINIO_S3_SECRET_ACCESS_KEY']}"
+
+    with tempfile.TemporaryDirectory() as directory:
+        os.chdir(directory)
+        with faulty_proxy() as address:
+            os.environ.update({"MC_CONFIG_DIR": f"{directory}/mc", "MC_HOST_store": f"http://{keys}@{address}"})
+            check_recipe(address)
+
+
+if __name__ == "__main__":
+    main()
