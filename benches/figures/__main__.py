@@ -32,6 +32,7 @@ from . import (
     confidence,
     fleet,
     floor,
+    gaps,
     heavy,
     java_client,
     kafka,
@@ -151,6 +152,12 @@ PARTS = {
         {"versions": 864_000, "seconds": P99_SECONDS, "runs": 3},
         {"versions": 12_000},
         servers=(MINIO,),
+    ),
+    "gaps": Part(
+        gaps.measure,
+        {MEASUREMENTS: gaps.render},
+        {"seconds": 10, "nodes": [1, 4], "entries": [10_000, 86_400, 300_000, 864_000], "intervals_ms": [100, 1_000]},
+        {"nodes": [1], "entries": [1_000], "intervals_ms": [100]},
     ),
     "queries": Part(
         queries.measure, {MEASUREMENTS: queries.render}, {"versions": 86_400, "runs": 3}, {"versions": 1_100}
@@ -294,7 +301,7 @@ def parse() -> argparse.Namespace:
     add("--check", action="store_true", help="measure nothing: fail if a page differs from benches/results")
     add("--minutes", type=float, default=float("inf"), help="begin no part after this time")
     add("--beside", type=lambda path: os.path.abspath(program(path)), default=argparse.SUPPRESS, metavar="BINARY",
-        help="for floor, short and tip: another s3mq that takes turns with the first; changes no file")  # fmt: skip
+        help="for floor, schemes, short and tip: another s3mq that takes turns with the first; changes no file")  # fmt: skip
     settings = {key: value for part in PARTS.values() for key, value in part.settings.items()}
     for key, value in settings.items():
         one = value[0] if isinstance(value, list) else value
