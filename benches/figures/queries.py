@@ -1,4 +1,4 @@
-"""What deltalake and DuckDB take to query a day-old queue on modelled S3, with and without compaction.
+"""What polars, deltalake and DuckDB take to query a day-old queue on modelled S3, with and without compaction.
 
 A real producer commits a row for each second of the day, as fast as it can. The row's time says which second it is.
 """
@@ -44,6 +44,18 @@ def commit_each(run: Run, seconds: range) -> None:
     check(sender.returncode == 0, "`send` has failed")
 
 
+def query_polars(url: str, since: datetime) -> Json:
+    os.environ["POLARS_MAX_THREADS"] = "32"
+    import polars as pl
+
+    began = time.monotonic()
+    queue = pl.scan_delta(url, storage_options=delta_options())
+    queue.collect_schema()
+    opened = time.monotonic()
+    rows = queue.filter(pl.col("time") >= since).select(pl.len()).collect().item()
+    return {"open": opened - began, "count": time.monotonic() - began, "rows": rows}
+
+
 def query_deltalake(url: str, since: datetime) -> Json:
     # Imported here, so that the other parts need no package.
     import pyarrow.compute as pc  # type: ignore[import-untyped]
@@ -85,7 +97,7 @@ def query_duckdb(url: str, since: datetime) -> Json:
     return {"open": opened - began, "count": time.monotonic() - opened, "rows": rows}
 
 
-READERS = {"deltalake": query_deltalake, "DuckDB": query_duckdb}
+READERS = {"polars": query_polars, "deltalake": query_deltalake, "DuckDB": query_duckdb}
 
 
 def query(run: Run, commits: int) -> Json:

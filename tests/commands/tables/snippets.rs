@@ -14,7 +14,7 @@ on_every_store!(
 );
 
 /// The first snippet below a heading, for this table.
-fn snippet(heading: &str, store: &TestStore, lake: &Lake) -> String {
+pub(crate) fn snippet(heading: &str, store: &TestStore, lake: &Lake) -> String {
     let section = include_str!("../../../docs/rows.md")
         .split_once(&format!("## {heading}\n"))
         .unwrap()

@@ -6,10 +6,13 @@ use super::writing::DUCKDB;
 use super::*;
 use crate::support::common::python::run_python;
 use crate::support::common::streams::lake;
+use crate::tables::snippets::snippet;
 
 on_every_store!(
     #[ignore = "needs Python"]
     queries_skip_files_and_miss_no_row,
+    #[ignore = "needs Python"]
+    the_manuals_query_counts_only_recent_rows,
 );
 
 async fn queries_skip_files_and_miss_no_row(store: &TestStore) {
@@ -176,4 +179,21 @@ for name in [name for name, (kind, _) in COLUMNS.items() if not pa.types.is_nest
         &prefix(&ours),
         &[RANDOM_ROWS, DUCKDB, checks].concat(),
     );
+}
+
+async fn the_manuals_query_counts_only_recent_rows(store: &TestStore) {
+    let lake = lake(store, "recent");
+    let columns = schema(&fields(&[("time", json!("timestamp"))]));
+    let builder = queue(store, &lake).await.producer().schema(columns);
+    let producer = builder.open().await.unwrap();
+    for year in [2000, 2200, 2201] {
+        let row = json!({ "time": format!("{year}-01-01T00:00:00Z") });
+        producer.send(row.to_string()).await.unwrap();
+        producer.flush().await.unwrap();
+    }
+    producer.close().await.unwrap();
+
+    let printed = run_python(store, "", &snippet("Recent rows", store, &lake));
+
+    assert_eq!(printed, "2\n");
 }
