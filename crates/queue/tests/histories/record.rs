@@ -54,6 +54,8 @@ pub(crate) struct Record {
     pub commit_times: Vec<Moment>,
     /// When the other client last deleted log entries.
     pub foreign_cleanup_at: Option<Moment>,
+    /// When the store last damaged a checkpoint.
+    pub checkpoint_damaged_at: Option<Moment>,
     /// When each deleted log entry was deleted, by its version.
     pub cleaned_entries: BTreeMap<u64, Moment>,
     /// When the operator followed an error's advice, and moved the subscription to a new snapshot.

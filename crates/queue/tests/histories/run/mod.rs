@@ -216,7 +216,8 @@ impl World {
         };
         if checkpoints.next().is_some() {
             newest.body = vec![0; newest.body.len()].into();
-            bucket.ledger.note(format!("the store damages {key}"));
+            let at = bucket.ledger.note(format!("the store damages {key}"));
+            bucket.ledger.checkpoint_damaged_at = Some(at);
         }
     }
 

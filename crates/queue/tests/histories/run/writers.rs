@@ -239,13 +239,24 @@ pub(super) async fn maintain(world: &World, round_trip: Duration, plan: &Maintai
             let slack = Duration::ZERO;
             world.record().rounds.push(Round { span, slack });
         }
-        Ok(Err(error)) if is_conflict(&error) || has_met_foreign_cleanup(world, began, &error) => {
+        Ok(Err(error))
+            if is_conflict(&error)
+                || has_met_foreign_cleanup(world, began, &error)
+                || has_lost_its_checkpoint(world, began, &error) =>
+        {
             world.record().note(format!("a round gives up: {error}"));
         }
         Ok(Err(error)) => world.fail(format!("a round fails: {error}")),
         Err(_) if plan.killed_after.is_some() => {}
         Err(_) => world.fail("a round never gets its turn"),
     }
+}
+
+/// Whether the store has damaged a round's own checkpoint since the round `began`. The round can't
+/// know the table's files then, and the next round replaces the checkpoint.
+fn has_lost_its_checkpoint(world: &World, began: Moment, error: &Error) -> bool {
+    let damaged_at = world.record().checkpoint_damaged_at;
+    damaged_at.is_some_and(|at| began < at) && error.to_string().contains("can't be read")
 }
 
 fn has_recent_change(world: &World) -> bool {
