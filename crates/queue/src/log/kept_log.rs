@@ -7,14 +7,11 @@ use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use bytes::Bytes;
-use futures::stream::BoxStream;
 use futures::{StreamExt, stream};
 use object_store::path::Path;
 use object_store::{
-    CopyOptions, GetOptions, GetRange, GetResult, GetResultPayload, ListResult, MultipartUpload,
-    ObjectMeta, ObjectStore, PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
+    GetOptions, GetRange, GetResult, GetResultPayload, ObjectMeta, ObjectStore, Result,
 };
 use parking_lot::Mutex;
 use s3mq_clock::BootInstant;
@@ -30,7 +27,7 @@ const MAX_BYTES: usize = 16 << 20;
 /// whole checkpoint of a few thousand data files.
 const CHECKPOINT_END_BYTES: u64 = 1 << 20;
 
-/// A store wrapper that caches the entries of one log and the end of one checkpoint.
+/// Caches the entries of one log and the end of one checkpoint.
 pub(super) struct KeptLog {
     inner: Arc<dyn ObjectStore>,
     kept: Mutex<KeptEntries>,
@@ -90,23 +87,64 @@ impl KeptLog {
         self.kept.lock().by_version.get(&version).cloned()
     }
 
+    /// GETs a file of the log, from the cache if possible.
+    pub(super) async fn get(&self, location: &Path, options: GetOptions) -> Result<GetResult> {
+        let name = location.filename().unwrap_or_default();
+        if let Some(GetRange::Bounded(range)) = options.range.clone()
+            && version_of_checkpoint(name).is_some()
+        {
+            return self.get_checkpoint_range(location, range, options).await;
+        }
+        let is_whole = !options.head && options.range.is_none();
+        let version = match version_of_entry(name) {
+            Some(version) if is_whole => version,
+            _ => return self.inner.get_opts(location, options).await,
+        };
+
+        let read = match self.entry(version) {
+            Some(read) => read,
+            None => self.fetch(location, version).await?,
+        };
+        let bytes = read.bytes.unwrap_or_default();
+        let size = bytes.len() as u64;
+        let last_modified =
+            chrono::DateTime::from_timestamp_millis(read.written_ms).unwrap_or_default();
+        let meta = ObjectMeta {
+            location: location.clone(),
+            last_modified,
+            size,
+            e_tag: None,
+            version: None,
+        };
+        Ok(answer(meta, 0..size, bytes))
+    }
+
     /// GETs a range of a checkpoint, from the cache if possible. The first range that the kernel
     /// requests is assumed to be the end of the file.
-    async fn get_checkpoint_range(&self, location: &Path, range: Range<u64>) -> Result<GetResult> {
+    async fn get_checkpoint_range(
+        &self,
+        location: &Path,
+        range: Range<u64>,
+        options: GetOptions,
+    ) -> Result<GetResult> {
         let end = self
             .checkpoint
-            .get_or_try_init(|| self.fetch_checkpoint_end(location, range.end))
+            .get_or_try_init(|| self.fetch_checkpoint_end(location, range.end, options.clone()))
             .await?;
         if let Some(kept) = end.get(location, &range) {
             return Ok(kept);
         }
-        let options = GetOptions::new().with_range(Some(range));
         self.inner.get_opts(location, options).await
     }
 
-    async fn fetch_checkpoint_end(&self, location: &Path, size: u64) -> Result<Part> {
+    async fn fetch_checkpoint_end(
+        &self,
+        location: &Path,
+        size: u64,
+        options: GetOptions,
+    ) -> Result<Part> {
         let range = size.saturating_sub(CHECKPOINT_END_BYTES)..size;
-        let options = GetOptions::new().with_range(Some(range));
+        let options = options.with_range(Some(range));
         let object = self.inner.get_opts(location, options).await?;
         Ok(Part {
             meta: object.meta.clone(),
@@ -140,92 +178,8 @@ impl KeptLog {
     }
 }
 
-impl fmt::Display for KeptLog {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(&self.inner, f)
-    }
-}
-
 impl fmt::Debug for KeptLog {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("KeptLog").finish_non_exhaustive()
-    }
-}
-
-#[async_trait]
-impl ObjectStore for KeptLog {
-    async fn get_opts(&self, location: &Path, options: GetOptions) -> Result<GetResult> {
-        let name = location.filename().unwrap_or_default();
-        if let Some(GetRange::Bounded(range)) = &options.range
-            && version_of_checkpoint(name).is_some()
-        {
-            return self.get_checkpoint_range(location, range.clone()).await;
-        }
-        let is_whole = !options.head && options.range.is_none();
-        let version = match version_of_entry(name) {
-            Some(version) if is_whole => version,
-            _ => return self.inner.get_opts(location, options).await,
-        };
-
-        let read = match self.entry(version) {
-            Some(read) => read,
-            None => self.fetch(location, version).await?,
-        };
-        let bytes = read.bytes.unwrap_or_default();
-        let size = bytes.len() as u64;
-        let last_modified =
-            chrono::DateTime::from_timestamp_millis(read.written_ms).unwrap_or_default();
-        let meta = ObjectMeta {
-            location: location.clone(),
-            last_modified,
-            size,
-            e_tag: None,
-            version: None,
-        };
-        Ok(answer(meta, 0..size, bytes))
-    }
-
-    async fn put_opts(
-        &self,
-        location: &Path,
-        payload: PutPayload,
-        options: PutOptions,
-    ) -> Result<PutResult> {
-        self.inner.put_opts(location, payload, options).await
-    }
-
-    async fn put_multipart_opts(
-        &self,
-        location: &Path,
-        options: PutMultipartOptions,
-    ) -> Result<Box<dyn MultipartUpload>> {
-        self.inner.put_multipart_opts(location, options).await
-    }
-
-    fn delete_stream(
-        &self,
-        locations: BoxStream<'static, Result<Path>>,
-    ) -> BoxStream<'static, Result<Path>> {
-        self.inner.delete_stream(locations)
-    }
-
-    fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
-        self.inner.list(prefix)
-    }
-
-    fn list_with_offset(
-        &self,
-        prefix: Option<&Path>,
-        offset: &Path,
-    ) -> BoxStream<'static, Result<ObjectMeta>> {
-        self.inner.list_with_offset(prefix, offset)
-    }
-
-    async fn list_with_delimiter(&self, prefix: Option<&Path>) -> Result<ListResult> {
-        self.inner.list_with_delimiter(prefix).await
-    }
-
-    async fn copy_opts(&self, from: &Path, to: &Path, options: CopyOptions) -> Result<()> {
-        self.inner.copy_opts(from, to, options).await
     }
 }

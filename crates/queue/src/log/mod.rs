@@ -57,6 +57,7 @@ pub(crate) mod file_names;
 pub(crate) mod hints;
 mod kept_log;
 pub(crate) mod kernel;
+mod kernel_store;
 pub(crate) mod lake;
 mod oldest;
 pub(crate) mod ranges;

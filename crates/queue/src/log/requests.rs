@@ -14,15 +14,14 @@ use object_store::{GetOptions, ObjectMeta, ObjectStore, ObjectStoreExt};
 use s3mq_clock::BootInstant;
 use uuid::Uuid;
 
-use super::damage::CheckpointFile;
+use super::damage::{CHECKPOINT_READS, CheckpointFile};
 use super::entries::ReadEntry;
 use super::file_names::{entry_name, version_of_checkpoint, version_of_entry, version_of_log_file};
 use super::lake::Lake;
 use super::ranges::{BACKLOG_RANGE_BYTES, RANGE_BYTES, ranges_of, read_ranges};
 use crate::error::CoreError;
 use crate::storage::{
-    Created, Hedge, Indispensable, PayloadHash, RequestFailed, counting_attempts, one_line,
-    poll_options,
+    Created, Hedge, PayloadHash, RequestFailed, counting_attempts, one_line, poll_options,
 };
 
 /// How often an entry or data file that should exist is requested before it counts as missing, and
@@ -302,9 +301,7 @@ impl Lake {
 
     /// GETs a whole object without a hedge; `None` if it isn't there.
     pub(crate) async fn read_file(&self, key: &Path) -> Result<Option<Bytes>, CoreError> {
-        let mut options = GetOptions::default();
-        options.extensions.insert(Indispensable);
-        let read = self.owned_get(key.clone(), options).await;
+        let read = self.owned_get(key.clone(), GetOptions::default()).await;
         read.map_err(|error| self.failed_file(key, &error))
     }
 
@@ -314,7 +311,9 @@ impl Lake {
         version: u64,
     ) -> Result<CheckpointFile, CoreError> {
         let key = self.checkpoint_key(version);
-        match self.owned_get(key.clone(), GetOptions::default()).await {
+        let mut options = GetOptions::default();
+        options.extensions.insert(CHECKPOINT_READS);
+        match self.owned_get(key.clone(), options).await {
             Ok(Some(file)) => Ok(CheckpointFile::Whole(file)),
             Ok(None) => Ok(CheckpointFile::Missing),
             Err(error) if RequestFailed::is_unreadable(&error) => Ok(CheckpointFile::Unreadable),

@@ -434,3 +434,23 @@ fn a_queue_opens_while_a_round_replaces_its_damaged_checkpoint() {
         });
     }
 }
+
+#[test]
+fn a_cleaned_log_opens_although_each_of_its_listings_has_gaps() {
+    let busy = Producer {
+        interval: 50 * MILLISECOND,
+        bursts: Bursts::WhileOthersWrite,
+        ..Producer::default()
+    };
+    assert_promises_hold(&History {
+        retention: 10 * SECOND,
+        log_listing_time: SECOND,
+        ..history([
+            at(0, one_message()),
+            at(10, round()),
+            at(60, round()),
+            at(90, Role::Producer(busy)),
+            at(97, one_message()),
+        ])
+    });
+}

@@ -18,6 +18,7 @@ use super::entries::ReadEntry;
 use super::entry::{Metadata, split_uri};
 use super::file_names::{checkpoint_name, entry_name};
 use super::kept_log::KeptLog;
+use super::kernel_store::KernelStore;
 use crate::data::stats_columns::StatsColumns;
 use crate::error::{CoreError, Obstacle, shortened};
 use crate::storage::{Cause, Prefix, RequestFailed, Store, one_line};
@@ -105,7 +106,7 @@ impl Lake {
     }
 
     fn at(location: &Url, store: Store, prefix: Prefix) -> Self {
-        let log = log_store(store.objects().clone(), location, &prefix);
+        let log = log_store(&store, None, location, &prefix);
         Self {
             store,
             prefix,
@@ -122,7 +123,12 @@ impl Lake {
     pub(crate) fn keeping_log(&self) -> Self {
         let kept = Arc::new(KeptLog::new(self.store.objects().clone()));
         Self {
-            log: log_store(kept.clone(), self.log.root_url(), &self.prefix),
+            log: log_store(
+                &self.store,
+                Some(kept.clone()),
+                self.log.root_url(),
+                &self.prefix,
+            ),
             kept: Some(kept),
             ..self.clone()
         }
@@ -446,7 +452,14 @@ fn resolve_dot_segments(key: &str) -> String {
     segments.join("/")
 }
 
-fn log_store(root: Arc<dyn ObjectStore>, location: &Url, prefix: &Prefix) -> LogStoreRef {
+fn log_store(
+    store: &Store,
+    cache: Option<Arc<KeptLog>>,
+    location: &Url,
+    prefix: &Prefix,
+) -> LogStoreRef {
+    let inner = store.objects().clone();
+    let root: Arc<dyn ObjectStore> = Arc::new(KernelStore { inner, cache });
     let prefixed = Arc::new(PrefixStore::new(root.clone(), prefix.path().clone()));
     // delta-rs's factory for `s3://` URLs builds the same log store, but parses every `AWS_*`
     // variable first.

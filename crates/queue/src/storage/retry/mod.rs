@@ -45,14 +45,10 @@ use crate::blocking::offload;
 /// The most keys of one DeleteObjects request.
 const MAX_KEYS_PER_DELETE: usize = 1_000;
 
-/// An older checkpoint can replace one that is corrupt in the store. So the GET of a checkpoint gives
-/// up after this many failed reads in a row.
-const MAX_FAILED_CHECKPOINT_READS: u32 = 5;
-
-/// An extension of a GET whose caller can't do without the object. It lifts
-/// [`MAX_FAILED_CHECKPOINT_READS`].
+/// An extension of a GET whose caller can do without the object. The GET gives up after this many
+/// failed reads in a row.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Indispensable;
+pub(crate) struct MaxFailedReads(pub u32);
 
 /// A store whose requests are retried.
 ///
@@ -190,12 +186,9 @@ impl ObjectStore for RetryingStore {
         let is_parquet = location.as_ref().ends_with(".parquet");
         let _download = is_parquet.then(|| self.state.downloads.clone());
         let get = || self.get_or_confirm_absence(location, options.clone());
-        let is_replaceable = location.as_ref().ends_with(".checkpoint.parquet")
-            && options.extensions.get::<Indispensable>().is_none();
-        let max_failed_reads = if is_replaceable {
-            MAX_FAILED_CHECKPOINT_READS
-        } else {
-            u32::MAX
+        let max_failed_reads = match options.extensions.get() {
+            Some(&MaxFailedReads(reads)) => reads,
+            None => u32::MAX,
         };
         self.retry_read("GET", location.as_ref(), max_failed_reads, get)
             .await
