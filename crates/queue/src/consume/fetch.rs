@@ -13,6 +13,7 @@ use bytes::Bytes;
 use futures::future::OptionFuture;
 use object_store::path::Path;
 use tokio::sync::OwnedSemaphorePermit;
+use twox_hash::XxHash64;
 
 use super::discovery::PrefetchedBytes;
 use super::inflight::{FileReservation, FinishedDownload};
@@ -89,6 +90,7 @@ impl fmt::Debug for FetchedPart {
 /// A data file that was fetched and is being decoded.
 pub(crate) struct FileDecoding {
     decoder: Decoder,
+    fingerprint: u64,
     /// About how many bytes are processed to decode a part.
     part_bytes: usize,
     fetched_us: i64,
@@ -100,6 +102,7 @@ pub(crate) struct FileDecoding {
 /// A decoded part of a data file. Its times are Unix microseconds.
 struct DecodedPart {
     decoded: Decoded,
+    fingerprint: u64,
     fetched_us: i64,
     decoded_us: i64,
 }
@@ -247,6 +250,7 @@ impl FileFetch {
             (part, decoding)
         };
         let (part, decoding) = offload(part_bytes, decode).await?;
+        let fingerprint = decoding.fingerprint;
         let fetched_us = decoding.fetched_us;
         let decoded_us = fetched_us + decoding.took_us;
         self.decoding = Some(decoding);
@@ -271,6 +275,7 @@ impl FileFetch {
         }
         Ok(Ok(DecodedPart {
             decoded,
+            fingerprint,
             fetched_us,
             decoded_us,
         }))
@@ -297,6 +302,7 @@ impl FileFetch {
             return Ok(Err(format!("it has {file_bytes} bytes instead of {size}")));
         }
 
+        let fingerprint = self.fingerprint(&file).await?;
         let opening_bytes = parquet_file::opening_bytes(&file);
         let rows = self.add.rows;
         let layout = self.layout.clone();
@@ -325,10 +331,22 @@ impl FileFetch {
             .without(deleted);
         Ok(Ok(FileDecoding {
             decoder,
+            fingerprint,
             part_bytes: part_bytes.max(file_bytes),
             fetched_us,
             took_us,
         }))
+    }
+
+    /// Tells this file from one that had its position before a restore. Our producers never use a
+    /// path twice. Another client may, so the content of its file counts too.
+    async fn fingerprint(&mut self, file: &Bytes) -> Result<u64, CoreError> {
+        let of_path = XxHash64::oneshot(0, self.add.path.as_bytes());
+        if self.add.origin.is_some() {
+            return Ok(of_path);
+        }
+        let file = file.clone();
+        Ok(offload(file.len(), move || XxHash64::oneshot(of_path, &file)).await?)
     }
 
     async fn get(&mut self, key: &Path) -> Result<Option<Bytes>, CoreError> {
@@ -375,6 +393,7 @@ impl FileFetch {
     fn received(mut self, part: DecodedPart) -> FetchedPart {
         let DecodedPart {
             decoded,
+            fingerprint,
             fetched_us,
             decoded_us,
         } = part;
@@ -404,7 +423,7 @@ impl FileFetch {
             nulls: decoded.nulls,
             stamps,
             committed_ms: self.committed_ms,
-            file_hash: twox_hash::XxHash64::oneshot(0, self.add.path.as_bytes()),
+            fingerprint,
             chunks: decoded.chunks.into_iter().collect(),
             numbers: None,
             permits: self.room.in_flight(),

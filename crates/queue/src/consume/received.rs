@@ -48,9 +48,8 @@ pub struct ReceivedBatch {
     /// When each stage of the batch ended, if the log says so.
     pub stamps: Option<Stamps>,
     pub(crate) committed_ms: Option<i64>,
-    /// The hash of the data file's path. Unlike a position, a path doesn't come again after a
-    /// restore.
-    pub(crate) file_hash: u64,
+    /// Identifies the data file. Unlike a position, it doesn't come again after a restore.
+    pub(crate) fingerprint: u64,
     pub(crate) chunks: Chunks,
     /// The index of each message in the original batch; `None` if no messages were left out.
     pub(crate) numbers: Option<Vec<u32>>,
@@ -90,7 +89,7 @@ impl ReceivedBatch {
             nulls: 0,
             stamps: None,
             committed_ms: None,
-            file_hash: 0,
+            fingerprint: 0,
             chunks: chunks.into_iter().collect(),
             numbers: None,
             permits: Arc::default(),
@@ -285,7 +284,7 @@ impl<'a> BatchPart<'a> {
                 ..stamps
             }),
             committed_ms: self.batch.committed_ms,
-            file_hash: self.batch.file_hash,
+            fingerprint: self.batch.fingerprint,
             permits: Arc::new(SharedPermits::for_bytes(permit)),
             ..ReceivedBatch::of_chunks(position, chunks)
         })

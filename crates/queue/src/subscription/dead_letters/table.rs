@@ -66,7 +66,7 @@ pub(super) struct PendingDeadLetters {
 impl PendingDeadLetters {
     /// Identifies the data file. It has 52 bits, so that any reader of JSON keeps it exact.
     fn fingerprint(&self) -> i64 {
-        NO_FINGERPRINT + 1 + (self.messages.part().batch.file_hash >> 12) as i64
+        NO_FINGERPRINT + 1 + (self.messages.part().batch.fingerprint >> 12) as i64
     }
 
     fn singles(&self) -> impl Iterator<Item = Self> {

@@ -71,6 +71,20 @@ impl Table {
         table
     }
 
+    /// Commits a file that always has the same name.
+    fn append_as_other_client(&self, text: &str) {
+        let file = crate::common::foreign::plain(&[text.to_owned()]);
+        let add = json!({ "add": {
+            "path": "other.parquet",
+            "size": file.len(),
+            "partitionValues": {},
+            "modificationTime": s3mq_clock::wall_us() / 1_000,
+            "dataChange": true,
+        }});
+        self.put("t/other.parquet", file);
+        self.put(&entry(self.latest() + 1), format!("{add}\n"));
+    }
+
     /// Buries all messages of the subscription.
     async fn bury_all(&self) -> Result<(), Error> {
         let mut subscription = self.queue().await.subscription(NAME).open().await?;
@@ -122,6 +136,21 @@ async fn a_position_that_comes_again_gets_a_dead_letter_only_for_a_new_message()
 
         assert_eq!(table.dead_letters().await, ["backed up", "undone", "new"]);
     }
+}
+
+#[s3mq_testkit::test]
+async fn a_file_name_that_comes_again_gets_a_dead_letter_for_its_new_message() {
+    let table = Table::default();
+    table.send("backed up").await;
+    let backup = table.back_up();
+    table.append_as_other_client("old");
+    table.bury_all().await.unwrap();
+
+    table.restore(&backup, "t/");
+    table.append_as_other_client("new");
+    table.bury_all().await.unwrap();
+
+    assert_eq!(table.dead_letters().await, ["backed up", "old", "new"]);
 }
 
 #[s3mq_testkit::test]
@@ -224,16 +253,7 @@ async fn compaction_of_a_copy_keeps_the_order_and_the_retention_beside_another_c
     table.send("placed").await;
     table.send("paid").await;
     advance(10 * SECOND).await;
-    let file = crate::common::foreign::plain(&["cancelled".to_owned()]);
-    let add = json!({ "add": {
-        "path": "other.parquet",
-        "size": file.len(),
-        "partitionValues": {},
-        "modificationTime": s3mq_clock::wall_us() / 1_000,
-        "dataChange": true,
-    }});
-    table.put("t/other.parquet", file);
-    table.put(&entry(table.latest() + 1), format!("{add}\n"));
+    table.append_as_other_client("cancelled");
     advance(HOUR + 60 * SECOND).await;
     table.restore(&table.back_up(), "t/");
     let options = RetentionOptions {
