@@ -18,14 +18,21 @@ pub(crate) const DUE_US: &str = "due_us";
 /// Pathway's change column. A row with a negative value is a retraction.
 pub(crate) const DIFF: &str = "diff";
 
+pub(crate) const SUBSCRIPTION: &str = "subscription";
+pub(crate) const ORIGIN_VERSION: &str = "origin_version";
+pub(crate) const ORIGIN_FILE: &str = "origin_file";
+pub(crate) const ORIGIN_MESSAGE: &str = "origin_message";
+pub(crate) const DELIVERIES: &str = "deliveries";
+pub(crate) const REASON: &str = "reason";
+
 /// The names and types of the extra columns of a dead-letter table.
 pub(crate) const DEAD_LETTER: [(&str, &str); 6] = [
-    ("subscription", "string"),
-    ("origin_version", "long"),
-    ("origin_file", "integer"),
-    ("origin_message", "long"),
-    ("deliveries", "integer"),
-    ("reason", "string"),
+    (SUBSCRIPTION, "string"),
+    (ORIGIN_VERSION, "long"),
+    (ORIGIN_FILE, "integer"),
+    (ORIGIN_MESSAGE, "long"),
+    (DELIVERIES, "integer"),
+    (REASON, "string"),
 ];
 
 /// A column that a table has only if it was requested when the table was created. Such a table also

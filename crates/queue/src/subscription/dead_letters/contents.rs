@@ -12,7 +12,9 @@ use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
 
 use crate::blocking::offload;
 use crate::consume::position::Position;
-use crate::data::columns::{DATA, KEY, PRODUCER, SEQ};
+use crate::data::columns::{
+    DATA, KEY, ORIGIN_FILE, ORIGIN_MESSAGE, ORIGIN_VERSION, PRODUCER, SEQ, SUBSCRIPTION,
+};
 use crate::error::CoreError;
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::SubscriptionName;
@@ -41,6 +43,7 @@ pub(super) async fn read_contents(
         };
         let name = subscription.to_string();
         let letters = offload(body.len(), move || letters_in(body, &name)).await?;
+        // The letters of an unreadable file are written again, since a duplicate beats a loss.
         for (position, hash) in letters.unwrap_or_default() {
             if wanted.remove(&position) {
                 contents.insert(position, Some(hash));
@@ -70,10 +73,10 @@ pub(super) fn hash_letters(
     let keys = Vec::from_iter(column(KEY)?.as_string_opt::<i32>()?);
     let producers = Vec::from_iter(column(PRODUCER)?.as_primitive_opt::<Int32Type>()?);
     let numbers = Vec::from_iter(column(SEQ)?.as_primitive_opt::<Int64Type>()?);
-    let subscriptions = column("subscription")?.as_string_opt::<i32>()?;
-    let versions = column("origin_version")?.as_primitive_opt::<Int64Type>()?;
-    let files = column("origin_file")?.as_primitive_opt::<Int32Type>()?;
-    let messages = column("origin_message")?.as_primitive_opt::<Int64Type>()?;
+    let subscriptions = column(SUBSCRIPTION)?.as_string_opt::<i32>()?;
+    let versions = column(ORIGIN_VERSION)?.as_primitive_opt::<Int64Type>()?;
+    let files = column(ORIGIN_FILE)?.as_primitive_opt::<Int32Type>()?;
+    let messages = column(ORIGIN_MESSAGE)?.as_primitive_opt::<Int64Type>()?;
 
     let mut letters = BTreeMap::new();
     for row in 0..rows.num_rows() {

@@ -27,7 +27,10 @@ use s3mq_seam::random;
 
 use super::contents::{ContentHashes, hash_letters, read_contents};
 use crate::consume::position::Position;
-use crate::data::columns::{DATA, DEAD_LETTER, KEY, PRODUCER, SEQ};
+use crate::data::columns::{
+    DATA, DEAD_LETTER, DELIVERIES, KEY, ORIGIN_FILE, ORIGIN_MESSAGE, ORIGIN_VERSION, PRODUCER,
+    REASON, SEQ, SUBSCRIPTION,
+};
 use crate::data::parquet_file::{CREATED_BY, checksum};
 use crate::data::rows::JsonRows;
 use crate::error::CoreError;
@@ -403,15 +406,15 @@ impl DeadLetterTable {
             (PRODUCER, Arc::new(Int32Array::from(vec![producer; count]))),
             (SEQ, numbers),
             (KEY, Arc::new(part.keys().collect::<StringArray>())),
-            ("subscription", text(&self.subscription.to_string())),
-            ("origin_version", Arc::new(versions)),
-            ("origin_file", Arc::new(files)),
-            ("origin_message", Arc::new(indexes)),
+            (SUBSCRIPTION, text(&self.subscription.to_string())),
+            (ORIGIN_VERSION, Arc::new(versions)),
+            (ORIGIN_FILE, Arc::new(files)),
+            (ORIGIN_MESSAGE, Arc::new(indexes)),
             (
-                "deliveries",
+                DELIVERIES,
                 Arc::new(Int32Array::from_value(deliveries, count)),
             ),
-            ("reason", text(reason.as_deref().unwrap_or(&exhausted))),
+            (REASON, text(reason.as_deref().unwrap_or(&exhausted))),
         ];
         RecordBatch::try_from_iter_with_nullable(columns.map(|(name, column)| (name, column, true)))
     }
