@@ -11,6 +11,7 @@ use s3mq_seam::spawn_blocking;
 
 use crate::error::CoreError;
 use crate::log::action_columns::{ActionColumn, Removal, read_checkpoint};
+use crate::log::damage::is_checkpoint_damaged;
 use crate::log::entry::{LiveFile, origin_of_tags};
 use crate::log::lake::Lake;
 
@@ -38,7 +39,14 @@ impl TableFiles {
             return Err(unreadable(lake, version, problem));
         };
         let parsed = spawn_blocking(move || Self::parse(checkpoint)).await?;
-        parsed.map_err(|problem| unreadable(lake, version, problem))
+        match parsed {
+            Ok(files) => Ok(files),
+            Err(_) if is_checkpoint_damaged(lake, version).await? => {
+                let problem = "it is damaged; run another round, which replaces it";
+                Err(unreadable(lake, version, problem))
+            }
+            Err(problem) => Err(unreadable(lake, version, problem)),
+        }
     }
 
     fn parse(checkpoint: Bytes) -> Result<Self, Box<dyn Error + Send + Sync>> {

@@ -31,7 +31,7 @@ pub(crate) struct PayloadHasher {
 }
 
 impl PayloadHasher {
-    /// Blocks the thread for up to 4 ms a megabyte.
+    /// Blocks the thread for several milliseconds a megabyte.
     pub(crate) fn hash(&self, payload: &PutPayload) -> PayloadHash {
         let begun_us = thread_cpu_us();
         let mut context = Context::new(&SHA256);
