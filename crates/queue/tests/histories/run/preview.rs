@@ -24,7 +24,6 @@ pub(super) struct RoundStart {
 #[derive(Debug, PartialEq)]
 struct Effects {
     expired_files: u64,
-    compacted_files: u64,
     cleaned_messages: u64,
 }
 
@@ -56,20 +55,19 @@ impl RoundStart {
 
         let promised = Effects {
             expired_files: preview.preview.expired.files,
-            compacted_files: if has_lost_file {
-                round.compacted_files
-            } else {
-                preview.compacted_files
-            },
             cleaned_messages: preview.cleaned_messages,
         };
         let done = Effects {
             expired_files: round.expired_files,
-            compacted_files: round.compacted_files,
             cleaned_messages: self.messages_cleaned_from(&bucket.lock().objects),
         };
         if promised != done {
             return Err(format!("it promises {promised:?}, and the round has {done:?}").into());
+        }
+        if !has_lost_file && preview.compacted_files != round.compacted_files {
+            let promised = preview.compacted_files;
+            let merged = round.compacted_files;
+            return Err(format!("it promises to merge {promised} files, not {merged}").into());
         }
         Ok(())
     }
