@@ -233,7 +233,7 @@ mod tests {
 
     #[test]
     fn infers_the_store_of_an_older_result_from_its_description() {
-        for (store, header, traits) in [
+        let cases = [
             (
                 "s3, bucket `b` on AWS S3 in us-east-1",
                 "",
@@ -259,11 +259,15 @@ mod tests {
                 "",
                 json!(["embedded", true, false]),
             ),
-        ] {
+        ];
+
+        for (store, header, traits) in cases {
             let run = json!({ "store": store, "prices": { "name": "Cloudflare R2" } });
             let result = json!({ "producer": { "store_server": header } });
             let mut file = json!({ "format_version": 3, "run": run, "result": result });
+
             upgrade(&mut file).unwrap();
+
             let read = ["kind", "is_modelled", "has_faults"]
                 .map(|name| &file["run"]["store_traits"][name]);
             assert_eq!(json!(read), traits, "{store}");

@@ -281,8 +281,11 @@ mod tests {
         let sections = run(100, Pacing::Even, 8, |second| {
             1_000 + 100 * i64::from(second)
         });
+
         let bounds = sections.bounds([50.0], CONFIDENCE)[0];
-        assert_eq!((bounds.low_us, bounds.high_us), (1_112, Some(1_520)));
+
+        assert_eq!(bounds.low_us, 1_112);
+        assert_eq!(bounds.high_us, Some(1_520));
     }
 
     #[test]
@@ -295,11 +298,13 @@ mod tests {
         ] {
             let p99 =
                 |seconds| run(commit_ms, pacing, seconds, |_| 1_500).bounds([99.0], CONFIDENCE)[0];
-            let (short, long) = (p99(enough_seconds - 1), p99(enough_seconds + 1));
-            assert_eq!(
-                (short.low_us, short.high_us, long.high_us),
-                (1_498, None, Some(1_502))
-            );
+
+            let short = p99(enough_seconds - 1);
+            let long = p99(enough_seconds + 1);
+
+            assert_eq!(short.low_us, 1_498, "{commit_ms} ms");
+            assert_eq!(short.high_us, None, "{commit_ms} ms");
+            assert_eq!(long.high_us, Some(1_502), "{commit_ms} ms");
             assert_eq!(short.needs_seconds.round(), f64::from(enough_seconds));
         }
     }
@@ -315,11 +320,14 @@ mod tests {
                     commit.record(ms * 1_000, 1);
                 }
             }
+
             let Bounds {
                 low_us, high_us, ..
             } = sections.bounds([50.0], CONFIDENCE)[0];
+
+            assert!(low_us > 495_000, "{commits}: {low_us} to {high_us:?}");
             assert!(
-                low_us > 495_000 && high_us < Some(505_000),
+                high_us < Some(505_000),
                 "{commits}: {low_us} to {high_us:?}"
             );
         }

@@ -266,10 +266,13 @@ mod tests {
             }
             let mut sorted = values;
             sorted.sort_unstable();
+
             for percentile in [50.0, 75.0, 85.0, 95.0, 99.0, 99.9, 100.0] {
                 let exact = nearest_rank(&sorted, percentile);
                 let got = latencies.percentile_us(percentile).unwrap();
-                prop_assert!(got >= exact && got as f64 <= exact as f64 * 1.001, "{} {} {}", percentile, got, exact);
+                prop_assert!(got >= exact, "p{}: {}, not {}", percentile, got, exact);
+                let highest = exact as f64 * 1.001;
+                prop_assert!(got as f64 <= highest, "p{}: {}, not {}", percentile, got, exact);
                 prop_assert!(got <= sorted[sorted.len() - 1]);
             }
         }
@@ -320,8 +323,11 @@ mod tests {
         for us in [-5, 3_000_000, 7] {
             latencies.record(us, 2);
         }
+
         latencies.clear();
-        assert!(latencies.summary().is_none() && latencies.negative() == 0);
+        assert!(latencies.summary().is_none());
+        assert_eq!(latencies.negative(), 0);
+
         latencies.record(1_000, 1);
         let mut new = Latencies::default();
         new.record(1_000, 1);
@@ -335,9 +341,12 @@ mod tests {
             for i in 1..=n {
                 latencies.record(i * 1_000_003, 1);
             }
+
             let summary = latencies.summary().unwrap();
+
             assert_eq!(summary.max_us, n as u64 * 1_000_003);
-            assert!(summary.p99_us <= summary.max_us && summary.p50_us >= summary.min_us);
+            assert!(summary.p99_us <= summary.max_us, "{n} values");
+            assert!(summary.p50_us >= summary.min_us, "{n} values");
         }
     }
 
@@ -365,9 +374,11 @@ mod tests {
     #[test]
     fn nothing_recorded_has_no_percentiles() {
         assert_eq!(Latencies::default().summary(), None);
+
         let mut negative = Latencies::default();
         negative.record(-5, 2);
-        assert_eq!((negative.summary(), negative.negative()), (None, 2));
+        assert_eq!(negative.summary(), None);
+        assert_eq!(negative.negative(), 2);
     }
 
     #[test]

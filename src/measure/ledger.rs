@@ -409,33 +409,35 @@ mod tests {
         for i in 0..10_000 {
             stream.record(i * 3..i * 3 + 3);
         }
+
         assert_eq!(stream.seen.to_ranges(1).unwrap()[0], 0..30_000);
-        assert_eq!(
-            (stream.received, stream.duplicated, stream.out_of_order),
-            (30_000, 0, 0)
-        );
+        assert_eq!(stream.received, 30_000);
+        assert_eq!(stream.duplicated, 0);
+        assert_eq!(stream.out_of_order, 0);
     }
 
     #[test]
     fn distinguishes_loss_duplication_and_reordering() {
         let lost = account(&[0..10, 15..20], Some(25));
-        assert_eq!(
-            (lost.lost, lost.first_lost.as_slice()),
-            (10, [(10, 14), (20, 24)].as_slice())
-        );
-        assert_eq!((lost.duplicated, lost.out_of_order), (0, 0));
+        assert_eq!(lost.lost, 10);
+        assert_eq!(lost.first_lost, [(10, 14), (20, 24)]);
+        assert_eq!(lost.duplicated, 0);
+        assert_eq!(lost.out_of_order, 0);
+
         let doubled = account(&[0..10, 5..10], Some(10));
-        assert_eq!(
-            (doubled.lost, doubled.duplicated, doubled.out_of_order),
-            (0, 5, 0)
-        );
+        assert_eq!(doubled.lost, 0);
+        assert_eq!(doubled.duplicated, 5);
+        assert_eq!(doubled.out_of_order, 0);
+
         let swapped = account(&[0..5, 10..15, 5..10], Some(15));
-        assert_eq!(
-            (swapped.lost, swapped.duplicated, swapped.out_of_order),
-            (0, 0, 5)
-        );
+        assert_eq!(swapped.lost, 0);
+        assert_eq!(swapped.duplicated, 0);
+        assert_eq!(swapped.out_of_order, 5);
+
         let longer = account(&[0..5, 5..10], Some(8));
-        assert_eq!((longer.lost, longer.beyond_end), (0, 2));
+        assert_eq!(longer.lost, 0);
+        assert_eq!(longer.beyond_end, 2);
+
         let never_came = account(&[], Some(8));
         assert_eq!(never_came.lost, 8);
     }
@@ -496,15 +498,16 @@ mod tests {
     fn an_ordered_share_distinguishes_late_from_lost() {
         let mut ledger = Ledger::new(Follows::APart);
         ledger.expect_order(true);
+
         ledger.record(&0u8, 100..110);
         ledger.skipped(&0, 110..120);
         ledger.record(&0, 120..130);
         ledger.record(&0, 110..113);
+
         for account in [ledger.integrity(), Integrity::of_parts(ledger.integrity())] {
-            assert_eq!(
-                (account.lost(), account.duplicated(), account.out_of_order()),
-                (7, 0, 3)
-            );
+            assert_eq!(account.lost(), 7);
+            assert_eq!(account.duplicated(), 0);
+            assert_eq!(account.out_of_order(), 3);
         }
     }
 
@@ -515,7 +518,9 @@ mod tests {
             end in 0u64..260,
         ) {
             let ranges: Vec<_> = ranges.into_iter().map(|(start, length)| start..start + length).collect();
-            let (mut seen, mut duplicated, mut out_of_order) = (BTreeSet::new(), 0, 0);
+            let mut seen = BTreeSet::new();
+            let mut duplicated = 0;
+            let mut out_of_order = 0;
             for range in &ranges {
                 let highest = seen.last().map_or(0, |last| last + 1);
                 for number in range.clone() {
@@ -529,8 +534,13 @@ mod tests {
             let upto = end.max(seen.last().map_or(0, |last| last + 1));
             let lost = (0..upto).filter(|number| !seen.contains(number)).count() as u64;
             let beyond = seen.iter().filter(|&&number| number >= end).count() as u64;
+
             let got = account(&ranges, Some(end));
-            prop_assert_eq!((got.lost, got.duplicated, got.out_of_order, got.beyond_end), (lost, duplicated, out_of_order, beyond));
+
+            prop_assert_eq!(got.lost, lost);
+            prop_assert_eq!(got.duplicated, duplicated);
+            prop_assert_eq!(got.out_of_order, out_of_order);
+            prop_assert_eq!(got.beyond_end, beyond);
         }
     }
 }

@@ -186,19 +186,21 @@ mod tests {
     #[test]
     fn the_window_goes_by_due_time() {
         let mut meter = Meter::new(1_000..3_000);
+
         assert!(!meter.record(10_000, 99_000, 1)); // first: the warm-up ends at 11,000
         assert!(!meter.record(10_999, 99_000, 1)); // due within it, came long after: left out
         assert!(meter.row(0.0).is_none());
+
         assert!(meter.record(11_000, 11_500, 1)); // due at its end: counts
         assert!(meter.record(12_000, 11_900, 1)); // a clock ran back: counted apart
         assert!(!meter.record(13_000, 13_001, 1)); // due at the end of the window: left out
-        assert_eq!(
-            (meter.warmup_messages(), meter.messages_beyond_window()),
-            (2, 1)
-        );
+
+        assert_eq!(meter.warmup_messages(), 2);
+        assert_eq!(meter.messages_beyond_window(), 1);
         assert_eq!(meter.row(2.5).unwrap().percentiles_seconds, [0.0005; 5]);
         let total = meter.into_total().latencies;
-        assert_eq!((total.count(), total.negative()), (1, 1));
+        assert_eq!(total.count(), 1);
+        assert_eq!(total.negative(), 1);
     }
 
     #[test]
@@ -214,16 +216,18 @@ mod tests {
     fn the_intervals_add_up_to_the_total() {
         let mut meter = Meter::new(0..i64::MAX);
         let mut sum = Sample::default();
+
         for interval in 0..4 {
             for message in 0..1_000 {
-                let (due_us, latency_us) =
-                    (interval * 1_000 + message, 100 + message / 7 * interval);
+                let due_us = interval * 1_000 + message;
+                let latency_us = 100 + message / 7 * interval;
                 assert!(meter.record(due_us, due_us + latency_us, 1));
                 meter.record_stage(Stage::Sealed, latency_us - 40, 1);
                 meter.record_stage(Stage::Delivered, 40, 1);
             }
             sum.merge(&meter.end_interval());
         }
+
         let total = meter.into_total();
         assert_eq!(total.latencies.summary(), sum.latencies.summary());
         assert_eq!(total.stages.summary(), sum.stages.summary());

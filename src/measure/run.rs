@@ -38,11 +38,14 @@ mod tests {
     proptest! {
         #[test]
         fn run_length_encoding_keeps_the_order(values in proptest::collection::vec((-3i64..3, 0u64..4), 0..50)) {
-            let (mut run, mut ended) = (Run::default(), Vec::new());
+            let mut run = Run::default();
+            let mut ended = Vec::new();
+
             for &(value, count) in &values {
                 ended.extend(run.add(value, count));
             }
             ended.extend(run.end());
+
             prop_assert_eq!(run.end(), None);
             prop_assert!(ended.iter().all(|&(_, count)| count > 0));
             let flat = |runs: &[(i64, u64)]| -> Vec<i64> {

@@ -182,58 +182,78 @@ mod tests {
 
     #[test]
     fn a_store_is_known_by_its_host_and_its_header() {
-        for (host, header, kind, is_modelled, has_faults) in [
-            (
-                "id.r2.cloudflarestorage.com",
-                Some("cloudflare"),
-                R2,
-                false,
-                false,
-            ),
-            ("gateway", Some("AmazonS3"), Aws, false, false),
-            ("proxy", Some("MinIO (faults injected)"), Other, false, true),
-            (
-                "localhost",
-                Some("s3mq/0.1.0 (modelled: s3-express)"),
-                Embedded,
-                true,
-                false,
-            ),
-            (
-                "localhost",
-                Some("s3mq/0.1.0 (modelled: a; faults injected)"),
-                Embedded,
-                true,
-                true,
-            ),
-        ] {
+        struct Case {
+            host: &'static str,
+            header: Option<&'static str>,
+            kind: StoreKind,
+            is_modelled: bool,
+            has_faults: bool,
+        }
+        let cases = [
+            Case {
+                host: "id.r2.cloudflarestorage.com",
+                header: Some("cloudflare"),
+                kind: R2,
+                is_modelled: false,
+                has_faults: false,
+            },
+            Case {
+                host: "gateway",
+                header: Some("AmazonS3"),
+                kind: Aws,
+                is_modelled: false,
+                has_faults: false,
+            },
+            Case {
+                host: "proxy",
+                header: Some("MinIO (faults injected)"),
+                kind: Other,
+                is_modelled: false,
+                has_faults: true,
+            },
+            Case {
+                host: "localhost",
+                header: Some("s3mq/0.1.0 (modelled: s3-express)"),
+                kind: Embedded,
+                is_modelled: true,
+                has_faults: false,
+            },
+            Case {
+                host: "localhost",
+                header: Some("s3mq/0.1.0 (modelled: a; faults injected)"),
+                kind: Embedded,
+                is_modelled: true,
+                has_faults: true,
+            },
+        ];
+
+        for case in cases {
+            let Case { host, header, .. } = case;
             let traits =
                 StoreTraits::at(Some(host), BucketType::GeneralPurpose).with_header(header);
-            let is_on_loopback = host == "localhost";
-            assert_eq!(
-                traits,
-                StoreTraits {
-                    kind,
-                    is_modelled,
-                    has_faults,
-                    is_on_loopback
-                },
-                "{host}, {header:?}"
-            );
+
+            let expected = StoreTraits {
+                kind: case.kind,
+                is_modelled: case.is_modelled,
+                has_faults: case.has_faults,
+                is_on_loopback: host == "localhost",
+            };
+            assert_eq!(traits, expected, "{host}, {header:?}");
         }
-        assert_eq!(
-            StoreTraits::at(Some("gateway"), BucketType::Directory)
-                .with_header(Some("AmazonS3"))
-                .kind,
-            Express
-        );
-        assert!(
-            ["127.0.0.1", "[::1]"].iter().all(|host| StoreTraits::at(
-                Some(host),
-                BucketType::GeneralPurpose
-            )
-            .is_on_loopback)
-        );
+    }
+
+    #[test]
+    fn a_directory_bucket_behind_a_gateway_is_s3_express() {
+        let traits = StoreTraits::at(Some("gateway"), BucketType::Directory);
+        assert_eq!(traits.with_header(Some("AmazonS3")).kind, Express);
+    }
+
+    #[test]
+    fn loopback_addresses_are_recognized() {
+        for host in ["127.0.0.1", "[::1]"] {
+            let traits = StoreTraits::at(Some(host), BucketType::GeneralPurpose);
+            assert!(traits.is_on_loopback, "{host}");
+        }
     }
 
     #[test]

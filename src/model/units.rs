@@ -484,6 +484,7 @@ mod tests {
         ] {
             assert_eq!(rate(text), rate(plain), "{text}");
         }
+
         for (text, seconds) in [
             ("30s", 30.0),
             ("500ms", 0.5),
@@ -494,6 +495,7 @@ mod tests {
         ] {
             assert_eq!(text.parse(), Ok(Seconds(seconds)), "{text}");
         }
+
         for (text, bytes) in [
             ("300", 300),
             ("300B", 300),
@@ -505,6 +507,7 @@ mod tests {
         ] {
             assert_eq!(parse_bytes(text), Ok(bytes), "{text}");
         }
+
         for (text, ms) in [
             ("100", 100),
             ("100ms", 100),
@@ -515,21 +518,19 @@ mod tests {
         ] {
             assert_eq!(parse_ms(text), Ok(ms), "{text}");
         }
-        assert!(
-            ["300bit", "B", "1.5", "-1", "nan", "1e99", "1KiBs"]
-                .iter()
-                .all(|text| parse_bytes(text).is_err())
-        );
-        assert!(
-            ["0", "1.5", "0.5ms", "-1s", "2d", "25h"]
-                .iter()
-                .all(|text| parse_ms(text).is_err())
-        );
-        assert!(
-            ["20kk", "k", "20 s", "30B"]
-                .iter()
-                .all(|text| text.parse::<Rate>().is_err())
-        );
+    }
+
+    #[test]
+    fn wrong_units_and_values_out_of_range_are_refused() {
+        for text in ["300bit", "B", "1.5", "-1", "nan", "1e99", "1KiBs"] {
+            assert!(parse_bytes(text).is_err(), "{text}");
+        }
+        for text in ["0", "1.5", "0.5ms", "-1s", "2d", "25h"] {
+            assert!(parse_ms(text).is_err(), "{text}");
+        }
+        for text in ["20kk", "k", "20 s", "30B"] {
+            assert!(text.parse::<Rate>().is_err(), "{text}");
+        }
     }
 
     #[test]
@@ -545,6 +546,7 @@ mod tests {
             assert_eq!(count(1..)(text), Ok(plain), "{text}");
             assert_eq!(parse_bytes(text), Ok(plain), "{text}");
         }
+
         for text in [
             "100,200",
             "50,100",
@@ -555,18 +557,13 @@ mod tests {
             ",000",
             "1,5k",
         ] {
-            assert!(
-                text.parse::<Rate>()
-                    .unwrap_err()
-                    .contains("without a comma"),
-                "{text}"
-            );
+            let error = text.parse::<Rate>().unwrap_err();
+            assert!(error.contains("without a comma"), "{text}");
         }
-        assert!(
-            ["_1", "1_", "0", "1.5", "-1", "70k"]
-                .iter()
-                .all(|text| count::<u16>(1..)(text).is_err())
-        );
+
+        for text in ["_1", "1_", "0", "1.5", "-1", "70k"] {
+            assert!(count::<u16>(1..)(text).is_err(), "{text}");
+        }
     }
 
     #[test]

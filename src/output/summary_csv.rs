@@ -422,10 +422,9 @@ mod tests {
 
     #[test]
     fn a_row_has_kafkas_estimate() {
-        let (info, step) = (
-            crate::model::tests::info_of("--retention 1d"),
-            crate::fixtures::costing(1.0),
-        );
+        let info = crate::model::tests::info_of("--retention 1d");
+        let step = crate::fixtures::costing(1.0);
+
         assert_eq!(
             summary_json(&info, &step)["kafka_estimate_usd_per_month"],
             191.34

@@ -29,6 +29,7 @@ fn what_was_not_measured_is_empty_null_or_a_dash() {
     ] {
         assert!(result.pointer(field).unwrap().is_null(), "{field}");
     }
+
     // A number that isn't finite would be written as null too, so only the expected fields may be
     // null.
     let unmeasured = [
@@ -47,7 +48,8 @@ fn what_was_not_measured_is_empty_null_or_a_dash() {
     let mut lines = summary
         .lines()
         .map(|line| line.split(',').collect::<Vec<_>>());
-    let (header, row) = (lines.next().unwrap(), lines.next().unwrap());
+    let header = lines.next().unwrap();
+    let row = lines.next().unwrap();
     for (name, field) in header.into_iter().zip(row) {
         let unmeasured = [
             "achieved_rate",
@@ -134,6 +136,7 @@ fn what_was_not_measured_is_empty_null_or_a_dash() {
     let mut sum = HlogSum::default();
     sum.add("1.hlog", hlog.into_inner()).unwrap();
     assert_eq!(sum.into_latencies_by_tag().len(), 0);
+
     assert_eq!(
         text(intervals_csv(&Percentiles::default(), &[]))
             .lines()

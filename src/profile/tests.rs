@@ -226,11 +226,8 @@ impl Printed {
     #[track_caller]
     fn leaves_open(&self, keys: &str) -> &Self {
         for key in keys.split(' ') {
-            assert!(
-                !self.options.contains_key(key) && self.text.contains(&format!(" {key} =")),
-                "{}",
-                self.text
-            );
+            assert!(!self.options.contains_key(key), "{}", self.text);
+            assert!(self.text.contains(&format!(" {key} =")), "{}", self.text);
             self.warns(&format!("fill in `{key}`"));
         }
         self
@@ -263,6 +260,7 @@ fn daily(days: i64) -> impl Iterator<Item = i64> {
 fn a_week_gives_its_average_and_its_busiest_hour() {
     // The broker deletes whole segments, so it has more than the retention.
     let printed = Topic::new(3, "", daily(8)).printed();
+
     printed
         .is_near("average-rate", AVERAGE, 0.005)
         .is_near("rate", PEAK, 0.005)
@@ -272,11 +270,8 @@ fn a_week_gives_its_average_and_its_busiest_hour() {
          kafka-partitions = 3\nkafka-replication-factor = 3",
     );
     printed.leaves_open("subscription producers slo");
-    assert!(
-        !printed.text.contains("Warning") && !printed.options.contains_key("keys"),
-        "{}",
-        printed.text
-    );
+    assert!(!printed.text.contains("Warning"), "{}", printed.text);
+    assert!(!printed.options.contains_key("keys"), "{}", printed.text);
 }
 
 #[test]
@@ -386,6 +381,7 @@ fn without_recent_records_the_rates_are_left_open() {
 
 #[test]
 fn records_that_are_stamped_ahead_move_no_rate() {
+    // A stray is a partition, the index of a record in it, and how far that record is ahead.
     let check = |mut topic: Topic, strays: &[(usize, usize, i64)]| {
         for (partition, at, ms) in strays {
             topic.partitions[*partition].records[*at].time_ms += ms;
@@ -397,6 +393,7 @@ fn records_that_are_stamped_ahead_move_no_rate() {
             .warns("stamped ahead");
     };
     let days = |partitions| Topic::new(partitions, "", daily(3));
+
     check(days(1), &[(0, 5000, DAY_MS)]);
     check(days(1), &[(0, 5000, 400 * DAY_MS)]);
     check(days(1), &[(0, 0, 400 * DAY_MS)]);
@@ -573,31 +570,37 @@ fn keys_are_counted_or_estimated() {
             ..Record::default()
         }
     }
+
     fn drawn(offset: i64) -> u64 {
         use rand::{Rng, SeedableRng};
         rand::rngs::SmallRng::seed_from_u64(offset as u64).random()
     }
-    let of = |record| {
+
+    let profile_of = |record| {
         Topic {
             record,
             ..Topic::new(1, "", daily(7))
         }
         .printed()
     };
-    let few = of(|offset| keyed(drawn(offset) % 50));
+
+    let few = profile_of(|offset| keyed(drawn(offset) % 50));
     few.has("keys = 50\nmessage-size = '17B'");
     assert!(!few.options.contains_key("key-distribution"));
-    of(|offset| keyed(drawn(offset) % 20_000))
+
+    profile_of(|offset| keyed(drawn(offset) % 20_000))
         .is_near("keys", 20_000.0, 0.1)
         .says("estimate");
+
     // A bench's key has two of these 36 bytes.
     let long = |offset| Record {
         key: Some(format!("{:036}", offset % 50).into()),
         value: Some(vec![0; 100]),
         ..Record::default()
     };
-    of(long).has("keys = 50\nmessage-size = '134B'");
-    of(|offset| keyed(1000 / (1 + drawn(offset) % 1000))).has("key-distribution = 'zipf'");
+    profile_of(long).has("keys = 50\nmessage-size = '134B'");
+
+    profile_of(|offset| keyed(1000 / (1 + drawn(offset) % 1000))).has("key-distribution = 'zipf'");
 }
 
 #[test]
@@ -641,6 +644,7 @@ fn saved_payloads_replace_the_size_and_bring_the_compression() {
     })
     .unwrap();
     assert_eq!(profile.payloads().unwrap(), b"\0\0\0\0\0\0\0\x03a\nb");
+
     let saved = Printed::new(profile.file("orders", Some("it's.bin".as_ref())));
     saved.has(
         "payload-file = \"it's.bin\"\ndata-compression = 'zstd'\nkafka-config = \
@@ -650,14 +654,14 @@ fn saved_payloads_replace_the_size_and_bring_the_compression() {
         .says("50 % of the sampled records are tombstones")
         .says("have headers")
         .says("binary keys");
+
     let unsaved = Printed::new(profile.file("orders", None));
     unsaved
         .has("data-compression = 'zstd'\nkafka-config = ['compression.type=gzip']")
         .warns("the sample is small");
-    assert!(
-        !saved.options.contains_key("message-size")
-            && !saved.options.contains_key("compression-ratio")
-    );
+
+    assert!(!saved.options.contains_key("message-size"));
+    assert!(!saved.options.contains_key("compression-ratio"));
 }
 
 #[test]
@@ -676,6 +680,7 @@ fn the_compression_ratio_is_that_of_whole_records_with_the_topics_codec() {
             ..Record::default()
         }
     }
+
     for (compression, ratio) in [(Some("zstd"), 7.3), (Some("snappy"), 3.8), (None, 7.3)] {
         let printed = Topic {
             record,
@@ -683,6 +688,7 @@ fn the_compression_ratio_is_that_of_whole_records_with_the_topics_codec() {
             ..Topic::new(1, "", daily(1))
         }
         .printed();
+
         printed.is_near("compression-ratio", ratio, 0.1);
         assert_eq!(
             printed.options.contains_key("data-compression"),
@@ -769,6 +775,7 @@ fn a_file_that_is_filled_in_makes_a_valid_bench() {
     memberless.groups.by_name = ["a", "b", "c"]
         .map(|name| (name.to_owned(), Group::default()))
         .into();
+
     for (topic, consumers, producers) in [(unreadable, 28, 8), (memberless, 18, 10)] {
         let file = Profile::new(&topic).unwrap().file("orders", None);
         let filled = filled_in(&file.text, |key| match key {
@@ -777,6 +784,7 @@ fn a_file_that_is_filled_in_makes_a_valid_bench() {
             "producers" => producers.to_string(),
             _ => "100".to_owned(),
         });
+
         let mut flags = String::new();
         for (key, value) in filled.parse::<Table>().unwrap() {
             let values = value.as_array().cloned().unwrap_or(vec![value]);
@@ -789,6 +797,7 @@ fn a_file_that_is_filled_in_makes_a_valid_bench() {
                 );
             }
         }
+
         let run = crate::model::tests::info_of(&flags).run;
         assert_eq!(
             run.check_processes(crate::model::config::MAX_LOCAL_PROCESSES),
@@ -818,18 +827,22 @@ fn groups_become_subscriptions_that_one_machine_can_run() {
         }
         .printed()
     };
+
     with(&[("audit", 0), ("billing", 3)])
         .has("subscription = ['billing', 'audit']\nconsumers = 3\nsubscription-type = 'shared'")
         .has("lease-seconds = 45\nack-interval-ms = 5000")
         .warns("may have read lately: audit")
         .warns("write their mean, 2");
+
     // These options need a subscription.
     with(&[]).leaves_open("subscription");
     assert!(!with(&[]).options.contains_key("lease-seconds"));
+
     with(&[("a b", 40), ("a/b", 1), (".x\nrate = 5", 1)])
         .has("subscription = ['a_b', '_x_rate___5', 'a_b-2']\nconsumers = 18")
         .says("a b (40)")
         .leaves_open("rate");
+
     let names = Vec::from_iter((0..70).map(|number| number.to_string()));
     with(&Vec::from_iter(names.iter().map(|name| (name.as_str(), 1)))).warns("the last 14 groups");
 }

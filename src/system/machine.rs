@@ -258,11 +258,11 @@ mod tests {
         while cpu_seconds() - before < 0.01 {
             sum = std::hint::black_box(sum.wrapping_add(1));
         }
+
         let usage = ResourceUsage::so_far();
-        assert!(
-            usage.cpu_seconds >= before + 0.01 && usage.peak_rss_bytes > 1 << 20,
-            "{usage:?}"
-        );
+        assert!(usage.cpu_seconds >= before + 0.01, "{usage:?}");
+        assert!(usage.peak_rss_bytes > 1 << 20, "{usage:?}");
+
         // Linux counts resident pages lazily, so the current memory can't be compared with the
         // peak.
         let held = std::hint::black_box(vec![1u8; 32 << 20]);

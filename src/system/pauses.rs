@@ -104,16 +104,16 @@ mod tests {
         for ms in [0, 5_100, 5_200, 20_000, 20_100, 21_200, 22_300] {
             pauses.sample(ms * MS);
         }
+
         assert_eq!(pauses.longest_ns, 14_700 * MS);
+
         let within = |now_ms, ms| {
             pauses
                 .within(now_ms * MS, Duration::from_millis(ms))
                 .as_millis()
         };
-        assert_eq!(
-            (within(22_350, 2_000), within(22_350, 3_000)),
-            (2_000, 16_700)
-        );
+        assert_eq!(within(22_350, 2_000), 2_000);
+        assert_eq!(within(22_350, 3_000), 16_700);
         assert_eq!(within(26_400, 1_000), 4_000);
     }
 }

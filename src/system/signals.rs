@@ -200,9 +200,12 @@ mod tests {
 
     #[test]
     fn signals_in_quick_succession_are_one_request() {
-        let (mut requests, start) = (StopRequests::default(), Instant::now());
+        let mut requests = StopRequests::default();
+        let start = Instant::now();
+
         let repeated =
             [0, 5, 400, 600].map(|ms| requests.is_repeated(start + Duration::from_millis(ms)));
+
         assert_eq!(repeated, [false, false, false, true]);
     }
 }

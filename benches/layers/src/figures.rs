@@ -210,16 +210,15 @@ mod tests {
     #[test]
     fn the_best_is_the_lowest_time_and_the_highest_rate() {
         let figures = times(&[3.0, 1.0, 2.0]);
-        assert_eq!(
-            (figures.best, figures.median, figures.worst),
-            (1.0, 2.0, 3.0)
-        );
+        assert_eq!(figures.best, 1.0);
+        assert_eq!(figures.median, 2.0);
+        assert_eq!(figures.worst, 3.0);
         assert_eq!(figures.rounds, [3.0, 1.0, 2.0]);
+
         let figures = row(Metric::MessagesPerSecond, &[3.0, 1.0, 2.0], 1.0);
-        assert_eq!(
-            (figures.best, figures.median, figures.worst),
-            (3.0, 2.0, 1.0)
-        );
+        assert_eq!(figures.best, 3.0);
+        assert_eq!(figures.median, 2.0);
+        assert_eq!(figures.worst, 1.0);
     }
 
     #[test]
@@ -238,7 +237,9 @@ mod tests {
 
     #[test]
     fn what_differs_by_less_than_the_rounds_of_either_is_indistinguishable() {
-        let (steady, restless) = (times(&[10.0, 10.1, 9.9]), times(&[11.0, 9.0, 14.0]));
+        let steady = times(&[10.0, 10.1, 9.9]);
+        let restless = times(&[11.0, 9.0, 14.0]);
+
         assert_eq!(ratio(&steady, &restless), None);
         assert_eq!(ratio(&restless, &steady), None);
     }
@@ -310,7 +311,9 @@ mod tests {
     #[test]
     fn half_of_the_time_is_the_stores() {
         let is_store_bound = |share| row(Metric::LatencyP50Us, &[1.0], share).store_bound;
-        assert!(is_store_bound(0.5) && is_store_bound(3.0) && !is_store_bound(0.499));
+        assert!(is_store_bound(0.5));
+        assert!(is_store_bound(3.0));
+        assert!(!is_store_bound(0.499));
     }
 
     #[test]
@@ -323,17 +326,16 @@ mod tests {
         let raw = row(Layer::Raw, &[10.0, 11.0], 1.0);
         let queue = row(Layer::Queue, &[20.0, 22.0], 0.1);
         let service = row(Layer::Service, &[19.0, 25.0], 1.0);
+
         let queue_to_raw = Comparison::new(&queue, &raw);
-        assert_eq!(
-            (queue_to_raw.ratio, queue_to_raw.indistinguishable),
-            (Some(2.0), false)
-        );
+        assert_eq!(queue_to_raw.ratio, Some(2.0));
+        assert!(!queue_to_raw.indistinguishable);
         assert!(!queue_to_raw.store_bound);
+
         let service_to_queue = Comparison::new(&service, &queue);
-        assert_eq!(
-            (service_to_queue.ratio, service_to_queue.indistinguishable),
-            (None, true)
-        );
+        assert_eq!(service_to_queue.ratio, None);
+        assert!(service_to_queue.indistinguishable);
+
         assert!(Comparison::new(&service, &raw).store_bound);
     }
 }

@@ -231,6 +231,8 @@ pub(super) mod tests {
             )
             .batch_messages()
         };
-        assert_eq!((paced("10000"), paced("0.1")), (200, 1));
+
+        assert_eq!(paced("10000"), 200);
+        assert_eq!(paced("0.1"), 1);
     }
 }

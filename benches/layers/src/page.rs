@@ -262,23 +262,24 @@ mod tests {
             ..report()
         };
         report.layers.retain(|row| row.layer == Layer::Queue);
+
         let tables = tables(&report);
+
         assert!(tables.contains("| `queue` |"), "{tables}");
-        assert!(
-            !tables.contains("multiple") && !tables.contains("raw_sdk"),
-            "{tables}"
-        );
+        assert!(!tables.contains("multiple"), "{tables}");
+        assert!(!tables.contains("raw_sdk"), "{tables}");
     }
 
     #[test]
     fn only_what_is_between_the_marks_changes() {
         let report = report();
         let page = rewritten(&format!("head\n{BEGIN}old\n{END}tail\n"), &report);
-        assert!(
-            page.starts_with("head\n") && page.ends_with("tail\n") && !page.contains("old"),
-            "{page}"
-        );
+
+        assert!(page.starts_with("head\n"), "{page}");
+        assert!(page.ends_with("tail\n"), "{page}");
+        assert!(!page.contains("old"), "{page}");
         assert_eq!(rewritten(&page, &report), page);
+
         for broken in ["", BEGIN, END, &format!("{END}{BEGIN}")] {
             assert!(Page::parse(broken).is_err());
         }
@@ -296,25 +297,23 @@ mod tests {
             paired: None,
         };
         assert_eq!(ratio_cell(&comparison), "indistinguishable*");
-        assert_eq!(
-            ratio_cell(&Comparison {
-                ratio: Some(1.234),
-                store_bound: false,
-                ..comparison
-            }),
-            "1.23"
-        );
+
+        let distinguishable = Comparison {
+            ratio: Some(1.234),
+            store_bound: false,
+            ..comparison
+        };
+        assert_eq!(ratio_cell(&distinguishable), "1.23");
+
         let paired = Some(PairedRatio {
             median: 1.0,
             low: 0.9,
             high: 1.2,
         });
-        assert_eq!(
-            ratio_cell(&Comparison {
-                paired,
-                ..comparison
-            }),
-            "1.00* (0.90 to 1.20)"
-        );
+        let with_interval = Comparison {
+            paired,
+            ..comparison
+        };
+        assert_eq!(ratio_cell(&with_interval), "1.00* (0.90 to 1.20)");
     }
 }

@@ -170,8 +170,10 @@ mod tests {
     #[test]
     fn what_came_whole_is_a_figure_without_the_batch_that_opened_the_window() {
         let outcome = reading(&flood(), &[2, 2]).outcome().unwrap();
+
         let messages = outcome.messages_per_second * outcome.seconds;
-        assert_eq!((messages.round(), outcome.latency), (2.0, None));
+        assert_eq!(messages.round(), 2.0);
+        assert_eq!(outcome.latency, None);
         assert!(outcome.seconds > 0.0);
     }
 

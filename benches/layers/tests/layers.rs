@@ -86,7 +86,9 @@ impl Layers {
 #[test]
 fn every_layer_has_every_figure_and_every_pair_its_verdict() {
     let mut layers = Layers::new(&format!("{SMALL} --s3-backend embedded"));
+
     assert_eq!(layers.run(0), "");
+
     let files: Vec<_> = fs::read_dir(layers.directory.path())
         .unwrap()
         .flatten()
@@ -96,23 +98,25 @@ fn every_layer_has_every_figure_and_every_pair_its_verdict() {
     let results = layers.results();
 
     let layers = results["layers"].as_array().unwrap();
-    assert!(
-        layers.len() == LAYERS.len() * METRICS.len(),
+    assert_eq!(
+        layers.len(),
+        LAYERS.len() * METRICS.len(),
         "not a row for each"
     );
-    for (row, (layer, metric)) in layers.iter().zip(
-        LAYERS
-            .iter()
-            .flat_map(|layer| METRICS.map(|metric| (layer, metric))),
-    ) {
-        assert!(row["layer"] == *layer && row["metric"] == metric, "{row}");
+    let expected = LAYERS
+        .iter()
+        .flat_map(|layer| METRICS.map(|metric| (layer, metric)));
+    for (row, (layer, metric)) in layers.iter().zip(expected) {
+        assert_eq!(row["layer"], *layer, "{row}");
+        assert_eq!(row["metric"], metric, "{row}");
+
         let is_one_round = row["rounds"]
             .as_array()
             .is_some_and(|rounds| rounds.len() == 1);
-        assert!(
-            is_one_round && row["best"] == row["worst"] && row["best"] == row["median"],
-            "{row}"
-        );
+        assert!(is_one_round, "{row}");
+        assert_eq!(row["best"], row["worst"], "{row}");
+        assert_eq!(row["best"], row["median"], "{row}");
+
         // A latency may come out below half the interval.
         let is_positive = row["median"].as_f64() > Some(0.0) || metric.contains("beyond");
         assert!(is_positive, "{row}");
@@ -121,33 +125,32 @@ fn every_layer_has_every_figure_and_every_pair_its_verdict() {
             "{row}"
         );
     }
+
     let comparisons = results["comparisons"].as_array().unwrap();
-    assert!(
-        comparisons.len() == PAIRS.len() * METRICS.len(),
+    assert_eq!(
+        comparisons.len(),
+        PAIRS.len() * METRICS.len(),
         "not a row for each pair"
     );
-    for (row, ([upper, lower], metric)) in comparisons.iter().zip(
-        PAIRS
-            .iter()
-            .flat_map(|pair| METRICS.map(|metric| (pair, metric))),
-    ) {
-        assert!(
-            row["upper"] == *upper && row["lower"] == *lower && row["metric"] == metric,
-            "{row}"
-        );
+    let expected = PAIRS
+        .iter()
+        .flat_map(|pair| METRICS.map(|metric| (pair, metric)));
+    for (row, ([upper, lower], metric)) in comparisons.iter().zip(expected) {
+        assert_eq!(row["upper"], *upper, "{row}");
+        assert_eq!(row["lower"], *lower, "{row}");
+        assert_eq!(row["metric"], metric, "{row}");
         // A single round tells nothing apart.
-        assert!(
-            row["ratio"].is_null() && row["indistinguishable"] == true,
-            "{row}"
-        );
+        assert!(row["ratio"].is_null(), "{row}");
+        assert_eq!(row["indistinguishable"], true, "{row}");
     }
+
     let trips = results["round_trip"].as_array().unwrap();
-    assert!(trips.len() == 2 * 2 * 4, "not all round trips");
+    assert_eq!(trips.len(), 2 * 2 * 4, "not all round trips");
+
     let job = &results["job"];
-    assert!(
-        job["message_bytes"] == 17 && job["rounds"] == 1 && job["rate"] == 2000.0,
-        "{job}"
-    );
+    assert_eq!(job["message_bytes"], 17, "{job}");
+    assert_eq!(job["rounds"], 1, "{job}");
+    assert_eq!(job["rate"], 2000.0, "{job}");
     let whole_batches = job["flood_messages"].as_u64().unwrap().is_multiple_of(500);
     assert!(whole_batches, "{job}");
 }
@@ -159,7 +162,9 @@ fn only_the_chosen_layers_are_measured_and_compared() {
     ));
     fs::write(layers.directory.path().join("page.md"), "as it was").unwrap();
     layers.command.arg("--page=page.md");
+
     layers.run(0);
+
     assert_eq!(layers.read("page.md"), "as it was");
     let results = layers.results();
     let column = |table: &str, field: &str| {
@@ -168,13 +173,15 @@ fn only_the_chosen_layers_are_measured_and_compared() {
             .map(|row| row[field].as_str().unwrap())
             .collect::<Vec<_>>()
     };
-    let (queue, service) = (["queue"; METRICS.len()], ["service"; METRICS.len()]);
+    let queue = ["queue"; METRICS.len()];
+    let service = ["service"; METRICS.len()];
     assert_eq!(column("layers", "layer"), [queue, service].concat());
     assert_eq!(column("comparisons", "upper"), service);
     assert_eq!(column("comparisons", "lower"), queue);
 
     let error = Layers::new(&format!("{SMALL} --s3-backend embedded --only raw_sdk")).run(2);
     assert!(error.contains("`just layers`"), "{error}");
+
     // The default is the file of the published results.
     let error = Layers::new("--rounds 1 --seconds 0.2 --s3-backend embedded --only queue").run(2);
     assert!(error.contains("--output"), "{error}");
@@ -196,7 +203,9 @@ async fn only_its_own_objects_are_deleted_and_the_page_is_rewritten() {
     };
     let mut layers = Layers::new(SMALL);
     on_the_store(&mut layers);
+
     layers.run(0);
+
     let config = Config::of_server(
         &server.endpoint(),
         "s3mq",
@@ -214,24 +223,14 @@ async fn only_its_own_objects_are_deleted_and_the_page_is_rewritten() {
         .unwrap();
     let is_lock = |object: &ObjectMeta| object.location.filename() == Some(".s3mq-bench.lock");
     assert!(left.iter().all(is_lock), "{left:?}");
+
     let theirs = prefix.join("s3-messaging/layers/raw/theirs.csv");
     store.objects().put(&theirs, "theirs".into()).await.unwrap();
     let said = layers.run(2);
-    assert!(
-        said.contains("raw/theirs.csv") && said.contains("1 object"),
-        "{said}"
-    );
-    assert_eq!(
-        store
-            .objects()
-            .get(&theirs)
-            .await
-            .unwrap()
-            .bytes()
-            .await
-            .unwrap(),
-        "theirs"
-    );
+    assert!(said.contains("raw/theirs.csv"), "{said}");
+    assert!(said.contains("1 object"), "{said}");
+    let kept = store.objects().get(&theirs).await.unwrap();
+    assert_eq!(kept.bytes().await.unwrap(), "theirs");
     store.objects().delete(&theirs).await.unwrap();
 
     let marks = include_str!("../../../BENCHMARKS.md")
@@ -247,19 +246,16 @@ async fn only_its_own_objects_are_deleted_and_the_page_is_rewritten() {
 
     layers.command.arg("--page=page.md");
     layers.run(0);
+
     let page = layers.read("page.md");
-    assert!(
-        page.starts_with("before\n<!-- ") && page.ends_with("\n<!-- end -->\nafter\n"),
-        "{page}"
-    );
+    assert!(page.starts_with("before\n<!-- "), "{page}");
+    assert!(page.ends_with("\n<!-- end -->\nafter\n"), "{page}");
     assert!(
         page.contains("| `queue` to `raw` | indistinguishable"),
         "{page}"
     );
-    assert!(
-        page.contains("`raw_sdk` is left out") && !page.contains("| `raw_sdk`"),
-        "{page}"
-    );
+    assert!(page.contains("`raw_sdk` is left out"), "{page}");
+    assert!(!page.contains("| `raw_sdk`"), "{page}");
 
     // Without the store, the stored results give the same page.
     fs::write(
@@ -274,30 +270,32 @@ async fn only_its_own_objects_are_deleted_and_the_page_is_rewritten() {
 
 #[test]
 fn what_can_not_be_measured_or_kept_is_refused_before_anything_is_started() {
-    for (arguments, words) in [
-        ("--batch-messages 10000000", ["--batch-messages", ""]),
+    let cases: [(&str, &[&str]); 7] = [
+        ("--batch-messages 10000000", &["--batch-messages"]),
         (
             "--rate 400 --autocommit-duration-ms 1000 --message-size 100000 --batch-messages 4",
-            ["--rate", "--autocommit-duration-ms"],
+            &["--rate", "--autocommit-duration-ms"],
         ),
-        ("--rounds 0", ["--rounds", ""]),
-        ("--page none.md", ["--page", "none.md"]),
-        ("--output /proc/layers.json", ["--output", "/proc"]),
-        ("--output /dev/null/layers.json", ["--output", "/dev/null"]),
-        ("--bucket other", ["--bucket", "embedded"]),
-    ] {
+        ("--rounds 0", &["--rounds"]),
+        ("--page none.md", &["--page", "none.md"]),
+        ("--output /proc/layers.json", &["--output", "/proc"]),
+        ("--output /dev/null/layers.json", &["--output", "/dev/null"]),
+        ("--bucket other", &["--bucket", "embedded"]),
+    ];
+    for (arguments, words) in cases {
         let said = Layers::new(&format!("--s3-backend embedded {arguments}")).run(2);
-        assert!(words.iter().all(|words| said.contains(words)), "{said}");
+        for word in words {
+            assert!(said.contains(word), "{arguments}: {said}");
+        }
     }
+
     // The embedded store's figures would be taken for those of a store whose variables are half
     // set.
     let mut half_set = Layers::new("");
     half_set.command.env("MINIO_S3_BUCKET", "queue");
     let said = half_set.run(2);
-    assert!(
-        said.contains("MINIO_S3_BUCKET") && said.contains("MINIO_S3_ENDPOINT"),
-        "{said}"
-    );
+    assert!(said.contains("MINIO_S3_BUCKET"), "{said}");
+    assert!(said.contains("MINIO_S3_ENDPOINT"), "{said}");
 }
 
 #[test]
@@ -312,6 +310,7 @@ fn an_interrupted_measuring_leaves_neither_its_store_nor_results() {
             .map_while(Result::ok)
             .any(|line| line.starts_with("trial: "))
     );
+
     let pid = Pid::from_raw(running.id() as i32).unwrap();
     // Any of the benchmark's threads may have started the store.
     let children = fs::read_dir(format!("/proc/{pid}/task"))
@@ -319,15 +318,13 @@ fn an_interrupted_measuring_leaves_neither_its_store_nor_results() {
         .flatten()
         .map(|thread| fs::read_to_string(thread.path().join("children")).unwrap_or_default());
     let children: String = children.collect();
+
     kill_process(pid, Signal::INT).unwrap();
+
     let store: i32 = children.split_whitespace().next().unwrap().parse().unwrap();
     assert_eq!(running.wait().unwrap().code(), Some(130));
-    assert_eq!(
-        fs::read_dir(layers.directory.path().join("results"))
-            .unwrap()
-            .count(),
-        0
-    );
+    let results = fs::read_dir(layers.directory.path().join("results")).unwrap();
+    assert_eq!(results.count(), 0);
     while test_kill_process(Pid::from_raw(store).unwrap()).is_ok() {
         std::thread::sleep(Duration::from_millis(20));
     }

@@ -108,10 +108,13 @@ mod tests {
             budget.take(41).unwrap_err().kind(),
             io::ErrorKind::StorageFull
         );
+
         let second = budget.take(30).unwrap();
-        assert!(first.grow(11).is_err() && first.grow(u64::MAX).is_err());
+        assert!(first.grow(11).is_err());
+        assert!(first.grow(u64::MAX).is_err());
         first.grow(10).unwrap();
         assert!(budget.take(1).is_err());
+
         drop(first);
         drop(budget.take(70).unwrap());
         drop(second);

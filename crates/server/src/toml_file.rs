@@ -63,6 +63,7 @@ mod tests {
         let value: Value = read_toml("a.b = [{ c = 0.5 }]\n[d.e]\nf = 'x'\n").unwrap();
         assert_eq!(value["a"]["b"][0]["c"], 0.5);
         assert_eq!(value["d"]["e"]["f"], "x");
+
         for text in [
             "a = 1\nb",
             "a = 1\nb = ",
@@ -71,11 +72,10 @@ mod tests {
             "b = 1\na = \"\n\"",
         ] {
             let error = read_toml::<Value>(text).unwrap_err();
-            assert!(
-                error.contains(" at line ") && !error.contains('\n'),
-                "{error}"
-            );
+            assert!(error.contains(" at line "), "{error}");
+            assert!(!error.contains('\n'), "{error}");
         }
+
         let error =
             read_toml::<BTreeMap<String, BTreeMap<String, u8>>>("\n[a]\nb = 'x'\n").unwrap_err();
         assert!(error.ends_with(" in `a.b` at line 3"), "{error}");

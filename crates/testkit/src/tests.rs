@@ -70,11 +70,14 @@ fn a_seed_decides_the_ids_the_faults_and_the_times() {
             )
         })
     });
+
     assert_eq!(first, again);
-    assert!(
-        first.0 != other.0 && first.1 != other.1 && first.2 != other.2,
-        "{first:?} {other:?}"
-    );
+
+    let (first_puts, first_elapsed, first_id) = first;
+    let (other_puts, other_elapsed, other_id) = other;
+    assert_ne!(first_puts, other_puts);
+    assert_ne!(first_elapsed, other_elapsed);
+    assert_ne!(first_id, other_id);
 }
 
 #[test]

@@ -143,7 +143,7 @@ mod tests {
 
     #[test]
     fn what_cannot_be_converted_is_refused_with_the_reason() {
-        for (date, source, reason) in [
+        let cases = [
             (
                 "2026-03-08T02:30:00-05:00",
                 Source::NewYork,
@@ -180,30 +180,35 @@ mod tests {
                 "no date with an offset",
             ),
             ("yesterday", Source::Paris, "no date with an offset"),
-        ] {
+        ];
+
+        for (date, source, reason) in cases {
             let refused = utc(date, source).unwrap_err();
             assert!(refused.contains(reason), "{date}: {refused}");
         }
+    }
+
+    #[test]
+    fn an_event_far_in_the_future_is_refused() {
         let event = Event {
             timestamp: 100_000,
             message: "one".into(),
         };
+
         assert_eq!(event.clone().not_after(Some(50_000)), Ok(event.clone()));
-        assert!(
-            event
-                .not_after(Some(30_000))
-                .unwrap_err()
-                .contains("70 s after")
-        );
+
+        let refused = event.not_after(Some(30_000)).unwrap_err();
+        assert!(refused.contains("70 s after"), "{refused}");
+    }
+
+    #[test]
+    fn a_null_date_or_message_is_refused() {
         for (date, message) in [
             (None, Some("one")),
             (Some("2026-01-01T12:00:00+01:00"), None),
         ] {
-            assert!(
-                to_utc(date, message, Source::Paris.time_zone())
-                    .unwrap_err()
-                    .contains("null")
-            );
+            let refused = to_utc(date, message, Source::Paris.time_zone()).unwrap_err();
+            assert!(refused.contains("null"), "{date:?}, {message:?}: {refused}");
         }
     }
 }

@@ -339,45 +339,26 @@ mod tests {
 
     #[test]
     fn a_full_merge_goes_on_with_the_input_that_is_waited_for() {
+        let offset = |version, message| Offset { version, message };
         let mut merge = Merge::new(Checkpoint::default(), LATENESS_MS);
+
         for message in 0..MAX_WAITING as u64 {
-            merge.take(
-                0,
-                Offset {
-                    version: 1,
-                    message,
-                },
-                Some(event(100)),
-                0,
-            );
+            merge.take(0, offset(1, message), Some(event(100)), 0);
         }
-        assert_eq!(
-            (merge.is_full(), merge.should_read(0), merge.should_read(1)),
-            (true, false, true)
-        );
-        merge.take(
-            1,
-            Offset {
-                version: 1,
-                message: 0,
-            },
-            Some(event(98)),
-            0,
-        );
+        assert!(merge.is_full());
+        assert!(!merge.should_read(0));
+        assert!(merge.should_read(1));
+
+        merge.take(1, offset(1, 0), Some(event(98)), 0);
         assert!(
             merge.should_read(0),
             "events within the allowed lateness are needed to go on"
         );
-        merge.take(
-            0,
-            Offset {
-                version: 2,
-                message: 0,
-            },
-            Some(event(200)),
-            0,
-        );
-        assert_eq!((merge.should_read(0), merge.should_read(1)), (false, true));
+
+        merge.take(0, offset(2, 0), Some(event(200)), 0);
+        assert!(!merge.should_read(0));
+        assert!(merge.should_read(1));
+
         merge.set_idle(1);
         assert!(merge.should_read(0));
     }
@@ -388,9 +369,11 @@ mod tests {
             let offset = merge.next_offset(input, 1);
             merge.take(input, offset, Some(event(time_ms)), 0);
         }
+
         fn times(merge: &mut Merge) -> Vec<i64> {
             merge.emit(100).iter().map(|event| event.time_ms).collect()
         }
+
         let mut merge = Merge::new(Checkpoint::default(), LATENESS_MS);
         for time in [10, 7, 12] {
             take(&mut merge, 0, time);
@@ -399,20 +382,26 @@ mod tests {
             times(&mut merge).is_empty(),
             "the other input may have older ones"
         );
+
         for time in [8, 16] {
             take(&mut merge, 1, time);
         }
         assert_eq!(times(&mut merge), [7]);
+
         take(&mut merge, 0, 17);
         assert_eq!(times(&mut merge), [8, 10]);
+
         take(&mut merge, 0, 9);
         assert_eq!(
-            (times(&mut merge), merge.late),
-            (vec![9], 1),
+            times(&mut merge),
+            vec![9],
             "it comes too late, and all the same"
         );
+        assert_eq!(merge.late, 1, "it comes too late, and all the same");
+
         merge.set_idle(1);
         assert_eq!(times(&mut merge), [12]);
+
         merge.set_idle(0);
         assert_eq!(times(&mut merge), [16, 17]);
     }

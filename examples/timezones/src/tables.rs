@@ -262,10 +262,9 @@ mod tests {
         batch.push(br#"{"timestamp":1,"message":"paris 0"}"#);
         producer.append(batch).await.unwrap();
         producer.finish().await.unwrap();
-        let (output, events) = (
-            tempfile::NamedTempFile::new().unwrap(),
-            "timestamp,message,time,diff\n1,paris 0,1,1\n",
-        );
+
+        let output = tempfile::NamedTempFile::new().unwrap();
+        let events = "timestamp,message,time,diff\n1,paris 0,1,1\n";
         std::fs::write(&output, events).unwrap();
 
         let read = crate::reader::prepare(&table, output.path())
@@ -274,11 +273,10 @@ mod tests {
         let written = TransactionalTable::open(&table, OF_UTC, ["position"])
             .await
             .unwrap_err();
+
         for error in [read, written].map(|error| error.to_string()) {
-            assert!(
-                error.contains("bytes") && error.ends_with(START_ANEW),
-                "{error}"
-            );
+            assert!(error.contains("bytes"), "{error}");
+            assert!(error.ends_with(START_ANEW), "{error}");
         }
         assert_eq!(std::fs::read_to_string(&output).unwrap(), events);
     }
@@ -298,21 +296,18 @@ mod tests {
             resume(&args, &sources[0], Start::Version(version), saved).await?;
             Ok::<_, AnyError>(output.append(Batch::default(), [1]).await?)
         };
+
         open("a").await;
         open(UTC).await.append(Batch::default(), [1]).await.unwrap();
         assert!(go_on(2).await.is_err(), "beyond the log");
         go_on(1).await.unwrap();
         go_on(1).await.unwrap();
+
         s3mq_queue::empty_directory(&tables.table("a").unwrap())
             .await
             .unwrap();
         open("a").await;
-        assert!(
-            go_on(1)
-                .await
-                .unwrap_err()
-                .to_string()
-                .contains("isn't the table that was read")
-        );
+        let error = go_on(1).await.unwrap_err().to_string();
+        assert!(error.contains("isn't the table that was read"), "{error}");
     }
 }

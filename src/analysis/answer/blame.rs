@@ -215,15 +215,15 @@ mod tests {
     fn the_interval_is_blamed_for_its_own_share_alone() {
         let healthy = causes_in_words(100.0, &[(50, 5, 9_000)]);
         assert!(
-            healthy.contains("91 % of the mean latency is waiting for the next")
-                && !healthy.contains("best case"),
+            healthy.contains("91 % of the mean latency is waiting for the next"),
             "{healthy}"
         );
+        assert!(!healthy.contains("best case"), "{healthy}");
+
         let outage = causes_in_words(100.0, &[(50, 5, 6_000), (3_000, 5, 3_000)]);
-        assert!(
-            outage.contains("slow or absent store") && !outage.contains("next commit"),
-            "{outage}"
-        );
+        assert!(outage.contains("slow or absent store"), "{outage}");
+        assert!(!outage.contains("next commit"), "{outage}");
+
         assert_eq!(
             causes_in_words(0.0, &[(6, 2, 9_000)]),
             "",
@@ -239,16 +239,12 @@ mod tests {
     #[test]
     fn the_stage_that_is_far_above_the_floor_is_named() {
         let slow = causes_in_words(100.0, &[(50, 120, 9_000)]);
-        assert!(
-            slow.contains("the mean is")
-                && slow.contains("best case of 53")
-                && slow.contains("`discovered`"),
-            "{slow}"
-        );
+        assert!(slow.contains("the mean is"), "{slow}");
+        assert!(slow.contains("best case of 53"), "{slow}");
+        assert!(slow.contains("`discovered`"), "{slow}");
+
         let tail = causes_in_words(100.0, &[(50, 5, 9_000), (50, 400, 300)]);
-        assert!(
-            tail.contains("the p99 is") && tail.contains("`discovered`"),
-            "{tail}"
-        );
+        assert!(tail.contains("the p99 is"), "{tail}");
+        assert!(tail.contains("`discovered`"), "{tail}");
     }
 }

@@ -80,33 +80,39 @@ mod tests {
         let plain = &RunContext::default();
         let [low, high, top] = &["1k", "20k", "40k"].map(|rate| step(rate, Outcome::Sustained));
         let [fails, fails_low] = &["30k", "100"].map(|rate| step(rate, Outcome::Degrading));
+
         assert_says(
             plain,
             &[low, high],
             &["The store sustains 20,000 messages/s, the highest rate tried."],
         );
+
         let next = "At 30,000/s, the backlog grows.";
         assert_says(
             plain,
             &[low, high, fails],
             &["sustains 20,000 messages/s, but not 30,000.", next],
         );
+
         let failed = assert_says(
             plain,
             &[fails],
             &["doesn't sustain 30,000 messages/s.", "The backlog grows"],
         );
         assert!(!failed.contains('$'), "{failed}");
+
         // A higher rate that went well says nothing of the ones that didn't.
         assert_says(
             plain,
             &[fails_low, high],
             &["doesn't sustain 100 messages/s.", "20,000/s, passes"],
         );
+        let with_gap = assert_says(plain, &[low, fails, top], &[next]);
         assert!(
-            assert_says(plain, &[low, fails, top], &[next])
-                .starts_with("The store sustains 1,000 messages/s,")
+            with_gap.starts_with("The store sustains 1,000 messages/s,"),
+            "{with_gap}"
         );
+
         let lossy = assert_says(
             plain,
             &[low, fails, &step("50k", Outcome::Lossy)],
@@ -129,8 +135,10 @@ mod tests {
             ..RunContext::default()
         };
         let [low, mut high] = ["1k", "20k"].map(|rate| step(rate, Outcome::Sustained));
-        (high.cost.requests_usd_per_month, high.verdict.harness_bound) = (10.0, true);
+        high.cost.requests_usd_per_month = 10.0;
+        high.verdict.harness_bound = true;
         let missed = ["it is $10 a month", "costs $400"];
+
         let both = assert_says(context, &[&low, &high], &missed);
         assert!(
             both.starts_with(
@@ -138,18 +146,22 @@ mod tests {
             ),
             "{both}"
         );
+
+        let alone = assert_says(context, &[&high], &missed);
         assert!(
-            assert_says(context, &[&high], &missed)
-                .starts_with("The store misses cost < $5 a month at 20,000")
+            alone.starts_with("The store misses cost < $5 a month at 20,000"),
+            "{alone}"
         );
     }
 
     #[test]
     fn a_miss_with_a_slow_client_is_not_blamed_on_the_store() {
-        let (plain, low) = (&RunContext::default(), step("1k", Outcome::Sustained));
+        let plain = &RunContext::default();
+        let low = step("1k", Outcome::Sustained);
         for outcome in [Outcome::Degrading, Outcome::Collapsed] {
             let mut slow = step("30k", outcome);
             slow.verdict.harness_bound = true;
+
             assert_says(
                 plain,
                 &[&slow],
@@ -161,13 +173,16 @@ mod tests {
                 &["sustains 1,000 messages/s, while 30,000 is undecided."],
             );
         }
+
         let mut late = crate::fixtures::with_p99(200, 250, Some(300));
-        (late.verdict.harness_bound, late.bench_pause_seconds) = (true, 2.0);
+        late.verdict.harness_bound = true;
+        late.bench_pause_seconds = 2.0;
         late.verdict.reasons.push("another reason".to_owned());
         let context = RunContext {
             objective: vec!["p99<100ms".parse().unwrap()],
             ..RunContext::default()
         };
+
         assert_says(
             &context,
             &[&late],
@@ -240,41 +255,82 @@ mod tests {
     #[test]
     fn says_would_cost_unless_the_prices_are_the_stores() {
         use StoreKind::*;
-        for (kind, region, priced_store, is_billed, name) in [
-            (
-                Aws,
-                Some("us-east-1"),
-                Some(Aws),
-                true,
-                "on S3 in us-east-1, in a run of",
-            ),
-            (
-                Aws,
-                Some("eu-west-1"),
-                Some(Aws),
-                false,
-                "eu-west-1 has prices of its own",
-            ),
-            (Aws, Some("eu-west-1"), None, true, "on S3 in eu-west-1"),
-            (Aws, None, Some(R2), false, "on S3,"),
-            (
-                Express,
-                Some("us-east-1"),
-                Some(Aws),
-                false,
-                "on S3 Express in",
-            ),
-            (
-                Express,
-                Some("us-east-1"),
-                Some(Express),
-                true,
-                "on S3 Express in",
-            ),
-            (Other, None, Some(Aws), false, "on the store,"),
-            (Other, None, None, true, "parity or replicas come on top"),
-            (Embedded, None, Some(Aws), false, "on the embedded store,"),
-        ] {
+
+        struct Case {
+            kind: StoreKind,
+            region: Option<&'static str>,
+            priced_store: Option<StoreKind>,
+            is_billed: bool,
+            words: &'static str,
+        }
+        let cases = [
+            Case {
+                kind: Aws,
+                region: Some("us-east-1"),
+                priced_store: Some(Aws),
+                is_billed: true,
+                words: "on S3 in us-east-1, in a run of",
+            },
+            Case {
+                kind: Aws,
+                region: Some("eu-west-1"),
+                priced_store: Some(Aws),
+                is_billed: false,
+                words: "eu-west-1 has prices of its own",
+            },
+            Case {
+                kind: Aws,
+                region: Some("eu-west-1"),
+                priced_store: None,
+                is_billed: true,
+                words: "on S3 in eu-west-1",
+            },
+            Case {
+                kind: Aws,
+                region: None,
+                priced_store: Some(R2),
+                is_billed: false,
+                words: "on S3,",
+            },
+            Case {
+                kind: Express,
+                region: Some("us-east-1"),
+                priced_store: Some(Aws),
+                is_billed: false,
+                words: "on S3 Express in",
+            },
+            Case {
+                kind: Express,
+                region: Some("us-east-1"),
+                priced_store: Some(Express),
+                is_billed: true,
+                words: "on S3 Express in",
+            },
+            Case {
+                kind: Other,
+                region: None,
+                priced_store: Some(Aws),
+                is_billed: false,
+                words: "on the store,",
+            },
+            Case {
+                kind: Other,
+                region: None,
+                priced_store: None,
+                is_billed: true,
+                words: "parity or replicas come on top",
+            },
+            Case {
+                kind: Embedded,
+                region: None,
+                priced_store: Some(Aws),
+                is_billed: false,
+                words: "on the embedded store,",
+            },
+        ];
+
+        for case in cases {
+            let kind = case.kind;
             // The description decides nothing.
             let store = "embedded, bucket `modelled: faults injected` on AWS S3".to_owned();
             let store_traits = StoreTraits {
@@ -284,18 +340,29 @@ mod tests {
             let info = RunInfo {
                 store,
                 store_traits,
-                region: region.map(str::to_owned),
-                priced_store,
+                region: case.region.map(str::to_owned),
+                priced_store: case.priced_store,
                 prices_given: true,
                 ..info_of("")
             };
-            let words = ["requests a second", "objects", name, &info.prices.name];
+
+            let words = [
+                "requests a second",
+                "objects",
+                case.words,
+                &info.prices.name,
+            ];
             let text = assert_says(
                 &RunContext::new(&info),
                 &[&step("1k", Outcome::Sustained)],
                 &words,
             );
-            assert_eq!(text.contains("would cost"), !is_billed, "{kind:?}: {text}");
+
+            assert_eq!(
+                text.contains("would cost"),
+                !case.is_billed,
+                "{kind:?}: {text}"
+            );
             assert_eq!(text.contains("embedded store"), kind == Embedded, "{text}");
         }
     }

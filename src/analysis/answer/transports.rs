@@ -133,7 +133,8 @@ mod tests {
 
     #[test]
     fn s3_is_enough_only_as_far_as_it_meets_an_objective() {
-        for (objective, passes, headline) in [
+        // `passes` says how many of the two rates are sustained: by the store, and by Kafka.
+        let cases = [
             (
                 "",
                 [2, 2],
@@ -173,20 +174,20 @@ mod tests {
                 "meets lost = 0 at 1,000 messages/s, but doesn't sustain 2,000; \
                  Kafka misses the objective.",
             ),
-        ] {
+        ];
+
+        for (objective, passes, headline) in cases {
             let context = &RunContext {
                 objective: Vec::from_iter(objective.parse()),
                 ..RunContext::default()
             };
             let steps = [TransportKind::Delta, TransportKind::Kafka].map(|transport| {
-                [1, 2].map(|k| {
+                [1, 2].map(|thousands| {
                     let mut step = nothing_measured();
-                    (step.rate, step.transport, step.cost) = (
-                        format!("{k}k").parse().unwrap(),
-                        transport,
-                        Default::default(),
-                    );
-                    step.verdict.outcome = if k <= passes[transport as usize] {
+                    step.rate = format!("{thousands}k").parse().unwrap();
+                    step.transport = transport;
+                    step.cost = Default::default();
+                    step.verdict.outcome = if thousands <= passes[transport as usize] {
                         Outcome::Sustained
                     } else {
                         Outcome::Degrading
@@ -194,6 +195,7 @@ mod tests {
                     step
                 })
             });
+
             assert_eq!(
                 compared(&steps[0], &steps[1], context).headline,
                 format!("The store {headline}")
@@ -207,56 +209,71 @@ mod tests {
             transport: TransportKind::Kafka,
             ..costing(0.0)
         };
-        for (limit, usd, broker_usd, costs_more, end, words) in [
-            (
-                "p99<1s",
-                1_022.0,
-                Some(600.0),
-                true,
-                "Kafka costs less.",
-                "MinIO costs $422 a month more than Kafka",
-            ),
-            (
-                "p99<1s",
-                100.0,
-                Some(600.0),
-                false,
-                "so does Kafka.",
-                "MinIO costs $500 a month less than Kafka",
-            ),
-            (
-                "p99<1s",
-                1_022.0,
-                None,
-                true,
-                "so does Kafka.",
-                "Kafka: cost a month, tuned: $",
-            ),
-            (
-                "p99<280ms",
-                100.0,
-                None,
-                false,
-                "so does Kafka, so far.",
-                "Undecided: MinIO so far meets",
-            ),
-        ] {
+
+        struct Case {
+            limit: &'static str,
+            store_usd: f64,
+            broker_usd: Option<f64>,
+            costs_more: bool,
+            headline_end: &'static str,
+            words: &'static str,
+        }
+        let cases = [
+            Case {
+                limit: "p99<1s",
+                store_usd: 1_022.0,
+                broker_usd: Some(600.0),
+                costs_more: true,
+                headline_end: "Kafka costs less.",
+                words: "MinIO costs $422 a month more than Kafka",
+            },
+            Case {
+                limit: "p99<1s",
+                store_usd: 100.0,
+                broker_usd: Some(600.0),
+                costs_more: false,
+                headline_end: "so does Kafka.",
+                words: "MinIO costs $500 a month less than Kafka",
+            },
+            Case {
+                limit: "p99<1s",
+                store_usd: 1_022.0,
+                broker_usd: None,
+                costs_more: true,
+                headline_end: "so does Kafka.",
+                words: "Kafka: cost a month, tuned: $",
+            },
+            Case {
+                limit: "p99<280ms",
+                store_usd: 100.0,
+                broker_usd: None,
+                costs_more: false,
+                headline_end: "so does Kafka, so far.",
+                words: "Undecided: MinIO so far meets",
+            },
+        ];
+
+        for case in cases {
             let context = &RunContext {
-                objective: vec![limit.parse().unwrap()],
+                objective: vec![case.limit.parse().unwrap()],
                 kafka_side: KafkaSide {
-                    given_usd: broker_usd,
+                    given_usd: case.broker_usd,
                     ..KafkaSide::default()
                 },
                 ..RunContext::default()
             };
-            let answer = compared(&[costing(usd)], std::slice::from_ref(&kafka), context);
-            assert!(
-                answer.headline.contains("MinIO ") && answer.headline.ends_with(end),
-                "{answer}"
+
+            let answer = compared(
+                &[costing(case.store_usd)],
+                std::slice::from_ref(&kafka),
+                context,
             );
-            assert_eq!(answer.costs_more(), costs_more, "{answer}");
+
+            assert!(answer.headline.contains("MinIO "), "{answer}");
+            assert!(answer.headline.ends_with(case.headline_end), "{answer}");
+            assert_eq!(answer.costs_more(), case.costs_more, "{answer}");
             for words in [
-                words,
+                case.words,
                 "MinIO: stored: ",
                 "Measured on MinIO and on Kafka, in runs of 30 s.",
             ] {
@@ -268,7 +285,8 @@ mod tests {
     #[test]
     fn a_limit_of_our_client_or_a_quota_is_not_held_against_kafka() {
         use crate::model::kafka::KafkaLimits;
-        for (limits, cause) in [
+
+        let cases = [
             (
                 KafkaLimits {
                     held_back_ms: 200,
@@ -284,7 +302,9 @@ mod tests {
                 },
                 "a quota throttled s3mq for up to 900 ms",
             ),
-        ] {
+        ];
+
+        for (limits, cause) in cases {
             for (objective, outcome, headline) in [
                 (
                     "",
@@ -306,14 +326,18 @@ mod tests {
                     objective: Vec::from_iter(objective.parse()),
                     ..RunContext::default()
                 };
-                let (mut s3, mut kafka) = (nothing_measured(), nothing_measured());
-                (s3.verdict.outcome, kafka.verdict.outcome) = (Outcome::Degrading, outcome);
+                let mut s3 = nothing_measured();
+                let mut kafka = nothing_measured();
+                s3.verdict.outcome = Outcome::Degrading;
+                kafka.verdict.outcome = outcome;
                 let verdict =
                     crate::model::result::Verdict::from_causes(limits.client_limit().as_slice());
                 kafka.verdict.harness_bound = verdict.harness_bound;
                 kafka.kafka_limits = limits;
                 assert_eq!(kafka.verdict.harness_bound, limits.throttled_ms == 0);
+
                 let answer = compared(&[s3], &[kafka], context);
+
                 assert!(answer.headline.contains(headline), "{answer}");
                 assert!(
                     answer.sentences().caveats.concat().contains(cause),
@@ -327,38 +351,68 @@ mod tests {
     fn a_limit_excuses_only_a_latency_that_it_can_explain() {
         let mut latencies = crate::measure::Latencies::default();
         latencies.record(900_000, 1);
-        for (objective, held_back_ms, throttled_ms, excuses) in [
-            ("max<800ms", 200, 0, true),
-            ("max<800ms", 6, 0, false),
-            ("max<10ms", 0, 50, true),
-            ("max<10ms", 0, 1, false),
-            ("lost=1", 200, 50, false),
-        ] {
+
+        struct Case {
+            objective: &'static str,
+            held_back_ms: u64,
+            throttled_ms: u64,
+            excuses: bool,
+        }
+        let cases = [
+            Case {
+                objective: "max<800ms",
+                held_back_ms: 200,
+                throttled_ms: 0,
+                excuses: true,
+            },
+            Case {
+                objective: "max<800ms",
+                held_back_ms: 6,
+                throttled_ms: 0,
+                excuses: false,
+            },
+            Case {
+                objective: "max<10ms",
+                held_back_ms: 0,
+                throttled_ms: 50,
+                excuses: true,
+            },
+            Case {
+                objective: "max<10ms",
+                held_back_ms: 0,
+                throttled_ms: 1,
+                excuses: false,
+            },
+            Case {
+                objective: "lost=1",
+                held_back_ms: 200,
+                throttled_ms: 50,
+                excuses: false,
+            },
+        ];
+
+        for case in cases {
             let mut step = nothing_measured();
-            (step.verdict.outcome, step.consumer.latency) =
-                (Outcome::Sustained, latencies.summary());
+            step.verdict.outcome = Outcome::Sustained;
+            step.consumer.latency = latencies.summary();
             step.kafka_limits = crate::model::kafka::KafkaLimits {
-                held_back_ms,
-                throttled_ms,
-                throttled_total_ms: 20 * throttled_ms,
+                held_back_ms: case.held_back_ms,
+                throttled_ms: case.throttled_ms,
+                throttled_total_ms: 20 * case.throttled_ms,
             };
             let context = &RunContext {
-                objective: vec![objective.parse().unwrap()],
+                objective: vec![case.objective.parse().unwrap()],
                 ..RunContext::default()
             };
-            assert_eq!(
-                context.assess(&step).is_kafka_limited(),
-                excuses,
-                "{objective}"
-            );
+
+            let is_limited = context.assess(&step).is_kafka_limited();
+            assert_eq!(is_limited, case.excuses, "{}", case.objective);
+
             let answer = Answer::from_steps(&[&step], context);
-            assert_eq!(answer.mark(), if excuses { '?' } else { '✗' }, "{answer}");
-            assert!(
-                answer
-                    .to_string()
-                    .contains(&step.kafka_limits.in_words().unwrap()),
-                "{answer}"
-            );
+            let mark = if case.excuses { '?' } else { '✗' };
+            assert_eq!(answer.mark(), mark, "{answer}");
+            let limits = step.kafka_limits.in_words().unwrap();
+            assert!(answer.to_string().contains(&limits), "{answer}");
         }
     }
 

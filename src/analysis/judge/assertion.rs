@@ -602,6 +602,7 @@ mod tests {
     #[test]
     fn checks_figures_against_limits() {
         let step = step(250_000, 5_000);
+
         for met in [
             "p99<1s",
             "P99 < 1s",
@@ -613,12 +614,10 @@ mod tests {
             "unsent<1",
             "7777:p99<1ms",
         ] {
-            assert!(
-                failures(met, &step).is_empty(),
-                "{met}: {:?}",
-                failures(met, &step)
-            );
+            let failed = failures(met, &step);
+            assert!(failed.is_empty(), "{met}: {failed:?}");
         }
+
         assert_eq!(
             failures("p99<250ms", &step),
             [format!(
@@ -656,22 +655,16 @@ mod tests {
             fleet: Some(fleet),
             ..step(250_000, 5_000)
         };
+
         assert!(failures("p99<261ms", &step).is_empty());
         for (limit, open) in [
             ("p99<259ms", true),
             ("p99<241ms", true),
             ("p99<239ms", false),
         ] {
-            assert_eq!(
-                failures(limit, &step)[0].contains("leave it open"),
-                open,
-                "{limit}"
-            );
-            assert_eq!(
-                failures(limit, &step)[0].contains("is undecided"),
-                open,
-                "{limit}"
-            );
+            let failed = failures(limit, &step);
+            assert_eq!(failed[0].contains("leave it open"), open, "{limit}");
+            assert_eq!(failed[0].contains("is undecided"), open, "{limit}");
         }
     }
 
@@ -745,6 +738,10 @@ mod tests {
             let error = text.parse::<Assertion>().unwrap_err();
             assert!(error.contains(why), "{text}: {error}");
         }
+    }
+
+    #[test]
+    fn an_assertion_needs_a_rate_and_a_percentile_that_are_measured() {
         let rates = ["1000".parse().unwrap()];
         let check = |text: &str| {
             text.parse::<Assertion>()
@@ -752,33 +749,29 @@ mod tests {
                 .check(&rates, &Percentiles::default())
                 .map_err(|error| error.to_string())
         };
+
         assert_eq!(check("1000:p95<1s"), Ok(()));
+
+        let error = check("2000:p99<1s").unwrap_err();
+        assert!(error.contains("none of the rates"), "{error}");
+
+        let error = check("p99.9<1s").unwrap_err();
         assert!(
-            check("2000:p99<1s")
-                .unwrap_err()
-                .contains("none of the rates")
-        );
-        assert!(
-            check("p99.9<1s")
-                .unwrap_err()
-                .contains("--percentiles 50,75,85,95,99,99.9")
+            error.contains("--percentiles 50,75,85,95,99,99.9"),
+            "{error}"
         );
     }
 
     #[test]
     fn achieved_passes_with_a_warning_where_the_store_fell_behind() {
-        let (mut step, objective) = (
-            step(1_000, 5_000),
-            ["achieved>990".parse().unwrap(), Assertion::SUSTAINED],
-        );
+        let mut step = step(1_000, 5_000);
+        let objective = ["achieved>990".parse().unwrap(), Assertion::SUSTAINED];
         step.producer.achieved_rate = Some(1_000.0);
         assert_eq!(misleading_pass(&objective[..1], &step), None);
+
         step.verdict.outcome = Outcome::Degrading;
-        assert!(
-            misleading_pass(&objective[..1], &step)
-                .unwrap()
-                .contains("counts what was sent")
-        );
+        let warning = misleading_pass(&objective[..1], &step).unwrap();
+        assert!(warning.contains("counts what was sent"), "{warning}");
         assert_eq!(misleading_pass(&objective, &step), None);
     }
 }

@@ -149,12 +149,12 @@ mod tests {
 
     #[test]
     fn runs_whose_intervals_overlap_differ_by_noise() {
-        let (bounded, open) = (with_p99(200, 250, Some(300)), with_p99(200, 250, None));
+        let bounded = with_p99(200, 250, Some(300));
+        let open = with_p99(200, 250, None);
         let slower = with_p99(290, 330, None);
-        assert!(
-            intervals_overlap(&bounded, &slower, 99.0)
-                && intervals_overlap(&slower, &bounded, 99.0)
-        );
+
+        assert!(intervals_overlap(&bounded, &slower, 99.0));
+        assert!(intervals_overlap(&slower, &bounded, 99.0));
         assert!(intervals_overlap(&open, &slower, 99.0));
         assert!(!intervals_overlap(&open, &with_p99(320, 330, None), 99.0));
     }

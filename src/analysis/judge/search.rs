@@ -395,16 +395,16 @@ mod tests {
             6_100_000.0,
         ] {
             let (search, probes) = search(capacity, 1e8, |_| false);
+
             let found = search.found().unwrap();
             let share = found.rate.per_second() / capacity;
             assert!(
                 (1.0 / 1.056..=1.0).contains(&share),
                 "{capacity}: {found:?}"
             );
-            assert!(
-                found.is_confirmed && found.at_least.is_none() && probes < 30 + DECIDING_FAILURES,
-                "{capacity}: {probes}"
-            );
+            assert!(found.is_confirmed, "{capacity}: {probes}");
+            assert!(found.at_least.is_none(), "{capacity}: {probes}");
+            assert!(probes < 30 + DECIDING_FAILURES, "{capacity}: {probes}");
         }
     }
 
@@ -478,13 +478,16 @@ mod tests {
     fn long_runs_find_the_capacity_where_short_runs_promise_too_much() {
         for capacity in [300.0, 5_000.0, 8_000.0] {
             let mut search = Search::new(rate(1_000.0), rate(1e8));
+
             while let Some(probe) = search.next() {
                 let limit = if probe.is_long { capacity } else { 10_000.0 };
                 search.record(probe, probe.rate.per_second() <= limit);
             }
+
             let found = search.found().unwrap();
+            assert!(found.is_confirmed, "{search:?}");
             assert!(
-                found.is_confirmed && (0.95..=1.0).contains(&(found.rate.per_second() / capacity)),
+                (0.95..=1.0).contains(&(found.rate.per_second() / capacity)),
                 "{search:?}"
             );
         }
@@ -566,11 +569,12 @@ mod tests {
             ];
             let attempts =
                 runs.map(|(rate, seconds, is_met)| attempt(rate, seconds, is_met, busy_share));
+
             let found = Search::replay(&attempts).unwrap();
-            assert_eq!(
-                (found.rate, found.is_confirmed, found.at_least),
-                (rate(1_000.0), false, None)
-            );
+
+            assert_eq!(found.rate, rate(1_000.0), "{busy_share}");
+            assert!(!found.is_confirmed, "{busy_share}");
+            assert_eq!(found.at_least, None, "{busy_share}");
         }
     }
 
@@ -585,11 +589,12 @@ mod tests {
             let mut attempts =
                 Vec::from([5.0, 15.0].map(|seconds| attempt(1_000.0, seconds, true, 0.9)));
             attempts.extend((0..failures).map(|_| attempt(1_040.0, 15.0, false, busy_share)));
+
             let found = Search::replay(&attempts).unwrap();
-            assert_eq!(
-                (found.rate, found.is_confirmed, found.at_least),
-                (rate(1_000.0), true, at_least)
-            );
+
+            assert_eq!(found.rate, rate(1_000.0), "{failures}, {busy_share}");
+            assert!(found.is_confirmed, "{failures}, {busy_share}");
+            assert_eq!(found.at_least, at_least, "{failures}, {busy_share}");
         }
     }
 }

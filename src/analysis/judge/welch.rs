@@ -126,18 +126,19 @@ mod tests {
     /// equal_var=False)`.
     #[test]
     fn matches_scipy() {
-        let (before, after) = (
-            [50.0, 52.0, 51.0, 49.0, 53.0],
-            [55.0, 57.0, 61.0, 54.0, 58.0],
-        );
+        let before = [50.0, 52.0, 51.0, 49.0, 53.0];
+        let after = [55.0, 57.0, 61.0, 54.0, 58.0];
+
         let ratio = LogRatio::new(&before, &after).unwrap();
+
         let close = |a: f64, b: f64| assert!((a - b).abs() < 1e-6, "{a} {b}");
         close(ratio.ratio(), EXPECTED[0]);
         close(ratio.degrees_of_freedom, EXPECTED[1]);
         close(ratio.p_value(0.0), EXPECTED[2]);
         close(ratio.interval()[0], EXPECTED[3]);
         close(ratio.interval()[1], EXPECTED[4]);
-        assert!(ratio.p_value(0.05) > ratio.p_value(0.0) && ratio.p_value(0.2) == 1.0);
+        assert!(ratio.p_value(0.05) > ratio.p_value(0.0));
+        assert_eq!(ratio.p_value(0.2), 1.0);
     }
 
     const EXPECTED: [f64; 5] = [

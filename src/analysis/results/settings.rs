@@ -348,7 +348,7 @@ mod tests {
 
     #[test]
     fn a_later_default_of_kafkas_client_is_a_difference_of_the_builds() {
-        let of = |version: &str, settings: &[(&str, &str)]| {
+        let settings_of = |version: &str, settings: &[(&str, &str)]| {
             let settings: BTreeMap<_, _> = settings.iter().copied().collect();
             let kafka = serde_json::json!({ "librdkafka_version": version, "brokers": 1, "partitions": 6,
                 "replication_factor": 1, "settings": settings, "durability": "", "is_durable": false });
@@ -358,7 +358,7 @@ mod tests {
             })
         };
         let later = |more| {
-            of(
+            settings_of(
                 "2.17",
                 &[&crate::model::kafka::LATER_DEFAULTS[..], &[more]].concat(),
             )
@@ -366,17 +366,19 @@ mod tests {
         let differs = |runs: &[Settings]| {
             Vec::from_iter(differing_settings(runs, Settings::retain_comparable))
         };
-        let both = [of("2.16", &[]), later(("batch.size", "16384"))];
+
+        let both = [settings_of("2.16", &[]), later(("batch.size", "16384"))];
         assert_eq!(differs(&both), [""; 0]);
         assert_eq!(
             differs(&[later((STICKY_MS, "10")), later((STICKY_MS, "200"))]),
             [""; 0]
         );
         assert!(later_kafka_defaults(&both).contains("isolation.level=read_uncommitted"));
+
         for runs in [
-            [of("2.16", &[]), later(("batch.size", "100"))],
+            [settings_of("2.16", &[]), later(("batch.size", "100"))],
             [
-                of("2.16", &[("batch.size", "100")]),
+                settings_of("2.16", &[("batch.size", "100")]),
                 later(("batch.size", "16384")),
             ],
             [
@@ -390,15 +392,16 @@ mod tests {
 
     #[test]
     fn each_comparison_ignores_its_irrelevant_settings() {
-        let of = |flags, server: &str| Settings {
+        let settings_of = |flags, server: &str| Settings {
             server: Some(server.to_owned()),
             ..Settings::planned(&info_of(flags))
         };
-        let base = of("", "s3mq/0.1.0");
+        let base = settings_of("", "s3mq/0.1.0");
         let differs = |other: &Settings, reduce| {
             Vec::from_iter(differing_settings(&[base.clone(), other.clone()], reduce))
         };
-        let mut later = of("--percentiles 50", "s3mq/0.2.0");
+
+        let mut later = settings_of("--percentiles 50", "s3mq/0.2.0");
         later.info.version = "0.2.0".to_owned();
         assert!(differs(&later, Settings::retain_comparable).is_empty());
         assert_eq!(
@@ -406,11 +409,11 @@ mod tests {
             ["percentiles"]
         );
         assert_eq!(
-            differs(&of("", "MinIO"), Settings::retain_comparable),
+            differs(&settings_of("", "MinIO"), Settings::retain_comparable),
             ["store_server"]
         );
 
-        let mut faster = of("--autocommit-duration-ms 100 --keys 5", "s3mq/0.1.0");
+        let mut faster = settings_of("--autocommit-duration-ms 100 --keys 5", "s3mq/0.1.0");
         assert_eq!(
             differs(&faster, Settings::retain_comparable),
             ["autocommit_duration_ms", "keys", "poll_interval_ms"]

@@ -478,7 +478,9 @@ mod tests {
         for interval in [sent(10, 100), sent(11, 100), sent(12, 50)] {
             timeline.sent(interval);
         }
+
         let ended = timeline.end([11_500_000, 12_000_000, 12_999_999, 3].into_iter());
+
         assert_eq!(
             flat(&ended.rows),
             [
@@ -489,14 +491,8 @@ mod tests {
                 (5.0, 0, 130, 0, Some(90_000)),
             ]
         );
-        assert_eq!(
-            ended
-                .rows
-                .iter()
-                .map(|row| row.checkpoints)
-                .collect::<Vec<_>>(),
-            [0, 1, 2, 0, 0]
-        );
+        let checkpoints: Vec<_> = ended.rows.iter().map(|row| row.checkpoints).collect();
+        assert_eq!(checkpoints, [0, 1, 2, 0, 0]);
         assert_eq!(ended.start_us, Some(10_000_000));
     }
 
@@ -552,6 +548,7 @@ mod tests {
                 commit_times: latencies(&[us]),
                 ..sent(index, 10)
             });
+
             // The consumer pauses in interval 2, reports nothing in 4, and has caught up in 6.
             let is_behind = (2..6).contains(&index);
             if index != 4 {
@@ -563,6 +560,7 @@ mod tests {
                     },
                 );
             }
+
             // Interval 0 is within the warm-up.
             let latencies = latencies(if index == 0 {
                 &[]
@@ -577,12 +575,15 @@ mod tests {
                 },
             );
         }
+
         let ended = timeline.end(std::iter::empty());
+
         let paused: Vec<_> = ended.rows.iter().map(|row| row.is_paused).collect();
         assert_eq!(
             paused,
             [false, false, true, true, true, true, true, false, false]
         );
+
         let PauseEffect {
             during_pause,
             otherwise,
@@ -593,10 +594,9 @@ mod tests {
         ] {
             for figures in [beside.other_consumers, beside.commit_time] {
                 let figures = figures.unwrap();
-                assert_eq!(
-                    (figures.count, figures.min_us, figures.max_us),
-                    (count, min_us, max_us)
-                );
+                assert_eq!(figures.count, count);
+                assert_eq!(figures.min_us, min_us);
+                assert_eq!(figures.max_us, max_us);
             }
         }
     }
@@ -623,7 +623,10 @@ mod tests {
     fn nothing_sent_has_no_timeline() {
         let mut timeline = timeline(&[1]);
         timeline.received(0, received(3, 0, None));
+
         let ended = timeline.end(std::iter::empty());
-        assert!(ended.rows.is_empty() && ended.start_us.is_none());
+
+        assert!(ended.rows.is_empty());
+        assert!(ended.start_us.is_none());
     }
 }

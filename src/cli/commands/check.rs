@@ -264,6 +264,7 @@ mod tests {
         let times = operations
             .map(|name| format!("[operations.{name}]\np50_ms = 20\np99_ms = 20\n"))
             .concat();
+
         for (lock_ms, words) in [(1_000, "writes delay reads"), (0, "don't noticeably delay")] {
             let model = Some(
                 Model::parse(&format!("name = 'even'\nkey_lock_ms = {lock_ms}\n{times}")).unwrap(),
@@ -281,10 +282,9 @@ mod tests {
                     &keys.access_key,
                     &keys.secret_key,
                 );
-                let (store, prefix) = (
-                    connect_store(config.unwrap()).await.unwrap(),
-                    "t".parse().unwrap(),
-                );
+                let store = connect_store(config.unwrap()).await.unwrap();
+                let prefix = "t".parse().unwrap();
+
                 let trips = measure_round_trips(
                     &TRIPS,
                     &store,
@@ -295,6 +295,7 @@ mod tests {
                 );
                 trips.await.unwrap().unwrap()
             });
+
             assert!(
                 findings(&trips, None).unwrap().concat().contains(words),
                 "{trips:?}"

@@ -265,7 +265,8 @@ mod tests {
 
     #[test]
     fn an_option_without_a_meaning_is_refused_by_name() {
-        for (line, refused) in [
+        // `refused` is empty where the command line is accepted.
+        let cases = [
             (
                 "bench --transport kafka --checkpoint-interval 9",
                 "--checkpoint-interval",
@@ -289,12 +290,16 @@ mod tests {
             ("bench --kafka-bootstrap k", "--kafka-bootstrap"),
             ("consumer --transport kafka --lake-path t", "--lake-path"),
             ("check --kafka-bootstrap k", ""),
-        ] {
+        ];
+
+        for (line, refused) in cases {
             let matches = Cli::definition()
                 .try_get_matches_from(format!("s3mq {line}").split(' '))
                 .unwrap();
             let given = GivenOptions::new(&Cli::definition(), &matches, &[]).unwrap();
+
             let said = refuse_unused(&given).err().map(|failure| failure.message);
+
             assert_eq!(
                 said.unwrap_or_default().split(' ').next(),
                 Some(refused),

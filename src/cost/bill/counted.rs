@@ -189,14 +189,16 @@ mod tests {
             (Purpose::CommitGetMiss, 5),
             (Purpose::DataGet, 10),
         ]);
-        let of = |producer| {
+        let cost_of = |producer| {
             Cost::of(
                 &standard(),
                 &Usage::of(producer, &consumer),
                 Duration::from_millis(10),
             )
         };
-        let cost = of(&producer);
+
+        let cost = cost_of(&producer);
+
         assert!(
             (cost.requests_usd_per_hour - 0.000_110 * 3600.0).abs() < 1e-9,
             "{cost:?}"
@@ -206,15 +208,17 @@ mod tests {
         assert!((cost.requests_usd_per_million_messages.unwrap() - 0.011).abs() < 1e-12);
         // 100 GETs and a fifth of a LIST a second.
         assert!((cost.idle_usd_per_month - (40e-6 + 5e-6 / 60.0) * 730.0 * 3600.0).abs() < 1e-9);
+
         let mut checkpoint_requests =
             requests(&[(Purpose::Checkpoint, 2), (Purpose::CommitGetHit, 25)]);
         checkpoint_requests.rows[0].bytes_sent = 1_000;
-        let with_checkpoints = of(&ProducerSummary {
+        let with_checkpoints = cost_of(&ProducerSummary {
             checkpoint_requests,
             ..producer.clone()
         });
         let more = with_checkpoints.requests_usd_per_hour - cost.requests_usd_per_hour;
         assert!((more - 0.000_020 * 3600.0).abs() < 1e-9, "{more}");
+
         assert!(
             (cost.storage_usd_per_month - 1_000.0 * 730.0 * 3600.0 / 1_073_741_824.0 * 0.023).abs()
                 < 1e-9
@@ -224,8 +228,10 @@ mod tests {
     #[test]
     fn bytes_have_a_price_where_the_store_asks_for_one() {
         let mut sent = requests(&[(Purpose::DataPut, 1_000_000), (Purpose::DataGet, 1_000_000)]);
-        (sent.rows[0].bytes_sent, sent.rows[1].bytes_received) = (10 << 30, 20 << 30);
+        sent.rows[0].bytes_sent = 10 << 30;
+        sent.rows[1].bytes_received = 20 << 30;
         let of = |name| Prices::named(name).unwrap().unwrap().of(&sent);
+
         assert!((of("s3-standard") - 5.4).abs() < 1e-9);
         assert!(
             (of("s3-express") - (1.13 + 0.03 + 0.032 + 0.012)).abs() < 1e-9,
@@ -237,7 +243,9 @@ mod tests {
     #[test]
     fn failed_attempts_are_not_billed() {
         let mut sent = requests(&[(Purpose::DataPut, 4_000_000), (Purpose::Delete, 1_000_000)]);
-        (sent.rows[0].failed, sent.rows[0].bytes_sent) = (3_000_000, 40 << 30);
+        sent.rows[0].failed = 3_000_000;
+        sent.rows[0].bytes_sent = 40 << 30;
+
         let usd = Prices::named("s3-express").unwrap().unwrap().of(&sent);
         assert!((usd - (1.13 + 0.032)).abs() < 1e-9, "{usd}");
     }
@@ -246,15 +254,21 @@ mod tests {
     fn own_machines_have_a_fixed_cost() {
         let prices = Prices::named("own-machines=4x0.35").unwrap().unwrap();
         let sent = requests(&[(Purpose::DataPut, 1_000_000)]);
+
         let cost = Cost::of(
             &prices,
             &Usage::of(&nothing_measured().producer, &sent),
             Duration::from_secs(1),
         );
+
         assert!(
             (cost.usd_per_month() - 4.0 * 0.35 * 730.0).abs() < 1e-9,
             "{cost:?}"
         );
+    }
+
+    #[test]
+    fn malformed_own_machines_are_refused_with_an_example() {
         for wrong in [
             "own-machines",
             "own-machines=4",
@@ -262,13 +276,10 @@ mod tests {
             "own-machines=4xnan",
             "own-machines=1x-1",
         ] {
-            assert!(
-                Prices::named(wrong)
-                    .unwrap_err()
-                    .contains("own-machines=4x0.35"),
-                "{wrong}"
-            );
+            let error = Prices::named(wrong).unwrap_err();
+            assert!(error.contains("own-machines=4x0.35"), "{wrong}");
         }
+
         assert_eq!(Prices::named("other"), Ok(None));
     }
 
@@ -308,6 +319,7 @@ mod tests {
         })
         .unwrap();
         let more = "kms_per_million = 1\n[kafka]\nzones = 2\n";
+
         for (text, name) in [
             (format!("{own}{more}"), "mine"),
             (more.to_owned(), "S3 Express One Zone, us-east-1"),
@@ -317,11 +329,13 @@ mod tests {
                 file.for_store(StoreKind::Express).unwrap().prices.name,
                 name
             );
-            assert_eq!(
-                (file.kafka.zones.get(), file.kms_per_million(StoreKind::R2)),
-                (2, Some(1.0))
-            );
+            assert_eq!(file.kafka.zones.get(), 2, "{name}");
+            assert_eq!(file.kms_per_million(StoreKind::R2), Some(1.0), "{name}");
         }
+    }
+
+    #[test]
+    fn a_wrong_price_file_is_refused_on_one_line() {
         for (text, words) in [
             ("", "missing field `name`"),
             ("[kafka]\nzones = 0", "at line 2"),
@@ -334,10 +348,8 @@ mod tests {
             ("[kafak]\nzones = 2", "unknown field `kafak`"),
         ] {
             let error = PriceFile::parse(text).unwrap_err().to_string();
-            assert!(
-                error.contains(words) && !error.contains('\n'),
-                "{text}: {error}"
-            );
+            assert!(error.contains(words), "{text}: {error}");
+            assert!(!error.contains('\n'), "{text}: {error}");
         }
     }
 

@@ -395,17 +395,16 @@ mod tests {
     fn the_floor_has_one_commit_an_interval_and_no_subscription() {
         let Bill { parts, floor, .. } =
             bill("--producers 3 --subscription a,b --subscription-type key_shared --consumers 2");
+
         // 6 + 2 PUTs and 4 x (6 + 2) GETs a second.
-        assert_eq!(
-            [floor.data, floor.commits, floor.finding_commits].map(f64::round),
-            [104.0, 26.0, 8.0]
-        );
+        assert_eq!(floor.data.round(), 104.0);
+        assert_eq!(floor.commits.round(), 26.0);
+        assert_eq!(floor.finding_commits.round(), 8.0);
         assert_eq!((floor.total() - floor.storage).round(), 139.0);
-        assert!(
-            parts.data == floor.data
-                && parts.commits > 3.0 * floor.commits
-                && parts.subscriptions > 0.0
-        );
+
+        assert_eq!(parts.data, floor.data);
+        assert!(parts.commits > 3.0 * floor.commits);
+        assert!(parts.subscriptions > 0.0);
     }
 
     #[test]
@@ -473,6 +472,7 @@ mod tests {
                 ..Load::default()
             }
         };
+
         let keys = server.credentials();
         let config = Config::of_server(
             &server.endpoint(),
@@ -491,12 +491,15 @@ mod tests {
             keep_unacknowledged: false,
             clear_append_only: false,
         };
-        let (prices, mut stored_files) = (info_of("").prices, 0.0);
+
+        let prices = info_of("").prices;
+        let mut stored_files = 0.0;
         let mut covered_entries = 0.0;
         for versions in [10, 10, 1_100, RetentionOptions::LONG_LOG, 100] {
             // This step only makes the log long. It ends with a checkpoint, and has no round.
             let only_ages = versions == RetentionOptions::LONG_LOG;
-            let (columns, anchor) = (Vec::new(), Anchor::now());
+            let columns = Vec::new();
+            let anchor = Anchor::now();
             let ageing = PreloadOptions {
                 versions,
                 checkpoint_interval: if only_ages { 2 * versions } else { 0 },
@@ -517,9 +520,11 @@ mod tests {
                 covered_entries = versions as f64;
                 continue;
             }
+
             let before = sent();
             queue.maintain(&options).await.unwrap();
             let sent = sent().combine(before, |now, then| now - then);
+
             let is_log_long = stored_files >= RetentionOptions::LONG_LOG as f64;
             let checkpoint_bytes = stored_files * FILE_BYTES.live;
             let round = Round {

@@ -384,7 +384,10 @@ mod tests {
             ));
             plan_of(&info, None, "1500".parse().unwrap())
         };
-        let (before, after) = (plan(3), plan(2));
+
+        let before = plan(3);
+        let after = plan(2);
+
         let saving = before.saving.unwrap();
         assert_eq!(saving.change, Change::FewerProducers { producers: 2 });
         for end in [0, 1] {

@@ -222,7 +222,7 @@ mod tests {
     /// The first row is that of <https://www.automq.com/blog/kafka-cross-az-replication-cost-aws>.
     #[test]
     fn cross_zone_traffic_matches_the_published_example() {
-        for (assumptions, mib) in [
+        let cases = [
             ("", 1_200.0),
             ("fetch_from_followers = true", 800.0),
             ("free_replication = true", 600.0),
@@ -234,15 +234,19 @@ mod tests {
             // Two of three leaders have one follower in the other zone, the third has two.
             ("zones = 2", 850.0),
             ("replicas = 6", 1_800.0),
-        ] {
+        ];
+
+        for (assumptions, mib) in cases {
             let demand = Demand {
                 groups: 2,
                 ..topic(300.0)
             };
+
             let between_zones = cluster(assumptions)
                 .cost(demand)
                 .between_zones_bytes_per_second
                 / MIB;
+
             assert!(
                 (between_zones - mib).abs() < 1e-6,
                 "{assumptions}: {between_zones}"

@@ -116,17 +116,16 @@ mod tests {
 
     #[test]
     fn data_files_stay_a_day_longer_than_log_entries() {
-        let (files, entries) = (
-            Stored {
-                bytes: 1000.0,
-                objects: 3.0,
-            },
-            Stored {
-                bytes: 10.0,
-                objects: 1.0,
-            },
-        );
+        let files = Stored {
+            bytes: 1000.0,
+            objects: 3.0,
+        };
+        let entries = Stored {
+            bytes: 10.0,
+            objects: 1.0,
+        };
         let week = Some(7.0 * 86_400.0);
+
         assert_eq!(
             Stored::retained(files, entries, week),
             Stored {

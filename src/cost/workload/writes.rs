@@ -207,7 +207,9 @@ mod tests {
                 records: Some(5_000),
                 ..Deployment::new(&info)
             };
+
             let warning = rows.repeated_rows(rate.parse().unwrap());
+
             let advice = warning
                 .as_deref()
                 .and_then(|warning| warning.split_once("at least ")?.1.split(' ').next());
@@ -225,7 +227,9 @@ mod tests {
             rate: "6000".parse().unwrap(),
             ..nothing_measured()
         };
-        (step.producer.files, step.producer.sending_seconds) = (1_000, 10.0);
+        step.producer.files = 1_000;
+        step.producer.sending_seconds = 10.0;
+
         for (average, flags, expected) in [
             ("1500", "", [1.0, 1.0]),
             ("0.25", "", [0.25, 0.25]),
@@ -236,10 +240,12 @@ mod tests {
             ("20", "--autocommit-duration-ms auto", [0.2, 0.2]),
         ] {
             let deployment = Deployment::new(&info_of(flags)).paced_like(&step);
+
             let lower = deployment.writes_per_second(average.parse().unwrap());
             let ran = deployment.writes_per_second(step.rate);
             let shares = [lower.files / ran.files, lower.commits / ran.commits]
                 .map(|share| (share * 1e3).round() / 1e3);
+
             assert_eq!(shares, expected, "{average}, {flags}");
         }
     }

@@ -335,31 +335,26 @@ mod tests {
     fn bounds_a_read_by_the_surrounding_writes() {
         let ahead = reading(&[(1, 1_026, 1_030), (3, 1_030, 1_034)]).unwrap();
         assert_eq!(
-            (ahead.bounds, ahead.middle_us()),
-            (
-                Bounds {
-                    min_us: 986,
-                    max_us: 1_014
-                },
-                1_000
-            )
+            ahead.bounds,
+            Bounds {
+                min_us: 986,
+                max_us: 1_014
+            }
         );
+        assert_eq!(ahead.middle_us(), 1_000);
+
         let right = reading(&[(1, 26, 30), (3, 30, 34)]).unwrap();
         assert_eq!(ahead.max_error_us(&right, 1_000), 8);
         assert_eq!(ahead.max_error_us(&right, 900), 108);
-        assert_eq!(
-            ahead.max_error_us(
-                &ClockSync {
-                    beacon: Beacon {
-                        id: Uuid::max(),
-                        is_listed: false
-                    },
-                    ..right
-                },
-                1_000
-            ),
-            28
-        );
+
+        let of_other_beacon = ClockSync {
+            beacon: Beacon {
+                id: Uuid::max(),
+                is_listed: false,
+            },
+            ..right
+        };
+        assert_eq!(ahead.max_error_us(&of_other_beacon, 1_000), 28);
     }
 
     #[test]

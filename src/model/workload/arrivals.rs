@@ -263,21 +263,26 @@ mod tests {
         ) {
             let rate = per_second.to_string();
             let keys = keys.map(|count| Keys::new(count, KeyDistribution::Zipf, seed));
-            let (mut together, mut sent_by) = (Vec::new(), BTreeMap::new());
+            let mut together = Vec::new();
+            let mut sent_by = BTreeMap::new();
+
             for number in 1..=producers {
                 let share: Share = format!("{number}/{producers}").parse().unwrap();
                 let share = keys.map_or(share, |keys| share.by_key(keys));
                 let mut arrivals = Arrivals::new(rate.parse().unwrap(), messages, arrival, seed, share);
                 let own: Vec<_> = std::iter::from_fn(|| arrivals.take_due(i64::MAX)).collect();
+
                 prop_assert!(own.is_sorted_by_key(|due| (due.us, due.number)));
                 let count = own.len() as u64;
                 let of_share = share.count_messages_of(messages);
-                prop_assert_eq!((arrivals.taken, of_share), (count, count));
+                prop_assert_eq!(arrivals.taken, count);
+                prop_assert_eq!(of_share, count);
                 for key in own.iter().flat_map(|due| keys.map(|keys| keys.key_at(due.number))) {
                     prop_assert_eq!(*sent_by.entry(key).or_insert(number), number);
                 }
                 together.extend(own.iter().map(|due| due.us));
             }
+
             together.sort_unstable();
             prop_assert_eq!(together, seeded_times(&rate, arrival, seed, messages as usize));
         }

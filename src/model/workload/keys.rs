@@ -200,12 +200,14 @@ mod tests {
                 (KeyDistribution::Zipf, Box::new(|key| 1.0 / key / harmonic)),
             ] {
                 let counts = counts(count, distribution, 7);
+
                 let expected = (1..=count).map(|key| DRAWN as f64 * probability(key.into()));
                 let chi_squared: f64 = counts
                     .iter()
                     .zip(expected)
                     .map(|(count, expected)| (count - expected).powi(2) / expected)
                     .sum();
+
                 // The mean of chi-squared is the degrees of freedom, and its variance is twice
                 // that.
                 let freedom = f64::from(count - 1);

@@ -265,6 +265,7 @@ mod tests {
     #[test]
     fn each_codec_shrinks_messages_by_their_compression_ratio() {
         use s3mq_queue::{Batch, DataCompression, DataFormat};
+
         for (size, ratio) in [
             (100, 3.0),
             (300, 1.2),
@@ -281,16 +282,20 @@ mod tests {
                         payload.write(1_724_403_133_066_217 + 167 * number as i64, into)
                     });
                     let message = batch.message(number);
-                    assert!(message.len() == size && !message.contains(&b'\n'));
+                    assert_eq!(message.len(), size);
+                    assert!(!message.contains(&b'\n'));
                     assert!(super::super::due_us(message).is_some());
                 }
+
                 let file = batch
                     .file_bytes(DataFormat {
                         compression,
                         ..DataFormat::default()
                     })
                     .unwrap();
-                let (bytes, wanted) = (file as f64 / count as f64, size as f64 / ratio);
+
+                let bytes = file as f64 / count as f64;
+                let wanted = size as f64 / ratio;
                 assert!(
                     (bytes - wanted).abs() < 5.0 + 0.15 * wanted,
                     "{compression:?}: {bytes}, not {wanted}"
@@ -305,9 +310,12 @@ mod tests {
             let mut message = Vec::new();
             Payload::with_ratio(Some(size), Padding::Random, Some(ratio), 1)
                 .write(1_724_403_133_066_217, &mut message);
+
+            assert_eq!(message.len(), size, "{size}, {ratio}");
             assert_eq!(
-                (message.len(), super::super::due_us(&message)),
-                (size, Some(1_724_403_133_066_217))
+                super::super::due_us(&message),
+                Some(1_724_403_133_066_217),
+                "{size}, {ratio}"
             );
         }
     }

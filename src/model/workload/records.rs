@@ -127,8 +127,11 @@ mod tests {
         let lines: String = (0..300_000)
             .map(|number| format!("{number:06}\r\n"))
             .collect();
+
         let records = Records::parse(lines.into(), PayloadFormat::Lines, 6).unwrap();
-        assert_eq!((records.count(), records.mean_bytes()), (300_000, 6.0));
+
+        assert_eq!(records.count(), 300_000);
+        assert_eq!(records.mean_bytes(), 6.0);
         for number in 0..300_002 {
             assert_eq!(
                 records.message_at(number),

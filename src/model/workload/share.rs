@@ -150,15 +150,13 @@ mod tests {
             [1, 2, 3, 4].map(|number| Share::new(number, 4).commit_offset_ns(1_000)),
             [0, 250, 500, 750]
         );
-        assert_eq!(
-            (Share {
-                number: 3,
-                of: 3,
-                keys: None
-            })
-            .messages_of(u64::MAX),
-            Some(u64::MAX / 3)
-        );
+
+        let last = Share {
+            number: 3,
+            of: 3,
+            keys: None,
+        };
+        assert_eq!(last.messages_of(u64::MAX), Some(u64::MAX / 3));
     }
 
     #[test]

@@ -89,14 +89,16 @@ mod tests {
             let even = Vec::from_iter(
                 (10..1_010).map(|number| number * 1_000_000_000 / (rate * 1e3).round() as i64),
             );
+
             let moved =
                 Vec::from_iter(even.iter().map(|&us| spread.moved(us, i64::MAX) + ahead_us));
-            assert!(moved.is_sorted());
-            assert!(
-                even.iter()
-                    .zip(&moved)
-                    .all(|(even, moved)| (even + ahead_us) / 1_000_000 == moved / 1_000_000)
-            );
+
+            assert!(moved.is_sorted(), "{rate}/s");
+            for (even_us, moved_us) in even.iter().zip(&moved) {
+                let interval = (even_us + ahead_us) / 1_000_000;
+                assert_eq!(moved_us / 1_000_000, interval, "{rate}/s");
+            }
+
             let mut phases = Vec::from_iter(moved.iter().map(|us| us % 1_000_000));
             phases.sort_unstable();
             for (rank, phase) in (0..).zip(phases) {

@@ -78,10 +78,9 @@ fn within_limits(answer: &Answer) -> String {
         panic!("{text}")
     };
     let table = table.join("\n\n");
-    assert!(
-        verdict.starts_with(['✓', '✗', '?', '•']) && table.lines().count() > 1,
-        "{text}"
-    );
+    assert!(verdict.starts_with(['✓', '✗', '?', '•']), "{text}");
+    assert!(table.lines().count() > 1, "{text}");
+
     // A caveat is never cut, so only an answer without remarks may be longer.
     let remarks = answer.sentences().remarks;
     let has_remark = remarks
@@ -100,6 +99,7 @@ fn within_limits(answer: &Answer) -> String {
         rest.contains(" bytes") || rest.contains("sizes"),
         "no size of the messages:\n{text}"
     );
+
     text.replace("\n  ", " ")
 }
 
@@ -207,6 +207,7 @@ fn every_kind_of_answer_is_short_whatever_went_wrong() {
     let [store, kafka] = &reference.sweeps[..] else {
         panic!()
     };
+
     let alone = (0..TROUBLES.len()).map(|one| &TROUBLES[one..=one]);
     for troubles in alone.chain((0..=TROUBLES.len()).map(|count| &TROUBLES[..count])) {
         for objective in [
@@ -235,7 +236,7 @@ fn every_kind_of_answer_is_short_whatever_went_wrong() {
                 "results/2026-03-02/s3-express-one-zone",
                 "c",
             ];
-            for (kind, sweeps) in [
+            let cases = [
                 (Kind::Sweep, vec![sweep(store, "", 100)]),
                 (Kind::Sweep, vec![one_rate(sweep(kafka, "", 100))]),
                 (
@@ -272,17 +273,22 @@ fn every_kind_of_answer_is_short_whatever_went_wrong() {
                         sweep(store, "1000 ms", 1_000),
                     ]),
                 ),
-            ] {
+            ];
+
+            for (kind, sweeps) in cases {
                 let is_of_store = sweeps[0].first().has_store();
                 let mut study = ResultSet::concluded(kind, sweeps, &[]);
                 study.conclusion.unfinished =
                     (troubles.len() > 2).then_some(Unfinished::Interrupted);
+
                 let text = within_limits(&study.answer().unwrap()).to_lowercase();
+
                 assert_eq!(
                     text.contains("partial"),
                     study.conclusion.is_partial(),
                     "{text}"
                 );
+
                 // A lossy rate is no longer degrading.
                 let is_lossy = study.sweeps[0].first().verdict.outcome == Outcome::Lossy;
                 assert_eq!(
@@ -290,6 +296,7 @@ fn every_kind_of_answer_is_short_whatever_went_wrong() {
                     matches!(study.kind, Kind::Capacity(_)) && !is_lossy,
                     "{text}"
                 );
+
                 for Trouble { words, .. } in troubles {
                     if !is_of_store || (is_lossy && *words == "degrading") {
                         continue;
@@ -339,7 +346,9 @@ fn a_run_on_an_overloaded_machine_says_so() {
             }
         });
         let study = ResultSet::concluded(Kind::Sweep, vec![sweep], &[]);
+
         let text = within_limits(&study.answer().unwrap());
+
         assert_eq!(
             text.contains("other programs overloaded this machine"),
             is_said,
@@ -370,19 +379,23 @@ fn an_overloaded_machine_leaves_the_blame_of_a_stage_to_the_report() {
             }
         });
         sweep.rates.truncate(1);
+
         let answer = ResultSet::concluded(Kind::Sweep, vec![sweep], &[])
             .answer()
             .unwrap();
+
         let Sentences {
             remarks,
             report_only,
             ..
         } = answer.sentences();
-        let blames = [remarks, report_only].map(|said| {
-            said.concat()
-                .contains("fetching the data file takes 900 ms")
-        });
-        assert_eq!(blames, [!is_overloaded, is_overloaded], "{answer}");
+        let blame = "fetching the data file takes 900 ms";
+        assert_eq!(remarks.concat().contains(blame), !is_overloaded, "{answer}");
+        assert_eq!(
+            report_only.concat().contains(blame),
+            is_overloaded,
+            "{answer}"
+        );
     }
 }
 
@@ -390,15 +403,16 @@ fn an_overloaded_machine_leaves_the_blame_of_a_stage_to_the_report() {
 fn the_bill_of_a_short_run_is_marked_even_if_it_misses_the_objective() {
     for (files, limit) in [(14, "p99<1s"), (14, "cost<1"), (15, "p99<1s")] {
         let sweep = changed(&reference().sweeps[0], "", |rate| {
-            (rate.result.producer.files, rate.run.objective) = (files, vec![limit.to_owned()]);
+            rate.result.producer.files = files;
+            rate.run.objective = vec![limit.to_owned()];
         });
         let study = ResultSet::concluded(Kind::Sweep, vec![sweep], &[]);
+
         let text = within_limits(&study.answer().unwrap());
-        assert_eq!(
-            ["~$288", "sure of the cost (~)"].map(|words| text.contains(words)),
-            [files < 15; 2],
-            "{text}"
-        );
+
+        for words in ["~$288", "sure of the cost (~)"] {
+            assert_eq!(text.contains(words), files < 15, "{words}: {text}");
+        }
     }
 }
 
@@ -444,15 +458,18 @@ fn a_rough_bill_decides_only_what_is_far_from_it() {
             )];
         });
         assert_eq!(limited.mark(), mark, "{limited}");
+
         let compared = first_rate(STORE_SWEEP, |rate| {
-            (rate.result.producer.files, rate.run.objective) = (files, Vec::new());
+            rate.result.producer.files = files;
+            rate.run.objective = Vec::new();
             rate.result.polling_usd_per_month = None;
             rate.run.broker_usd_per_month =
                 Some(factor * MonthlyCost::of_run(&rate.result).low_usd);
         });
-        let said = ["too close to tell", "than the broker"]
-            .map(|words| within_limits(&compared).contains(words));
-        assert_eq!(said, [mark == '?', mark != '?'], "{compared}");
+        let text = within_limits(&compared);
+        let is_close = mark == '?';
+        assert_eq!(text.contains("too close to tell"), is_close, "{compared}");
+        assert_eq!(text.contains("than the broker"), !is_close, "{compared}");
     }
 }
 
@@ -478,9 +495,12 @@ fn the_table_agrees_with_an_undecided_headline_without_an_objective() {
         (false, '✓', "  sustained"),
     ] {
         let text = within_limits(&first_rate(STORE_SWEEP, |rate| {
-            (rate.result.tentative, rate.run.objective) = (tentative, Vec::new());
+            rate.result.tentative = tentative;
+            rate.run.objective = Vec::new();
         }));
-        assert!(text.starts_with(mark) && text.contains(cell), "{text}");
+
+        assert!(text.starts_with(mark), "{text}");
+        assert!(text.contains(cell), "{text}");
     }
 }
 
@@ -525,10 +545,10 @@ fn waiting_for_messages_is_no_remark() {
 fn markdown_has_what_the_short_answer_leaves_out() {
     let study = reference();
     let answer = study.answer().unwrap();
-    let (short, long) = (
-        within_limits(&answer),
-        markdown::render_results(&study, &answer),
-    );
+
+    let short = within_limits(&answer);
+    let long = markdown::render_results(&study, &answer);
+
     assert!(
         short.contains(" bytes, commit interval 100 ms, Kafka's linger 5 ms."),
         "{short}"
@@ -540,10 +560,8 @@ fn markdown_has_what_the_short_answer_leaves_out() {
         "4.10 TiB",
         "Measured on MinIO",
     ] {
-        assert!(
-            long.contains(words) && !short.contains(words),
-            "{words}: {long}"
-        );
+        assert!(long.contains(words), "{words}: {long}");
+        assert!(!short.contains(words), "{words}: {long}");
     }
 }
 
@@ -564,12 +582,14 @@ fn the_owner_of_a_store_is_told_what_it_must_provide() {
     for words in ["requests/s  objects/month  bytes/month", "52.6 million"] {
         assert!(growing.contains(words), "{growing}");
     }
+
     // Log entries stay for a day, and data files for two.
     let kept = for_owner(|rate| rate.run.run.retention = "1d".parse().ok());
     for words in ["objects kept  bytes kept", " 2.6 million"] {
         assert!(kept.contains(words), "{kept}");
     }
-    assert!(!kept.contains('$') && !kept.contains("bill"), "{kept}");
+    assert!(!kept.contains('$'), "{kept}");
+    assert!(!kept.contains("bill"), "{kept}");
 }
 
 #[test]
@@ -577,10 +597,12 @@ fn what_a_store_keeps_is_absent_unless_the_run_can_tell() {
     let short = for_owner(shorten_run);
     let uneven = for_owner(|rate| rate.result.thirds_usd_per_month = Some([1.0, 288.0, 288.0]));
     let unrecorded = for_owner(|rate| rate.result.producer.file_bytes = 0);
+
     assert!(short.contains("the requests (~)"), "{short}");
     assert!(uneven.contains("requests are uncertain (~)"), "{uneven}");
     for text in [short, uneven, unrecorded, for_owner(grow_backlog)] {
-        assert!(!text.contains("objects") && !text.contains('$'), "{text}");
+        assert!(!text.contains("objects"), "{text}");
+        assert!(!text.contains('$'), "{text}");
     }
 }
 

@@ -55,9 +55,12 @@ fn sum_of(logs: &[&[u8]]) -> Result<HlogSum, String> {
 
 #[test]
 fn logs_of_two_hosts_add_up_to_one() {
-    let ((a, mut sum), (b, other)) = (log_of(1..5_000), log_of(100_000..200_000));
+    let (a, mut sum) = log_of(1..5_000);
+    let (b, other) = log_of(100_000..200_000);
     sum.merge(&other);
+
     let tags = sum_of(&[&a, &b]).unwrap().into_latencies_by_tag();
+
     assert_eq!(
         tags.iter().map(|(tag, _)| tag.as_str()).collect::<Vec<_>>(),
         ["e2e", "sealed"]
@@ -76,7 +79,8 @@ fn several_consumers_do_not_multiply_the_commit_count() {
     // 100 s of ten consumers, with commits every 100 ms.
     let has_upper_end = |rate: u64| {
         let run = b"#[run: {\"autocommit_duration_ms\":100,\"consumers\":10}]\n".to_vec();
-        let (mut meter, mut hlog) = (Meter::new(0..i64::MAX), Hlog::new(run).unwrap());
+        let mut meter = Meter::new(0..i64::MAX);
+        let mut hlog = Hlog::new(run).unwrap();
         for second in 0..100 {
             meter.record(0, 900, 10 * rate);
             hlog.write_interval(second * 1_000_000, 1_000_000, &meter.end_interval())
@@ -85,7 +89,9 @@ fn several_consumers_do_not_multiply_the_commit_count() {
         let sections = sum_of(&[&hlog.into_inner()]).unwrap().sections().unwrap();
         sections.bounds([99.0], 0.95)[0].high_us.is_some()
     };
-    assert_eq!([2, 3].map(has_upper_end), [false, true]);
+
+    assert!(!has_upper_end(2));
+    assert!(has_upper_end(3));
 }
 
 /// A duplicate is recognized by its content, however the log is encoded.
@@ -117,16 +123,19 @@ fn a_log_that_was_rewritten_is_the_same_log() {
 #[test]
 fn two_consumers_of_one_table_share_its_producers_stages() {
     let log = |latency_us| {
-        let (mut meter, mut hlog) = (Meter::new(0..i64::MAX), Hlog::new(Vec::new()).unwrap());
+        let mut meter = Meter::new(0..i64::MAX);
+        let mut hlog = Hlog::new(Vec::new()).unwrap();
         meter.record(0, latency_us, 10);
         meter.record_stage(Stage::Sealed, 700, 10);
         hlog.write_interval(5_000_000, 1_000_000, &meter.end_interval())
             .unwrap();
         hlog.into_inner()
     };
+
     let tags = sum_of(&[&log(900), &log(1_000)])
         .unwrap()
         .into_latencies_by_tag();
+
     assert_eq!(
         tags.iter()
             .map(|(_, latencies)| latencies.count())
@@ -138,16 +147,19 @@ fn two_consumers_of_one_table_share_its_producers_stages() {
 
 #[test]
 fn logs_of_the_same_time_add_up_interval_by_interval() {
-    let ((a, _), (b, _)) = (log_of(1..5_000), log_of(100_000..200_000));
+    let (a, _) = log_of(1..5_000);
+    let (b, _) = log_of(100_000..200_000);
     // The first log lacks the second interval.
     let cut = a
         .windows(13)
         .position(|text| text == b"Tag=e2e,6.000")
         .unwrap();
+
     let sum = Hlog::new(Vec::new())
         .unwrap()
         .write_sum(Some("#[run: {\"consumers\":1}]"), vec![&a[..cut], &b[..]])
         .unwrap();
+
     let text = String::from_utf8(sum.clone()).unwrap();
     let heads = text
         .lines()
@@ -167,11 +179,13 @@ fn logs_of_the_same_time_add_up_interval_by_interval() {
         read_run_comment(&sum[..]).unwrap().as_deref(),
         Some("#[run: {\"consumers\":2}]")
     );
+
     let [of_sum, of_both] =
         [sum_of(&[&sum]), sum_of(&[&a[..cut], &b])].map(|sum| sum.unwrap().into_latencies_by_tag());
     assert_eq!(of_sum.len(), of_both.len());
     for ((tag, one), (other_tag, other)) in of_sum.iter().zip(&of_both) {
-        assert_eq!((tag, one.histogram()), (other_tag, other.histogram()));
+        assert_eq!(tag, other_tag);
+        assert_eq!(one.histogram(), other.histogram());
     }
 }
 

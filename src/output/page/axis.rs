@@ -269,12 +269,13 @@ mod tests {
     fn a_value_lies_between_the_ends() {
         let log = Axis::log([10.0, 1000.0].into_iter());
         assert!((log.position(100.0).unwrap() - 0.5).abs() < 1e-9);
-        assert_eq!((log.position(0.0), log.position(f64::NAN)), (None, None));
+        assert_eq!(log.position(0.0), None);
+        assert_eq!(log.position(f64::NAN), None);
+
         let one = Axis::log(std::iter::once(100.0));
-        assert_eq!(
-            (one.position(100.0), one.ticks()),
-            (Some(0.0), vec![100.0, 200.0])
-        );
+        assert_eq!(one.position(100.0), Some(0.0));
+        assert_eq!(one.ticks(), vec![100.0, 200.0]);
+
         assert_eq!(Axis::linear([50.0].into_iter()).position(25.0), Some(0.5));
     }
 

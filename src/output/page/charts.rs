@@ -256,10 +256,10 @@ mod tests {
     fn a_selection_keeps_the_first_and_the_last() {
         let all: Vec<_> = (0..100).collect();
         let shown = thinned_out(&all);
-        assert_eq!(
-            (shown.len(), shown[0], shown[MAX_LINES - 1]),
-            (MAX_LINES, 0, 99)
-        );
+        assert_eq!(shown.len(), MAX_LINES);
+        assert_eq!(shown[0], 0);
+        assert_eq!(shown[MAX_LINES - 1], 99);
+
         assert_eq!(thinned_out(&all[..1]), [0]);
         assert!(thinned_out::<u8>(&[]).is_empty());
     }

@@ -33,6 +33,7 @@ fn assert_has(text: &str, phrases: &[&str]) {
 #[test]
 fn a_picture_has_both_percentiles_of_each_side_and_says_what_was_measured() {
     let svg = picture_of(&reference("."));
+
     let lines = between(&svg, "data-name=\"", "\"");
     assert_eq!(
         lines,
@@ -47,7 +48,8 @@ fn a_picture_has_both_percentiles_of_each_side_and_says_what_was_measured() {
             "processors",
         ],
     );
-    assert!(!svg.contains("var(") && !svg.contains("sustained"), "{svg}");
+    assert!(!svg.contains("var("), "{svg}");
+    assert!(!svg.contains("sustained"), "{svg}");
 }
 
 #[test]
@@ -124,9 +126,12 @@ fn a_picture_says_which_percentiles_have_too_few_messages() {
 fn a_name_can_not_break_a_picture() {
     let mut results = reference(".");
     results.sweeps[0].name = "<a>\u{1b}&".to_owned();
+
     let svg = picture_of(&results);
+
     assert_has(&svg, &["&lt;a&gt; &amp;: p99"]);
-    assert!(!svg.contains("<a>") && !svg.contains('\u{1b}'));
+    assert!(!svg.contains("<a>"));
+    assert!(!svg.contains('\u{1b}'));
 }
 
 #[test]
@@ -141,7 +146,8 @@ fn each_rate_has_its_own_marker_and_colour() {
     for line in between(&svg, "class=\"line\"", ">") {
         colours.extend(between(line, "stroke=\"", "\""));
     }
-    assert_eq!((shapes.len(), colours.len()), (3, 3));
+    assert_eq!(shapes.len(), 3);
+    assert_eq!(colours.len(), 3);
 }
 
 #[test]

@@ -223,6 +223,7 @@ mod tests {
         };
         let mut meter = Meter::new(0..i64::MAX);
         let mut stages_of_batch = BatchStages::new(&stamps);
+
         // The second run goes across two hand-overs.
         for (indices, due_us) in [(0..2, 900), (2..4, 950), (4..5, 2_000)] {
             let received_us = 5_800 + indices.start as i64 / 2;
@@ -234,21 +235,20 @@ mod tests {
             }
         }
         stages_of_batch.flush(&mut meter);
+
         let total = meter.into_total();
         let stages = total.stages.summary();
         assert_eq!(stages.len(), Stage::VARIANTS.len());
-        assert!(
-            stages
-                .iter()
-                .all(|stage| stage.count == 5 && stage.negative == 0)
-        );
+        for (index, stage) in stages.iter().enumerate() {
+            assert_eq!(stage.count, 5, "stage {index}");
+            assert_eq!(stage.negative, 0, "stage {index}");
+        }
+
+        let mean_us = total.latencies.summary().unwrap().mean_us;
         let sum: f64 = stages.iter().map(|stage| stage.mean_us).sum();
-        assert!((sum - total.latencies.summary().unwrap().mean_us).abs() < 1e-9);
+        assert!((sum - mean_us).abs() < 1e-9);
         let since = total.since_handed_over.summary().unwrap();
-        assert!(
-            (since.mean_us + stages[0].mean_us - total.latencies.summary().unwrap().mean_us).abs()
-                < 1e-9
-        );
+        assert!((since.mean_us + stages[0].mean_us - mean_us).abs() < 1e-9);
         assert_eq!(
             stages[0].mean_us,
             (100.0 + 100.0 + 50.0 + 1_050.0 + 0.0) / 5.0

@@ -127,9 +127,12 @@ mod tests {
     fn caught_up_means_back_at_the_usual_latency() {
         // The last message of batch 23 is due at 122.9 and comes at 123.5.
         let summary = pause(24);
-        assert_eq!((summary.seconds, summary.behind_seconds), (10.0, 11.0));
+
+        assert_eq!(summary.seconds, 10.0);
+        assert_eq!(summary.behind_seconds, 11.0);
         // Due from 99.0 to 110.0.
-        assert_eq!((summary.behind_messages, summary.messages), (111, 240));
+        assert_eq!(summary.behind_messages, 111);
+        assert_eq!(summary.messages, 240);
         assert_eq!(summary.caught_up_seconds, Some(13.5));
         assert_eq!(summary.messages_per_second, Some(240.0 / 13.5));
         assert_eq!(summary.peak_rss_bytes, 1_000);
@@ -138,10 +141,9 @@ mod tests {
     #[test]
     fn a_consumer_still_behind_at_the_end_has_not_caught_up() {
         let summary = pause(5);
-        assert_eq!(
-            (summary.caught_up_seconds, summary.behind_messages),
-            (None, 50)
-        );
+
+        assert_eq!(summary.caught_up_seconds, None);
+        assert_eq!(summary.behind_messages, 50);
         assert_eq!(summary.messages_per_second, Some(50.0 / 4.0));
     }
 }

@@ -367,33 +367,32 @@ mod tests {
         let (sender, mut batches) = mpsc::channel(1000);
         let schedule = paced("5000".parse().unwrap(), 321);
         let (pacer, _stop) = pacer(schedule, 10, sender);
+
         let paced = start(pacer).await.unwrap();
+
         let mut count = 0;
         while let Ok(batch) = batches.try_recv() {
             count += batch.len();
         }
-        assert_eq!((paced.handed_over, count), (321, 321));
+        assert_eq!(paced.handed_over, 321);
+        assert_eq!(count, 321);
         assert_eq!(paced.send_delays.count(), 321);
     }
 
     #[s3mq_testkit::test]
     async fn a_part_of_a_schedule_begins_when_the_schedule_does() {
         let (sender, _batches) = mpsc::channel(1000);
-        let (rate, arrival, share) = (
-            "1000".parse().unwrap(),
-            Arrival::Uniform,
-            "2/3".parse().unwrap(),
-        );
         let schedule = Schedule::Paced {
-            rate,
+            rate: "1000".parse().unwrap(),
             messages: 10,
-            arrival,
+            arrival: Arrival::Uniform,
             seed: 0,
-            share,
+            share: "2/3".parse().unwrap(),
         };
         let (mut pacer, _stop) = pacer(schedule, 1, sender);
         pacer.start_ns += 30_000_000;
         let last_due_ns = pacer.start_ns + 7_000_000;
+
         assert_eq!(start(pacer).await.unwrap().handed_over, 3);
         assert!(s3mq_clock::monotonic_ns() >= last_due_ns);
     }
@@ -401,23 +400,16 @@ mod tests {
     #[s3mq_testkit::test]
     async fn the_last_batch_of_a_second_producer_waits_for_its_turn() {
         let (sender, _batches) = mpsc::channel(1000);
-        let (rate, arrival, share) = (
-            "1000".parse().unwrap(),
-            Arrival::Uniform,
-            "2/2".parse().unwrap(),
-        );
-        let (pacer, _stop) = pacer(
-            Schedule::Paced {
-                rate,
-                messages: 1_200,
-                arrival,
-                seed: 0,
-                share,
-            },
-            1_000,
-            sender,
-        );
+        let schedule = Schedule::Paced {
+            rate: "1000".parse().unwrap(),
+            messages: 1_200,
+            arrival: Arrival::Uniform,
+            seed: 0,
+            share: "2/2".parse().unwrap(),
+        };
+        let (pacer, _stop) = pacer(schedule, 1_000, sender);
         let turn_ns = pacer.start_ns + 1_500_000_000;
+
         assert_eq!(start(pacer).await.unwrap().handed_over, 600);
         assert!(s3mq_clock::monotonic_ns() >= turn_ns);
     }
@@ -430,25 +422,23 @@ mod tests {
             (Arrival::Burst, "1/1", true),
         ] {
             let (sender, _batches) = mpsc::channel(1);
-            let (rate, share) = ("1000".parse().unwrap(), share.parse().unwrap());
-            let (pacer, _stop) = pacer(
-                Schedule::Paced {
-                    rate,
-                    messages: 1,
-                    arrival,
-                    seed: 0,
-                    share,
-                },
-                10,
-                sender,
-            );
+            let schedule = Schedule::Paced {
+                rate: "1000".parse().unwrap(),
+                messages: 1,
+                arrival,
+                seed: 0,
+                share: share.parse().unwrap(),
+            };
+            let (pacer, _stop) = pacer(schedule, 10, sender);
             let has_collided = Arc::new(AtomicBool::new(true));
+
             start(Pacer {
                 has_collided: has_collided.clone(),
                 ..pacer
             })
             .await
             .unwrap();
+
             // The batcher clears the flag when it moves the intervals.
             assert_eq!(
                 has_collided.load(std::sync::atomic::Ordering::Relaxed),
@@ -498,6 +488,7 @@ mod tests {
         pacer.settings.grace = Duration::from_millis(50);
         let (committing, received) = watch::channel(0);
         pacer.committing = received;
+
         let pacer = start(pacer);
         let mut count = 0;
         while let Some(batch) = batches.recv().await {
@@ -506,11 +497,9 @@ mod tests {
             committing.send_modify(|batches| *batches += 1);
         }
         let paced = pacer.await.unwrap();
-        assert!(
-            paced.handed_over < 1_000 && paced.held_up_ns > 0,
-            "{}",
-            paced.handed_over
-        );
+
+        assert!(paced.handed_over < 1_000, "{}", paced.handed_over);
+        assert!(paced.held_up_ns > 0, "{}", paced.handed_over);
         assert_eq!(count, paced.handed_over);
     }
 
@@ -518,12 +507,15 @@ mod tests {
     async fn a_flood_has_no_schedule_and_ends_at_its_count() {
         let (sender, mut batches) = mpsc::channel(1000);
         let (pacer, _stop) = pacer(Schedule::Flood { messages: 12_345 }, 1, sender);
+
         let paced = start(pacer).await.unwrap();
+
         let mut count = 0;
         while let Ok(batch) = batches.try_recv() {
             count += batch.len();
         }
-        assert_eq!((paced.handed_over, count), (12_345, 12_345));
+        assert_eq!(paced.handed_over, 12_345);
+        assert_eq!(count, 12_345);
         assert_eq!(paced.send_delays.count(), 0);
     }
 
@@ -544,15 +536,18 @@ mod tests {
         let (sender, mut batches) = mpsc::channel(1000);
         let schedule = paced("1000".parse().unwrap(), 1_000_000);
         let (pacer, stop) = pacer(schedule, 10, sender);
+
         let pacer = start(pacer);
         tokio::time::sleep(Duration::from_millis(100)).await;
         stop.cancel();
         let handed_over = pacer.await.unwrap().handed_over;
+
         let mut count = 0;
         while let Ok(batch) = batches.try_recv() {
             count += batch.len() as u64;
         }
-        assert!(handed_over > 0 && handed_over < 1_000_000);
+        assert!(handed_over > 0);
+        assert!(handed_over < 1_000_000);
         assert_eq!(count, handed_over);
     }
 }

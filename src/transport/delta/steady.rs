@@ -179,10 +179,9 @@ mod tests {
         for seconds in [6, 10, 90, 86_400] {
             let meter = metered(seconds);
             let [load] = meter.finish().unwrap().fitted;
-            assert!(
-                (load.puts - 2.0).abs() < 1e-9 && load.gets == 0.0,
-                "{seconds} s: {load:?}"
-            );
+
+            assert!((load.puts - 2.0).abs() < 1e-9, "{seconds} s: {load:?}");
+            assert_eq!(load.gets, 0.0, "{seconds} s: {load:?}");
             assert!(meter.readings.len() <= MAX_READINGS);
         }
     }

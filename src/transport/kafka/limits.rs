@@ -275,12 +275,14 @@ mod tests {
             (0, 0),
             "two pauses"
         );
+
         assert_eq!(limits(&[(9_005, 200, 0); 3]), (9_000, 0), "a backlog");
         assert_eq!(
             with_requests_of(500_000, &[(9_005, 200, 0); 3]),
             (0, 0),
             "an overloaded broker"
         );
+
         assert_eq!(limits(&[(205, 200, 90); 3]), (0, 90));
         assert_eq!(limits(&[(5, 1, 0), (5, 1, 700), (5, 1, 0)]), (0, 700));
     }

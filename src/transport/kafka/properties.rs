@@ -223,7 +223,7 @@ mod tests {
             "schema.registry.url={{ URL }}\nbasic.auth.user.info=a:b\nvalue.serializer=Avro";
         let scram = "sasl.mechanism=SCRAM-SHA-512\n\
             sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule";
-        for (text, password) in [
+        let cases = [
             (
                 format!(
                     "{PLAIN} username='ann' \
@@ -243,10 +243,13 @@ mod tests {
                 "sasl.mechanisms=PLAIN\nsasl.password=a\\:b\\\nsasl.username=ann".to_owned(),
                 "a\\:b\\",
             ),
-        ] {
+        ];
+
+        for (text, password) in cases {
             let text = format!("{HEAD}{text}\nssl.endpoint.identification.algorithm=\n");
             let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
             let utf16: Vec<_> = windows.encode_utf16().flat_map(u16::to_le_bytes).collect();
+
             for settings in [read(&text).unwrap(), read(utf16).unwrap()] {
                 let keys = [
                     "bootstrap.servers",
@@ -265,7 +268,7 @@ mod tests {
     #[test]
     fn unsupported_properties_are_refused_without_leaking_the_password() {
         let truststore = "ssl.truststore.location=/tmp/kafka.client.truststore.jks";
-        for (text, words) in [
+        let cases = [
             (
                 format!(
                     "{truststore}\nsasl.mechanism=AWS_MSK_IAM\n\
@@ -314,12 +317,12 @@ mod tests {
                 format!("{PLAIN} password='hunter2';"),
                 "a username and a password",
             ),
-        ] {
+        ];
+
+        for (text, words) in cases {
             let message = read(format!("{HEAD}{text}")).err().unwrap();
-            assert!(
-                message.contains(words) && !message.contains("hunter2"),
-                "{message}"
-            );
+            assert!(message.contains(words), "{message}");
+            assert!(!message.contains("hunter2"), "{message}");
         }
     }
 }

@@ -78,11 +78,13 @@ fn every_key_of_a_rule_is_read() {
         [[rule]]
         action = 'ignore-condition'
         ";
+
     let names: Vec<_> = plan(text)
         .counts()
         .into_iter()
         .map(|count| (count.rule, count.action))
         .collect();
+
     let rules = |index: usize| (names[index].0.as_str(), names[index].1);
     assert_eq!(rules(0), ("all of it", "status"));
     assert_eq!(rules(11), ("rule 12", "ignore-condition"));
@@ -232,6 +234,7 @@ fn errors_name_the_rule_and_the_key() {
             &["`name`", r"`\n`"],
         ),
     ];
+
     for (text, words) in cases {
         let error = Faults::parse(text).expect_err(text).to_string();
         assert!(!error.contains('\n'), "{error}");
@@ -269,10 +272,22 @@ fn glob_patterns_match_whole_keys() {
         let plan = plan(&format!("[[rule]]\nkey = '{pattern}'\naction = 'reset'"));
         hits(&plan, &[("PUT", key)]) == ["reset"]
     };
-    assert!(fires("a", "a") && !fires("a", "ab") && !fires("a", "ba") && !fires("a", ""));
-    assert!(fires("*", "") && fires("*", "a/b") && fires("**", "a"));
-    assert!(fires("a*a", "aa") && !fires("a*a", "a"));
-    assert!(fires("*ab*ab*", "abab") && !fires("*ab*ab*", "ab") && !fires("*ab*ab", "abaab/"));
+
+    assert!(fires("a", "a"));
+    assert!(!fires("a", "ab"));
+    assert!(!fires("a", "ba"));
+    assert!(!fires("a", ""));
+
+    assert!(fires("*", ""));
+    assert!(fires("*", "a/b"));
+    assert!(fires("**", "a"));
+
+    assert!(fires("a*a", "aa"));
+    assert!(!fires("a*a", "a"));
+
+    assert!(fires("*ab*ab*", "abab"));
+    assert!(!fires("*ab*ab*", "ab"));
+    assert!(!fires("*ab*ab", "abaab/"));
     assert!(fires("*a*b", "aXbYb"));
 }
 
@@ -291,6 +306,7 @@ fn every_rule_counts_all_its_matches_and_the_first_that_fires_wins() {
         ("GET", "e"),
         ("PUT", "f"),
     ];
+
     // The second rule is also due on the fourth request, but the first rule takes precedence.
     assert_eq!(
         hits(&plan, &requests),
@@ -339,14 +355,17 @@ fn probability_is_seeded_per_rule() {
             })
             .collect::<Vec<_>>()
     };
+
     let drawn = draw(&format!("seed = 5\n{rule}"), &[]);
-    assert!(drawn.contains(&true) && drawn.contains(&false));
+    assert!(drawn.contains(&true));
+    assert!(drawn.contains(&false));
     assert_eq!(
         drawn,
         draw(&format!("seed = 5\n{rule}"), &[("GET", "b")]),
         "others' requests have a say"
     );
     assert_ne!(drawn, draw(&format!("seed = 6\n{rule}"), &[]));
+
     let twice =
         format!("seed = 5\n{rule}[[rule]]\nmethod = 'GET'\nprobability = 0.5\naction = 'stall'");
     assert_eq!(
@@ -354,16 +373,11 @@ fn probability_is_seeded_per_rule() {
         draw(&twice, &[("GET", "b")]),
         "another rule has a say"
     );
-    assert!(
-        draw(&rule.replace("0.5", "0"), &[])
-            .iter()
-            .all(|fired| !fired)
-    );
-    assert!(
-        draw(&rule.replace("0.5", "1"), &[])
-            .iter()
-            .all(|fired| *fired)
-    );
+
+    let never = draw(&rule.replace("0.5", "0"), &[]);
+    assert!(!never.contains(&true));
+    let always = draw(&rule.replace("0.5", "1"), &[]);
+    assert!(!always.contains(&false));
 }
 
 #[test]

@@ -84,6 +84,7 @@ mod tests {
 
         let locks = KeyLocks::default();
         let pause = || Duration::from_millis(50);
+
         for (first, second, waits_ms) in [(Read, Read, 0), (Write, Read, 50), (Read, Write, 50)] {
             let held = locks.take("key".into(), first, pause).await;
             let start = tokio::time::Instant::now();
@@ -92,9 +93,8 @@ mod tests {
             });
             assert_eq!(start.elapsed().as_millis(), waits_ms);
         }
-        assert_eq!(
-            (locks.held.lock().len(), locks.collisions.load(Relaxed)),
-            (0, 2)
-        );
+
+        assert_eq!(locks.held.lock().len(), 0);
+        assert_eq!(locks.collisions.load(Relaxed), 2);
     }
 }

@@ -378,7 +378,7 @@ mod tests {
 
     #[test]
     fn classifies_requests_by_method_key_and_condition() {
-        for (method, uri, condition, operation) in [
+        let cases = [
             ("GET", "/bucket/q/_delta_log/0.json", None, Operation::Get),
             ("GET", "/bucket/key", Some("if-none-match"), Operation::Get),
             (
@@ -414,11 +414,14 @@ mod tests {
             ("POST", "/bucket?delete", None, Operation::Delete),
             ("POST", "/bucket?delete=", None, Operation::Delete),
             ("DELETE", "/bucket/key", Some("if-match"), Operation::Delete),
-        ] {
-            let request = Request::builder().method(method).uri(uri);
-            let request = condition
-                .into_iter()
-                .fold(request, |request, name| request.header(name, "*"));
+        ];
+
+        for (method, uri, condition, operation) in cases {
+            let mut request = Request::builder().method(method).uri(uri);
+            if let Some(name) = condition {
+                request = request.header(name, "*");
+            }
+
             assert_eq!(
                 Operation::classify(&request.body(()).unwrap()),
                 operation,
@@ -431,7 +434,8 @@ mod tests {
     fn every_built_in_model_loads_under_its_name() {
         for name in Model::built_in_names() {
             let model = Model::built_in(name).unwrap().unwrap();
-            assert_eq!((model.name(), model.seed()), (name, 1));
+            assert_eq!(model.name(), name);
+            assert_eq!(model.seed(), 1);
         }
         assert_eq!(Model::built_in("s3"), Ok(None));
     }
@@ -457,18 +461,16 @@ mod tests {
     #[test]
     fn parses_a_model_file() {
         let model = Model::parse(&file("name = 'mine'\nseed = 7", |_| TIMES.to_owned())).unwrap();
-        assert_eq!((model.name(), model.seed()), ("mine", 7));
+        assert_eq!(model.name(), "mine");
+        assert_eq!(model.seed(), 7);
         assert_eq!(model.operations().len(), OPERATIONS.len());
         assert_eq!(
             model.operations()["list"],
             [("p50_ms".into(), 1.0), ("p99_ms".into(), 2.5)].into()
         );
-        assert_eq!(
-            Model::parse(&file("name = 'mine'", |_| TIMES.to_owned()))
-                .unwrap()
-                .seed(),
-            1
-        );
+
+        let unseeded = Model::parse(&file("name = 'mine'", |_| TIMES.to_owned())).unwrap();
+        assert_eq!(unseeded.seed(), 1);
     }
 
     #[test]
@@ -482,7 +484,7 @@ mod tests {
                 }
             })
         };
-        for (text, said) in [
+        let cases = [
             (String::new(), &["`name`"][..]),
             ("name = 'mine'".to_owned(), &["`operations`"]),
             ("not TOML".to_owned(), &["line 1"]),
@@ -563,7 +565,9 @@ mod tests {
                 format!("name = 'mine'\n[operations.get]\n{TIMES}"),
                 &["missing", "`get-absent`", "`operations`"],
             ),
-        ] {
+        ];
+
+        for (text, said) in cases {
             let error = Model::parse(&text).expect_err(&text).to_string();
             assert!(
                 said.iter().all(|said| error.contains(said)),

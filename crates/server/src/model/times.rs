@@ -195,9 +195,11 @@ mod tests {
                 }
             }
             let times = Times::try_from(table(&given)).unwrap();
+
             let mut random = SmallRng::seed_from_u64(seed);
             const DRAWS: usize = 20_000;
             let drawn: Vec<_> = (0..DRAWS).map(|_| times.at_ns(draw(&mut random))).collect();
+
             for (key, ms) in given {
                 let count = drawn.iter().filter(|ns| **ns as f64 <= ms * 1e6).count();
                 let below = count as f64 / DRAWS as f64;

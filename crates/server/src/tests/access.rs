@@ -22,37 +22,20 @@ async fn wrong_keys_are_refused(s: &TestServer) {
         (wrong_secret, (403, "SignatureDoesNotMatch")),
         (unknown_key, (403, "InvalidAccessKeyId")),
     ];
+
     for (credentials, expected) in cases {
         let client = sdk(&s.server, &credentials);
-        assert_eq!(
-            refusal(
-                &client
-                    .get_object()
-                    .bucket(BUCKET)
-                    .key("key")
-                    .send()
-                    .await
-                    .unwrap_err()
-            ),
-            expected
-        );
-        assert_eq!(
-            refusal(
-                &client
-                    .put_object()
-                    .bucket(BUCKET)
-                    .key("key")
-                    .send()
-                    .await
-                    .unwrap_err()
-            ),
-            expected
-        );
-        assert_eq!(
-            refusal(&client.list_buckets().send().await.unwrap_err()),
-            expected
-        );
+
+        let get = client.get_object().bucket(BUCKET).key("key");
+        assert_eq!(refusal(&get.send().await.unwrap_err()), expected);
+
+        let put = client.put_object().bucket(BUCKET).key("key");
+        assert_eq!(refusal(&put.send().await.unwrap_err()), expected);
+
+        let list = client.list_buckets();
+        assert_eq!(refusal(&list.send().await.unwrap_err()), expected);
     }
+
     assert_eq!(s.get("key").await.unwrap(), "value");
 }
 
@@ -88,12 +71,13 @@ pub(super) async fn raw(s: &TestServer, request: &str) -> String {
 #[test]
 fn debug_output_hides_the_secret() {
     let drawn = Credentials::random();
-    assert_eq!((drawn.access_key.len(), drawn.secret_key.len()), (16, 40));
+    assert_eq!(drawn.access_key.len(), 16);
+    assert_eq!(drawn.secret_key.len(), 40);
+
     let shown = format!("{drawn:?}");
-    assert!(
-        shown.contains(&drawn.access_key) && !shown.contains(&drawn.secret_key),
-        "{shown}"
-    );
+    assert!(shown.contains(&drawn.access_key), "{shown}");
+    assert!(!shown.contains(&drawn.secret_key), "{shown}");
+
     assert_ne!(drawn.secret_key, Credentials::random().secret_key);
 }
 

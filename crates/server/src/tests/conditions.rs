@@ -30,11 +30,13 @@ async fn a_put_under_conditions(s: &TestServer) {
             .key("key")
             .body(ByteStream::from_static(body.as_bytes()))
     };
+
     assert_eq!(
         refusal(&put("0").if_match("\"x\"").send().await.unwrap_err()),
         (404, "NoSuchKey")
     );
     assert_eq!(s.get("key").await, None);
+
     let one = put("1")
         .if_none_match("*")
         .send()
@@ -42,6 +44,7 @@ async fn a_put_under_conditions(s: &TestServer) {
         .unwrap()
         .e_tag
         .unwrap();
+
     assert_eq!(
         refusal(&put("2").if_none_match("*").send().await.unwrap_err()),
         FAILED
@@ -55,12 +58,14 @@ async fn a_put_under_conditions(s: &TestServer) {
         FAILED
     );
     assert_eq!(s.get("key").await, Some(Bytes::from("1")));
+
     let two = put("2").if_match(&one).send().await.unwrap().e_tag.unwrap();
     assert_ne!(one, two);
     assert_eq!(
         refusal(&put("3").if_match(&one).send().await.unwrap_err()),
         FAILED
     );
+
     let three = put("3")
         .if_none_match(&one)
         .send()
@@ -69,6 +74,7 @@ async fn a_put_under_conditions(s: &TestServer) {
         .e_tag
         .unwrap();
     assert_eq!(s.get("key").await, Some(Bytes::from("3")));
+
     // Writing the same bytes again gives a new ETag.
     assert_ne!(
         put("3").if_match("*").send().await.unwrap().e_tag.unwrap(),
@@ -133,6 +139,7 @@ async fn one_of_twenty_creations_succeeds(s: &TestServer) {
                     .send(),
             )
         });
+
         let mut winners = Vec::new();
         for (i, result) in join_all(creations).await.into_iter().enumerate() {
             match result.unwrap() {
@@ -140,6 +147,7 @@ async fn one_of_twenty_creations_succeeds(s: &TestServer) {
                 Err(error) => assert_eq!(refusal(&error), FAILED),
             }
         }
+
         assert_eq!(winners.len(), 1, "round {round}: {winners:?}");
         let got = s
             .sdk
@@ -188,6 +196,7 @@ async fn compare_and_swap_loses_no_increment(s: &TestServer) {
             }
         }
     };
+
     let tasks = (0..10).map(|_| async {
         let mut etags = Vec::new();
         for _ in 0..5 {
@@ -196,6 +205,7 @@ async fn compare_and_swap_loses_no_increment(s: &TestServer) {
         etags
     });
     let etags: HashSet<_> = join_all(tasks).await.into_iter().flatten().collect();
+
     assert_eq!(etags.len(), 50, "an ETag was given twice");
     assert_eq!(s.get("counter").await, Some(Bytes::from("50")));
 }
@@ -204,12 +214,14 @@ async fn object_store_creates_and_updates(s: &TestServer) {
     let store = s.object_store(Payload::Unsigned);
     let key = Path::from("key");
     let create = || PutOptions::from(PutMode::Create);
+
     let one = store.put_opts(&key, "1".into(), create()).await.unwrap();
     let again = store
         .put_opts(&key, "2".into(), create())
         .await
         .unwrap_err();
     assert!(matches!(again, Error::AlreadyExists { .. }), "{again}");
+
     let update = |e_tag: &Option<String>| {
         PutOptions::from(PutMode::Update(UpdateVersion {
             e_tag: e_tag.clone(),
@@ -225,6 +237,7 @@ async fn object_store_creates_and_updates(s: &TestServer) {
         .await
         .unwrap_err();
     assert!(matches!(stale, Error::Precondition { .. }), "{stale}");
+
     store
         .put_opts(&key, "3".into(), update(&two.e_tag))
         .await

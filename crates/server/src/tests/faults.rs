@@ -40,18 +40,21 @@ async fn fails_to_put(s: &TestServer, key: &str, body: &'static str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_status_is_answered_as_s3_would_and_nothing_is_written() {
-    for (rule, expected) in [
+    let cases = [
         ("status = 500", (500, "InternalError")),
         ("status = 503", (503, "SlowDown")),
         ("status = 429", (429, "TooManyRequests")),
         ("status = 403\ncode = 'ExpiredToken'", (403, "ExpiredToken")),
         ("status = 409", (409, "ConditionalRequestConflict")),
         ("status = 418\ncode = 'Teapot'", (418, "Teapot")),
-    ] {
+    ];
+
+    for (rule, expected) in cases {
         let s = with_rules(&format!(
             "[[rule]]\naction = 'status'\nnth = [1, 2]\n{rule}"
         ))
         .await;
+
         // The body is larger than a connection's buffers.
         let body = Bytes::from(vec![0; 9 << 20]);
         let put = s
@@ -64,6 +67,7 @@ async fn a_status_is_answered_as_s3_would_and_nothing_is_written() {
             .await
             .unwrap_err();
         assert_eq!(refusal(&put), expected);
+
         let head = s
             .sdk
             .head_object()
@@ -73,6 +77,7 @@ async fn a_status_is_answered_as_s3_would_and_nothing_is_written() {
             .await
             .unwrap_err();
         assert_eq!(head.raw_response().unwrap().status().as_u16(), expected.0);
+
         assert_eq!(s.get("key").await, None);
         assert_eq!(counts(&s), [(3, 2)]);
     }
@@ -123,8 +128,10 @@ async fn a_write_can_apply_and_lose_its_response() {
          [[rule]]\nmethod = 'PUT'\nnth = 2\naction = 'apply-then-status'\nstatus = 500",
     )
     .await;
+
     fails_to_put(&s, "a", "reset").await;
     assert_eq!(s.get("a").await.unwrap(), "reset");
+
     let body = Bytes::from("refused");
     let put = s
         .sdk
@@ -137,6 +144,7 @@ async fn a_write_can_apply_and_lose_its_response() {
         .unwrap_err();
     assert_eq!(refusal(&put), (500, "InternalError"));
     assert_eq!(s.get("b").await.unwrap(), "refused");
+
     let again = s
         .sdk
         .put_object()
@@ -147,6 +155,7 @@ async fn a_write_can_apply_and_lose_its_response() {
         .await
         .unwrap_err();
     assert_eq!(refusal(&again), (412, "PreconditionFailed"));
+
     assert_eq!(counts(&s), [(3, 1), (3, 1)]);
 }
 
@@ -179,6 +188,7 @@ async fn a_body_can_break_off() {
         let s = with_rules(&format!("[[rule]]\naction = 'truncate'\nbytes = {bytes}")).await;
         let body: Bytes = (0..1_000_000).map(|n| n as u8).collect();
         s.put("key", body.clone()).await;
+
         let mut answer = s
             .sdk
             .get_object()
@@ -192,7 +202,9 @@ async fn a_body_can_break_off() {
             Some(1_000_000),
             "the promise is whole"
         );
-        let (mut got, mut failed) = (Vec::new(), false);
+
+        let mut got = Vec::new();
+        let mut failed = false;
         while let Some(chunk) = answer.body.next().await {
             match chunk {
                 Ok(chunk) => got.extend_from_slice(&chunk),
@@ -202,11 +214,10 @@ async fn a_body_can_break_off() {
                 }
             }
         }
-        assert!(
-            failed && got == body[..bytes],
-            "{} bytes of {bytes}",
-            got.len()
-        );
+
+        assert!(failed, "{} bytes of {bytes}", got.len());
+        assert!(got == body[..bytes], "{} bytes of {bytes}", got.len());
+
         // An object that is shorter, or absent, has nothing to cut off.
         s.put("key", &b"short"[..bytes.min(5)]).await;
         assert_eq!(s.get("key").await.unwrap().len(), bytes.min(5));
@@ -218,8 +229,10 @@ async fn a_body_can_break_off() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_condition_can_be_ignored() {
     let s = with_rules("[[rule]]\naction = 'ignore-condition'\nkey = 'a'").await;
+
     for key in ["a", "b"] {
         s.put(key, "old").await;
+
         let put = s
             .sdk
             .put_object()
@@ -232,6 +245,7 @@ async fn a_condition_can_be_ignored() {
             s.get(key).await.unwrap(),
             if key == "a" { "new" } else { "old" }
         );
+
         let delete = s
             .sdk
             .delete_object()
@@ -242,6 +256,7 @@ async fn a_condition_can_be_ignored() {
             .await;
         assert_eq!(delete.is_ok(), key == "a", "{key}");
     }
+
     assert_eq!(counts(&s), [(3, 3)]);
 }
 
@@ -295,6 +310,7 @@ async fn overwritten_keys_take_turns_at_being_omitted_also_by_a_proxy() {
         server,
         dir: None,
     };
+
     for key in ["a", "a", "b"] {
         s.put(key, "value").await;
     }
@@ -305,7 +321,9 @@ async fn overwritten_keys_take_turns_at_being_omitted_also_by_a_proxy() {
         .send()
         .await
         .unwrap();
-    assert_eq!([listed(&s, "").await, listed(&s, "").await], ["b c", "a b"]);
+
+    assert_eq!(listed(&s, "").await, "b c");
+    assert_eq!(listed(&s, "").await, "a b");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -316,6 +334,7 @@ async fn a_key_can_be_hidden_from_its_first_readers() {
         None,
         "it isn't there yet, and that doesn't count"
     );
+
     s.put("key", "value").await;
     assert_eq!(s.get("key").await, None);
     let head = s
@@ -328,6 +347,7 @@ async fn a_key_can_be_hidden_from_its_first_readers() {
         .unwrap_err();
     assert_eq!(head.raw_response().unwrap().status().as_u16(), 404);
     assert_eq!(s.get("key").await.unwrap(), "value");
+
     // The condition of a write sees the hidden object.
     let put = s
         .sdk

@@ -79,6 +79,7 @@ async fn every_key_is_representable(s: &TestServer) {
     for (i, key) in keys.iter().enumerate() {
         s.put(key, format!("{i}")).await;
     }
+
     for (i, key) in keys.iter().enumerate() {
         assert_eq!(
             s.get(key).await,
@@ -86,6 +87,7 @@ async fn every_key_is_representable(s: &TestServer) {
             "{key:?}"
         );
     }
+
     let list = s
         .sdk
         .list_objects_v2()
@@ -101,6 +103,7 @@ async fn every_key_is_representable(s: &TestServer) {
         .collect();
     keys.sort();
     assert_eq!(listed, keys);
+
     if let Some(dir) = &s.dir {
         let beside: Vec<_> = names(dir.path());
         assert_eq!(
@@ -119,6 +122,7 @@ async fn every_key_is_representable(s: &TestServer) {
             keys.len()
         );
     }
+
     for key in &keys {
         s.sdk
             .delete_object()
@@ -163,6 +167,7 @@ fn names(dir: &Path) -> Vec<String> {
 async fn paths_that_are_no_keys_are_refused(s: &TestServer) {
     s.put("key", "value").await;
     let long = format!("/bucket/{}", "x".repeat(20_000));
+
     for path in [
         "/bucket/%ff%fe",
         "/bucket/../../../etc/passwd",
@@ -186,6 +191,7 @@ async fn paths_that_are_no_keys_are_refused(s: &TestServer) {
             );
         }
     }
+
     assert_eq!(s.get("key").await, Some(Bytes::from("value")));
     let list = s.sdk.list_objects_v2().bucket(BUCKET).send().await.unwrap();
     assert_eq!(list.contents().len(), 1);

@@ -57,6 +57,7 @@ async fn a_restart_keeps_all_objects() {
         .send()
         .await
         .unwrap();
+
     s.put("replaced", "1").await;
     s.put("replaced", "2").await;
     s.put("deleted", "x").await;
@@ -74,18 +75,22 @@ async fn a_restart_keeps_all_objects() {
         .send()
         .await
         .unwrap();
+
     let head = |s: &TestServer| s.sdk.head_object().bucket(BUCKET).key("a/b").send();
     let before = head(&s).await.unwrap();
 
     let s = s.restart().await;
+
     let after = head(&s).await.unwrap();
     assert_eq!(after.e_tag(), before.e_tag());
     assert_eq!(after.last_modified(), before.last_modified());
     assert_eq!(after.content_type(), Some("text/plain"));
     assert_eq!(after.metadata(), before.metadata());
+
     assert_eq!(s.get("a/b").await, Some(Bytes::from("value")));
     assert_eq!(s.get("replaced").await, Some(Bytes::from("2")));
     assert_eq!(s.get("empty").await, Some(Bytes::new()));
+
     let list = s.sdk.list_objects_v2().bucket(BUCKET).send().await.unwrap();
     let keys: Vec<_> = list
         .contents()
@@ -113,17 +118,18 @@ async fn leftovers_of_a_killed_server_are_cleaned_up() {
     let s = TestServer::on_disk().await;
     s.put("key", "first").await;
     let bucket = s.dir.as_ref().unwrap().path().join("data/buckets/bucket");
-    let only = |dir: &Path| {
+    let only_file = |dir: &Path| {
         fs::read_dir(dir)
             .unwrap()
             .map(|entry| entry.unwrap().path())
             .next()
             .unwrap()
     };
-    let first = only(&bucket);
+    let first = only_file(&bucket);
     let saved = fs::read(&first).unwrap();
     s.put("key", "second").await;
-    let second = only(&bucket);
+    let second = only_file(&bucket);
+
     let tmp = bucket.join("../../tmp");
     fs::write(tmp.join("0"), "half a wri").unwrap();
     // Killed between publishing the second write and removing the first.
@@ -132,11 +138,13 @@ async fn leftovers_of_a_killed_server_are_cleaned_up() {
     fs::write(bucket.join("notes.txt"), "not an object").unwrap();
 
     let s = s.restart().await;
+
     assert_eq!(s.get("key").await, Some(Bytes::from("second")));
     let list = s.sdk.list_objects_v2().bucket(BUCKET).send().await.unwrap();
     assert_eq!(list.contents().len(), 1);
     assert!(fs::read_dir(&tmp).unwrap().next().is_none());
-    assert!(second.exists() && !first.exists());
+    assert!(second.exists());
+    assert!(!first.exists());
     assert!(
         bucket.join("notes.txt").exists(),
         "what is not ours is left alone"
@@ -195,8 +203,11 @@ async fn startup_errors_name_their_cause() {
 #[tokio::test]
 async fn a_dropped_server_frees_its_port_and_directory() {
     let s = TestServer::on_disk().await;
-    let (address, dir) = (s.server.address, s.dir.unwrap());
+    let address = s.server.address;
+    let dir = s.dir.unwrap();
+
     drop(s.server);
+
     while TcpStream::connect(address).await.is_ok() {
         tokio::task::yield_now().await;
     }

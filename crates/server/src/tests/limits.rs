@@ -135,12 +135,12 @@ async fn an_oversized_content_length_is_refused_before_the_body() {
         "PUT {path} HTTP/1.1\r\nHost: {}\r\nContent-Length: 99999999999\r\n\r\n",
         s.server.address
     );
+
     stream.write_all(head.as_bytes()).await.unwrap();
     let answer = answer(&mut stream).await;
-    assert!(
-        answer.starts_with("HTTP/1.1 400 ") && answer.contains("EntityTooLarge"),
-        "{answer}"
-    );
+
+    assert!(answer.starts_with("HTTP/1.1 400 "), "{answer}");
+    assert!(answer.contains("EntityTooLarge"), "{answer}");
 }
 
 /// Without a length the server has to count the bytes.
@@ -184,18 +184,22 @@ fn limits_the_total_size_of_parts() {
                 .upload_id(upload.upload_id().unwrap());
             part.part_number(number).body(vec![0; size].into()).send()
         };
+
         part(1, 5 * MIB).await.unwrap();
         part(2, MIB).await.unwrap();
         assert_eq!(
             refusal(&part(3, 1).await.unwrap_err()),
             (400, "EntityTooLarge")
         );
+
         // A part that replaces another one counts in its place.
         part(1, 5 * MIB).await.unwrap();
         part(2, 1).await.unwrap();
         part(3, MIB - 1).await.unwrap();
+
         let (one, two) = tokio::join!(part(2, MIB), part(3, MIB));
-        assert!(one.is_err() && two.is_err());
+        assert!(one.is_err());
+        assert!(two.is_err());
     });
 }
 

@@ -29,6 +29,7 @@ async fn fill(s: &TestServer) {
 
 async fn pages_of_a_listing(s: &TestServer) {
     fill(s).await;
+
     let first = s
         .sdk
         .list_objects_v2()
@@ -42,10 +43,9 @@ async fn pages_of_a_listing(s: &TestServer) {
     assert_eq!(first.contents()[0].size(), Some(1));
     assert!(first.contents()[0].last_modified().is_some());
     assert_eq!(first.common_prefixes()[0].prefix(), Some("b/"));
-    assert_eq!(
-        (first.key_count(), first.is_truncated()),
-        (Some(2), Some(true))
-    );
+    assert_eq!(first.key_count(), Some(2));
+    assert_eq!(first.is_truncated(), Some(true));
+
     let mut seen = Vec::new();
     let mut pages = s
         .sdk
@@ -86,14 +86,13 @@ async fn pages_of_a_listing(s: &TestServer) {
         .iter()
         .map(|object| object.key().unwrap())
         .collect();
-    assert_eq!(
-        (keys, after.is_truncated()),
-        (vec!["b/2", "b/c/3"], Some(false))
-    );
+    assert_eq!(keys, vec!["b/2", "b/c/3"]);
+    assert_eq!(after.is_truncated(), Some(false));
 }
 
 async fn listing_v1(s: &TestServer) {
     fill(s).await;
+
     let mut marker = None;
     let mut seen = Vec::new();
     loop {
@@ -122,6 +121,7 @@ async fn listing_v1(s: &TestServer) {
             break;
         }
     }
+
     assert_eq!(seen, ["a", "b/", "c", "d/", "ü/"]);
 
     // A folder's own key as the marker skips nothing in that folder.
@@ -136,18 +136,20 @@ async fn object_store_lists(s: &TestServer) {
     }
     fill(s).await;
     let store = s.object_store(Payload::Unsigned);
-    let (many, offset) = (Path::from("many"), Path::from("many/0001"));
+    let many = Path::from("many");
+    let offset = Path::from("many/0001");
+
     let all: Vec<_> = store.list(Some(&many)).try_collect().await.unwrap();
     assert_eq!(all.len(), 1005);
+
     let later: Vec<_> = store
         .list_with_offset(Some(&many), &offset)
         .try_collect()
         .await
         .unwrap();
-    assert_eq!(
-        (later.len(), later[0].location.as_ref()),
-        (1003, "many/0002")
-    );
+    assert_eq!(later.len(), 1003);
+    assert_eq!(later[0].location.as_ref(), "many/0002");
+
     let top = store.list_with_delimiter(None).await.unwrap();
     let prefixes: Vec<_> = top.common_prefixes.iter().map(Path::as_ref).collect();
     assert_eq!(prefixes, ["b", "d", "many", "ü"]);
@@ -156,21 +158,23 @@ async fn object_store_lists(s: &TestServer) {
 async fn odd_queries(s: &TestServer) {
     fill(s).await;
     let list = || s.sdk.list_objects_v2().bucket(BUCKET);
+
     let none = list().max_keys(0).send().await.unwrap();
-    assert_eq!(
-        (none.contents().len(), none.is_truncated()),
-        (0, Some(false))
-    );
+    assert_eq!(none.contents().len(), 0);
+    assert_eq!(none.is_truncated(), Some(false));
+
     assert_eq!(
         refusal(&list().max_keys(-1).send().await.unwrap_err()),
         (400, "InvalidArgument")
     );
     let foreign = list().continuation_token("xyz").send().await.unwrap_err();
     assert_eq!(refusal(&foreign), (400, "InvalidArgument"));
+
     assert_eq!(
         list().max_keys(5000).send().await.unwrap().max_keys(),
         Some(1000)
     );
+
     let url = list()
         .prefix("ü")
         .encoding_type(EncodingType::Url)
@@ -237,6 +241,7 @@ proptest! {
         }
         let keys = keys.into_iter().map(|key| (key, ())).collect();
         let expected = model(&keys, &prefix, delimiter.as_deref(), &after);
+
         let bucket = store.bucket(BUCKET).unwrap();
         let mut position = if after.is_empty() { Position::Start } else { Position::Key(after) };
         let mut shown = Vec::new();
@@ -260,6 +265,7 @@ proptest! {
                 }
             }
         }
+
         prop_assert_eq!(shown, expected);
     }
 }
@@ -288,6 +294,7 @@ fn pages_match_the_model_over_http() {
             ..ProptestConfig::default()
         };
         let mut runner = proptest::test_runner::TestRunner::new(config);
+
         let result = runner.run(&strategy, |(keys, prefix, fold, after, max_keys)| {
             let case = cases.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
             let base = format!("case{case}/");
@@ -298,6 +305,7 @@ fn pages_match_the_model_over_http() {
                 .into_iter()
                 .map(|key| (format!("{base}{key}"), ()))
                 .collect();
+
             let shown = runtime.block_on(async {
                 for key in keys.keys() {
                     server.put(key, "").await;
@@ -328,6 +336,7 @@ fn pages_match_the_model_over_http() {
                 }
                 shown
             });
+
             prop_assert_eq!(shown, model(&keys, &prefix, delimiter, &after));
             Ok(())
         });

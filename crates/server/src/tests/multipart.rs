@@ -69,7 +69,9 @@ fn complete(
 
 async fn completes_a_multipart_upload(s: &TestServer) {
     let id = begin(s).await;
-    let (one, three) = (Bytes::from(vec![1; PART + 3]), Bytes::from("end"));
+    let one = Bytes::from(vec![1; PART + 3]);
+    let three = Bytes::from("end");
+
     // The parts come out of order. One is uploaded twice, and one is never used.
     let last = part(s, &id, 3, three.clone()).await;
     part(s, &id, 1, Bytes::from("replaced")).await;
@@ -91,10 +93,8 @@ async fn completes_a_multipart_upload(s: &TestServer) {
         .iter()
         .map(|part| part.part_number().unwrap())
         .collect();
-    assert_eq!(
-        (numbers.as_slice(), list.is_truncated()),
-        ([1, 3].as_slice(), Some(true))
-    );
+    assert_eq!(numbers, [1, 3]);
+    assert_eq!(list.is_truncated(), Some(true));
     assert_eq!(list.parts()[0].size(), Some(one.len() as i64));
     assert_eq!(s.get("key").await, None, "seen before it is complete");
 
@@ -111,6 +111,7 @@ async fn completes_a_multipart_upload(s: &TestServer) {
     assert_eq!(got.content_type(), Some("text/plain"));
     assert_eq!(got.metadata().unwrap()["colour"], "blue");
     assert!(got.body.collect().await.unwrap().into_bytes() == [one, three].concat());
+
     let again = complete(s, &id, &[&first, &last]).send().await.unwrap_err();
     assert_eq!(refusal(&again), (404, "NoSuchUpload"));
 }
@@ -152,6 +153,7 @@ async fn what_is_refused(s: &TestServer) {
         .part_number(9)
         .e_tag("\"x\"")
         .build();
+
     let cases: [(&[&CompletedPart], _); 5] = [
         (&[&one, &two], (400, "EntityTooSmall")),
         (&[&two, &one], (400, "InvalidPartOrder")),
@@ -165,6 +167,7 @@ async fn what_is_refused(s: &TestServer) {
             expected
         );
     }
+
     for number in [0, 10_001] {
         let request = s
             .sdk
@@ -178,6 +181,7 @@ async fn what_is_refused(s: &TestServer) {
             (400, "InvalidArgument")
         );
     }
+
     let elsewhere = s
         .sdk
         .upload_part()
@@ -189,6 +193,7 @@ async fn what_is_refused(s: &TestServer) {
         refusal(&elsewhere.send().await.unwrap_err()),
         (404, "NoSuchUpload")
     );
+
     assert_eq!(s.get("key").await, None);
 }
 

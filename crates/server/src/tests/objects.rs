@@ -29,6 +29,7 @@ async fn creates_and_deletes_buckets(s: &TestServer) {
         .send()
         .await
         .unwrap();
+
     let twice = s
         .sdk
         .create_bucket()
@@ -37,6 +38,7 @@ async fn creates_and_deletes_buckets(s: &TestServer) {
         .await
         .unwrap_err();
     assert_eq!(refusal(&twice), (409, "BucketAlreadyOwnedByYou"));
+
     let bad = s
         .sdk
         .create_bucket()
@@ -45,6 +47,7 @@ async fn creates_and_deletes_buckets(s: &TestServer) {
         .await
         .unwrap_err();
     assert_eq!(refusal(&bad), (400, "InvalidBucketName"));
+
     let listed = s.sdk.list_buckets().send().await.unwrap();
     let names: Vec<_> = listed
         .buckets()
@@ -63,6 +66,7 @@ async fn creates_and_deletes_buckets(s: &TestServer) {
         .await
         .unwrap_err();
     assert_eq!(refusal(&full), (409, "BucketNotEmpty"));
+
     s.sdk
         .delete_object()
         .bucket(BUCKET)
@@ -71,16 +75,10 @@ async fn creates_and_deletes_buckets(s: &TestServer) {
         .await
         .unwrap();
     s.sdk.delete_bucket().bucket(BUCKET).send().await.unwrap();
-    assert!(
-        s.sdk
-            .head_bucket()
-            .bucket(BUCKET)
-            .send()
-            .await
-            .unwrap_err()
-            .into_service_error()
-            .is_not_found()
-    );
+    let head = s.sdk.head_bucket().bucket(BUCKET);
+    let deleted = head.send().await.unwrap_err();
+    assert!(deleted.into_service_error().is_not_found());
+
     s.sdk.create_bucket().bucket(BUCKET).send().await.unwrap();
     assert_eq!(s.get("key").await, None);
 }
@@ -100,10 +98,12 @@ async fn objects_of_many_sizes(s: &TestServer) {
         ] {
             let body: Bytes = (0..size).map(|i| (i % 251) as u8).collect();
             let key = Path::from(format!("size/{size}"));
+
             let put = store
                 .put(&key, PutPayload::from(body.clone()))
                 .await
                 .unwrap();
+
             let got = store.get(&key).await.unwrap();
             assert_eq!(got.meta.size, size);
             assert_eq!(got.meta.e_tag, put.e_tag);
@@ -153,10 +153,8 @@ async fn attributes_are_kept(s: &TestServer) {
     assert_eq!(got.content_disposition(), Some("inline"));
     assert_eq!(got.content_language(), Some("en"));
     let metadata = got.metadata().unwrap();
-    assert_eq!(
-        (metadata["colour"].as_str(), metadata["shape"].as_str()),
-        ("blue", "round")
-    );
+    assert_eq!(metadata["colour"].as_str(), "blue");
+    assert_eq!(metadata["shape"].as_str(), "round");
 
     let head = s
         .sdk
@@ -182,6 +180,7 @@ async fn attributes_are_kept(s: &TestServer) {
         .await
         .unwrap();
     assert!(plain.content_type().is_some());
+
     let absent = s
         .sdk
         .head_object()
@@ -243,6 +242,7 @@ async fn ranges(s: &TestServer) {
             1 << 20..(2 << 20) + 1,
         ),
     ];
+
     for (range, expected) in cases {
         let got = s
             .sdk
@@ -261,6 +261,7 @@ async fn ranges(s: &TestServer) {
             "{range}"
         );
     }
+
     s.put("empty", "").await;
     let unsatisfiable = [
         ("key", format!("bytes={size}-")),
@@ -280,6 +281,7 @@ async fn ranges(s: &TestServer) {
             .unwrap_err();
         assert_eq!(refusal(&refused), (416, "InvalidRange"), "{key} {range}");
     }
+
     let store = s.object_store(Payload::Unsigned);
     assert_eq!(
         store.get_range(&Path::from("key"), 3..9).await.unwrap(),
@@ -297,6 +299,7 @@ async fn reads_under_conditions(s: &TestServer) {
     let etag = s.put("key", "value").await;
     let get = || s.sdk.get_object().bucket(BUCKET).key("key");
     let head = || s.sdk.head_object().bucket(BUCKET).key("key");
+
     get()
         .if_match(&etag)
         .if_none_match("\"other\"")
@@ -336,6 +339,7 @@ async fn reads_under_conditions(s: &TestServer) {
         refusal(&get().if_unmodified_since(earlier).send().await.unwrap_err()).0,
         412
     );
+
     // An ETag outranks a time.
     get()
         .if_match(&etag)
@@ -366,6 +370,7 @@ async fn copies(s: &TestServer) {
             .key(to)
             .copy_source(&source)
     };
+
     copy("kept").send().await.unwrap();
     assert!(s.get("kept").await.unwrap() == body);
     let head = s
@@ -376,13 +381,8 @@ async fn copies(s: &TestServer) {
         .send()
         .await
         .unwrap();
-    assert_eq!(
-        (
-            head.content_type(),
-            head.metadata().unwrap()["colour"].as_str()
-        ),
-        (Some("text/plain"), "blue")
-    );
+    assert_eq!(head.content_type(), Some("text/plain"));
+    assert_eq!(head.metadata().unwrap()["colour"].as_str(), "blue");
 
     let replaced = copy("new")
         .metadata_directive(MetadataDirective::Replace)
@@ -405,11 +405,13 @@ async fn copies(s: &TestServer) {
         .await
         .unwrap_err();
     assert_eq!(refusal(&changed), (412, "PreconditionFailed"));
-    let same = copy("x")
+
+    let with_other_etag = copy("x")
         .copy_source_if_none_match(head.e_tag().unwrap())
         .send()
         .await;
-    assert!(same.is_ok());
+    assert!(with_other_etag.is_ok());
+
     let absent = s
         .sdk
         .copy_object()
@@ -434,6 +436,7 @@ async fn deletes(s: &TestServer) {
     for key in ["a", "b", "c", "d&<>\"'"] {
         s.put(key, key.to_owned()).await;
     }
+
     s.sdk
         .delete_object()
         .bucket(BUCKET)
@@ -461,6 +464,7 @@ async fn deletes(s: &TestServer) {
             .unwrap();
         s.sdk.delete_objects().bucket(BUCKET).delete(delete).send()
     };
+
     let answer = many(&["b", "d&<>\"'", "never"], false).await.unwrap();
     let deleted: Vec<_> = answer
         .deleted()
@@ -468,10 +472,12 @@ async fn deletes(s: &TestServer) {
         .map(|object| object.key().unwrap())
         .collect();
     assert_eq!(deleted, ["b", "d&<>\"'", "never"]);
+
     assert!(many(&["c"], true).await.unwrap().deleted().is_empty());
     for key in ["b", "c", "d&<>\"'"] {
-        assert_eq!(s.get(key).await, None);
+        assert_eq!(s.get(key).await, None, "{key}");
     }
+
     s.put("e", "e").await;
     s.object_store(Payload::Unsigned)
         .delete(&Path::from("e"))
@@ -489,6 +495,7 @@ async fn unknown_operations_are_refused(s: &TestServer) {
         .await
         .unwrap_err();
     assert_eq!(refusal(&versioning), (501, "NotImplemented"));
+
     let version = s
         .sdk
         .get_object()
@@ -499,6 +506,7 @@ async fn unknown_operations_are_refused(s: &TestServer) {
         .await
         .unwrap_err();
     assert_eq!(refusal(&version), (501, "NotImplemented"));
+
     let append = s
         .sdk
         .put_object()
@@ -513,73 +521,24 @@ async fn unknown_operations_are_refused(s: &TestServer) {
 
 async fn absent_buckets_are_named(s: &TestServer) {
     let expected = (404, "NoSuchBucket");
-    assert_eq!(
-        refusal(
-            &s.sdk
-                .get_object()
-                .bucket("none")
-                .key("k")
-                .send()
-                .await
-                .unwrap_err()
-        ),
-        expected
-    );
-    assert_eq!(
-        refusal(
-            &s.sdk
-                .put_object()
-                .bucket("none")
-                .key("k")
-                .send()
-                .await
-                .unwrap_err()
-        ),
-        expected
-    );
-    assert_eq!(
-        refusal(
-            &s.sdk
-                .delete_object()
-                .bucket("none")
-                .key("k")
-                .send()
-                .await
-                .unwrap_err()
-        ),
-        expected
-    );
-    assert_eq!(
-        refusal(
-            &s.sdk
-                .list_objects_v2()
-                .bucket("none")
-                .send()
-                .await
-                .unwrap_err()
-        ),
-        expected
-    );
-    assert_eq!(
-        refusal(
-            &s.sdk
-                .delete_bucket()
-                .bucket("none")
-                .send()
-                .await
-                .unwrap_err()
-        ),
-        expected
-    );
-    let upload = s
-        .sdk
-        .create_multipart_upload()
-        .bucket("none")
-        .key("k")
-        .send()
-        .await
-        .unwrap_err();
-    assert_eq!(refusal(&upload), expected);
+
+    let get = s.sdk.get_object().bucket("none").key("k");
+    assert_eq!(refusal(&get.send().await.unwrap_err()), expected);
+
+    let put = s.sdk.put_object().bucket("none").key("k");
+    assert_eq!(refusal(&put.send().await.unwrap_err()), expected);
+
+    let delete = s.sdk.delete_object().bucket("none").key("k");
+    assert_eq!(refusal(&delete.send().await.unwrap_err()), expected);
+
+    let list = s.sdk.list_objects_v2().bucket("none");
+    assert_eq!(refusal(&list.send().await.unwrap_err()), expected);
+
+    let delete_bucket = s.sdk.delete_bucket().bucket("none");
+    assert_eq!(refusal(&delete_bucket.send().await.unwrap_err()), expected);
+
+    let upload = s.sdk.create_multipart_upload().bucket("none").key("k");
+    assert_eq!(refusal(&upload.send().await.unwrap_err()), expected);
 }
 
 /// Bodies in signed chunks with a trailing checksum, which is what most SDKs send by themselves.
@@ -611,6 +570,7 @@ async fn readers_see_whole_objects_while_they_are_replaced(s: &TestServer) {
     // This client takes less processor time than the SDK, and doesn't hash the bodies.
     let client = s.object_store(Payload::Unsigned);
     let put = async |body: Vec<u8>| client.put(&"key".into(), body.into()).await.unwrap();
+
     // Small objects are replaced between a reader's look-up and its opening, large ones while it
     // reads.
     for (size, writes) in [(100, 300), (2_000_000, 20)] {
@@ -618,7 +578,8 @@ async fn readers_see_whole_objects_while_they_are_replaced(s: &TestServer) {
         let (stop, stopped) = tokio::sync::watch::channel(());
         let readers: Vec<_> = (0..4)
             .map(|_| {
-                let (client, stopped) = (client.clone(), stopped.clone());
+                let client = client.clone();
+                let stopped = stopped.clone();
                 tokio::spawn(async move {
                     while stopped.has_changed().is_ok() {
                         let got = client
@@ -637,6 +598,7 @@ async fn readers_see_whole_objects_while_they_are_replaced(s: &TestServer) {
                 })
             })
             .collect();
+
         for i in 1..=writes {
             let value = (i % 250) as u8;
             put(vec![value; size + usize::from(value)]).await;

@@ -110,6 +110,7 @@ fn a_store_that_stops_reading_a_body_is_a_gateway_timeout() {
             .await
             .unwrap();
         let client = without_retries(&sdk(&proxy, proxy.credentials()));
+
         // The body is larger than all buffers on the way.
         let put = tokio::spawn(
             client
@@ -122,6 +123,7 @@ fn a_store_that_stops_reading_a_body_is_a_gateway_timeout() {
         let _open = store.request().await;
         tokio::spawn(stopped_clock::tick());
         let put = put.await.unwrap().unwrap_err();
+
         // The client's connection may be reset before the answer is read.
         assert!(
             put.raw_response()
@@ -198,6 +200,7 @@ async fn an_upload_comes_whole_through_a_bandwidth_limit() {
 async fn everything_goes_through_a_proxy_unchanged() {
     let s = TestServer::in_memory().await;
     let (proxy, client) = before(&s, None).await;
+
     // Larger than any buffer on the way, small, and empty.
     for (key, size) in [("a/b c", 20 << 20), ("ü/%2e%2e//+?&=", 10), ("empty", 0)] {
         let body: Bytes = (0..size).map(|n: u32| (n % 251) as u8).collect();
@@ -213,6 +216,7 @@ async fn everything_goes_through_a_proxy_unchanged() {
             .await
             .unwrap();
         assert!(s.get(key).await.unwrap() == body, "{key}");
+
         let got = client
             .get_object()
             .bucket(BUCKET)
@@ -220,21 +224,15 @@ async fn everything_goes_through_a_proxy_unchanged() {
             .send()
             .await
             .unwrap();
-        assert_eq!(
-            (got.e_tag(), got.content_length()),
-            (put.e_tag(), Some(i64::from(size)))
-        );
-        assert_eq!(
-            (
-                got.content_type(),
-                got.metadata().unwrap()["colour"].as_str()
-            ),
-            (Some("text/plain"), "blue")
-        );
+        assert_eq!(got.e_tag(), put.e_tag(), "{key}");
+        assert_eq!(got.content_length(), Some(i64::from(size)), "{key}");
+        assert_eq!(got.content_type(), Some("text/plain"), "{key}");
+        assert_eq!(got.metadata().unwrap()["colour"].as_str(), "blue", "{key}");
         assert!(
             got.body.collect().await.unwrap().into_bytes() == body,
             "{key}"
         );
+
         let head = client
             .head_object()
             .bucket(BUCKET)
@@ -243,6 +241,7 @@ async fn everything_goes_through_a_proxy_unchanged() {
             .await
             .unwrap();
         assert_eq!(head.content_length(), Some(i64::from(size)));
+
         let again = client
             .put_object()
             .bucket(BUCKET)
@@ -253,6 +252,7 @@ async fn everything_goes_through_a_proxy_unchanged() {
             .unwrap_err();
         assert_eq!(refusal(&again), (412, "PreconditionFailed"));
     }
+
     let part = client
         .get_object()
         .bucket(BUCKET)
@@ -265,6 +265,7 @@ async fn everything_goes_through_a_proxy_unchanged() {
         part.body.collect().await.unwrap().into_bytes(),
         vec![5, 6, 7, 8]
     );
+
     let list = client
         .list_objects_v2()
         .bucket(BUCKET)
@@ -273,6 +274,7 @@ async fn everything_goes_through_a_proxy_unchanged() {
         .await
         .unwrap();
     assert_eq!(list.contents()[0].key(), Some("ü/%2e%2e//+?&="));
+
     let absent = client
         .get_object()
         .bucket(BUCKET)
@@ -281,6 +283,7 @@ async fn everything_goes_through_a_proxy_unchanged() {
         .await
         .unwrap_err();
     assert_eq!(refusal(&absent), (404, "NoSuchKey"));
+
     client
         .delete_object()
         .bucket(BUCKET)
@@ -320,8 +323,9 @@ async fn everything_goes_through_a_proxy_unchanged() {
 
     for payload in [Payload::Signed, Payload::Unsigned] {
         let store = object_store_at(&proxy.endpoint(), s.server.credentials(), payload);
-        let (key, create) = (Path::from(format!("os/{payload:?}")), PutMode::Create);
-        let create = || PutOptions::from(create.clone());
+        let key = Path::from(format!("os/{payload:?}"));
+        let create = || PutOptions::from(PutMode::Create);
+
         store
             .put_opts(&key, PutPayload::from_static(b"value"), create())
             .await
@@ -330,6 +334,7 @@ async fn everything_goes_through_a_proxy_unchanged() {
             .put_opts(&key, PutPayload::from_static(b"value"), create())
             .await
             .unwrap_err();
+
         assert!(
             matches!(again, object_store::Error::AlreadyExists { .. }),
             "{again}"
@@ -376,6 +381,7 @@ async fn fault_rules_apply_in_a_proxy() {
             .send()
     };
     let get = |key: &str| client.get_object().bucket(BUCKET).key(key).send();
+
     for (key, is_there) in [("lost", true), ("reset", false)] {
         assert!(
             put(key).await.unwrap_err().raw_response().is_none(),
@@ -383,16 +389,20 @@ async fn fault_rules_apply_in_a_proxy() {
         );
         assert_eq!(s.get(key).await.is_some(), is_there, "{key}");
     }
+
     assert_eq!(refusal(&put("slow").await.unwrap_err()), (503, "SlowDown"));
     assert_eq!(s.get("slow").await, None);
+
     put("hidden").await.unwrap();
     assert_eq!(
         refusal(&get("hidden").await.unwrap_err()),
         (404, "NoSuchKey")
     );
     get("hidden").await.unwrap();
+
     put("cut").await.unwrap();
     assert!(get("cut").await.unwrap().body.collect().await.is_err());
+
     let fired: Vec<_> = proxy
         .fault_counts()
         .iter()

@@ -57,6 +57,7 @@ fn one_of_many_creations_succeeds() {
     };
     for (store, _dir) in stores() {
         let start = Barrier::new(8);
+
         let created = thread::scope(|scope| {
             let threads: Vec<_> = (0..8)
                 .map(|_| {
@@ -76,6 +77,7 @@ fn one_of_many_creations_succeeds() {
                 .map(|thread| thread.join().unwrap())
                 .sum::<usize>()
         });
+
         assert_eq!(created, 300);
     }
 }
@@ -84,6 +86,7 @@ fn one_of_many_creations_succeeds() {
 fn no_update_is_lost() {
     for (store, _dir) in stores() {
         let first = put(&store, BUCKET, "key", &Conditions::default()).unwrap();
+
         // Each update names the value that it replaced. If an update were lost, two would name the
         // same value.
         let replaced = thread::scope(|scope| {
@@ -103,6 +106,7 @@ fn no_update_is_lost() {
                 .flat_map(|thread| thread.join().unwrap())
                 .collect::<Vec<_>>()
         });
+
         let mut distinct = replaced.clone();
         distinct.sort();
         distinct.dedup();

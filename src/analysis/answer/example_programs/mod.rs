@@ -160,7 +160,8 @@ mod tests {
     fn the_commit_interval_is_always_named() {
         let plain = programs_for("");
         let shell = "printf 'paid\\n' | s3mq send --lake-path orders --commit-interval 1000ms\ns3mq receive --lake-path orders";
-        assert_eq!((&*plain.shell, plain.needs_library), (shell, false));
+        assert_eq!(plain.shell, shell);
+        assert!(!plain.needs_library);
         assert_contains(
             &plain.python,
             &[
@@ -168,10 +169,12 @@ mod tests {
                 "queue.consumer(commit_interval=1)",
             ],
         );
+
         assert_contains(
             &programs_for("--subscription a").python,
             &[r#"subscribe("a", type="exclusive", commit_interval=1)"#],
         );
+
         let auto = programs_for("--autocommit-duration-ms auto");
         assert_contains(&auto.shell, &["--commit-interval auto\n"]);
         assert_contains(
@@ -197,6 +200,7 @@ mod tests {
             "--producers 6 --autocommit-duration-ms 500 --retention 1h --data-compression zstd --keys 5 --subscription a \
              --subscription-type key_shared",
         );
+
         let shell = [
             r"printf 'ann\tpaid\n' | s3mq send --lake-path orders --commit-interval 500ms --key-delimiter '\t' --group-commit --data-compression zstd",
             "s3mq receive --lake-path orders --subscription=a --subscription-type key_shared",
@@ -229,7 +233,9 @@ mod tests {
                 ..info_of("--keys 5")
             })
         };
+
         let rows = keyed("id");
+
         assert_contains(
             &rows.introduction(),
             &["schema.json", "row.json", "key column"],
@@ -255,6 +261,7 @@ mod tests {
                 r#".schema(Schema::from_json(std::fs::read("schema.json")?)?).key("id").open()"#,
             ],
         );
+
         assert_contains(&keyed("$id").shell, &[" --key COLUMN\n"]);
     }
 
@@ -262,10 +269,9 @@ mod tests {
     fn options_without_a_flag_are_left_to_the_library() {
         let timing = "--lease-seconds 45 --ack-interval-ms 5000";
         let timed = programs_for(&format!("--subscription a {timing}"));
-        assert!(
-            timed.shell.ends_with(timing) && !timed.needs_library,
-            "{timed:?}"
-        );
+        assert!(timed.shell.ends_with(timing), "{timed:?}");
+        assert!(!timed.needs_library, "{timed:?}");
+
         let polling = programs_for("--poll fixed");
         assert_contains(
             &polling.python,
@@ -278,6 +284,8 @@ mod tests {
             &polling.rust,
             &[r#"Queue::builder("orders").notifications(false)"#],
         );
+        assert!(polling.needs_library);
+
         let limits = programs_for(
             "--subscription a --ack-interval-ms 200 --lease-seconds 10 --nack-delay-ms 50 --ack-timeout-seconds 5 \
              --max-redeliveries 3",
@@ -292,7 +300,7 @@ mod tests {
                 ".nack_delay(Duration::from_millis(50)).ack_timeout(Duration::from_secs(5)).max_redeliveries(3)",
             ],
         );
-        assert!(polling.needs_library && limits.needs_library);
+        assert!(limits.needs_library);
     }
 
     #[test]

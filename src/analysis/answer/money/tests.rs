@@ -24,10 +24,9 @@ fn kafka_is_compared_only_on_request_and_then_with_its_assumptions() {
     let mut unasked = info_of("--retention 7d");
     unasked.kafka_prices.retention_days = Some(7.0);
     let unasked = answer(&unasked, &costing(9_000.0));
-    assert!(
-        !unasked.to_string().contains("Kafka") && unasked.is_good(),
-        "{unasked}"
-    );
+    assert!(!unasked.to_string().contains("Kafka"), "{unasked}");
+    assert!(unasked.is_good(), "{unasked}");
+
     for (flags, usd, words) in [
         ("", 1.0, "uncompressed, kept for a month."),
         (
@@ -129,11 +128,11 @@ fn a_test_server_is_never_cheaper_than_kafka() {
             ..profiled("--retention 1d")
         };
         info.store_traits.kind = StoreKind::Embedded;
+
         let said = answer(&info, &costing(100.0)).to_string();
-        assert!(
-            said.contains("test server doesn't decide") && !said.contains("less"),
-            "{said}"
-        );
+
+        assert!(said.contains("test server doesn't decide"), "{said}");
+        assert!(!said.contains("less"), "{said}");
     }
 }
 
@@ -144,26 +143,33 @@ fn kafka_is_estimated_from_the_compressed_bytes_at_the_average() {
             .kafka_cost(step)
             .map(|cost| cost.range().highest.round())
     };
-    let (mut info, mut step) = (info_of("--retention 1d"), costing(0.0));
+
+    let mut info = info_of("--retention 1d");
+    let mut step = costing(0.0);
     assert_eq!(usd(&info, &step), Some(191.0));
+
     // Nearly all keys have nine digits.
     assert_eq!(
         usd(&info_of("--retention 1d --keys 999999999"), &step),
         Some(193.0)
     );
+
     step.producer.file_bytes = step.producer.data_bytes / 2;
     assert_eq!(usd(&info, &step), Some(191.0), "only Parquet has shrunk");
+
     info.message.data_compression = s3mq_queue::DataCompression::Zstd;
     info.sampled_compression_ratio = Some(2.0);
     assert_eq!(usd(&info, &step), Some(96.0));
+
     info.average_rate = "512".parse().ok();
     assert_eq!(usd(&info, &step), Some(48.0));
 
     // Older results don't have what Kafka's client made of the bytes.
-    (step.transport, step.producer.file_bytes) = (TransportKind::Kafka, 0);
+    step.transport = TransportKind::Kafka;
+    step.producer.file_bytes = 0;
     for (codec, estimate) in [("none", Some(96.0)), ("zstd", None)] {
         info.kafka = client_with(codec);
-        assert_eq!(usd(&info, &step), estimate);
+        assert_eq!(usd(&info, &step), estimate, "{codec}");
     }
 }
 
@@ -265,18 +271,15 @@ fn a_limit_that_only_the_polls_may_exceed_is_undecided_and_does_not_pass() {
 
 #[test]
 fn a_bucket_key_is_advised_only_for_the_encryption_that_can_have_one() {
-    let said = answer(
-        &RunInfo {
-            kms_per_million: Some(3.0),
-            ..info_of("")
-        },
-        &costing(1.0),
-    )
-    .to_string();
-    assert!(
-        said.contains("With aws:kms, AWS_SSE_BUCKET") && said.contains("aws:kms:dsse can't"),
-        "{said}"
-    );
+    let info = RunInfo {
+        kms_per_million: Some(3.0),
+        ..info_of("")
+    };
+
+    let said = answer(&info, &costing(1.0)).to_string();
+
+    assert!(said.contains("With aws:kms, AWS_SSE_BUCKET"), "{said}");
+    assert!(said.contains("aws:kms:dsse can't"), "{said}");
 }
 
 #[test]

@@ -173,7 +173,9 @@ mod tests {
     #[test]
     fn an_objective_is_decided_by_the_interval_and_passes_by_the_measured_value() {
         use Decision::*;
-        let (bounded, open) = (with_p99(200, 250, Some(300)), with_p99(200, 250, None));
+
+        let bounded = with_p99(200, 250, Some(300));
+        let open = with_p99(200, 250, None);
         let older = StepReport {
             confidence_intervals: Vec::new(),
             ..open.clone()
@@ -182,6 +184,7 @@ mod tests {
             tentative: true,
             ..bounded.clone()
         };
+
         for (step, objective, decided, passes) in [
             (&bounded, "p99<301ms", Met, true),
             (&bounded, "p99<299ms", Undecided, true),
@@ -199,13 +202,14 @@ mod tests {
                 .split(' ')
                 .map(|one| one.parse().unwrap())
                 .collect();
+
             let assessment = Assessment::new(&conditions, step);
+
             assert_eq!(assessment.decision(), decided, "{objective}");
             assert_eq!(assessment.passes(), passes, "{objective}");
-            assert!(
-                decided != Undecided || !assessment.doubts.is_empty(),
-                "{objective}"
-            );
+            if decided == Undecided {
+                assert!(!assessment.doubts.is_empty(), "{objective}");
+            }
         }
     }
 }

@@ -85,11 +85,11 @@ fn fails(before: &RunSet, after: &RunSet, limit: &str) -> bool {
 
 #[test]
 fn a_loss_fails_and_is_named_first() {
-    let (whole, lossy) = (
-        five_runs(1, 1.0, Outcome::Sustained),
-        five_runs(1, 0.5, Outcome::Lossy),
-    );
+    let whole = five_runs(1, 1.0, Outcome::Sustained);
+    let lossy = five_runs(1, 0.5, Outcome::Lossy);
+
     let comparison = compared(&whole, &lossy, "p99>10%");
+
     assert!(comparison.failures[0].starts_with("rate 1: 5 of 5 new runs lost"));
     assert!(render_comparison(&comparison).starts_with(&comparison.failures[0]));
     assert_eq!(
@@ -121,11 +121,11 @@ fn one_very_slow_run_hides_nothing_however_many_rates_there_are() {
         for (run, factor) in after.runs.iter_mut().zip([1.5, 1.5, 1.5, 1.5, 30.0]) {
             slow_down(&mut run[0].result, factor);
         }
+
         let comparison = compared(&before, &after, "p99>10%");
-        assert_eq!(
-            (comparison.failures.len(), comparison.is_better()),
-            (1, Some(false))
-        );
+
+        assert_eq!(comparison.failures.len(), 1, "{rates} rates");
+        assert_eq!(comparison.is_better(), Some(false), "{rates} rates");
     }
 }
 
@@ -134,12 +134,11 @@ fn a_store_that_falls_behind_passes_no_limit_of_the_cost_and_that_of_achieved_wi
     let [before, mut after] =
         [Outcome::Sustained, Outcome::Degrading].map(|outcome| five_runs(1, 1.0, outcome));
     assert!(fails(&before, &after, "cost>10%"));
+
     after.runs[0][0].result.verdict.outcome = Outcome::Sustained;
     let comparison = compared(&before, &after, "achieved>10%");
-    assert!(
-        comparison.failures.is_empty()
-            && comparison.notes.concat().contains("counts what was sent")
-    );
+    assert!(comparison.failures.is_empty());
+    assert!(comparison.notes.concat().contains("counts what was sent"));
 }
 
 /// Makes a rate slower, lossy or incomplete. The latencies of a lossy or incomplete rate lack the
@@ -191,14 +190,14 @@ fn a_worse_run_never_turns_a_failure_into_a_pass() {
         "unsent=0",
         "sustained",
     ];
+
     let mut outcomes = [0, 0];
     for seed in 0..300 {
         let random = &mut SmallRng::seed_from_u64(seed);
-        let (runs, rates) = (random.random_range(5..8), random.random_range(1..3));
-        let (slower, scatter) = (
-            random.random_range(1.0..1.5),
-            random.random_range(0.001..0.3),
-        );
+        let runs = random.random_range(5..8);
+        let rates = random.random_range(1..3);
+        let slower = random.random_range(1.0..1.5);
+        let scatter = random.random_range(0.001..0.3);
         let [mut before, mut after] = [1.0, slower].map(|factor| {
             set(runs, rates, |_| {
                 factor * (1.0 + random.random_range(0.0..scatter))
@@ -210,6 +209,7 @@ fn a_worse_run_never_turns_a_failure_into_a_pass() {
             uncertainty_us: 10_000,
         });
         let run = random.random_range(0..runs);
+
         let of_compare = |after: &RunSet| limits.map(|limit| fails(&before, after, limit));
         // Check both the exit condition of a bench, and the condition that `capacity` and `tune`
         // use.
@@ -231,6 +231,7 @@ fn a_worse_run_never_turns_a_failure_into_a_pass() {
             ]
             .concat()
         };
+
         let earlier = gates(&after);
         outcomes[usize::from(earlier[1])] += 1;
 
@@ -250,6 +251,7 @@ fn a_worse_run_never_turns_a_failure_into_a_pass() {
             .position(|(failed, fails)| *failed && !fails);
         assert_eq!(turned, None, "seed {seed}");
     }
+
     assert!(outcomes.iter().all(|&count| count > 50), "{outcomes:?}");
 }
 
@@ -310,10 +312,8 @@ fn check_rates_of_error(seeds: u64, rate_counts: &[u32]) {
             let percent = [at_limit, within_limit, slower, much_slower];
             println!("{rates} rates, stalls {stall_chance}: {percent:.1?} %");
 
-            assert!(
-                at_limit <= max_false_alarms && within_limit <= 1.0,
-                "{percent:?}"
-            );
+            assert!(at_limit <= max_false_alarms, "{percent:?}");
+            assert!(within_limit <= 1.0, "{percent:?}");
             let min_detected = if stall_chance == 0.0 { 99.0 } else { 50.0 };
             assert!(much_slower >= min_detected, "{percent:?}");
         }
@@ -353,11 +353,13 @@ fn runs_are_compared_by_the_costs_that_all_of_them_have() {
             ..RunSet::default()
         }
     };
+
     for (before, costs) in [
         (None, ["$100.00", "$100.00"]),
         (Some(110.0), ["$110.00", "$120.00"]),
     ] {
         let comparison = Comparison::new(&set(before), &set(Some(120.0)), &[]).unwrap();
+
         let row = comparison
             .rows
             .iter()
@@ -373,20 +375,22 @@ fn runs_are_compared_by_the_costs_that_all_of_them_have() {
 
 #[test]
 fn a_rate_that_is_no_longer_sustained_fails_among_any_number_of_others() {
-    let (before, mut after) = (
-        five_runs(15, 1.0, Outcome::Sustained),
-        five_runs(15, 1.0, Outcome::Sustained),
-    );
+    let before = five_runs(15, 1.0, Outcome::Sustained);
+    let mut after = five_runs(15, 1.0, Outcome::Sustained);
     for run in &mut after.runs {
         run[14].result.verdict.outcome = Outcome::Degrading;
     }
-    assert!(fails(&before, &after, "p99>10%") && !fails(&after, &after, "p99>10%"));
+
+    assert!(fails(&before, &after, "p99>10%"));
+    assert!(!fails(&after, &after, "p99>10%"));
 }
 
 #[test]
 fn a_store_that_fell_behind_passes_no_limit_on_its_cost() {
-    let (limit, mut steps) = (["cost<1000".parse().unwrap()], [USUAL.result.clone()]);
+    let limit = ["cost<1000".parse().unwrap()];
+    let mut steps = [USUAL.result.clone()];
     assert!(failed_assertions(&limit, &steps).is_empty());
+
     steps[0].verdict.outcome = Outcome::Degrading;
     assert_eq!(failed_assertions(&limit, &steps).len(), 1);
 }

@@ -52,26 +52,29 @@ async fn requests_of_every_kind_take_their_delay() {
         let s = with_delay(kind, delay).await;
         let mut lap_ms = stopwatch();
         let mut takes = |request: &str| {
-            assert_eq!(
-                lap_ms(),
-                if request == kind {
-                    delay.as_millis()
-                } else {
-                    0
-                },
-                "{request}"
-            );
+            let expected_ms = if request == kind {
+                delay.as_millis()
+            } else {
+                0
+            };
+            assert_eq!(lap_ms(), expected_ms, "{request}");
         };
+
         s.put(DATA, "data").await;
         takes(DATA_PUT);
+
         assert_eq!(s.get(ENTRY).await, None);
         takes(COMMIT_GET);
+
         s.put(ENTRY, "entry").await;
         takes(COMMIT_PUT);
+
         assert_eq!(s.get(ENTRY).await.unwrap(), "entry");
         takes(COMMIT_GET);
+
         assert_eq!(s.get(DATA).await.unwrap(), "data");
         takes(DATA_GET);
+
         s.sdk.list_objects_v2().bucket(BUCKET).send().await.unwrap();
         takes(LIST);
     }
@@ -79,11 +82,13 @@ async fn requests_of_every_kind_take_their_delay() {
 
 #[s3mq_testkit::test]
 async fn a_write_takes_effect_after_its_delay_and_a_read_finds_what_was_there_before_it() {
-    let (delay, moment) = (Duration::from_millis(800), Duration::from_millis(200));
+    let delay = Duration::from_millis(800);
+    let moment = Duration::from_millis(200);
     let amid_the_delay = async |s: &TestServer| {
         sleep(moment).await;
         assert_eq!(s.server.fault_counts()[0].fired, 1);
     };
+
     let s = with_delay("key = 'slow'", delay).await;
     // The read comes while the write waits.
     let (_, early) = tokio::join!(s.put("slow", "1"), async {
@@ -92,6 +97,7 @@ async fn a_write_takes_effect_after_its_delay_and_a_read_finds_what_was_there_be
     });
     assert_eq!(early, None);
     assert_eq!(elapsed(), delay + moment);
+
     // The write takes effect while the read's answer waits.
     let s = with_delay("key = 'slow'\nmethod = 'GET'", delay).await;
     let (late, _) = tokio::join!(s.get("slow"), async {

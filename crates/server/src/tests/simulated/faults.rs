@@ -38,11 +38,14 @@ async fn a_bandwidth_limit_is_shared_and_holds_both_ways() {
         .await;
     let body = Bytes::from(vec![7; 10_000]);
     s.put("fast", vec![0; 1_000_000]).await;
+
     let mut lap_ms = stopwatch();
     tokio::join!(s.put("slow/1", body.clone()), s.put("slow/2", body.clone()));
     assert_eq!(lap_ms(), 200);
+
     let (one, two) = tokio::join!(s.get("slow/1"), s.get("slow/2"));
-    assert!(one.unwrap() == body && two.unwrap() == body);
+    assert!(one.unwrap() == body);
+    assert!(two.unwrap() == body);
     assert_eq!(lap_ms(), 200);
     assert_eq!(counts(&s), [(4, 4)]);
 }
@@ -56,14 +59,18 @@ async fn a_timed_stall_ends_and_an_endless_one_blocks_nothing_else() {
          [[rule]]\nkey = 'c'\nuntil = 1\naction = 'stall'",
     )
     .await;
+
     s.put("c", "value").await;
     assert_eq!(lap_ms(), 1000);
+
     s.put("a", "value").await;
     assert_eq!(lap_ms(), 300);
+
     assert!(timeout(HOUR, s.put("b", "value")).await.is_err());
     assert_eq!(s.get("a").await.unwrap(), "value");
     let list = s.sdk.list_objects_v2().bucket(BUCKET).send().await.unwrap();
     assert_eq!(list.contents().len(), 2);
+
     // A stalled request holds up the server's shutdown only for the grace period.
     let mut stalled = connect(&s);
     stalled
@@ -72,6 +79,7 @@ async fn a_timed_stall_ends_and_an_endless_one_blocks_nothing_else() {
         .unwrap();
     sleep(Duration::from_millis(1)).await;
     assert_eq!(s.server.fault_counts()[1].fired, 2);
+
     let mut lap_ms = stopwatch();
     s.server.shutdown().await;
     assert_eq!(lap_ms(), 1000);

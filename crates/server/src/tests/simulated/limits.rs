@@ -51,14 +51,18 @@ async fn a_client_that_does_not_read_is_disconnected() {
     let path = presigned(&s, "GET").await;
     let mut stream = connect(&s);
     let head = format!("GET {path} HTTP/1.1\r\nHost: {}\r\n\r\n", s.server.address);
+
     stream.write_all(head.as_bytes()).await.unwrap();
     sleep(Duration::from_millis(801)).await;
     let answer = answer(&mut stream).await;
+
     assert!(
-        answer.starts_with("HTTP/1.1 200 ") && answer.len() < size,
+        answer.starts_with("HTTP/1.1 200 "),
         "{} bytes came",
         answer.len()
     );
+    assert!(answer.len() < size, "{} bytes came", answer.len());
+
     // A client that keeps reading gets the whole object.
     assert_eq!(s.get("key").await, Some(Bytes::from(vec![0; size])));
 }
@@ -108,6 +112,7 @@ async fn limits_the_total_size_of_objects_in_memory() {
             .body(vec![0; size].into())
             .send()
     };
+
     put("first", 4 * MIB).await.unwrap();
     put("second", 4 * MIB).await.unwrap();
     assert_eq!(refusal(&put("third", 2 * MIB).await.unwrap_err()), FULL);
@@ -126,6 +131,7 @@ async fn limits_the_total_size_of_objects_in_memory() {
         4 * MIB,
         "what was there is still there"
     );
+
     // Overwriting or deleting an object frees its memory.
     put("second", MIB).await.unwrap();
     put("third", 4 * MIB).await.unwrap();
@@ -188,11 +194,13 @@ async fn limits_the_total_size_of_unfinished_uploads() {
                 .part_number(number);
             part.body(vec![0; size].into()).send().await
         };
+
         let first = begin().await.unwrap().upload_id.unwrap();
         let second = begin().await.unwrap().upload_id.unwrap();
         part(&first, 1, 5 * MIB).await.unwrap();
         let uploaded = part(&second, 1, 8 * MIB).await.unwrap();
         assert_eq!(refusal(&part(&first, 2, 5 * MIB).await.unwrap_err()), FULL);
+
         // An upload that is given up makes room.
         let abort = s
             .sdk
@@ -201,6 +209,7 @@ async fn limits_the_total_size_of_unfinished_uploads() {
             .key("key")
             .upload_id(&first);
         abort.send().await.unwrap();
+
         // The parts become the object, which takes memory unless the server is on disk.
         let done = CompletedPart::builder()
             .part_number(1)
@@ -223,11 +232,11 @@ async fn limits_the_total_size_of_unfinished_uploads() {
             .send()
             .await;
         assert_eq!(put.is_ok(), on_disk, "{put:?}");
+
         // Uploads without a part take memory too. A large part leaves room for only a few of them.
         let large = begin().await.unwrap().upload_id.unwrap();
-        part(&large, 1, if on_disk { 16 } else { 8 } * MIB - MIB / 16)
-            .await
-            .unwrap();
+        let free_mib = if on_disk { 16 } else { 8 };
+        part(&large, 1, free_mib * MIB - MIB / 16).await.unwrap();
         let mut begun = 0;
         let error = loop {
             match begin().await {

@@ -41,17 +41,23 @@ async fn with_model() -> TestServer {
 async fn requests_take_the_time_of_their_operation_and_that_of_their_body() {
     let s = with_model().await;
     let mut lap_ms = stopwatch();
+
     assert_eq!(s.get("key").await, None);
     assert_eq!(lap_ms(), 20);
+
     s.put("key", "small").await;
     // Five bytes take 0.05 ms, which the simulated clock rounds up.
     assert_eq!(lap_ms(), 41);
+
     assert_eq!(s.get("key").await.unwrap(), "small");
     assert_eq!(lap_ms(), 61);
+
     s.put("key", "x".repeat(10_000)).await;
     assert_eq!(lap_ms(), 140);
+
     s.get("key").await.unwrap();
     assert_eq!(lap_ms(), 160);
+
     s.sdk
         .head_object()
         .bucket(BUCKET)
@@ -60,8 +66,10 @@ async fn requests_take_the_time_of_their_operation_and_that_of_their_body() {
         .await
         .unwrap();
     assert_eq!(lap_ms(), 25);
+
     s.sdk.list_objects_v2().bucket(BUCKET).send().await.unwrap();
     assert_eq!(lap_ms(), 35);
+
     s.sdk
         .put_object()
         .bucket(BUCKET)
@@ -71,6 +79,7 @@ async fn requests_take_the_time_of_their_operation_and_that_of_their_body() {
         .await
         .unwrap();
     assert_eq!(lap_ms(), 200);
+
     s.sdk
         .put_object()
         .bucket(BUCKET)
@@ -80,6 +89,7 @@ async fn requests_take_the_time_of_their_operation_and_that_of_their_body() {
         .await
         .unwrap_err();
     assert_eq!(lap_ms(), 200);
+
     s.sdk
         .delete_object()
         .bucket(BUCKET)
