@@ -327,7 +327,7 @@ mod tests {
 
             assert!(low_us > 495_000, "{commits}: {low_us} to {high_us:?}");
             assert!(
-                high_us < Some(505_000),
+                high_us.is_some_and(|us| us < 505_000),
                 "{commits}: {low_us} to {high_us:?}"
             );
         }

@@ -336,18 +336,6 @@ async fn a_key_can_be_hidden_from_its_first_readers() {
     );
 
     s.put("key", "value").await;
-    assert_eq!(s.get("key").await, None);
-    let head = s
-        .sdk
-        .head_object()
-        .bucket(BUCKET)
-        .key("key")
-        .send()
-        .await
-        .unwrap_err();
-    assert_eq!(head.raw_response().unwrap().status().as_u16(), 404);
-    assert_eq!(s.get("key").await.unwrap(), "value");
-
     // The condition of a write sees the hidden object.
     let put = s
         .sdk
@@ -359,6 +347,18 @@ async fn a_key_can_be_hidden_from_its_first_readers() {
         .await
         .unwrap_err();
     assert_eq!(refusal(&put), (412, "PreconditionFailed"));
+
+    assert_eq!(s.get("key").await, None);
+    let head = s
+        .sdk
+        .head_object()
+        .bucket(BUCKET)
+        .key("key")
+        .send()
+        .await
+        .unwrap_err();
+    assert_eq!(head.raw_response().unwrap().status().as_u16(), 404);
+    assert_eq!(s.get("key").await.unwrap(), "value");
     assert_eq!(counts(&s), [(4, 2)]);
 }
 
