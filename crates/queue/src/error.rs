@@ -473,8 +473,10 @@ mod tests {
             "part-1.parquet: größer"
         );
         assert_eq!(shortened("a\nb\u{7}"), "a\\nb\\u{7}");
+
         let long = shortened(&"ü\n".repeat(1 << 20));
-        assert!(long.len() < 310 && long.ends_with('…'), "{}", long.len());
+        assert!(long.len() < 310, "{}", long.len());
+        assert!(long.ends_with('…'), "{}", long.len());
     }
 
     #[test]

@@ -160,15 +160,15 @@ mod tests {
             ),
         ] {
             let mut sequences = SequenceTracker::default();
-            let holes = log
-                .iter()
-                .flat_map(|entry| sequences.holes(&Entry::parse(entry.as_bytes()).unwrap()));
+            let mut holes = Vec::new();
+            for entry in &log {
+                let entry = Entry::parse(entry.as_bytes()).unwrap();
+                holes.extend(sequences.holes(&entry));
+            }
+
             let numbers = |hole: Origin| hole.first_seq..hole.first_seq + hole.rows;
-            assert_eq!(
-                holes.map(|hole| hole.map(numbers)).collect::<Vec<_>>(),
-                expected,
-                "{log:#?}"
-            );
+            let missing: Vec<_> = holes.into_iter().map(|hole| hole.map(numbers)).collect();
+            assert_eq!(missing, expected, "{log:#?}");
         }
     }
 }

@@ -285,17 +285,16 @@ mod tests {
     #[test]
     fn what_was_pushed_is_read_back() {
         let mut batch = Batch::from_iter(["first", ""]);
-        assert_eq!(
-            (batch.message(0), batch.key(0), batch.due_us(0)),
-            (&b"first"[..], None, None)
-        );
+        assert_eq!(batch.message(0), &b"first"[..]);
+        assert_eq!(batch.key(0), None);
+        assert_eq!(batch.due_us(0), None);
+
         for (key, us) in [("ä", 5), ("bc", 6)] {
             batch.push_key(key);
             batch.push_due_us(us);
         }
-        assert_eq!(
-            (batch.message(1), batch.key(1), batch.due_us(1)),
-            (&b""[..], Some("bc"), Some(6))
-        );
+        assert_eq!(batch.message(1), &b""[..]);
+        assert_eq!(batch.key(1), Some("bc"));
+        assert_eq!(batch.due_us(1), Some(6));
     }
 }

@@ -169,6 +169,8 @@ mod tests {
             &["c32"],
             &["c33"],
         ];
+
+        // Each case expects a 1 for each of the paths that has statistics.
         for (properties, expected) in [
             (&[][..], [1, 1, 1, 1, 0]),
             (&[(COUNT, "-1")], [1; 5]),
@@ -181,11 +183,9 @@ mod tests {
             (&[(NAMES, "`To")], [0; 5]),
         ] {
             let columns = columns(properties);
-            assert_eq!(
-                paths.map(|path| u8::from(columns.contains(path))),
-                expected,
-                "{properties:?}"
-            );
+
+            let chosen = paths.map(|path| u8::from(columns.contains(path)));
+            assert_eq!(chosen, expected, "{properties:?}");
         }
     }
 

@@ -95,12 +95,11 @@ mod tests {
     #[s3mq_testkit::test]
     async fn ranges_give_the_whole_object_or_nothing() {
         use s3mq_testkit::{ACCESS_KEY, BUCKET, S3, SECRET_KEY};
+
         let server = S3::default().start().await;
         let config = Config::of_server(&server.endpoint(), BUCKET, ACCESS_KEY, SECRET_KEY).unwrap();
-        let (store, body) = (
-            Store::connect(config).await.unwrap(),
-            Bytes::from_iter(0..=250),
-        );
+        let store = Store::connect(config).await.unwrap();
+        let body = Bytes::from_iter(0..=250);
         store
             .objects()
             .put(&"a".into(), body.clone().into())
@@ -111,11 +110,13 @@ mod tests {
                 .await
                 .unwrap()
         };
+
         for count in 2..12 {
-            assert_eq!(read("a", 251, count).await.unwrap(), body);
+            assert_eq!(read("a", 251, count).await.unwrap(), body, "{count} ranges");
         }
+
         for (key, size) in [("a", 250), ("a", 252), ("a", 1 << 50), ("absent", 251)] {
-            assert_eq!(read(key, size, 3).await, None);
+            assert_eq!(read(key, size, 3).await, None, "{key} of {size} bytes");
         }
     }
 }

@@ -464,12 +464,12 @@ mod tests {
                 .map(|error| error.to_string())
                 .unwrap_or_default()
         };
-        assert!(said("endpiont").contains("endpoint_url") && said("connect_timeout").is_empty());
-        assert!(
-            OPTIONS
-                .iter()
-                .all(|name| !said(name).contains("is unknown"))
-        );
+
+        assert!(said("endpiont").contains("endpoint_url"));
+        assert!(said("connect_timeout").is_empty());
+        for name in OPTIONS {
+            assert!(!said(name).contains("is unknown"), "{name}");
+        }
     }
 
     #[test]
@@ -485,10 +485,9 @@ mod tests {
                 .option(name, value)
                 .resolve(Some("bucket".to_owned()))
                 .unwrap_err();
-            assert!(
-                error.kind() == ErrorKind::Invalid && error.to_string().contains(name),
-                "{error}"
-            );
+
+            assert_eq!(error.kind(), ErrorKind::Invalid, "{error}");
+            assert!(error.to_string().contains(name), "{error}");
         }
     }
 }

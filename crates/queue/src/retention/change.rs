@@ -111,25 +111,23 @@ mod tests {
             committed_ms: 0,
             origin: None,
         };
-        let others = [
-            r#"{"add":{"path":"x","partitionValues":{},"size":1,"modificationTime":1,"dataChange":true}}"#,
-            r#"{"remove":{"path":"x","dataChange":false}}"#,
-        ];
-        for (other, is_committed) in others.into_iter().zip([true, false]) {
-            let tip = *lake
-                .list_versions(None, usize::MAX)
-                .await
-                .unwrap()
-                .last()
-                .unwrap();
+        let add = r#"{"add":{"path":"x","partitionValues":{},"size":1,"modificationTime":1,"dataChange":true}}"#;
+        let remove = r#"{"remove":{"path":"x","dataChange":false}}"#;
+
+        for (other, is_committed) in [(add, true), (remove, false)] {
+            let versions = lake.list_versions(None, usize::MAX).await.unwrap();
+            let tip = *versions.last().unwrap();
             let mut committer = Committer::after(lake.clone(), tip, BootInstant::now());
             lake.write_entry(tip + 1, Bytes::from(other), Uuid::new_v4())
                 .await
                 .unwrap();
+
             let expired = expire(&lake, &mut committer, &[&file], 0, 1).await;
+
             assert_eq!(expired.is_ok(), is_committed, "{expired:?}");
             let versions = lake.list_versions(None, usize::MAX).await.unwrap();
-            assert_eq!(versions.last(), Some(&(tip + 1 + u64::from(is_committed))));
+            let expected_tip = tip + 1 + u64::from(is_committed);
+            assert_eq!(versions.last(), Some(&expected_tip), "after {other}");
         }
     }
 }

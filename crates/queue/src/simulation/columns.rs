@@ -71,9 +71,11 @@ fn a_running_producer_takes_added_columns_and_keeps_its_order() {
                 .open()
                 .await
                 .unwrap();
+
             for name in ["b", "c"] {
                 let row = json!({ name: 1 }).to_string();
                 producer.send(&row).await.unwrap_err();
+
                 adding(&queue, name)
                     .open()
                     .await
@@ -81,6 +83,7 @@ fn a_running_producer_takes_added_columns_and_keeps_its_order() {
                     .close()
                     .await
                     .unwrap();
+
                 producer.send(r#"{"a":1}"#).await.unwrap();
                 producer
                     .send_all([(None, &br#"{"a":1}"#[..]), (None, row.as_bytes())])
@@ -89,6 +92,7 @@ fn a_running_producer_takes_added_columns_and_keeps_its_order() {
                 sleep(100 * SECOND).await;
             }
             producer.close().await.unwrap();
+
             assert_eq!(filled(&queue, 6).await, ["a", "a", "b", "a", "a", "c"]);
         });
     }

@@ -40,6 +40,7 @@ fn a_file_is_fetched_before_its_commit_and_not_delivered_without_it() {
             let mut consumer = Consumer::open(&listening(&bucket).await, options)
                 .await
                 .unwrap();
+
             let mut ticks = tokio::time::interval(INTERVAL);
             for _ in 0..10 {
                 ticks.tick().await;
@@ -49,6 +50,7 @@ fn a_file_is_fetched_before_its_commit_and_not_delivered_without_it() {
                     .unwrap();
                 consumer.next().await.unwrap();
             }
+
             ticks.tick().await;
             connection.freeze(Frozen::BeforeACommit);
             bucket.lock().requests.clear();
@@ -74,12 +76,13 @@ fn a_file_is_fetched_before_its_commit_and_not_delivered_without_it() {
 
 #[test]
 fn a_leader_lists_only_if_notifications_fail() {
-    let [notified, unnotified] =
-        [Stream::Works, Stream::Silent].map(|stream| run_seeded(0, commits_and_lists(stream)));
-    assert!(
-        notified.commits.max(unnotified.commits) < 50 && notified.lists + 30 < unnotified.lists,
-        "{notified:?} {unnotified:?}"
-    );
+    let notified = run_seeded(0, commits_and_lists(Stream::Works));
+    let unnotified = run_seeded(0, commits_and_lists(Stream::Silent));
+
+    let both = format!("{notified:?} {unnotified:?}");
+    assert!(notified.commits < 50, "{both}");
+    assert!(unnotified.commits < 50, "{both}");
+    assert!(notified.lists + 30 < unnotified.lists, "{both}");
 }
 
 #[derive(Debug)]

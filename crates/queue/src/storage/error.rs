@@ -421,16 +421,14 @@ mod tests {
             let body = format!(
                 "<Error><Code>{code}</Code><Message>No.</Message><Region>{region}</Region></Error>"
             );
-            let diagnosis = StoreError::from_answer(
-                &settings(config.clone()),
-                &Outcome::of(400, |_| None, body.as_bytes()),
-            )
-            .unwrap();
+            let outcome = Outcome::of(400, |_| None, body.as_bytes());
+
+            let diagnosis = StoreError::from_answer(&settings(config.clone()), &outcome).unwrap();
+
             assert_eq!(diagnosis.remedy, remedy, "{body}");
-            assert!(
-                remedy.is_none() || diagnosis.message.contains(region),
-                "{diagnosis}"
-            );
+            if remedy.is_some() {
+                assert!(diagnosis.message.contains(region), "{diagnosis}");
+            }
         }
     }
 }

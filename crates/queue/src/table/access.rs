@@ -501,12 +501,12 @@ mod tests {
             ("delta.enableExpiredLogCleanup", "false"),
         ];
         let changed = [(APPEND_ONLY, "false"), older[1]];
-        assert!(is_created_by_s3mq(&configured(
-            &field("other", "long"),
-            &[(CREATED_BY, "s3mq/9.9.9")]
-        )));
+        let marked = configured(&field("other", "long"), &[(CREATED_BY, "s3mq/9.9.9")]);
+
+        assert!(is_created_by_s3mq(&marked));
         assert!(is_created_by_s3mq(&configured(&ours(), &older)));
         assert!(is_created_by_s3mq(&configured(&ours(), &changed)));
+
         let more = [
             older[0],
             older[1],
@@ -564,6 +564,7 @@ mod tests {
             ours()
         ));
         let foreign = metadata(&field("data", "binary"));
+
         for refused in [
             partitioned,
             constrained,
@@ -573,12 +574,8 @@ mod tests {
             not_null,
             foreign,
         ] {
-            assert!(
-                Access::Write
-                    .check_entry(Some(&protocol(2, 4, &[])), Some(&refused))
-                    .is_err(),
-                "{refused:?}"
-            );
+            let checked = Access::Write.check_entry(Some(&protocol(2, 4, &[])), Some(&refused));
+            assert!(checked.is_err(), "{refused:?}");
         }
     }
 
@@ -597,6 +594,7 @@ mod tests {
                 .configuration
                 .insert(name.to_owned(), value.to_owned());
         }
+
         for lacking in [
             protocol(1, 1, &[]),
             protocol(1, 7, &["changeDataFeed"]),
@@ -611,6 +609,7 @@ mod tests {
             }
             assert!(!is_append_only(&lacking, &stray));
         }
+
         for (feature, named) in [
             ("checkConstraints", "constraint"),
             ("invariants", "invariant"),
@@ -618,16 +617,15 @@ mod tests {
         ] {
             let refused =
                 Access::Write.check_entry(Some(&protocol(1, 7, &[feature])), Some(&stray));
-            assert!(refused.unwrap_err().to_string().contains(named));
+            let error = refused.unwrap_err().to_string();
+            assert!(error.contains(named), "{feature}: {error}");
         }
-        assert!(
-            Access::Read
-                .check_entry(Some(&protocol(3, 7, &["columnMapping"])), Some(&stray))
-                .is_err()
-        );
-        assert!(
-            is_append_only(&protocol(1, 2, &[]), &stray)
-                && is_append_only(&protocol(1, 7, &["appendOnly"]), &stray)
-        );
+
+        let mapping = protocol(3, 7, &["columnMapping"]);
+        let checked = Access::Read.check_entry(Some(&mapping), Some(&stray));
+        assert!(checked.is_err());
+
+        assert!(is_append_only(&protocol(1, 2, &[]), &stray));
+        assert!(is_append_only(&protocol(1, 7, &["appendOnly"]), &stray));
     }
 }

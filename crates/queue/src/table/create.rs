@@ -202,18 +202,24 @@ mod tests {
             .await
             .unwrap();
         let lake = Lake::on_server(&server, "queue").await;
+
         let created = futures::future::join_all(
             (0..8).map(|_| create_if_absent(&lake, NewTable::Bytes(&[]), IfForeign::Refuse)),
         )
         .await;
+
         assert!(created.iter().all(Result::is_ok), "{created:?}");
         assert_eq!(lake.list_versions(None, usize::MAX).await.unwrap(), [0]);
+
         let entry = Entry::parse(&lake.read_entry(0).await.unwrap().unwrap()).unwrap();
-        assert!(entry.protocol.is_some() && entry.metadata.is_some());
+        assert!(entry.protocol.is_some());
+        assert!(entry.metadata.is_some());
         Access::Write
             .check(&lake, entry.protocol.as_ref(), entry.metadata.as_ref())
             .unwrap();
+
         let opened = crate::table::open::open(&lake).await.unwrap();
-        assert_eq!((opened.version, Some(opened.metadata)), (0, entry.metadata));
+        assert_eq!(opened.version, 0);
+        assert_eq!(Some(opened.metadata), entry.metadata);
     }
 }

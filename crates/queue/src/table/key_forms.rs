@@ -135,6 +135,7 @@ mod tests {
                 "{key}"
             );
         }
+
         for key in [
             ".s3mq-bench.lock",
             ".s3mq-preflight/ID",
@@ -142,6 +143,7 @@ mod tests {
         ] {
             assert_eq!(form_of(&key.replace("ID", ID)), Form::Temporary, "{key}");
         }
+
         for key in [
             "",
             "report.txt",

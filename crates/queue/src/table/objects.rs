@@ -185,14 +185,17 @@ mod tests {
             }
             producer.finish().await.unwrap();
         }
+
         let keys = async |long| {
             let keys = list_in_parts(&lake, None, long).map_ok(|object| object.location);
             let mut keys: Vec<_> = keys.try_collect().await.unwrap();
             keys.sort();
             keys
         };
-        let (all, before) = (keys(usize::MAX).await, lake.store().requests().total());
+        let all = keys(usize::MAX).await;
+        let before = lake.store().requests().total();
         assert!(all.len() > 80, "{all:?}");
+
         for long in [1, 30, 50, 70, all.len()] {
             assert_eq!(keys(long).await, all, "in parts after {long} objects");
         }

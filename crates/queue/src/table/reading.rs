@@ -164,19 +164,19 @@ mod tests {
                 json!({ "schemaString": schema, "configuration": properties }),
             )
             .unwrap();
-            Reading {
+            let mut reading = Reading {
                 needs_key,
                 ..Reading::ANY
-            }
-            .row_layout(&Protocol::legacy(2, 5), &table)
-            .map(|layout| layout.key)
+            };
+            let layout = reading.row_layout(&Protocol::legacy(2, 5), &table);
+            layout.map(|layout| layout.key)
         };
         let key = |own, needs_key| key_among(json!([field]), own, needs_key);
-        assert_eq!(
-            [key("client", true), key("dropped", false)],
-            [Ok(Some(0)), Ok(None)]
-        );
+
+        assert_eq!(key("client", true), Ok(Some(0)));
+        assert_eq!(key("dropped", false), Ok(None));
         assert!(key("dropped", true).is_err());
+
         let reused =
             json!({ "delta.columnMapping.id": 2, "delta.columnMapping.physicalName": "col-2" });
         let reused =

@@ -130,11 +130,13 @@ async fn what_is_not_retryable_ends_at_once() {
     ] {
         let lake = lake(PATIENT, answer).await;
         let body = Bytes::from_static(b"body");
+
         let refused = lake
             .write_entry(1, body.clone(), Uuid::nil())
             .await
             .unwrap();
         assert!(matches!(refused, (Written::Refused(_), 1)), "{refused:?}");
+
         for error in [
             lake.read_entry(1).await.map(drop).unwrap_err(),
             lake.list_versions(None, 1).await.map(drop).unwrap_err(),

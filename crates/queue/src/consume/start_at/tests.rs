@@ -53,6 +53,7 @@ fn each_second(versions: std::ops::Range<u64>) -> impl Iterator<Item = (u64, Opt
 #[s3mq_testkit::test]
 async fn a_time_is_found_with_few_requests() {
     let (_server, lake) = log(each_second(7..2_000)).await;
+
     for (after_ms, version) in [
         (7_001, 8),
         (1_234_000, 1_234),
@@ -61,24 +62,23 @@ async fn a_time_is_found_with_few_requests() {
     ] {
         let before = lake.store().requests();
         let found = at(LONG_AGO_MS + after_ms).locate(&lake).await.unwrap();
-        assert_eq!(
-            found,
-            ResolvedStart {
-                start: Start::Version(version),
-                before_oldest: None
-            }
-        );
+
+        let expected = ResolvedStart {
+            start: Start::Version(version),
+            before_oldest: None,
+        };
+        assert_eq!(found, expected, "after {after_ms} ms");
         let sent = lake.store().requests().since(&before);
-        assert!(
-            sent.attempts(Purpose::CommitGetHit) + sent.attempts(Purpose::CommitGetMiss) < 250,
-            "{sent:?}"
-        );
+        let gets = sent.attempts(Purpose::CommitGetHit) + sent.attempts(Purpose::CommitGetMiss);
+        assert!(gets < 250, "after {after_ms} ms: {sent:?}");
     }
+
     for early in [at(LONG_AGO_MS), StartAt::Age(Duration::MAX)] {
         let ResolvedStart {
             start,
             before_oldest,
         } = early.locate(&lake).await.unwrap();
+
         assert_eq!(start, Start::Earliest);
         let said = before_oldest.unwrap().to_string();
         assert!(
@@ -171,6 +171,10 @@ fn times_ages_and_versions_are_told_apart() {
         assert_eq!(text.parse(), Ok(start), "{text}");
         assert_eq!(start.to_string().parse(), Ok(start), "{text}");
     }
+}
+
+#[test]
+fn a_wrong_start_is_refused_with_a_hint() {
     let huge = format!("{}w", "9".repeat(30));
     for text in [
         "",
@@ -189,11 +193,7 @@ fn times_ages_and_versions_are_told_apart() {
         let error = text.parse::<StartAt>().unwrap_err().to_string();
         assert!(error.contains("an age (2h)"), "{text}: {error}");
     }
-    assert!(
-        "2026-12-24T08:00:00"
-            .parse::<StartAt>()
-            .unwrap_err()
-            .to_string()
-            .contains("no time zone")
-    );
+
+    let error = "2026-12-24T08:00:00".parse::<StartAt>().unwrap_err();
+    assert!(error.to_string().contains("no time zone"), "{error}");
 }

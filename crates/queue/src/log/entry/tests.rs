@@ -10,7 +10,8 @@ fn by() -> ProducerEpoch {
 
 #[test]
 fn what_a_commit_writes_reads_back() {
-    let (commit_id, by) = (Uuid::new_v4(), by());
+    let commit_id = Uuid::new_v4();
+    let by = by();
     let stamps = ProducerStamps {
         handed_over: vec![(0, 5), (7, 6)],
         sealed_us: 9,
@@ -31,7 +32,9 @@ fn what_a_commit_writes_reads_back() {
         },
         stamps: stamps.clone(),
     };
+
     let entry = Entry::parse(&commit_of_files(commit_id, 1, &[file(0), file(1)])).unwrap();
+
     assert_eq!(entry.commit_id, Some(commit_id));
     assert_eq!(entry.adds.len(), 2);
     assert_eq!(
@@ -42,28 +45,33 @@ fn what_a_commit_writes_reads_back() {
             rows: 100
         })
     );
-    assert_eq!((entry.adds[1].rows, entry.adds[1].size), (Some(100), 11));
-    assert_eq!(
-        (entry.adds[1].stamps.as_ref(), entry.commit_sent_us),
-        (Some(&stamps), Some(1))
-    );
-    assert!(!entry.removes_rows && entry.end.is_none() && entry.protocol.is_none());
+    assert_eq!(entry.adds[1].rows, Some(100));
+    assert_eq!(entry.adds[1].size, 11);
+    assert_eq!(entry.adds[1].stamps.as_ref(), Some(&stamps));
+    assert_eq!(entry.commit_sent_us, Some(1));
+    assert!(!entry.removes_rows);
+    assert!(entry.end.is_none());
+    assert!(entry.protocol.is_none());
+}
 
+#[test]
+fn an_end_of_stream_reads_back() {
+    let commit_id = Uuid::new_v4();
     let end = EndOfStream {
-        by,
+        by: by(),
         count: 200,
         committed_us: None,
         version: 0,
     };
+
     let entry = Entry::parse(&commit_of_end(commit_id, end, 7_000)).unwrap();
+
     let read_back = EndOfStream {
         committed_us: Some(7_000),
         ..end
     };
-    assert_eq!(
-        (entry.end, entry.commit_id),
-        (Some(read_back), Some(commit_id))
-    );
+    assert_eq!(entry.end, Some(read_back));
+    assert_eq!(entry.commit_id, Some(commit_id));
     assert!(entry.adds.is_empty());
 }
 
@@ -76,11 +84,15 @@ fn unknown_actions_and_fields_are_passed_over() {
 {"add":{"path":"compacted.parquet","partitionValues":{},"size":5,"modificationTime":1,"dataChange":false}}
 {"remove":{"path":"old","deletionTimestamp":1,"dataChange":false}}
 "#;
+
     let entry = Entry::parse(text).unwrap();
+
     assert_eq!(entry.adds.len(), 1);
     assert_eq!(entry.adds[0].path, "a b%25.parquet", "decoded exactly once");
-    assert_eq!((entry.adds[0].rows, entry.adds[0].origin), (Some(2), None));
+    assert_eq!(entry.adds[0].rows, Some(2));
+    assert_eq!(entry.adds[0].origin, None);
     assert!(!entry.removes_rows);
+
     let removed = br#"{"remove":{"path":"old","dataChange":true}}"#;
     assert!(Entry::parse(removed).unwrap().removes_rows);
 }
@@ -107,10 +119,10 @@ fn what_is_wrong_is_said_on_one_line_of_bounded_length() {
         format!(r#"{{"protocol":{{"minReaderVersion":"{long}"}}}}"#),
     ] {
         let error = Entry::parse(broken.as_bytes()).unwrap_err().to_string();
-        assert!(
-            error.len() < 400 && !error.contains('\n') && error.starts_with("line 1"),
-            "{error}"
-        );
+
+        assert!(error.len() < 400, "{error}");
+        assert!(!error.contains('\n'), "{error}");
+        assert!(error.starts_with("line 1"), "{error}");
     }
 }
 

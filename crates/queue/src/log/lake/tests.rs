@@ -16,15 +16,13 @@ impl Lake {
 #[tokio::test]
 async fn paths_in_the_log_are_relative_or_uris_of_the_bucket() {
     let config = Config::of_server("http://127.0.0.1:1", "bucket", "key", "secret").unwrap();
-    let lake = Lake::new(
-        &Store::connect(config).await.unwrap(),
-        "a/table".parse().unwrap(),
-    )
-    .unwrap();
+    let store = Store::connect(config).await.unwrap();
+    let lake = Lake::new(&store, "a/table".parse().unwrap()).unwrap();
     let key = |path: &str| {
         let entry = serde_json::json!({ "add": { "path": path, "size": 1 } }).to_string();
         lake.data_key(&Entry::parse(entry.as_bytes()).unwrap().adds[0].path)
     };
+
     for (path, expected) in [
         ("x.parquet", "a/table/x.parquet"),
         ("./b/../x", "a/table/x"),
@@ -40,6 +38,7 @@ async fn paths_in_the_log_are_relative_or_uris_of_the_bucket() {
     ] {
         assert_eq!(key(path).as_ref().map(Path::as_ref), Ok(expected), "{path}");
     }
+
     for (path, expected) in [
         ("file:/x", "store (file)"),
         ("file:///x", "store (file)"),
@@ -64,11 +63,8 @@ async fn paths_in_the_log_are_relative_or_uris_of_the_bucket() {
         let refused = key(path).unwrap_err().to_string();
         assert!(refused.contains(expected), "{path}: {refused}");
     }
-    assert!(
-        key(&format!("{}:x", "x".repeat(10_000)))
-            .unwrap_err()
-            .to_string()
-            .len()
-            < 400
-    );
+
+    let long_scheme = format!("{}:x", "x".repeat(10_000));
+    let refused = key(&long_scheme).unwrap_err().to_string();
+    assert!(refused.len() < 400, "{refused}");
 }

@@ -61,13 +61,13 @@ fn log_cleanup_leaves_no_entry_behind_that_a_listing_lacks() {
             sleep(8 * SECOND).await;
             world.round(Unacknowledged::Expire).await;
             advance(2 * RETENTION).await;
+
             world.bucket.lock().unlisted = (lacking, 99);
             world.round(Unacknowledged::Expire).await;
+
             let versions = world.versions();
-            assert!(
-                versions[0] >= 5 && versions.is_sorted_by(|a, b| a + 1 == *b),
-                "{versions:?}"
-            );
+            assert!(versions[0] >= 5, "{versions:?}");
+            assert!(versions.is_sorted_by(|a, b| a + 1 == *b), "{versions:?}");
         });
     }
 }

@@ -48,6 +48,7 @@ fn without_a_store_a_subscription_ends_at_the_stall_timeout() {
     each(async |world| {
         let (_connection, lake) = table_with_timeouts(&world.bucket, STALL_TIMEOUT).await;
         let mut subscription = world.acknowledge_some(&lake).await;
+
         world.bucket.lock().outage = Some((503, "ServiceUnavailable", Of::All));
         let since = Instant::now();
         let error = loop {
@@ -55,19 +56,16 @@ fn without_a_store_a_subscription_ends_at_the_stall_timeout() {
                 break error;
             }
         };
+
         assert!(matches!(error, CoreError::Stalled { .. }), "{error}");
-        assert!(
-            (STALL_TIMEOUT..STALL_TIMEOUT + 2 * SECOND).contains(&since.elapsed()),
-            "{:?}",
-            since.elapsed()
-        );
+        let waited = since.elapsed();
+        let expected = STALL_TIMEOUT..STALL_TIMEOUT + 2 * SECOND;
+        assert!(expected.contains(&waited), "{waited:?}");
+
         if world.random.random_bool(0.5) {
             subscription.close().await.unwrap_err();
-            assert!(
-                since.elapsed() < STALL_TIMEOUT + 4 * SECOND,
-                "{:?}",
-                since.elapsed()
-            );
+            let waited = since.elapsed();
+            assert!(waited < STALL_TIMEOUT + 4 * SECOND, "{waited:?}");
             world.upset("the acknowledgements are lost");
             world.bucket.lock().outage = None;
         } else {
@@ -170,16 +168,17 @@ fn a_member_that_opens_the_table_is_not_idle() {
                 .await
                 .unwrap();
             sleep(5 * SECOND).await;
+
             world.bucket.lock().other_delay = SECOND;
             timeout(SECOND / 2, next(&mut subscription))
                 .await
                 .unwrap_err();
             world.bucket.lock().other_delay = Duration::ZERO;
+
             let waited = subscription.activity().waited_seconds;
-            assert!(
-                waited[&WaitReason::Reads] > 0.49 && waited[&WaitReason::Data] < 0.01,
-                "{waited:?}"
-            );
+            assert!(waited[&WaitReason::Reads] > 0.49, "{waited:?}");
+            assert!(waited[&WaitReason::Data] < 0.01, "{waited:?}");
+
             sleep(SECOND).await;
             subscription.close().await.unwrap();
         }
@@ -197,11 +196,13 @@ fn short_timeouts_do_not_keep_suspected_messages_back() {
             max_redeliveries: Some(3),
             ..SubscriptionOptions::default()
         };
+
         for _crash in 0..2 {
             let mut subscription = Subscription::open(&world.lake, name(), options.clone())
                 .await
                 .unwrap();
-            let (mut held, since) = (Vec::new(), Instant::now());
+            let mut held = Vec::new();
+            let since = Instant::now();
             while held.len() < 6 {
                 // After a crash, the second message waits five minutes for the first to be
                 // acknowledged.
@@ -210,14 +211,13 @@ fn short_timeouts_do_not_keep_suspected_messages_back() {
                     "{} messages came",
                     held.len()
                 );
-                held.extend(
-                    timeout(SECOND / 20, next(&mut subscription))
-                        .await
-                        .map(Result::unwrap),
-                );
+                if let Ok(received) = timeout(SECOND / 20, next(&mut subscription)).await {
+                    held.push(received.unwrap());
+                }
             }
             subscription.save().await.unwrap();
         }
+
         world.bucket.lock().ledger.forget_table();
     });
 }
@@ -250,15 +250,14 @@ fn a_producer_closes_beside_one_that_commits_without_a_break() {
             sleep(SECOND / 10).await;
             let mut committed = keep_busy(busy);
             sleep(SECOND / 20).await;
+
             closing.append(Batch::from_iter(["last"])).await.unwrap();
             let closed = timeout(SECOND, closing.finish()).await;
-            assert_eq!(
-                closed
-                    .unwrap_or_else(|_| panic!("it lost every race: {group_commit:?}"))
-                    .unwrap()
-                    .messages,
-                2
-            );
+
+            let closed = closed.unwrap_or_else(|_| panic!("it lost every race: {group_commit:?}"));
+            assert_eq!(closed.unwrap().messages, 2);
+
+            // The other producer is still committing.
             committed.mark_unchanged();
             committed.changed().await.unwrap();
         });

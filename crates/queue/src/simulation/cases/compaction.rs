@@ -73,15 +73,13 @@ fn running_producers_their_leader_and_compaction_obey_the_choice_of_statistics()
                     .schema(ids_and_mails());
                 producers.push(builder.group_commit(count > 1).open().await.unwrap());
             }
+
             let send = async |times| {
                 for _ in 0..times {
                     let sent = producers.iter().enumerate().map(async |(id, producer)| {
-                        producer
-                            .send(json!({ "id": id, "mail": "ann" }).to_string())
-                            .await
-                            .unwrap()
-                            .await
-                            .unwrap()
+                        let row = json!({ "id": id, "mail": "ann" }).to_string();
+                        let confirmation = producer.send(row).await.unwrap();
+                        confirmation.await.unwrap()
                     });
                     futures::future::join_all(sent).await;
                 }
@@ -90,15 +88,19 @@ fn running_producers_their_leader_and_compaction_obey_the_choice_of_statistics()
                 bounds
             };
             let of_each = |bounds: fn(usize) -> Value| Vec::from_iter((0..count).map(bounds));
+
             assert_eq!(
                 send(5).await,
                 of_each(|id| json!({ "id": id, "mail": "ann" }))
             );
+
             // The producers learn of this only after they have stored their next files.
             choose_stats_columns(&lake, "id").await;
             assert_eq!(send(1).await, of_each(|id| json!({ "id": id })));
+
             maintain(&lake, &compacting(6 * count)).await.unwrap();
             assert_eq!(latest_bounds(&lake).await, [json!({ "id": 0 })]);
+
             choose_stats_columns(&lake, "mail").await;
             assert_eq!(send(5).await, vec![json!({ "mail": "ann" }); count]);
         });
@@ -118,10 +120,10 @@ fn a_producer_compacts_long_before_anything_expires() {
             .schema(schema)
             .checkpoint_interval(0)
             .compact(true);
-        assert_eq!(
-            builder.clone().open().await.unwrap_err().kind(),
-            ErrorKind::Invalid
-        );
+
+        let without_retention = builder.clone().open().await.unwrap_err();
+        assert_eq!(without_retention.kind(), ErrorKind::Invalid);
+
         let producer = builder
             .retention(86_400 * SECOND)
             .commit_interval(SECOND / 50)
@@ -129,21 +131,15 @@ fn a_producer_compacts_long_before_anything_expires() {
             .await
             .unwrap();
         for id in 0..=RetentionOptions::FILES_A_COMMIT {
-            producer
-                .send(format!(r#"{{"id":{id}}}"#))
-                .await
-                .unwrap()
-                .await
-                .unwrap();
+            let confirmation = producer.send(format!(r#"{{"id":{id}}}"#)).await.unwrap();
+            confirmation.await.unwrap();
         }
         sleep(60 * SECOND).await;
-        let files = live_files(&lake, open(&lake).await.unwrap().version, Order::ByTime)
-            .await
-            .unwrap();
-        assert_eq!(
-            files.iter().map(|file| file.rows).collect::<Vec<_>>(),
-            [Some(1_000), Some(1)]
-        );
+
+        let version = open(&lake).await.unwrap().version;
+        let files = live_files(&lake, version, Order::ByTime).await.unwrap();
+        let rows: Vec<_> = files.iter().map(|file| file.rows).collect();
+        assert_eq!(rows, [Some(1_000), Some(1)]);
         let latest = open(&lake).await.unwrap().version;
         assert_eq!(
             last_checkpoint(&lake).await.unwrap(),
@@ -153,13 +149,8 @@ fn a_producer_compacts_long_before_anything_expires() {
 
         // Two more merged files are too few for a new checkpoint, among the thousand that it names.
         producer.send(r#"{"id":0}"#).await.unwrap().await.unwrap();
-        assert_eq!(
-            maintain(&lake, &compacting(2))
-                .await
-                .unwrap()
-                .compacted_files,
-            2
-        );
+        let round = maintain(&lake, &compacting(2)).await.unwrap();
+        assert_eq!(round.compacted_files, 2);
         assert_eq!(
             last_checkpoint(&lake).await.unwrap(),
             Some(latest + 1),
@@ -251,20 +242,18 @@ fn seeds_a_snapshot_of_compacted_files_has_the_order_of_the_commits() {
                 }
                 sleep(10 * SECOND).await;
                 assert_snapshot_is_as_released(&world.lake).await;
-                assert_eq!(
-                    maintain(&world.lake, &compacting(4))
-                        .await
-                        .unwrap()
-                        .compacted_files,
-                    12
-                );
+
+                let round = maintain(&world.lake, &compacting(4)).await.unwrap();
+                assert_eq!(round.compacted_files, 12);
                 assert_snapshot_is_as_released(&world.lake).await;
             }
+
             vacuum(&world.bucket, &world.lake).await;
             let consumer = Queue::from_checked(world.lake.clone())
                 .consumer()
                 .start(StartAt::Earliest);
             let mut consumer = consumer.open().await.unwrap();
+
             let order = world.bucket.lock().ledger.order.clone();
             assert_eq!(order.len(), 72);
             for number in order {
@@ -276,6 +265,7 @@ fn seeds_a_snapshot_of_compacted_files_has_the_order_of_the_commits() {
                     "seed {seed}"
                 );
             }
+
             world.bucket.lock().ledger.forget_table();
         };
         simulate(seed, history).unwrap_or_else(|problem| panic!("{problem}"));
@@ -296,46 +286,40 @@ fn files_that_are_large_or_unreadable_keep_their_place_among_the_merged_ones() {
             .unwrap();
         for id in 0..8 {
             let mail = "a".repeat(if id == 2 { 4 << 20 } else { 1 });
-            producer
-                .send(format!(r#"{{"id":{id},"mail":"{mail}"}}"#))
-                .await
-                .unwrap()
-                .await
-                .unwrap();
+            let row = format!(r#"{{"id":{id},"mail":"{mail}"}}"#);
+            let confirmation = producer.send(row).await.unwrap();
+            confirmation.await.unwrap();
         }
         let before = live_files(&lake, 8, Order::ByTime).await.unwrap();
         choose_stats_columns(&lake, "id").await;
+
         bucket.lock().denied = Some(before[4].path.clone().leak());
-        assert_eq!(
-            maintain(&lake, &compacting(6))
-                .await
-                .unwrap()
-                .compacted_files,
-            5
-        );
+        let round = maintain(&lake, &compacting(6)).await.unwrap();
+        assert_eq!(round.compacted_files, 5);
         bucket.lock().denied = None;
+
         let from = |id| json!({ "id": id });
         assert_eq!(
             latest_bounds(&lake).await,
             [from(0), from(2), from(3), Value::Null, from(5)]
         );
-        assert_eq!(
-            live_files(&lake, 10, Order::ByTime).await.unwrap()[1].path,
-            before[2].path,
-            "it isn't copied"
-        );
+        let after = live_files(&lake, 10, Order::ByTime).await.unwrap();
+        assert_eq!(after[1].path, before[2].path, "it isn't copied");
+
         let operations = [9, 10].map(|version| lake.read_entry(version));
         let entries = futures::future::try_join_all(operations).await.unwrap();
         assert!(
             format!("{entries:?}").contains("COMPACT AND REORDER"),
             "checksums would count it twice"
         );
+
         assert_eq!(
             live_files(&lake, 8, Order::ByTime).await.unwrap(),
             before,
             "a snapshot that was begun stays as it is"
         );
         assert_snapshot_is_as_released(&lake).await;
+
         vacuum(&bucket, &lake).await;
         let mut consumer = queue
             .consumer()
@@ -402,7 +386,8 @@ fn a_queue_of_a_week_is_as_cheap_as_one_of_two_days() {
         let mut producer = Producer::open(&lake, ProducerOptions::default())
             .await
             .unwrap();
-        let mut days = Vec::new();
+
+        let mut actions_by_day = Vec::new();
         for round in 1..=7 * 4 {
             commit_batches(&mut producer, 20).await;
             advance(6 * 3_600 * SECOND).await;
@@ -413,12 +398,13 @@ fn a_queue_of_a_week_is_as_cheap_as_one_of_two_days() {
                     "day {}: {actions} actions, {bytes} bytes, {requests} requests",
                     round / 4
                 );
-                days.push(actions);
+                actions_by_day.push(actions);
             }
         }
+
         // The protocol, the metadata, the producer's transaction, its latest files, and those that
         // the four rounds of a day removed.
-        assert_eq!(days[1..], [3 + 20 + 4 * 20; 6]);
+        assert_eq!(actions_by_day[1..], [3 + 20 + 4 * 20; 6]);
     });
 }
 

@@ -98,6 +98,7 @@ fn messages_that_take_long_to_fail_leave_time_for_new_ones() {
         let mut subscription = Subscription::open(&world.lake, name(), options)
             .await
             .unwrap();
+
         let since = Instant::now();
         while world.bucket.lock().ledger.acknowledged.len() < 40 {
             assert!(
@@ -105,15 +106,13 @@ fn messages_that_take_long_to_fail_leave_time_for_new_ones() {
                 "{:?}",
                 world.bucket.lock().ledger.acknowledged
             );
+
             let Delivery::Messages(one) = subscription.receive_ahead(1, 64).await.unwrap() else {
                 continue;
             };
-            let number = world
-                .bucket
-                .lock()
-                .ledger
-                .delivered(one.iter().next().unwrap())
-                .unwrap();
+            let message = one.iter().next().unwrap();
+            let number = world.bucket.lock().ledger.delivered(message).unwrap();
+
             sleep(SECOND / 10).await;
             if number < 20 {
                 subscription.nack(one);
@@ -122,6 +121,7 @@ fn messages_that_take_long_to_fail_leave_time_for_new_ones() {
                 subscription.ack(&one);
             }
         }
+
         subscription.close().await.unwrap();
     });
 }
@@ -183,17 +183,16 @@ fn an_entry_that_arrives_changed_once_skips_nothing() {
                 .await
                 .unwrap();
             while !matches!(consumer.next().await.unwrap(), Received::End(_)) {}
+
             connection.freeze(Frozen::Now);
             world.produce_batches(Frozen::No, 1, SECOND).await;
             sleep(5 * SECOND).await;
             world.bucket.lock().changed_entry = Some(change);
             connection.freeze(Frozen::No);
             let error = consumer.next().await.unwrap_err();
-            assert!(
-                error.kind() != ErrorKind::Broken
-                    && error.to_string().contains("two answers differ"),
-                "{error}"
-            );
+
+            assert_ne!(error.kind(), ErrorKind::Broken, "{error}");
+            assert!(error.to_string().contains("two answers differ"), "{error}");
         })
         .unwrap();
     }
@@ -214,6 +213,7 @@ fn a_file_that_was_replaced_by_another_is_reported() {
             .lock()
             .objects
             .insert(files[0].clone(), intact[files[1]].clone());
+
         let mut consumer = Consumer::open(&world.lake, ConsumerOptions::default())
             .await
             .unwrap();
@@ -221,13 +221,12 @@ fn a_file_that_was_replaced_by_another_is_reported() {
             consumer.next().await.unwrap(),
             consumer.next().await.unwrap(),
         ];
+
         let is_reported =
             |one: &Received| matches!(one, Received::Lost(lost) if files[0].ends_with(&lost.path));
-        assert_eq!(
-            both.iter().filter(|one| is_reported(one)).count(),
-            1,
-            "{both:?}"
-        );
+        let reported = both.iter().filter(|one| is_reported(one)).count();
+        assert_eq!(reported, 1, "{both:?}");
+
         world.bucket.lock().objects = intact.clone();
     })
     .unwrap();

@@ -159,11 +159,14 @@ fn a_deleted_subscription_stays_deleted_and_its_frozen_consumers_end() {
     each(async |world| {
         world.consume().await;
         world.stream().await;
+
         world.delete_subscription(Frozen::BeforeAPut).await;
         world.thaw().await;
         sleep(5 * SECOND).await;
+
         let is_deleted = list_subscriptions(&world.lake).await.unwrap().is_empty();
-        assert!(is_deleted && world.running(Role::Consumer).count() == 0);
+        assert!(is_deleted);
+        assert_eq!(world.running(Role::Consumer).count(), 0);
     });
 }
 
@@ -189,8 +192,11 @@ fn clean_ends_live_processes_and_leaves_nothing() {
             }
         });
         sleep(2 * SECOND).await;
+
         world.clean().await;
-        assert!(sending.is_finished() && world.running(Role::Consumer).count() == 0);
+
+        assert!(sending.is_finished());
+        assert_eq!(world.running(Role::Consumer).count(), 0);
         assert_eq!(world.bucket.lock().objects.len(), 0);
     });
 }
@@ -230,38 +236,28 @@ fn a_full_bucket_is_emptied() {
     each(async |world| {
         world.produce(Frozen::No).await;
         sleep(10 * SECOND).await;
-        make_checkpoint(&world.lake, 2, CheckpointOptions::default())
-            .await
-            .1
-            .unwrap();
+        let (_, made) = make_checkpoint(&world.lake, 2, CheckpointOptions::default()).await;
+        made.unwrap();
         sleep(2 * RETENTION).await;
-        let full = *[
+        let refusals = [
             (400, "XMinioAdminBucketQuotaExceeded", Of::Writes),
             (507, "XMinioStorageFull", Of::Writes),
-        ]
-        .choose(&mut world.random)
-        .unwrap();
+        ];
+        let full = *refusals.choose(&mut world.random).unwrap();
         world.bucket.lock().outage = Some(full);
+
         world.maintain(Frozen::No).await;
         sleep(SECOND).await;
-        assert!(
-            world
-                .lake
-                .store()
-                .objects()
-                .head(&world.lake.entry_key(0))
-                .await
-                .is_err(),
-            "the log is cleaned"
-        );
-        assert!(
-            lock_out_benches(&world.lake, true, "clean")
-                .await
-                .unwrap()
-                .is_empty()
-        );
+
+        let first_entry = world.lake.entry_key(0);
+        let found = world.lake.store().objects().head(&first_entry).await;
+        assert!(found.is_err(), "the log is cleaned");
+
+        let locks = lock_out_benches(&world.lake, true, "clean").await.unwrap();
+        assert!(locks.is_empty());
         world.clean().await;
         assert_eq!(world.bucket.lock().objects.len(), 0);
+
         world.bucket.lock().outage = None;
     });
 }
@@ -320,6 +316,7 @@ fn expired_versions_without_messages_are_no_loss() {
     each(async |world| {
         world.produce_batches(Frozen::No, 3, SECOND).await;
         sleep(8 * SECOND).await;
+
         // The consumer closes with the last message, before it has seen the end of the stream.
         let options = SubscriptionOptions {
             subscription_type: world.subscription_type,
@@ -336,16 +333,19 @@ fn expired_versions_without_messages_are_no_loss() {
         }
         subscription.close().await.unwrap();
         world.bucket.lock().ledger.acknowledged.extend(0..9);
+
         for _ in 0..4 {
             world.round(Unacknowledged::Expire).await;
             advance(8 * RETENTION).await;
         }
         assert!(world.versions()[0] > 4, "{:?}", world.versions());
+
         world.produce_batches(Frozen::No, 1, SECOND).await;
         let mut subscription = Subscription::open(&world.lake, name(), options)
             .await
             .unwrap();
         let next = subscription.receive(9).await.unwrap();
+
         assert!(
             matches!(&next, Delivery::Messages(next) if next.iter().next() == Some(b"<<<9>>>")),
             "{next:?}"
@@ -382,10 +382,12 @@ fn a_member_adds_no_dead_letter_that_an_earlier_owner_of_the_slot_has_added() {
         world.consume().await;
         world.produce_batches(Frozen::No, 1, SECOND).await;
         sleep(8 * SECOND).await;
+
         // Message 12 will be the first of version 6. The consumer passes this commit when it adds
         // message 6.
         let table = world.bucket.lock().ledger.table.clone().unwrap();
-        let (id, app_id) = (random::id(), format!("s/{table}/6.0.0"));
+        let id = random::id();
+        let app_id = format!("s/{table}/6.0.0");
         let mut entry = commit_of_nothing(id, 0);
         push_transactions(&mut entry, &[Txn { app_id, version: 1 }]);
         let dead_letters = Lake::new(world.lake.store(), "t-dead-letter".parse().unwrap()).unwrap();
@@ -394,6 +396,8 @@ fn a_member_adds_no_dead_letter_that_an_earlier_owner_of_the_slot_has_added() {
             .await
             .unwrap();
         world.bucket.lock().ledger.dead_letters.insert(12);
+
+        // The ledger fails the simulation if a message becomes a dead letter twice.
         world.produce_batches(Frozen::No, 4, 2 * SECOND).await;
         sleep(15 * SECOND).await;
     });
@@ -435,11 +439,10 @@ fn producers_that_begin_together_stop_racing_for_versions() {
             let (connection, lake) = table(&world.bucket).await;
             // Start on a whole second, so that all producers have the same intervals.
             sleep(SECOND - Duration::from_nanos(s3mq_clock::monotonic_ns() % 1_000_000_000)).await;
-            producers.push((
-                connection,
-                Queue::from_checked(lake).producer().open().await.unwrap(),
-            ));
+            let producer = Queue::from_checked(lake).producer().open().await.unwrap();
+            producers.push((connection, producer));
         }
+
         for second in 0..30 {
             if second == 20 {
                 world.bucket.lock().requests.clear();
@@ -451,6 +454,7 @@ fn producers_that_begin_together_stop_racing_for_versions() {
                 sleep(SECOND / 10).await;
             }
         }
+
         let is_commit = |request: &&String| request.contains("PUT /s3mq/t/_delta_log/");
         let puts = world
             .bucket
@@ -460,6 +464,7 @@ fn producers_that_begin_together_stop_racing_for_versions() {
             .filter(is_commit)
             .count();
         assert!((29..=31).contains(&puts), "{puts} PUTs for 30 commits");
+
         for (_, producer) in &producers {
             producer.close().await.unwrap();
         }
@@ -521,31 +526,30 @@ fn the_rest_of_a_snapshot_that_has_expired_is_reported() {
     simulate(0, async |world| {
         world.produce_batches(Frozen::No, 3, SECOND).await;
         sleep(8 * SECOND).await;
+
         // Another client cleans the log, and keeps the rows.
-        make_checkpoint(&world.lake, 4, CheckpointOptions::default())
-            .await
-            .1
-            .unwrap();
+        let (_, made) = make_checkpoint(&world.lake, 4, CheckpointOptions::default()).await;
+        made.unwrap();
         for version in 0..4 {
-            world
-                .bucket
-                .lock()
-                .objects
-                .remove(world.lake.entry_key(version).as_ref());
+            let key = world.lake.entry_key(version);
+            world.bucket.lock().objects.remove(key.as_ref());
         }
         world.bucket.lock().ledger.forget_table();
+
         let mut subscription = Subscription::open(&world.lake, name(), Default::default())
             .await
             .unwrap();
         let Delivery::Messages(first) = subscription.receive(1).await.unwrap() else {
-            panic!()
+            panic!("the first delivery has no messages")
         };
         assert!(first.positions().all(Position::is_in_snapshot));
         subscription.close().await.unwrap();
+
         for _ in 0..4 {
             world.round(Unacknowledged::Expire).await;
             advance(8 * RETENTION).await;
         }
+
         let mut subscription = Subscription::open(&world.lake, name(), Default::default())
             .await
             .unwrap();

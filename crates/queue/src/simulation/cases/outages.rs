@@ -237,6 +237,7 @@ fn a_late_commit_comes_before_the_next_epoch_or_not_at_all() {
     ] {
         simulate(0, async |world| {
             let mut service = world.service(commits, AfterOutage::Continues).await;
+
             // The data file is stored.
             service.connection.freeze(Frozen::BeforeACommit);
             let first = world.send(&mut service).await;
@@ -246,10 +247,12 @@ fn a_late_commit_comes_before_the_next_epoch_or_not_at_all() {
             sleep(3 * SECOND).await;
             let second = world.send(&mut service).await;
             first.clone().await.unwrap_err();
+
             if is_in_time {
                 world.bucket.lock().apply_late_put(0);
             }
             service.connection.reconnect();
+
             second.await.expect("its time had not run out");
             assert!(!first.is_committed());
             let expected = Failures {
@@ -267,38 +270,44 @@ fn each_message_fails_in_its_own_time_and_flush_and_close_report_it() {
     simulate(0, async |world| {
         let mut service = world.service(Commits::Alone, AfterOutage::Continues).await;
         world.send(&mut service).await.await.unwrap();
+
         service.connection.cut_off_after(0);
         let mut waits = Vec::new();
         for _ in 0..40 {
-            let (confirmation, since) = (world.send(&mut service).await, Instant::now());
+            let confirmation = world.send(&mut service).await;
+            let since = Instant::now();
             waits.push(tokio::spawn(async move {
                 (confirmation.await.is_err(), since.elapsed())
             }));
             sleep(SECOND / 2).await;
         }
-        let error = service.producer.flush().await.unwrap_err();
+
+        let error = service.producer.flush().await.unwrap_err().to_string();
         assert!(
-            error
-                .to_string()
-                .starts_with("40 messages have failed: the store has"),
+            error.starts_with("40 messages have failed: the store has"),
             "{error}"
         );
         for (has_failed, waited) in join_all(waits).await.into_iter().map(Result::unwrap) {
+            assert!(has_failed, "{waited:?}");
             assert!(
-                has_failed && (STALL_TIMEOUT..STALL_TIMEOUT + 2 * SECOND).contains(&waited),
+                (STALL_TIMEOUT..STALL_TIMEOUT + 2 * SECOND).contains(&waited),
                 "{waited:?}"
             );
         }
+
         service.producer.send_all([]).await.unwrap().await.unwrap();
         service.connection.reconnect();
         let last = world.send(&mut service).await;
         service.producer.flush().await.unwrap();
+
         let together = |index: usize| service.sent[index].confirmation.clone().and(last.clone());
         assert_eq!(
             together(0).version().await.unwrap(),
             last.version().await.unwrap()
         );
-        assert!(together(1).and(last.clone()).await.is_err() && !together(1).is_committed());
+        assert!(together(1).and(last.clone()).await.is_err());
+        assert!(!together(1).is_committed());
+
         let expected = Failures {
             failed: 40,
             committed_anyway: 0,
@@ -362,6 +371,7 @@ fn a_message_that_a_leader_has_committed_during_the_outage_is_not_sent_again() {
             sleep(4 * SECOND).await;
             let second = world.send(&mut service).await;
             sleep(4 * SECOND).await;
+
             while !world.bucket.lock().late_puts.is_empty() {
                 world.bucket.lock().apply_late_put(0);
             }
@@ -377,8 +387,11 @@ fn a_message_that_a_leader_has_committed_during_the_outage_is_not_sent_again() {
                 }
                 assert!(world.versions()[0] > 1, "{:?}", world.versions());
             }
+
             service.connection.reconnect();
-            assert_eq!(second.version().await.ok(), (!is_cleaned_away).then_some(1));
+            let expected_version = if is_cleaned_away { None } else { Some(1) };
+            assert_eq!(second.version().await.ok(), expected_version);
+
             world.send(&mut service).await.await.unwrap();
             let failed = 1 + usize::from(is_cleaned_away);
             let expected = Failures {
@@ -399,23 +412,19 @@ fn by_default_an_outage_ends_a_producer_and_a_refusal_ends_any() {
             (AfterOutage::Continues, (403, "AccessDenied", Of::All)),
         ] {
             let mut service = world.service(Commits::Alone, after_outage).await;
+
             world.bucket.lock().outage = Some(outage);
-            let error = world
-                .send(&mut service)
-                .await
-                .await
-                .unwrap_err()
-                .to_string();
+            let confirmation = world.send(&mut service).await;
+            let error = confirmation.await.unwrap_err().to_string();
             world.bucket.lock().outage = None;
+
             let producer = service.producer;
             assert_eq!(producer.send("a").await.unwrap_err().to_string(), error);
             for _ in 0..2 {
                 assert_eq!(producer.flush().await.unwrap_err().to_string(), error);
             }
-            assert_eq!(
-                (producer.committed_messages(), producer.pending_messages()),
-                (0, 1)
-            );
+            assert_eq!(producer.committed_messages(), 0);
+            assert_eq!(producer.pending_messages(), 1);
         }
     })
     .unwrap();

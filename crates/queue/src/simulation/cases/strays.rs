@@ -11,16 +11,17 @@ fn a_commit_that_strays_into_the_next_table_leaves_it_whole() {
         sleep(5 * SECOND).await;
         world.freeze(Role::Producer, Frozen::BeforeACommit, 1);
         sleep(3 * SECOND).await;
+
         world.clean().await;
         world.produce_batches(Frozen::No, 1, SECOND).await;
         sleep(5 * SECOND).await;
         world.thaw().await;
+
         let versions = world.versions();
-        assert!(
-            world.bucket.lock().ledger.has_strayed && versions.len() > 5,
-            "{versions:?}"
-        );
+        assert!(world.bucket.lock().ledger.has_strayed, "{versions:?}");
+        assert!(versions.len() > 5, "{versions:?}");
         assert_eq!(versions, Vec::from_iter(0..versions.len() as u64));
+
         let mut consumer = Consumer::open(&world.lake, ConsumerOptions::default())
             .await
             .unwrap();
@@ -28,6 +29,7 @@ fn a_commit_that_strays_into_the_next_table_leaves_it_whole() {
         while let Some(received) = consumer.next_or_nothing().await.unwrap() {
             assert!(!matches!(received, Received::Lost(_)), "{received:?}");
         }
+
         world.produce(Frozen::No).await;
     });
 }
@@ -136,6 +138,7 @@ fn a_transaction_that_strays_into_the_next_table_is_set_back() {
         for done in 0..4 {
             old.append(Batch::default(), &from(done)).await.unwrap();
         }
+
         connection.freeze(Frozen::BeforeACommit);
         let stray = tokio::spawn(async move { old.append(Batch::default(), &from(4)).await });
         sleep(SECOND).await;
@@ -143,6 +146,7 @@ fn a_transaction_that_strays_into_the_next_table_is_set_back() {
         world.produce_batches(Frozen::No, 1, SECOND).await;
         sleep(5 * SECOND).await;
         connection.freeze(Frozen::No);
+
         assert!(matches!(
             stray.await.unwrap(),
             Err(CoreError::MadeAnew { .. })
@@ -168,7 +172,7 @@ fn rows_that_stray_into_the_next_table_stay_only_if_it_has_their_columns() {
         ))
         .ok()
     };
-    for (next, files) in [(columns("long"), 1), (columns("string"), 0), (None, 0)] {
+    for (next_schema, expected_files) in [(columns("long"), 1), (columns("string"), 0), (None, 0)] {
         run_seeded(0, async {
             let bucket = Arc::default();
             let (connection, lake) = table(&bucket).await;
@@ -181,24 +185,25 @@ fn rows_that_stray_into_the_next_table_stay_only_if_it_has_their_columns() {
                 .unwrap();
             let mut rows = Batch::new(columns("long").as_ref());
             rows.try_push(br#"{"id":1}"#).unwrap();
+
             connection.freeze(Frozen::BeforeACommit);
             let stray = tokio::spawn(async move { old.append(rows, &[]).await });
             sleep(SECOND).await;
+
             let (_connection, lake) = table(&bucket).await;
             delete_tables(std::slice::from_ref(&lake)).await.unwrap();
-            TransactionalProducer::open(&lake, options(next))
+            TransactionalProducer::open(&lake, options(next_schema))
                 .await
                 .unwrap();
             sleep(5 * SECOND).await;
             connection.freeze(Frozen::No);
+
             assert!(matches!(
                 stray.await.unwrap(),
                 Err(CoreError::MadeAnew { .. })
             ));
-            assert_eq!(
-                live_files(&lake, 2, Order::ByTime).await.unwrap().len(),
-                files
-            );
+            let files = live_files(&lake, 2, Order::ByTime).await.unwrap();
+            assert_eq!(files.len(), expected_files);
         });
     }
 }
@@ -210,16 +215,20 @@ fn a_commit_that_strays_into_a_cleaned_log_leaves_no_gap() {
         sleep(3 * SECOND).await;
         world.freeze(Role::Producer, Frozen::BeforeACommit, 1);
         sleep(SECOND).await;
+
         world.clean().await;
         world.fill().await;
         for _ in 0..2 {
             world.round(Unacknowledged::Expire).await;
             advance(8 * RETENTION).await;
         }
+
         world.thaw().await;
         sleep(SECOND).await;
+
         let versions = world.versions();
-        assert!(versions[0] > 0 && versions.len() > 15, "{versions:?}");
+        assert!(versions[0] > 0, "{versions:?}");
+        assert!(versions.len() > 15, "{versions:?}");
         assert!(versions.is_sorted_by(|a, b| a + 1 == *b), "{versions:?}");
     })
     .unwrap();

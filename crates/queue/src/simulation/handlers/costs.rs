@@ -22,6 +22,17 @@ fn requests(bucket: &Mutex<Bucket>, text: &str) -> usize {
         .count()
 }
 
+/// Clears the record of requests.
+fn forget_requests(bucket: &Mutex<Bucket>) {
+    bucket.lock().requests.clear();
+}
+
+/// Reads the messages of all dead letters.
+async fn dead_messages(queue: &Queue) -> Vec<String> {
+    let all = dead_letters(queue).await;
+    all.into_iter().map(|(text, _)| text).collect()
+}
+
 const SAVE: &str = "PUT /s3mq/t/_s3mq/subscriptions/";
 const FETCH: &str = "GET /s3mq/t/part-";
 
@@ -35,16 +46,19 @@ fn a_crash_does_not_cost_a_put_for_each_message_of_the_backlog() {
             expect(&mut killed, "first").await.ack();
             killed.flush().await.unwrap();
             drop(killed);
+
             let backlog = numbered(2_500);
             for file in backlog.chunks(250) {
                 send(&queue, file).await;
             }
+
             let mut next = builder.open().await.unwrap();
             expect(&mut next, &backlog[0]).await.ack();
-            requests(&bucket, SAVE);
+            forget_requests(&bucket);
             for wanted in &backlog[1..] {
                 expect(&mut next, wanted).await.ack();
             }
+
             assert_eq!(
                 requests(&bucket, SAVE),
                 2,
@@ -60,26 +74,23 @@ fn crashes_cost_nothing_beyond_what_a_consumer_handles_in_a_lease() {
         send(&queue, &numbered(300)).await;
         let builder = subscription(&queue, Failover).max_redeliveries(5);
         for _ in 0..2 {
-            builder
-                .clone()
-                .open()
-                .await
-                .unwrap()
-                .receive()
-                .await
-                .unwrap()
-                .ack();
+            let mut killed = builder.clone().open().await.unwrap();
+            killed.receive().await.unwrap().ack();
+            drop(killed);
         }
+
         let mut next = builder.open().await.unwrap();
         for _ in 0..4 {
             next.receive().await.unwrap().ack();
             sleep(SECOND).await;
         }
         next.receive().await.unwrap().ack();
-        requests(&bucket, SAVE);
+
+        forget_requests(&bucket);
         for _ in 5..300 {
             next.receive().await.unwrap().ack();
         }
+
         assert_eq!(requests(&bucket, SAVE), 0);
     });
 }
@@ -87,32 +98,87 @@ fn crashes_cost_nothing_beyond_what_a_consumer_handles_in_a_lease() {
 #[test]
 #[ignore = "slow"]
 fn a_message_that_crashes_each_consumer_becomes_a_dead_letter_alone() {
-    for (subscription_type, limit, bad, max, expected_crashes) in [
-        (Failover, 3, 1_020, 1, 4),
-        (Failover, 5, 20, 7, 6),
-        (KeyShared, 3, 20, 1, 4),
-        (Shared, 3, 20, 1_000, 4),
-        (Failover, 2, 0, 1, 3),
+    #[derive(Debug)]
+    struct Case {
+        subscription_type: SubscriptionType,
+        max_redeliveries: u32,
+        bad_index: usize,
+        max_batch: usize,
+        crashes: usize,
+    }
+    let cases = [
+        Case {
+            subscription_type: Failover,
+            max_redeliveries: 3,
+            bad_index: 1_020,
+            max_batch: 1,
+            crashes: 4,
+        },
+        Case {
+            subscription_type: Failover,
+            max_redeliveries: 5,
+            bad_index: 20,
+            max_batch: 7,
+            crashes: 6,
+        },
+        Case {
+            subscription_type: KeyShared,
+            max_redeliveries: 3,
+            bad_index: 20,
+            max_batch: 1,
+            crashes: 4,
+        },
+        Case {
+            subscription_type: Shared,
+            max_redeliveries: 3,
+            bad_index: 20,
+            max_batch: 1_000,
+            crashes: 4,
+        },
+        Case {
+            subscription_type: Failover,
+            max_redeliveries: 2,
+            bad_index: 0,
+            max_batch: 1,
+            crashes: 3,
+        },
         // Two crashes narrow down the bad message, the third finds it, and then it has its last
         // attempt.
-        (Failover, 1, 20, 1, 4),
-        (Failover, 0, 20, 1, 4),
-    ] {
+        Case {
+            subscription_type: Failover,
+            max_redeliveries: 1,
+            bad_index: 20,
+            max_batch: 1,
+            crashes: 4,
+        },
+        Case {
+            subscription_type: Failover,
+            max_redeliveries: 0,
+            bad_index: 20,
+            max_batch: 1,
+            crashes: 4,
+        },
+    ];
+
+    for case in cases {
         with_queue(0, async |queue, _| {
-            let all = numbered(bad + 10);
+            let all = numbered(case.bad_index + 10);
+            let bad = all[case.bad_index].as_str();
             send(&queue, &all).await;
-            let (mut crashes, mut handled) = (0, BTreeSet::new());
-            'restart: while crashes <= expected_crashes {
-                let mut handler = subscription(&queue, subscription_type)
-                    .max_redeliveries(limit)
+
+            let mut crashes = 0;
+            let mut handled = BTreeSet::new();
+            'restart: while crashes <= case.crashes {
+                let mut handler = subscription(&queue, case.subscription_type)
+                    .max_redeliveries(case.max_redeliveries)
                     .open()
                     .await
                     .unwrap();
-                while let Ok(batch) = timeout(10 * SECOND, handler.receive_batch(max))
-                    .await
-                    .map(Result::unwrap)
+                while let Ok(batch) =
+                    timeout(10 * SECOND, handler.receive_batch(case.max_batch)).await
                 {
-                    if batch.data().any(|data| data == all[bad].as_bytes()) {
+                    let batch = batch.unwrap();
+                    if batch.data().any(|data| data == bad.as_bytes()) {
                         crashes += 1;
                         continue 'restart;
                     }
@@ -121,17 +187,10 @@ fn a_message_that_crashes_each_consumer_becomes_a_dead_letter_alone() {
                 }
                 break;
             }
-            let dead: Vec<_> = dead_letters(&queue)
-                .await
-                .into_iter()
-                .map(|(text, _)| text)
-                .collect();
-            let expected = (expected_crashes, &all[bad..=bad], all.len() - 1);
-            assert_eq!(
-                (crashes, &dead[..], handled.len()),
-                expected,
-                "{subscription_type:?}, a limit of {limit}"
-            );
+
+            assert_eq!(crashes, case.crashes, "{case:?}");
+            assert_eq!(dead_messages(&queue).await, [bad], "{case:?}");
+            assert_eq!(handled.len(), all.len() - 1, "{case:?}");
         });
     }
 }
@@ -144,14 +203,17 @@ fn a_later_dead_letter_costs_as_much_as_an_early_one() {
             let builder = subscription(&queue, subscription_type)
                 .lease(3_600 * SECOND)
                 .poll_interval(3_600 * SECOND);
-            let (mut handler, mut costs) = (builder.open().await.unwrap(), Vec::new());
+            let mut handler = builder.open().await.unwrap();
+            let mut costs = Vec::new();
+
             for _ in 0..30 {
-                let (message, before) =
-                    (handler.receive().await.unwrap(), queue.requests().total());
+                let message = handler.receive().await.unwrap();
+                let before = queue.requests().total();
                 message.bury("bad");
                 handler.flush().await.unwrap();
                 costs.push(queue.requests().total() - before);
             }
+
             // Compare the minimums, since some counts include a member's read of the assignment.
             assert_eq!(
                 costs[1..6].iter().min(),
@@ -174,8 +236,10 @@ fn a_dead_letter_that_a_frozen_consumer_adds_late_is_not_added_again() {
                 .unwrap();
             expect(&mut frozen, "ann.1").await.bury("frozen");
             frozen.flush().await.unwrap();
+
             connection.freeze(Frozen::BeforeACommit);
             expect(&mut frozen, "bob.1").await.bury("frozen");
+
             // After an orderly hand-over, the next consumer knows of no crash.
             let mut between = subscription(&queue, subscription_type)
                 .open()
@@ -192,6 +256,7 @@ fn a_dead_letter_that_a_frozen_consumer_adds_late_is_not_added_again() {
             expect(&mut next, "eve.1").await.bury("next");
             next.flush().await.unwrap();
             let other = expect(&mut next, "joe.1").await;
+
             connection.freeze(Frozen::No);
             sleep(SECOND).await;
             // This commit passes the frozen consumer's commit.
@@ -199,13 +264,9 @@ fn a_dead_letter_that_a_frozen_consumer_adds_late_is_not_added_again() {
             next.flush().await.unwrap();
             twice.bury("next");
             next.close().await.unwrap();
-            let dead: Vec<_> = dead_letters(&queue)
-                .await
-                .into_iter()
-                .map(|(text, _)| text)
-                .collect();
+
             assert_eq!(
-                dead,
+                dead_messages(&queue).await,
                 ["ann.1", "eve.1", "bob.1", "joe.1"],
                 "{subscription_type:?}"
             );
@@ -259,12 +320,14 @@ fn a_batch_that_fails_comes_again_whole() {
                 );
                 batch
             };
+
             next(1_000, &all).await.nack();
             next(1_000, &all).await.nack_after(SECOND);
             let _timed_out = next(1_000, &all).await;
             drop(next(1_000, &all).await);
             next(300, &all[..300]).await.ack();
             next(1_000, &all[300..]).await.ack();
+
             assert_eq!(requests(&bucket, FETCH), 1);
             handler.close().await.unwrap();
             assert_eq!(queue.statistics("s").await.unwrap().backlog, 0);
@@ -274,10 +337,8 @@ fn a_batch_that_fails_comes_again_whole() {
 
 #[test]
 fn a_backoff_outlasts_orderly_restarts() {
-    let (finished, interrupted) = (
-        crate::CloseReason::default(),
-        crate::CloseReason::Interrupted,
-    );
+    let finished = crate::CloseReason::default();
+    let interrupted = crate::CloseReason::Interrupted;
     for (subscription_type, reason) in [
         (Failover, finished),
         (KeyShared, finished),
@@ -292,6 +353,7 @@ fn a_backoff_outlasts_orderly_restarts() {
             expect(&mut handler, "bob.1").await.nack_after(30 * SECOND);
             expect(&mut handler, "ann.1").await.nack();
             let since = Instant::now();
+
             for reads in [true, false, true] {
                 handler.close_with(reason).await.unwrap();
                 handler = builder.clone().open().await.unwrap();
@@ -300,17 +362,18 @@ fn a_backoff_outlasts_orderly_restarts() {
                     expect(&mut handler, "eve.1").await.ack();
                 }
             }
-            requests(&bucket, FETCH);
+
+            forget_requests(&bucket);
             for (wanted, redeliveries, due) in
                 [("bob.1", 1, 30), ("ann.1", 1, 60), ("ann.2", 0, 60)]
             {
                 let message = expect(&mut handler, wanted).await;
-                assert_eq!(message.redeliveries(), redeliveries);
+                assert_eq!(message.redeliveries(), redeliveries, "{wanted}");
                 // A due time is saved in whole seconds.
+                let waited = since.elapsed();
                 assert!(
-                    (due..=due + 1).contains(&since.elapsed().as_secs()),
-                    "{:?}",
-                    since.elapsed()
+                    (due..=due + 1).contains(&waited.as_secs()),
+                    "{wanted}: {waited:?}"
                 );
                 message.ack();
             }
@@ -324,15 +387,15 @@ fn an_inherited_backoff_does_not_overtake_an_earlier_message_of_its_key() {
     with_queue(0, async |queue, _| {
         send(&queue, &["ann.1", "ann.2"]).await;
         let mut first = subscription(&queue, Failover).open().await.unwrap();
-        let (earlier, later) = (
-            expect(&mut first, "ann.1").await,
-            expect(&mut first, "ann.2").await,
-        );
+        let earlier = expect(&mut first, "ann.1").await;
+        let later = expect(&mut first, "ann.2").await;
         earlier.nack_after(30 * SECOND);
         later.nack_after(5 * SECOND);
         first.close().await.unwrap();
+
         let others = numbered(20);
         send(&queue, &others).await;
+
         let mut busy = subscription(&queue, Failover).open().await.unwrap();
         for wanted in others.iter().map(String::as_str).chain(["ann.1", "ann.2"]) {
             expect(&mut busy, wanted).await.ack();
@@ -351,7 +414,9 @@ fn a_backoff_moves_with_its_slot_to_a_member_with_several_handlers() {
             .await
             .unwrap()
             .nack_after(30 * SECOND);
-        let (since, lake) = (Instant::now(), table(&bucket).await.1);
+
+        let since = Instant::now();
+        let lake = table(&bucket).await.1;
         let options = SubscriptionOptions {
             subscription_type: KeyShared,
             ..Default::default()
@@ -371,13 +436,13 @@ fn a_backoff_moves_with_its_slot_to_a_member_with_several_handlers() {
             }
             numbers
         };
+
         let closing = sleep(10 * SECOND)
             .then(|()| first.close())
             .map(Result::unwrap);
-        let (numbers, ()) = tokio::join!(
-            futures::future::join_all(receivers.into_iter().map(handle)),
-            closing
-        );
+        let handling = futures::future::join_all(receivers.into_iter().map(handle));
+        let (numbers, ()) = tokio::join!(handling, closing);
+
         let mut numbers = numbers.concat();
         numbers.sort_by_key(|number| number % 100);
         assert_eq!(

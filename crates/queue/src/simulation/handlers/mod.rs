@@ -80,20 +80,19 @@ async fn dead_letters(queue: &Queue) -> Vec<(String, DeadLetter)> {
 fn a_backoff_doubles_up_to_its_limit_and_holds_only_its_key() {
     for subscription_type in [Exclusive, KeyShared] {
         with_queue(0, async |queue, _| {
-            send(
-                &queue,
-                &["ann.1", "ann.2", "bob.1", "keyless", "also keyless"],
-            )
-            .await;
+            let messages = ["ann.1", "ann.2", "bob.1", "keyless", "also keyless"];
+            send(&queue, &messages).await;
             let builder = subscription(&queue, subscription_type)
                 .max_backoff(5 * SECOND)
                 .max_redeliveries(5);
             let mut handler = builder.open().await.unwrap();
+
             expect(&mut handler, "ann.1").await.nack();
             expect(&mut handler, "bob.1").await.ack();
             let keyless = expect(&mut handler, "keyless").await;
             keyless.nack_after(500 * SECOND);
             expect(&mut handler, "also keyless").await.ack();
+
             let mut waits = Vec::new();
             for _ in 0..5 {
                 let since = Instant::now();
@@ -101,14 +100,17 @@ fn a_backoff_doubles_up_to_its_limit_and_holds_only_its_key() {
                 waits.push(since.elapsed().as_secs_f64().round());
             }
             assert_eq!(waits, [1.0, 2.0, 4.0, 5.0, 5.0]);
+
             // After its last attempt, the message holds up nothing.
             let since = Instant::now();
             assert_eq!(expect(&mut handler, "ann.2").await.redeliveries(), 0);
             assert!(since.elapsed() < SECOND);
+
             let [(message, dead)] = &dead_letters(&queue).await[..] else {
                 panic!("not one dead letter")
             };
-            assert_eq!((message.as_str(), dead.deliveries), ("ann.1", 6));
+            assert_eq!(message.as_str(), "ann.1");
+            assert_eq!(dead.deliveries, 6);
         });
     }
 }
@@ -122,25 +124,26 @@ fn a_delay_holds_its_key_and_a_plain_refusal_does_not() {
             .open()
             .await
             .unwrap();
+
         expect(&mut handler, "ann.1").await.nack();
         expect(&mut handler, "ann.2").await.nack_after(30 * SECOND);
         let since = Instant::now();
         expect(&mut handler, "ann.2").await.ack();
         assert_eq!(since.elapsed().as_secs(), 30);
+
         expect(&mut handler, "ann.3")
             .await
             .nack_after(Duration::MAX);
         expect(&mut handler, "ann.1").await.ack();
         handler.close().await.unwrap();
+
         let mut next = subscription(&queue, Exclusive).open().await.unwrap();
         assert!(next.receive_timeout(10 * SECOND).await.unwrap().is_none());
+
         // A crash ends the delay.
         drop(next);
-        expect(
-            &mut subscription(&queue, Exclusive).open().await.unwrap(),
-            "ann.3",
-        )
-        .await;
+        let mut after_crash = subscription(&queue, Exclusive).open().await.unwrap();
+        expect(&mut after_crash, "ann.3").await;
     });
 }
 
@@ -158,10 +161,13 @@ fn batches_that_waited_for_a_refused_one_stay_batches() {
             .open()
             .await
             .unwrap();
+
         handler.receive_batch(1_000).await.unwrap().nack();
+
         for redeliveries in [1, 0, 0] {
             let batch = handler.receive_batch(1_000).await.unwrap();
-            assert_eq!((batch.len(), batch.redeliveries()), (100, redeliveries));
+            assert_eq!(batch.len(), 100);
+            assert_eq!(batch.redeliveries(), redeliveries);
             batch.ack();
         }
     });
@@ -172,11 +178,9 @@ fn bursts_of_a_held_key_do_not_keep_their_data_files() {
     with_queue(0, async |queue, _| {
         let burst = |file: usize| (file * 40..file * 40 + 40).map(|number| format!("ann.{number}"));
         for file in 0..3 {
-            send(
-                &queue,
-                &Vec::from_iter(burst(file).chain([format!("bob.{file}")])),
-            )
-            .await;
+            let mut messages = Vec::from_iter(burst(file));
+            messages.push(format!("bob.{file}"));
+            send(&queue, &messages).await;
         }
         // The limit allows one file at a time.
         let mut handler = subscription(&queue, KeyShared)
@@ -184,14 +188,15 @@ fn bursts_of_a_held_key_do_not_keep_their_data_files() {
             .open()
             .await
             .unwrap();
+
         expect(&mut handler, "ann.0").await.nack_after(20 * SECOND);
-        for wanted in ["bob.0", "bob.1", "bob.2"]
-            .map(String::from)
-            .into_iter()
-            .chain((0..3).flat_map(burst))
-        {
+        for wanted in ["bob.0", "bob.1", "bob.2"] {
+            expect(&mut handler, wanted).await.ack();
+        }
+        for wanted in (0..3).flat_map(burst) {
             expect(&mut handler, &wanted).await.ack();
         }
+
         handler.close().await.unwrap();
         assert_eq!(queue.statistics("s").await.unwrap().backlog, 0);
     });
@@ -206,14 +211,17 @@ fn a_buried_message_is_a_dead_letter_without_another_call() {
                 .open()
                 .await
                 .unwrap();
+
             expect(&mut handler, "ann.1")
                 .await
                 .nack_after(Duration::ZERO);
             let first = expect(&mut handler, "ann.1").await;
             assert_eq!(first.dead_letter(), None);
+
             first.bury("no such account");
             first.nack();
             sleep(SECOND).await;
+
             let dead = DeadLetter {
                 subscription: "s".to_owned(),
                 position: first.position(),
@@ -227,6 +235,7 @@ fn a_buried_message_is_a_dead_letter_without_another_call() {
                 .bury(&"€".repeat(10_000));
             handler.flush().await.unwrap();
             assert_eq!(queue.statistics("s").await.unwrap().backlog, 3);
+
             for wanted in ["ann.3", "ann.4", "ann.5"] {
                 expect(&mut handler, wanted).await.bury(wanted);
             }
@@ -265,7 +274,7 @@ fn with_a_backoff_a_key_waits_until_its_buried_message_is_a_dead_letter() {
 #[ignore = "slow"]
 fn a_crash_at_any_request_of_a_burial_leaves_one_dead_letter() {
     for subscription_type in [Exclusive, KeyShared] {
-        let mut is_over = false;
+        let mut has_flushed = false;
         // Each request takes a millisecond.
         for crash_ms in 0.. {
             with_queue(0, async |queue, bucket| {
@@ -275,26 +284,29 @@ fn a_crash_at_any_request_of_a_burial_leaves_one_dead_letter() {
                     .open()
                     .await
                     .unwrap();
+
                 let message = expect(&mut first, "ann.1").await;
                 message.bury("bad");
-                is_over = timeout(Duration::from_millis(crash_ms), first.flush())
+                has_flushed = timeout(Duration::from_millis(crash_ms), first.flush())
                     .await
                     .is_ok();
                 connection.freeze(Frozen::Now);
                 drop(first);
+
                 let mut next = subscription(&queue, subscription_type)
                     .open()
                     .await
                     .unwrap();
                 if let Some(again) = next.receive_timeout(10 * SECOND).await.unwrap() {
-                    assert!(!is_over, "it came again after the flush");
+                    assert!(!has_flushed, "it came again after the flush");
                     again.bury("bad");
                 }
                 next.close().await.unwrap();
+
                 assert_eq!(dead_letters(&queue).await.len(), 1, "after {crash_ms} ms");
                 assert_eq!(queue.statistics("s").await.unwrap().backlog, 0);
             });
-            if is_over {
+            if has_flushed {
                 break;
             }
         }
@@ -310,17 +322,17 @@ fn a_message_that_two_handlers_bury_is_one_dead_letter() {
             .open()
             .await
             .unwrap();
+
         for delivery in [
             expect(&mut handler, "slow").await,
             expect(&mut handler, "slow").await,
         ] {
             delivery.bury("too slow");
         }
+
         assert!(handler.receive_timeout(5 * SECOND).await.unwrap().is_none());
-        assert_eq!(
-            (dead_letters(&queue).await.len(), handler.metrics().buried),
-            (1, 1)
-        );
+        assert_eq!(dead_letters(&queue).await.len(), 1);
+        assert_eq!(handler.metrics().buried, 1);
     });
 }
 
@@ -329,6 +341,7 @@ fn a_message_that_is_buried_again_after_a_seek_or_a_deletion_is_another_dead_let
     for subscription_type in [Exclusive, KeyShared] {
         with_queue(0, async |queue, _| {
             send(&queue, &["ann.1"]).await;
+
             let reasons = ["first", "after a seek", "after another", "after a deletion"];
             for reason in reasons {
                 // The count outlives a consumer.
@@ -339,6 +352,7 @@ fn a_message_that_is_buried_again_after_a_seek_or_a_deletion_is_another_dead_let
                     .close()
                     .await
                     .unwrap();
+
                 let mut handler = subscription(&queue, subscription_type)
                     .open()
                     .await
@@ -352,6 +366,7 @@ fn a_message_that_is_buried_again_after_a_seek_or_a_deletion_is_another_dead_let
                     queue.seek_position("s", message.position()).await.unwrap();
                 }
             }
+
             let found: Vec<_> = dead_letters(&queue)
                 .await
                 .into_iter()
@@ -398,16 +413,16 @@ fn a_seek_to_a_position_delivers_that_message_next() {
                 file,
                 message,
             };
+
             for (to, rest) in [
                 (at(1, 0, 2), &["ann.2", "eve.1"][..]),
                 (at(1, 0, 4), &[]),
                 (at(1, 1, 0), &[]),
             ] {
                 assert_eq!(queue.seek_position("s", to).await.unwrap(), to);
-                assert_eq!(
-                    queue.statistics("s").await.unwrap().backlog,
-                    rest.len() as u64
-                );
+                let backlog = queue.statistics("s").await.unwrap().backlog;
+                assert_eq!(backlog, rest.len() as u64, "{to:?}");
+
                 let mut handler = queue.subscription("s").open().await.unwrap();
                 for wanted in rest {
                     expect(&mut handler, wanted).await.ack();
@@ -415,6 +430,7 @@ fn a_seek_to_a_position_delivers_that_message_next() {
                 assert!(handler.receive_timeout(5 * SECOND).await.unwrap().is_none());
                 handler.close().await.unwrap();
             }
+
             for to in [
                 at(1, 0, 5),
                 at(1, 1, 1),
@@ -423,11 +439,8 @@ fn a_seek_to_a_position_delivers_that_message_next() {
                 at(1, u32::MAX, 0),
                 at(u64::MAX, 0, 0),
             ] {
-                assert_eq!(
-                    queue.seek_position("s", to).await.unwrap_err().kind(),
-                    ErrorKind::Invalid,
-                    "{to:?}"
-                );
+                let error = queue.seek_position("s", to).await.unwrap_err();
+                assert_eq!(error.kind(), ErrorKind::Invalid, "{to:?}");
             }
         });
     }
@@ -444,21 +457,17 @@ fn counting_the_backlog_of_a_snapshot_fetches_only_the_files_that_were_begun() {
             .open()
             .await
             .unwrap();
+
         for left in (11..16).rev() {
             handler.receive().await.unwrap().ack();
             handler.flush().await.unwrap();
             sleep(SECOND).await;
+
             bucket.lock().requests.clear();
             assert_eq!(handler.statistics().await.unwrap().backlog, left);
-            assert!(
-                bucket
-                    .lock()
-                    .requests
-                    .iter()
-                    .filter(|line| line.contains("/part-"))
-                    .count()
-                    <= 3
-            );
+            let is_fetch = |request: &&String| request.contains("/part-");
+            let fetches = bucket.lock().requests.iter().filter(is_fetch).count();
+            assert!(fetches <= 3, "{fetches} fetches for a backlog of {left}");
         }
     });
 }

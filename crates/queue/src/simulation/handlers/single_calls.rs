@@ -30,12 +30,12 @@ fn an_acknowledgement_wakes_a_consumer_that_waits_for_it() {
             .max_redeliveries(1)
             .nack_delay(Duration::ZERO);
         let mut handler = builder.open().await.unwrap();
-        let (dropped, slow) = (
-            expect(&mut handler, "dropped").await,
-            expect(&mut handler, "slow").await,
-        );
+        let dropped = expect(&mut handler, "dropped").await;
+        let slow = expect(&mut handler, "slow").await;
+
         drop(dropped);
         let acknowledged = tokio::spawn(ack_soon(slow));
+
         // A last attempt is made alone.
         expect(&mut handler, "dropped").await.ack();
         assert_eq!(Instant::now(), acknowledged.await.unwrap());
@@ -47,12 +47,13 @@ fn single_calls_and_batches_of_a_consumer_follow_one_another() {
     with_queue(0, async |queue, _| {
         send(&queue, &["ann.0", "bob.1", "2", "3", "4"]).await;
         let mut consumer = queue.consumer().open().await.unwrap();
+
         assert_eq!(text(&consumer.receive().await.unwrap()), "ann.0");
         let second = consumer.receive().await.unwrap();
-        assert_eq!(
-            (text(&second), second.key(), second.position().message),
-            ("bob.1", Some("bob"), 1)
-        );
+        assert_eq!(text(&second), "bob.1");
+        assert_eq!(second.key(), Some("bob"));
+        assert_eq!(second.position().message, 1);
+
         assert!(
             consumer
                 .receive_batch(2)
@@ -61,15 +62,16 @@ fn single_calls_and_batches_of_a_consumer_follow_one_another() {
                 .data()
                 .eq([b"2", b"3"])
         );
+
         let last = consumer
             .receive_timeout(Duration::ZERO)
             .await
             .unwrap()
             .unwrap();
-        assert_eq!(
-            (text(&last), last.key(), last.position().message),
-            ("4", None, 4)
-        );
+        assert_eq!(text(&last), "4");
+        assert_eq!(last.key(), None);
+        assert_eq!(last.position().message, 4);
+
         assert!(consumer.receive_timeout(SECOND).await.unwrap().is_none());
         assert_eq!(consumer.metrics().delivered, 5);
     });

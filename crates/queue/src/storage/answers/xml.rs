@@ -46,10 +46,9 @@ mod tests {
         let body = "<Error xmlns='x'><Code><![CDATA[No]]></Code>\
             <Message>&#39;a&#39; &amp; b</Message></Error>";
         let error = ErrorBody::of(body);
-        assert_eq!(
-            (error.code.as_deref(), error.message.as_deref()),
-            (Some("No"), Some("'a' & b"))
-        );
+
+        assert_eq!(error.code.as_deref(), Some("No"));
+        assert_eq!(error.message.as_deref(), Some("'a' & b"));
     }
 
     #[test]

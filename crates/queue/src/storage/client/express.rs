@@ -303,15 +303,10 @@ mod tests {
             let request = http::Request::get("http://127.0.0.1:1/")
                 .body(HttpRequestBody::empty())
                 .unwrap();
-            client
-                .execute(request)
-                .await
-                .unwrap()
-                .into_body()
-                .bytes()
-                .await
-                .unwrap()
+            let response = client.execute(request).await.unwrap();
+            response.into_body().bytes().await.unwrap()
         };
+
         let zero = Duration::ZERO;
         for (pause, session, waited) in [
             (zero, "1", CREATION),
@@ -321,11 +316,10 @@ mod tests {
         ] {
             sleep(pause).await;
             let began = BootInstant::now();
-            assert_eq!(
-                futures::future::join_all((0..4).map(get)).await,
-                [session; 4]
-            );
-            assert_eq!(began.elapsed(), waited);
+            let sessions = futures::future::join_all((0..4).map(get)).await;
+
+            assert_eq!(sessions, [session; 4], "after {pause:?}");
+            assert_eq!(began.elapsed(), waited, "after {pause:?}");
         }
     }
 }

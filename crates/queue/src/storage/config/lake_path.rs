@@ -158,15 +158,12 @@ mod tests {
     #[test]
     fn lake_paths_name_a_bucket_or_not() {
         let path: LakePath = "s3://bucket/a/b/".parse().unwrap();
-        assert_eq!(
-            (path.bucket.as_deref(), path.prefix.to_string().as_str()),
-            (Some("bucket"), "a/b")
-        );
+        assert_eq!(path.bucket.as_deref(), Some("bucket"));
+        assert_eq!(path.prefix.to_string().as_str(), "a/b");
+
         let path: LakePath = "a/b".parse().unwrap();
-        assert_eq!(
-            (path.bucket, path.prefix.directory().as_str()),
-            (None, "a/b/")
-        );
+        assert_eq!(path.bucket, None);
+        assert_eq!(path.prefix.directory().as_str(), "a/b/");
     }
 
     #[test]

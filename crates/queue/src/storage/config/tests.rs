@@ -14,9 +14,12 @@ fn minio(name: &str) -> Option<String> {
 #[test]
 fn minio_is_read_from_its_variables() {
     let config = Config::resolve(Backend::Minio, &Overrides::default(), minio).unwrap();
+
     assert_eq!(config.describe(), "bucket `queue` at http://127.0.0.1:9000");
     assert_eq!(config.region, "us-east-1");
-    assert!(config.unsigned_payload() && config.plain_http() && config.path_style());
+    assert!(config.unsigned_payload());
+    assert!(config.plain_http());
+    assert!(config.path_style());
     assert!(!format!("{config:?}").contains("very-secret"));
 }
 
@@ -66,8 +69,10 @@ fn half_a_key_is_refused() {
 fn without_keys_s3_uses_the_default_chain() {
     let environment = |name: &str| (name == "AWS_S3_BUCKET").then(|| "queue".to_owned());
     let config = Config::resolve(Backend::S3, &Overrides::default(), environment).unwrap();
+
     assert_eq!(config.credentials, Credentials::Chain);
-    assert!(config.endpoint.is_none() && config.unsigned_payload());
+    assert!(config.endpoint.is_none());
+    assert!(config.unsigned_payload());
 }
 
 #[test]
@@ -126,6 +131,7 @@ fn certificates_are_for_https_and_authorities_have_to_be_some() {
         Config::resolve(Backend::Minio, &overrides, minio)
     };
     let nothing = || Trust::Also((*b"no certificate").into());
+
     assert!(matches!(
         resolve("http://h", Trust::Anyone),
         Err(ConfigError::NoCertificates(_))
@@ -138,6 +144,7 @@ fn certificates_are_for_https_and_authorities_have_to_be_some() {
         resolve("https://h", nothing()),
         Err(ConfigError::Authorities(_))
     ));
+
     let insecure = resolve("https://h", Trust::Anyone).unwrap();
     assert_eq!(
         insecure.describe(),
@@ -160,6 +167,7 @@ fn aws_variables_come_before_the_profile() {
                     [profile other]\nendpoint_url = http://profile\nservices = own\n\
                     [services own]\ns3 =\n  endpoint_url = http://service\n";
     std::fs::write(&file, profiles).unwrap();
+
     let mut variables = vec![("AWS_S3_BUCKET", "queue")];
     for (added, host, region) in [
         (
@@ -189,17 +197,14 @@ fn aws_variables_come_before_the_profile() {
         let get = |name: &str| {
             variables
                 .iter()
-                .find(|set| set.0 == name)
-                .map(|set| set.1.to_owned())
+                .find(|(variable, _)| *variable == name)
+                .map(|&(_, value)| value.to_owned())
         };
         let config = Config::resolve(Backend::S3, &Overrides::default(), get).unwrap();
-        assert_eq!(
-            (
-                config.endpoint.as_ref().and_then(Url::host_str),
-                &*config.region
-            ),
-            (host, region)
-        );
+
+        let found_host = config.endpoint.as_ref().and_then(Url::host_str);
+        assert_eq!(found_host, host, "with {added:?}");
+        assert_eq!(config.region, region, "with {added:?}");
     }
 }
 
@@ -264,6 +269,7 @@ fn a_directory_bucket_is_at_the_host_and_in_the_region_of_its_zone() {
             "{settings}"
         );
     }
+
     for (zone, region) in [
         ("use1-az4", "us-east-1"),
         ("apne1-az4", "ap-northeast-1"),
@@ -273,15 +279,13 @@ fn a_directory_bucket_is_at_the_host_and_in_the_region_of_its_zone() {
         ("xyz1-az1", "as-given-1"),
     ] {
         let found = address(&format!("a--{zone}--x-s3"), "AWS_REGION=as-given-1").unwrap();
-        assert!(
-            found.ends_with(&format!(
-                "s3express-{zone}.{region}.amazonaws.com/ {region}"
-            )),
-            "{found}"
-        );
+        let ending = format!("s3express-{zone}.{region}.amazonaws.com/ {region}");
+        assert!(found.ends_with(&ending), "{found}");
     }
+
     let error = address(bucket, "endpoint=https://s3.us-west-2.amazonaws.com").unwrap_err();
     assert!(error.to_string().contains("zone, usw2-az1"), "{error}");
+
     assert_eq!(
         address(bucket, "endpoint=https://own").unwrap(),
         format!("own/{bucket} us-east-1")
@@ -342,6 +346,7 @@ fn partitions_fips_and_dual_stack_have_hosts_of_their_own() {
     ] {
         assert_eq!(address("queue", settings).unwrap(), expected, "{settings}");
     }
+
     let error = address("queue", "region=cn-north-1 AWS_USE_FIPS_ENDPOINT=true").unwrap_err();
     assert!(
         error.to_string().contains("does not support FIPS"),

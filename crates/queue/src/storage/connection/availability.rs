@@ -449,6 +449,7 @@ mod tests {
         let mut state = State::default();
         state.begin_request(0);
         state.begin_request(5 * SECOND);
+
         state.answered(6 * SECOND);
         state.end_request(6 * SECOND);
         assert_eq!(
@@ -461,6 +462,7 @@ mod tests {
             seconds(8),
             "the one that is going on counts"
         );
+
         state.answered(8 * SECOND + SECOND / 2);
         let stalls = state.stalls(seconds(4), 9 * SECOND);
         assert_eq!(
@@ -482,7 +484,9 @@ mod tests {
             state.answered(second * SECOND + SECOND / 2);
             state.end_request(second * SECOND + SECOND / 2);
         }
-        assert!(state.ended.is_empty() && state.unanswered(2_000 * SECOND).is_zero());
+
+        assert!(state.ended.is_empty());
+        assert!(state.unanswered(2_000 * SECOND).is_zero());
     }
 
     #[test]

@@ -203,6 +203,7 @@ mod tests {
     #[test]
     fn refusals_are_answers_and_none_at_all_is_a_failure() {
         let state = ConnectionState::default();
+
         for status in [Some(200), Some(412), Some(404), Some(503), None] {
             let outcome = Outcome {
                 status,
@@ -218,8 +219,10 @@ mod tests {
                 },
             );
         }
+
         let requests = state.requests.lock().all.clone();
-        assert_eq!((requests.total(), requests.rows[0].failed), (5, 2));
+        assert_eq!(requests.total(), 5);
+        assert_eq!(requests.rows[0].failed, 2);
         assert_eq!(requests.attempts(Purpose::CommitPut), 5);
         assert_eq!(requests.rows[0].bytes_sent, 50);
     }

@@ -139,66 +139,27 @@ mod tests {
     #[test]
     fn attempts_are_sorted_by_what_they_are_for() {
         let entry = "/bucket/q/_delta_log/00000000000000000007.json";
+        let data = "/bucket/q/part-1.parquet";
+        let checkpoint = "/bucket/q/_delta_log/00000000000000000007.checkpoint.parquet";
+        let last_checkpoint = "/bucket/q/_delta_log/_last_checkpoint";
+        let list = Some("list-type=2&prefix=q");
+        let upload_part = Some("partNumber=1&uploadId=x");
+
         for (method, path, query, status, purpose) in [
-            (
-                "PUT",
-                "/bucket/q/part-1.parquet",
-                None,
-                Some(200),
-                Purpose::DataPut,
-            ),
-            ("PUT", entry, None, Some(412), Purpose::CommitPut),
-            ("GET", entry, None, Some(200), Purpose::CommitGetHit),
-            ("GET", entry, None, Some(404), Purpose::CommitGetMiss),
-            (
-                "GET",
-                "/bucket/q/part-1.parquet",
-                None,
-                Some(200),
-                Purpose::DataGet,
-            ),
-            (
-                "GET",
-                "/bucket",
-                Some("list-type=2&prefix=q"),
-                Some(200),
-                Purpose::List,
-            ),
-            (
-                "GET",
-                "/bucket/q/_delta_log/_last_checkpoint",
-                None,
-                Some(404),
-                Purpose::Checkpoint,
-            ),
-            (
-                "PUT",
-                "/bucket/q/_delta_log/00000000000000000007.checkpoint.parquet",
-                None,
-                Some(200),
-                Purpose::Checkpoint,
-            ),
-            (
-                "POST",
-                "/bucket",
-                Some("delete"),
-                Some(200),
-                Purpose::Delete,
-            ),
-            ("HEAD", "/bucket", None, Some(200), Purpose::Other),
-            (
-                "PUT",
-                "/bucket/q/part",
-                Some("partNumber=1&uploadId=x"),
-                Some(200),
-                Purpose::Other,
-            ),
+            ("PUT", data, None, 200, Purpose::DataPut),
+            ("PUT", entry, None, 412, Purpose::CommitPut),
+            ("GET", entry, None, 200, Purpose::CommitGetHit),
+            ("GET", entry, None, 404, Purpose::CommitGetMiss),
+            ("GET", data, None, 200, Purpose::DataGet),
+            ("GET", "/bucket", list, 200, Purpose::List),
+            ("GET", last_checkpoint, None, 404, Purpose::Checkpoint),
+            ("PUT", checkpoint, None, 200, Purpose::Checkpoint),
+            ("POST", "/bucket", Some("delete"), 200, Purpose::Delete),
+            ("HEAD", "/bucket", None, 200, Purpose::Other),
+            ("PUT", "/bucket/q/part", upload_part, 200, Purpose::Other),
         ] {
-            assert_eq!(
-                Purpose::of(method, path, query, status),
-                purpose,
-                "{method} {path}"
-            );
+            let found = Purpose::of(method, path, query, Some(status));
+            assert_eq!(found, purpose, "{method} {path}");
         }
     }
 }

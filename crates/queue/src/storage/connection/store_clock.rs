@@ -155,6 +155,7 @@ mod tests {
     fn asking_across_the_turn_of_a_second_finds_the_offset_closely() {
         let mut bounds = OffsetBounds::default();
         assert_eq!(bounds.estimate(), None);
+
         for question in 0..150 {
             ask(
                 &mut bounds,
@@ -163,11 +164,10 @@ mod tests {
                 500,
             );
         }
+
         let clock = bounds.estimate().unwrap();
-        assert!(
-            clock.uncertainty_us < 6_000 && (clock.offset_us - 250_000).abs() < 6_000,
-            "{clock:?}"
-        );
+        assert!(clock.uncertainty_us < 6_000, "{clock:?}");
+        assert!((clock.offset_us - 250_000).abs() < 6_000, "{clock:?}");
     }
 
     #[test]
@@ -193,11 +193,10 @@ mod tests {
                 asked_us + 1_000,
             );
         }
-        let StoreClock {
-            offset_us,
-            uncertainty_us,
-            stepped,
-        } = bounds.estimate().unwrap();
-        assert!(!stepped && offset_us.abs() <= uncertainty_us && uncertainty_us < 20_000);
+
+        let clock = bounds.estimate().unwrap();
+        assert!(!clock.stepped, "{clock:?}");
+        assert!(clock.offset_us.abs() <= clock.uncertainty_us, "{clock:?}");
+        assert!(clock.uncertainty_us < 20_000, "{clock:?}");
     }
 }

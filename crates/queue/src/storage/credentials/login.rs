@@ -197,6 +197,7 @@ mod tests {
             fs::write(cache.path().join(session), token.to_string()).unwrap();
         };
         let login = Login::in_cache(cache.path().into(), "own");
+
         save("other", 2020);
         save("own", 2020);
         let _frozen = login.wait_for_turn().await.unwrap();
@@ -205,7 +206,8 @@ mod tests {
 
         save("own", 2999);
         let began = Instant::now();
-        assert!(login.wait_for_turn().await.is_none() && waiting.await.is_none());
+        assert!(login.wait_for_turn().await.is_none());
+        assert!(waiting.await.is_none());
         assert!(began.elapsed() < LONGEST_TURN / 2);
     }
 }

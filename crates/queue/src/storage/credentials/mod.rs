@@ -491,22 +491,20 @@ mod tests {
 
     #[s3mq_testkit::test]
     async fn a_login_waits_outside_the_timeout_and_ends_its_renewal_after_it() {
-        let (cache, timeout) = (tempfile::tempdir().unwrap(), Duration::from_secs(5));
+        let cache = tempfile::tempdir().unwrap();
+        let timeout = Duration::from_secs(5);
         let (mut keys, give) = aged(0).await;
         let login = Login::in_cache(cache.path().into(), "session");
         let _frozen = login.wait_for_turn().await.unwrap();
         let source = Arc::get_mut(&mut keys.source).unwrap();
-        (source.login, source.timeout) = (Some(login), timeout);
+        source.login = Some(login);
+        source.timeout = timeout;
 
         let began = tokio::time::Instant::now();
-        assert!(
-            keys.current()
-                .await
-                .unwrap_err()
-                .to_string()
-                .contains("did not answer in 5s")
-        );
+        let error = keys.current().await.unwrap_err().to_string();
+        assert!(error.contains("did not answer in 5s"), "{error}");
         assert!(began.elapsed() >= login::LONGEST_TURN + timeout);
+
         // The renewal that was given up is still there to take the first answer.
         give.send(Some("late")).unwrap();
         give.send(Some("new")).unwrap();
@@ -534,7 +532,8 @@ mod tests {
     /// A panic would print the whole value.
     #[s3mq_testkit::test]
     async fn neither_a_secret_nor_a_token_is_shown() {
-        let (secret, token) = ("a-very-secret-key", "a-very-secret-token");
+        let secret = "a-very-secret-key";
+        let token = "a-very-secret-token";
         let config = Config::of_server("http://127.0.0.1:1", "s3mq", "key", secret).unwrap();
         let store = Store::connect(config.clone()).await.unwrap();
         let given = aws_credential_types::Credentials::new(
@@ -546,6 +545,7 @@ mod tests {
         );
         let keys = keys_of(given).await;
         let credential = keys.get_credential().await.unwrap();
+
         assert_eq!(credential.token.as_deref(), Some(token));
         for shown in [
             format!("{config:?}"),
@@ -553,7 +553,8 @@ mod tests {
             format!("{keys:?}"),
             format!("{credential:?}"),
         ] {
-            assert!(!shown.contains(secret) && !shown.contains(token), "{shown}");
+            assert!(!shown.contains(secret), "{shown}");
+            assert!(!shown.contains(token), "{shown}");
         }
     }
 }

@@ -157,11 +157,14 @@ mod tests {
     async fn the_limit_shrinks_to_what_the_store_takes_and_grows_back() {
         let throttle = Throttle::new(64);
         assert_eq!(send(&throttle, usize::MAX).await, (64, 0));
+
         let (most, throttled) = send(&throttle, 15).await;
         assert!(
-            (15..=18).contains(&most) && throttled < 500,
+            (15..=18).contains(&most),
             "{most} in flight, {throttled} throttled"
         );
+        assert!(throttled < 500, "{most} in flight, {throttled} throttled");
+
         assert_eq!(send(&throttle, usize::MAX).await, (64, 0));
     }
 }

@@ -50,12 +50,10 @@ async fn a_key_that_may_not_be_deleted_is_not_asked_for_again_and_one_that_is_re
     let (store, given) = answering(vec![("200 OK", DENIED)]).await;
     let error = delete(store).await.unwrap_err();
     let failed = RequestFailed::among_causes(&error).unwrap();
-    assert_eq!(
-        (failed.attempts, given.load(Ordering::Relaxed)),
-        (1, 1),
-        "{error}"
-    );
+    assert_eq!(failed.attempts, 1, "{error}");
+    assert_eq!(given.load(Ordering::Relaxed), 1, "{error}");
     assert_eq!(failed.outcome.code.as_deref(), Some("AccessDenied"));
+
     let (store, given) = answering(vec![
         ("200 OK", SLOW),
         ("200 OK", SLOW),
@@ -114,8 +112,10 @@ async fn a_code_that_means_not_now_is_retried_whatever_its_status() {
         ]
     };
     let key = Path::from("a");
+
     for method in ["GET", "PUT", "LIST", "DELETE"] {
         let (store, given) = answering(answers()).await;
+
         let error = match method {
             "GET" => store.objects().get(&key).await.map(drop).unwrap_err(),
             "PUT" => store
@@ -133,6 +133,7 @@ async fn a_code_that_means_not_now_is_retried_whatever_its_status() {
                 .unwrap_err(),
             _ => delete(store).await.map(drop).unwrap_err(),
         };
+
         assert_eq!(given.load(Ordering::Relaxed), 4, "{method}: {error}");
     }
 }
@@ -146,23 +147,18 @@ async fn a_request_that_failed_for_good_tells_its_attempts() {
         ("403 No", "<Error><Code>AccessDenied</Code></Error>"),
     ])
     .await;
+
     let error = object_store::ObjectStoreExt::get(store.objects(), &Path::from("a"))
         .await
         .unwrap_err();
+
     let failed = RequestFailed::among_causes(&error).unwrap();
     assert!(matches!(error, Error::PermissionDenied { .. }), "{error}");
-    assert_eq!(
-        (
-            failed.attempts,
-            given.load(Ordering::Relaxed),
-            failed.is_retryable
-        ),
-        (3, 3, false)
-    );
-    assert_eq!(
-        (failed.outcome.status, failed.outcome.code.as_deref()),
-        (Some(403), Some("AccessDenied"))
-    );
+    assert_eq!(failed.attempts, 3);
+    assert_eq!(given.load(Ordering::Relaxed), 3);
+    assert!(!failed.is_retryable);
+    assert_eq!(failed.outcome.status, Some(403));
+    assert_eq!(failed.outcome.code.as_deref(), Some("AccessDenied"));
     assert!(error.to_string().contains("GET a, 3 attempts"), "{error}");
 }
 
@@ -182,6 +178,7 @@ async fn a_404_without_the_stores_code_needs_another_request() {
         head: true,
         ..GetOptions::default()
     };
+
     // The answers, all of which are needed, and whether the object is found.
     for (options, answers, is_found) in [
         (get(), vec![NO_SUCH_KEY], false),
@@ -197,15 +194,14 @@ async fn a_404_without_the_stores_code_needs_another_request() {
         (head(), vec![("404 Not Found", ""), ("200 OK", "x")], true),
     ] {
         let (store, given) = answering(answers.clone()).await;
+
         let found = match store.objects().get_opts(&Path::from("a"), options).await {
             Err(Error::NotFound { .. }) => false,
             found => found.map(|_| true).unwrap(),
         };
-        assert_eq!(
-            (found, given.load(Ordering::Relaxed)),
-            (is_found, answers.len()),
-            "{answers:?}"
-        );
+
+        assert_eq!(found, is_found, "{answers:?}");
+        assert_eq!(given.load(Ordering::Relaxed), answers.len(), "{answers:?}");
     }
 }
 
@@ -217,14 +213,13 @@ async fn a_gateways_404_is_retried_but_not_for_long_at_the_start() {
         .get_opts(&Path::from("a"), GetOptions::default())
         .await
         .unwrap_err();
-    assert!(
-        matches!(error, Error::Generic { .. }) && error.to_string().contains("gateway"),
-        "{error}"
-    );
+    assert!(matches!(error, Error::Generic { .. }), "{error}");
+    assert!(error.to_string().contains("gateway"), "{error}");
     assert!(
         !RequestFailed::among_causes(&error).unwrap().is_retryable,
         "it waited for no timeout: {error}"
     );
+
     let (store, given) = answering(vec![
         GATEWAY,
         ("200 OK", DELETED),

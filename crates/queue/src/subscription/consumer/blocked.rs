@@ -127,20 +127,25 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_blocker_is_reported_once_when_it_has_lasted() {
-        let (mut blocked, full) = (BlockTimer::default(), Some(BlockReason::InFlight));
-        for (has_read, expected) in [
-            (false, None),
-            (true, None),
-            (false, full),
-            (false, None),
-            (true, None),
-            (false, full),
-        ] {
-            if has_read {
-                blocked.note_read();
-            }
-            assert_eq!(blocked.note(full), expected);
-            tokio::time::advance(WARN_AFTER).await;
-        }
+        let mut timer = BlockTimer::default();
+        let window_full = Some(BlockReason::InFlight);
+        assert_eq!(timer.note(window_full), None, "it has just begun");
+
+        tokio::time::advance(WARN_AFTER).await;
+        timer.note_read();
+        assert_eq!(timer.note(window_full), None, "a read restarts the timer");
+
+        tokio::time::advance(WARN_AFTER).await;
+        assert_eq!(timer.note(window_full), window_full, "it has lasted");
+
+        tokio::time::advance(WARN_AFTER).await;
+        assert_eq!(timer.note(window_full), None, "it was reported already");
+
+        tokio::time::advance(WARN_AFTER).await;
+        timer.note_read();
+        assert_eq!(timer.note(window_full), None, "it begins anew after a read");
+
+        tokio::time::advance(WARN_AFTER).await;
+        assert_eq!(timer.note(window_full), window_full, "it has lasted again");
     }
 }

@@ -229,7 +229,9 @@ mod tests {
             let _wait = TimedWait::new(&progress, reason);
             tokio::time::advance(Duration::from_secs(seconds)).await;
         }
+
         let AgeAndIdle(age_ms, idle_ms) = progress.lock().age_and_idle();
-        assert_eq!((age_ms, idle_ms), (3_000, 1_000));
+        assert_eq!(age_ms, 3_000);
+        assert_eq!(idle_ms, 1_000);
     }
 }

@@ -511,21 +511,21 @@ mod tests {
         cursor.received(offsets(position(5, 0, 0), 10));
         cursor.ack(offsets(position(5, 0, 0), 10));
         assert_eq!(cursor.mark_delete(), position(5, 0, 10));
+
         // Version 6 has no messages.
         cursor.received(offsets(position(7, 0, 0), 4));
         assert_eq!(cursor.mark_delete(), position(7, 0, 0));
+
         cursor.lost(position(7, 0, 4).rest_of_file());
         cursor.ack(offsets(position(7, 0, 1), 3));
         cursor.received(offsets(position(7, 1, 0), 2));
-        assert_eq!(
-            (cursor.mark_delete(), cursor.holes()),
-            (position(7, 0, 0), 1)
-        );
+        assert_eq!(cursor.mark_delete(), position(7, 0, 0));
+        assert_eq!(cursor.holes(), 1);
+
         cursor.ack(offsets(position(7, 0, 0), 1));
-        assert_eq!(
-            (cursor.mark_delete(), cursor.holes()),
-            (position(7, 1, 0), 0)
-        );
+        assert_eq!(cursor.mark_delete(), position(7, 1, 0));
+        assert_eq!(cursor.holes(), 0);
+
         cursor.ack(0..position(7, 1, 1).offset());
         assert_eq!(gaps(&cursor, position(7, 1, 0), 2), [1]);
     }

@@ -141,42 +141,38 @@ mod tests {
     #[test]
     fn it_knows_what_a_value_for_each_offset_knows() {
         let mut random = SmallRng::seed_from_u64(0);
-        let (mut ranges, mut each) = (OffsetRanges::Empty, [None; 6]);
+        let mut ranges = OffsetRanges::Empty;
+        let mut model = [None; 6];
+
         for _ in 0..10_000 {
-            let [changed, asked] =
-                [(); 2].map(|()| random.random_range(0..6)..random.random_range(0..=6));
+            let changed: Range<Offset> = random.random_range(0..6)..random.random_range(0..=6);
+            let asked: Range<Offset> = random.random_range(0..6)..random.random_range(0..=6);
             let value = random.random_bool(0.5).then(|| random.random_bool(0.8));
-            changed
-                .clone()
-                .for_each(|offset: Offset| each[offset as usize] = value);
+
+            for offset in changed.clone() {
+                model[offset as usize] = value;
+            }
             match value {
                 Some(value) => ranges.insert(changed, value),
                 None => ranges.remove(changed),
             }
-            assert!(
-                (0..6)
-                    .map(|offset| ranges.get(offset).map(|(_, value)| *value))
-                    .eq(each)
-            );
-            let count = each
+
+            let values = (0..6).map(|offset| ranges.get(offset).map(|(_, value)| *value));
+            assert_eq!(Vec::from_iter(values), model);
+
+            let count = model
                 .chunk_by(PartialEq::eq)
                 .filter(|same| same[0].is_some())
                 .count();
-            assert_eq!(
-                (ranges.len(), ranges.iter().count(), ranges.is_empty()),
-                (count, count, count == 0)
-            );
-            let is_free = |offset: &Offset| each[*offset as usize].is_none();
-            assert_eq!(
-                ranges.overlaps(&asked),
-                !asked.clone().all(|offset| is_free(&offset))
-            );
-            assert!(
-                ranges
-                    .gaps(asked.clone())
-                    .flatten()
-                    .eq(asked.filter(is_free))
-            );
+            assert_eq!(ranges.len(), count);
+            assert_eq!(ranges.iter().count(), count);
+            assert_eq!(ranges.is_empty(), count == 0);
+
+            let is_free = |offset: &Offset| model[*offset as usize].is_none();
+            let is_all_free = asked.clone().all(|offset| is_free(&offset));
+            assert_eq!(ranges.overlaps(&asked), !is_all_free, "{asked:?}");
+            let in_gaps = Vec::from_iter(ranges.gaps(asked.clone()).flatten());
+            assert_eq!(in_gaps, Vec::from_iter(asked.filter(is_free)));
         }
     }
 }

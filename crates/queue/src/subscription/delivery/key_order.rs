@@ -224,28 +224,27 @@ mod tests {
 
     #[test]
     fn a_refusal_does_not_park_all_of_its_key_again() {
-        let (data, key) = (
-            BinaryArray::from_vec(vec![b""; 100]),
-            StringArray::from(vec!["ann"; 100]),
-        );
+        let data = BinaryArray::from_vec(vec![b""; 100]);
+        let key = StringArray::from(vec!["ann"; 100]);
         let chunk = Chunk::new(Data::Bytes(data), Some(key));
         let all = Messages::of_slot(
             ReceivedBatch::of_chunks(Position::of_version(1), vec![chunk]),
             0,
             1,
         );
-        let (mut order, mut parked_again) = (KeyOrder::default(), 0);
+        let mut order = KeyOrder::default();
         order.hold(&all.slice(0..1));
-        all.singles()
-            .skip(1)
-            .for_each(|later| order.park(later, DeliveryTurn::AfterRefused));
+        for later in all.singles().skip(1) {
+            order.park(later, DeliveryTurn::AfterRefused);
+        }
+
+        let mut parked_again = 0;
         for number in 1..100 {
             order.acknowledged(&all.slice(number - 1..number));
             let next = order.take_released(1).unwrap();
-            assert_eq!(
-                (next.range.start, order.turn_of(&next, 1).0),
-                (number, DeliveryTurn::Now)
-            );
+            assert_eq!(next.range.start, number);
+            assert_eq!(order.turn_of(&next, 1).0, DeliveryTurn::Now);
+
             order.hold(&next);
             while let Some(later) = order.take_released(1) {
                 order.park(later, DeliveryTurn::AfterRefused);
@@ -253,7 +252,10 @@ mod tests {
             }
         }
         assert!(parked_again < 100, "{parked_again}");
+
         order.acknowledged(&all);
-        assert!(order.is_idle() && order.keys.is_empty() && order.waiting() == 0);
+        assert!(order.is_idle());
+        assert!(order.keys.is_empty());
+        assert_eq!(order.waiting(), 0);
     }
 }

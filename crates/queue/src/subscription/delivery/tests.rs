@@ -54,10 +54,8 @@ fn with_ack_timeout(ack_timeout: Option<Duration>) -> DeliverySchedule {
         ..Default::default()
     };
     let mut schedule = DeliverySchedule::new(&options, 0);
-    assert!(
-        schedule.follow(&assignment(ME, 1, None), ME)
-            && !schedule.follow(&assignment(ME, 1, None), ME)
-    );
+    assert!(schedule.follow(&assignment(ME, 1, None), ME));
+    assert!(!schedule.follow(&assignment(ME, 1, None), ME));
     schedule
 }
 
@@ -89,11 +87,15 @@ fn messages_that_are_acknowledged_one_by_one_leave_no_gap() {
         while let Some(message) = deliver(&mut schedule, &mut queue, 1) {
             pending.push(message);
         }
+
         for message in pending.iter().rev() {
-            assert_eq!((schedule.ack(message), schedule.ack(message)), (1, 0));
+            assert_eq!(schedule.ack(message), 1);
+            assert_eq!(schedule.ack(message), 0, "it is acknowledged already");
         }
         schedule.slots.sent_until(Position::of_version(version + 1));
-        assert_eq!((schedule.holes(), schedule.unacknowledged()), (0, (0, 0)));
+
+        assert_eq!(schedule.holes(), 0);
+        assert_eq!(schedule.unacknowledged(), (0, 0));
         assert_eq!(
             schedule.mark_delete(),
             Some(Position::of_version(version + 1))
@@ -108,6 +110,7 @@ fn a_slot_is_given_back_once_no_handler_has_anything_of_it() {
     assert!(schedule.slots.mark_sent(&sent));
     let mut queue = VecDeque::from([sent]);
     let pending = deliver(&mut schedule, &mut queue, 2).unwrap();
+
     schedule.follow(&assignment(ME, 1, Some(OTHER)), ME);
     assert!(
         !schedule.slots.mark_sent(&late),
@@ -118,8 +121,10 @@ fn a_slot_is_given_back_once_no_handler_has_anything_of_it() {
         "what waits for a handler too"
     );
     assert_eq!(owners(&schedule, &[3, 5, 4]), [Some(ME), Some(ME), None]);
+
     assert_eq!(schedule.ack(&pending.runs().next().unwrap()), 1);
     assert_eq!(owners(&schedule, &[3, 5, 4]), [None, Some(ME), None]);
+
     // The next owner begins after the acknowledged messages.
     let mark = schedule.save(ME)[&3].cursor.mark_delete;
     assert_eq!(
@@ -138,8 +143,10 @@ fn a_delivery_that_was_counted_is_made_before_the_slot_is_given_back() {
     assert!(schedule.slots.mark_sent(&all));
     let (counted, other) = all.split_at(1);
     schedule.slots.count(&counted);
+
     schedule.follow(&assignment(ME, 1, Some(OTHER)), ME);
     assert_eq!(owners(&schedule, &[3, 5]), [Some(ME), None]);
+
     let mut queue = VecDeque::from([
         Messages {
             is_counted: true,
@@ -148,7 +155,9 @@ fn a_delivery_that_was_counted_is_made_before_the_slot_is_given_back() {
         other,
     ]);
     let pending = deliver(&mut schedule, &mut queue, 2).unwrap();
-    assert!(contents(&pending) == [3] && deliver(&mut schedule, &mut queue, 2).is_none());
+    assert_eq!(contents(&pending), [3]);
+    assert!(deliver(&mut schedule, &mut queue, 2).is_none());
+
     schedule.ack(&pending);
     assert_eq!(owners(&schedule, &[3]), [None]);
 }
@@ -175,13 +184,14 @@ fn a_crash_makes_only_messages_of_its_slots_suspected() {
     };
     schedule.take([(&3, &crashed)]);
     schedule.opened(Some(1));
-    let [of_crashed, of_others, later] = [
-        messages(1, &[5, 3]),
-        messages(1, &[5, 4]),
-        messages(2, &[3]),
-    ];
+
+    let of_crashed = messages(1, &[5, 3]);
+    let of_others = messages(1, &[5, 4]);
+    let later = messages(2, &[3]);
+
     assert!(schedule.is_suspected(&of_crashed));
-    assert!(!schedule.is_suspected(&of_others) && !schedule.is_suspected(&later));
+    assert!(!schedule.is_suspected(&of_others));
+    assert!(!schedule.is_suspected(&later));
 }
 
 #[s3mq_testkit::test]
@@ -229,8 +239,11 @@ fn a_slot_that_comes_back_has_nothing_of_before_delivered_twice() {
     let mut schedule = with_all_slots();
     let before = messages(1, &[3, 5]);
     assert!(schedule.slots.mark_sent(&before));
+
     schedule.follow(&assignment(OTHER, 2, None), ME);
-    assert!(!schedule.has(3) && schedule.follow(&assignment(ME, 3, None), ME));
+    assert!(!schedule.has(3));
+    assert!(schedule.follow(&assignment(ME, 3, None), ME));
+
     let mut queue = VecDeque::from([before]);
     assert!(deliver(&mut schedule, &mut queue, 2).is_none());
     let offset = Position::of_version(1).offset();
@@ -248,10 +261,13 @@ fn what_is_refused_comes_again_without_what_was_acknowledged() {
     let mut queue = VecDeque::from([all.clone()]);
     let pending = deliver(&mut schedule, &mut queue, 3).unwrap();
     assert_eq!(contents(&pending), [3, 5, 3]);
+
     schedule.fail(FailureKind::Together, pending.clone(), None);
     assert_eq!(schedule.unacknowledged(), (4, 3));
+
     // Acknowledging another message of slot 5 must not drop the refused messages of slot 3.
     assert_eq!(schedule.ack(&pending.runs().nth(1).unwrap()), 1);
+
     let mut again = Vec::new();
     while let Some(messages) = schedule.take_due(10) {
         assert_eq!(messages.redeliveries, 1);
@@ -261,11 +277,11 @@ fn what_is_refused_comes_again_without_what_was_acknowledged() {
         again.extend(contents(&messages));
         schedule.ack(&messages);
     }
+
     again.sort_unstable();
-    assert_eq!(
-        (again, schedule.unacknowledged(), schedule.holes()),
-        (vec![3, 3, 4], (0, 0), 0)
-    );
+    assert_eq!(again, vec![3, 3, 4]);
+    assert_eq!(schedule.unacknowledged(), (0, 0));
+    assert_eq!(schedule.holes(), 0);
 }
 
 #[test]
@@ -275,13 +291,16 @@ fn what_another_handler_acknowledged_is_not_refused() {
     assert!(schedule.slots.mark_sent(&all));
     let mut queue = VecDeque::from([all]);
     let pending = deliver(&mut schedule, &mut queue, 3).unwrap();
+
     schedule.ack(&pending.runs().nth(1).unwrap());
     schedule.fail(FailureKind::Together, pending.clone(), None);
     assert_eq!(schedule.unacknowledged(), (2, 2));
+
     schedule.ack(&pending);
     schedule.fail(FailureKind::Together, pending.clone(), None);
     assert!(schedule.take_due(10).is_none());
-    assert_eq!((schedule.unacknowledged(), schedule.holes()), ((0, 0), 0));
+    assert_eq!(schedule.unacknowledged(), (0, 0));
+    assert_eq!(schedule.holes(), 0);
 }
 
 #[tokio::test(start_paused = true)]
@@ -290,10 +309,13 @@ async fn what_was_not_handled_in_time_comes_again() {
     let all = messages(1, &[3, 5]);
     assert!(schedule.slots.mark_sent(&all));
     let mut queue = VecDeque::from([all]);
+
     let soon = Instant::now() + Duration::from_millis(5);
     let pending = schedule.deliver(&mut queue, 2, &mut 0).unwrap();
-    assert!(schedule.take_due(10).is_none() && schedule.next_redelivery() == Some(soon));
+    assert!(schedule.take_due(10).is_none());
+    assert_eq!(schedule.next_redelivery(), Some(soon));
     assert_eq!(schedule.unacknowledged(), (2, 0));
+
     schedule.ack(&pending.runs().next().unwrap());
     tokio::time::advance(Duration::from_millis(10)).await;
     assert_eq!(
@@ -311,8 +333,11 @@ fn a_copy_of_a_member_s_messages_has_their_positions_and_offsets() {
         &[3, 5, 3, 3, 5],
         1,
     );
+
     let copy = CopyBudget::new(0).detach(own.slice(1..4));
-    assert!(copy.is_copy && contents(&copy) == [5, 3, 3]);
+
+    assert!(copy.is_copy);
+    assert_eq!(contents(&copy), [5, 3, 3]);
     let numbers =
         |run: Messages| [run.offsets().start, run.offsets().end].map(|at| Position::of(at).message);
     assert_eq!(
@@ -366,6 +391,7 @@ fn follow_the_model(case: u64) {
     let mut saved =
         SubscriptionState::beginning_at(subscription_type, Position::of_version(1)).slots;
     let indexes = |messages: &Messages| contents(messages).into_iter().map(usize::from);
+
     while model.iter().any(|one| !one.is_done) {
         let limit = random.random_range(0..5);
         let options = SubscriptionOptions {
@@ -380,12 +406,11 @@ fn follow_the_model(case: u64) {
         let slots: Vec<Slot> = (0..12).collect();
         let batch = Arc::into_inner(messages(1, &slots).batch).unwrap();
         schedule.read_batch(batch, std::time::UNIX_EPOCH).unwrap();
+
         for _ in 0..random.random_range(1..40) {
             if !held.is_empty() && random.random() {
-                let (ended, fails) = (
-                    held.swap_remove(random.random_range(0..held.len())),
-                    random.random_bool(0.7),
-                );
+                let ended = held.swap_remove(random.random_range(0..held.len()));
+                let fails = random.random_bool(0.7);
                 for index in indexes(&ended) {
                     let failures = model[index].failures + 1;
                     model[index] = Modelled {
@@ -402,19 +427,21 @@ fn follow_the_model(case: u64) {
                 }
                 continue;
             }
+
             let is_dead = |one: Modelled| one.has_failed_alone && one.failures > limit;
             match schedule.next(random.random_range(1..8)) {
                 DeliveryStep::Deliver(Delivery::Messages(next)) => {
                     let mut queue = [next].into();
                     while let Some(next) = deliver(&mut schedule, &mut queue, usize::MAX) {
                         for one in indexes(&next).map(|index| model[index]) {
-                            assert!(
-                                !one.is_done && !one.is_held && !is_dead(one),
-                                "case {case}: {one:?} is delivered"
-                            );
+                            assert!(!one.is_done, "case {case}: {one:?} is delivered");
+                            assert!(!one.is_held, "case {case}: {one:?} is delivered");
+                            assert!(!is_dead(one), "case {case}: {one:?} is delivered");
                             assert_eq!(next.redeliveries, one.failures, "case {case}");
                         }
-                        indexes(&next).for_each(|index| model[index].is_held = true);
+                        for index in indexes(&next) {
+                            model[index].is_held = true;
+                        }
                         held.push(next);
                     }
                 }
@@ -440,6 +467,7 @@ fn follow_the_model(case: u64) {
                 ),
             }
         }
+
         schedule.close(CloseReason::Finished, &VecDeque::new());
         for one in &mut model {
             one.is_held = false;

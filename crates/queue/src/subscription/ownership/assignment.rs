@@ -286,6 +286,7 @@ mod tests {
             let mut assignment = SubscriptionState::beginning_at(SubscriptionType::KeyShared, Default::default());
             let mut members = Members::default();
             members.join(9);
+
             for (number, slow, joins) in steps {
                 if joins {
                     members.join(number);
@@ -295,6 +296,7 @@ mod tests {
                 assign(&mut assignment, &members.0);
                 members.0.retain(|_, member| !member.is_gone);
                 members.follow(&assignment, &[slow]);
+
                 for (slot, record) in &assignment.slots {
                     prop_assert!(record.owner.is_some(), "slot {slot} is nobody's");
                     let delivering = members.0.values().filter(|member| {
@@ -303,6 +305,7 @@ mod tests {
                     prop_assert!(delivering.count() <= 1, "slot {slot}");
                 }
             }
+
             for _ in 0..4 {
                 assign(&mut assignment, &members.0);
                 members.follow(&assignment, &[]);
@@ -323,14 +326,14 @@ mod tests {
             assign(&mut assignment, &members.0);
             members.join(2);
             let gone = members.0.values_mut().next().unwrap();
-            (gone.is_gone, gone.state.is_closed) = (true, is_closed);
+            gone.is_gone = true;
+            gone.state.is_closed = is_closed;
+
             assign(&mut assignment, &members.0);
-            assert!(
-                assignment
-                    .slots
-                    .values()
-                    .all(|slot| slot.was_left != is_closed)
-            );
+
+            for slot in assignment.slots.values() {
+                assert_eq!(slot.was_left, !is_closed, "closed: {is_closed}");
+            }
         }
     }
 

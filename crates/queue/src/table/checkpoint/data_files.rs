@@ -212,23 +212,21 @@ mod tests {
         );
         entries.note(3..=3, add("a").as_bytes());
         let count = |base: &Base, version| entries.data_files(base, version);
+
         let counts = [0, 1, 2, 3].map(|version| count(&Base::default(), version).unwrap());
         assert_eq!(counts, [0, 2, 2, 3]);
+
         let files = ["b", "old"].map(|path| entries.hash(path)).into();
         let base = Base {
             version: Some(1),
             files,
         };
-        assert_eq!(
-            [1, 2, 3].map(|version| count(&base, version).unwrap()),
-            [2, 3, 4]
-        );
-        assert!(
-            count(&base, 4)
-                .unwrap_err()
-                .to_string()
-                .contains("version 4")
-        );
+        let counts = [1, 2, 3].map(|version| count(&base, version).unwrap());
+        assert_eq!(counts, [2, 3, 4]);
+
+        let error = count(&base, 4).unwrap_err();
+        assert!(error.to_string().contains("version 4"), "{error}");
+
         // Entries 2 to 6, put together.
         entries.note(2..=6, add("d").as_bytes());
         assert_eq!(count(&base, 6), Ok(3));

@@ -97,10 +97,10 @@ mod tests {
             all_due(20_000, 1_000),
             (1..=20).map(|number| number * 1_000).collect::<Vec<_>>()
         );
-        assert_eq!(
-            (next_due(0, 1), next_due(9, 10), next_due(10, 10)),
-            (Some(1), Some(10), Some(20))
-        );
+
+        assert_eq!(next_due(0, 1), Some(1));
+        assert_eq!(next_due(9, 10), Some(10));
+        assert_eq!(next_due(10, 10), Some(20));
         assert_eq!(next_due(3_000, 0), None);
         assert_eq!(next_due(u64::MAX - 1, u64::MAX), Some(u64::MAX));
     }

@@ -16,13 +16,25 @@ async fn table_on(config: s3mq_server::Config) -> (Server, Lake) {
     let server = Server::start(config).await.unwrap();
     let lake = Lake::on_server(&server, "queue").await;
     // Versions 0 (the table) and 1 (an end of stream).
-    Producer::open(&lake, ProducerOptions::default())
+    commit_an_end(&lake).await;
+    (server, lake)
+}
+
+/// Has a new producer commit one version, the end of its stream.
+async fn commit_an_end(lake: &Lake) {
+    Producer::open(lake, ProducerOptions::default())
         .await
         .unwrap()
         .finish()
         .await
         .unwrap();
-    (server, lake)
+}
+
+/// Writes an entry without a committer, and asserts that the first PUT succeeds.
+async fn put_entry(lake: &Lake, version: u64, bytes: Bytes, commit_id: Uuid) {
+    let (written, attempts) = lake.write_entry(version, bytes, commit_id).await.unwrap();
+    assert!(matches!(written, Written::Yes), "{version}: {written:?}");
+    assert_eq!(attempts, 1, "version {version}");
 }
 
 fn entry() -> (Uuid, Bytes) {
@@ -52,15 +64,16 @@ async fn a_committer_far_behind_catches_up_at_once() {
         let (commit_id, bytes) = entry();
         other.commit(bytes, commit_id).await.unwrap();
     }
+
     let (commit_id, bytes) = entry();
     let committed = Committer::after(lake.clone(), 1, BootInstant::now())
         .commit(bytes, commit_id)
         .await
         .unwrap();
-    assert_eq!(
-        (committed.version, committed.retries, committed.conflicts),
-        (62, 1, 1)
-    );
+
+    assert_eq!(committed.version, 62);
+    assert_eq!(committed.retries, 1);
+    assert_eq!(committed.conflicts, 1);
 }
 
 #[s3mq_testkit::test]
@@ -68,18 +81,16 @@ async fn a_commit_whose_answer_was_lost_is_recognised_as_ours() {
     let (_server, lake) = table().await;
     let (commit_id, bytes) = entry();
     // The PUT was applied; only the answer got lost, so the committer PUTs the same bytes again.
-    assert!(matches!(
-        lake.write_entry(2, bytes.clone(), commit_id).await.unwrap(),
-        (Written::Yes, 1)
-    ));
+    put_entry(&lake, 2, bytes.clone(), commit_id).await;
+
     let committed = Committer::after(lake.clone(), 1, BootInstant::now())
         .commit(bytes, commit_id)
         .await
         .unwrap();
-    assert_eq!(
-        (committed.version, committed.retries, committed.conflicts),
-        (2, 0, 0)
-    );
+
+    assert_eq!(committed.version, 2);
+    assert_eq!(committed.retries, 0);
+    assert_eq!(committed.conflicts, 0);
     assert_eq!(versions(&lake).await, [0, 1, 2]);
 }
 
@@ -88,18 +99,16 @@ async fn versions_of_others_are_passed_without_a_gap() {
     let (_server, lake) = table().await;
     for version in 2..5 {
         let (commit_id, bytes) = entry();
-        assert!(matches!(
-            lake.write_entry(version, bytes, commit_id).await.unwrap(),
-            (Written::Yes, 1)
-        ));
+        put_entry(&lake, version, bytes, commit_id).await;
     }
+
     let (commit_id, bytes) = entry();
     let mut committer = Committer::after(lake.clone(), 1, BootInstant::now());
     let committed = committer.commit(bytes, commit_id).await.unwrap();
-    assert_eq!(
-        (committed.version, committed.retries, committed.conflicts),
-        (5, 1, 1)
-    );
+    assert_eq!(committed.version, 5);
+    assert_eq!(committed.retries, 1);
+    assert_eq!(committed.conflicts, 1);
+
     let (commit_id, bytes) = entry();
     assert_eq!(committer.commit(bytes, commit_id).await.unwrap().version, 6);
     assert_eq!(versions(&lake).await, [0, 1, 2, 3, 4, 5, 6]);
@@ -138,13 +147,13 @@ async fn a_version_that_cannot_be_read_is_not_passed_over() {
         stale_after: Duration::ZERO,
         ..Committer::after(lake.clone(), 1, BootInstant::now())
     };
-    assert_eq!(committer.commit(bytes, commit_id).await.unwrap().version, 2);
+
+    let committed = committer.commit(bytes, commit_id).await.unwrap();
+
+    assert_eq!(committed.version, 2);
     assert_eq!(versions(&lake).await, [0, 1, 2]);
-    assert!(
-        server.fault_counts().iter().all(|count| count.fired > 0),
-        "{:?}",
-        server.fault_counts()
-    );
+    let faults = server.fault_counts();
+    assert!(faults.iter().all(|count| count.fired > 0), "{faults:?}");
 }
 
 /// What others commit is known before the PUT, so that no PUT of ours loses its version.
@@ -191,25 +200,20 @@ async fn after_a_long_pause_the_tip_is_looked_up_before_writing() {
     let (_server, lake) = table().await;
     let mut committer = Committer::after(lake.clone(), 1, BootInstant::now());
     for _ in 0..3 {
-        Producer::open(&lake, ProducerOptions::default())
-            .await
-            .unwrap()
-            .finish()
-            .await
-            .unwrap();
+        commit_an_end(&lake).await;
     }
+
     // The log is checkpointed and cleaned up to version 3 while this machine sleeps: a PUT of
     // version 2 would succeed, and no reader would ever look there.
-    crate::table::checkpoint::make_checkpoint(&lake, 4, Default::default())
-        .await
-        .1
-        .unwrap();
+    let (_, made) = make_checkpoint(&lake, 4, Default::default()).await;
+    made.unwrap();
     for version in 0..4 {
         use object_store::ObjectStoreExt;
         let path = object_store::path::Path::from(format!("queue/_delta_log/{version:020}.json"));
         lake.store().objects().delete(&path).await.unwrap();
     }
     s3mq_testkit::suspend(TIP_MAY_BE_STALE * 2);
+
     let (commit_id, bytes) = entry();
     assert_eq!(committer.commit(bytes, commit_id).await.unwrap().version, 5);
     assert_eq!(versions(&lake).await, [4, 5]);
@@ -223,16 +227,15 @@ async fn a_refusal_is_final_and_names_the_version() {
         panic!("static keys")
     };
     *secret_key = "wrong".to_owned();
-    let lake = Lake::new(
-        &Store::connect(config).await.unwrap(),
-        "queue".parse().unwrap(),
-    )
-    .unwrap();
+    let store = Store::connect(config).await.unwrap();
+    let lake = Lake::new(&store, "queue".parse().unwrap()).unwrap();
+
     let (commit_id, bytes) = entry();
     let error = Committer::after(lake, 1, BootInstant::now())
         .commit(bytes, commit_id)
         .await
         .unwrap_err();
+
     assert!(
         matches!(
             error,
@@ -357,18 +360,18 @@ async fn a_commit_below_a_cleaned_log_is_never_acknowledged() {
     let (_server, lake) = table().await;
     let mut committer = Committer::after(lake.clone(), 1, BootInstant::now());
     cleaned_meanwhile(&lake).await;
+
     // The producer was stopped between its look at the log's end and the PUT, which the store has
     // accepted.
     let (commit_id, bytes) = entry();
-    assert!(matches!(
-        lake.write_entry(2, bytes, commit_id).await.unwrap(),
-        (Written::Yes, 1)
-    ));
+    put_entry(&lake, 2, bytes, commit_id).await;
+
     committer.stale_after = Duration::ZERO;
     let error = committer
         .confirm_commit(BootInstant::now(), 0)
         .await
         .unwrap_err();
+
     assert!(
         matches!(
             error,
@@ -391,32 +394,25 @@ async fn a_commit_below_a_checkpoint_is_never_acknowledged() {
         let (_server, lake) = table().await;
         let mut committer = Committer::after(lake.clone(), 1, BootInstant::now());
         for _ in 0..others {
-            Producer::open(&lake, ProducerOptions::default())
-                .await
-                .unwrap()
-                .finish()
-                .await
-                .unwrap();
+            commit_an_end(&lake).await;
         }
-        make_checkpoint(&lake, 1 + others, Default::default())
-            .await
-            .1
-            .unwrap();
+        let (_, made) = make_checkpoint(&lake, 1 + others, Default::default()).await;
+        made.unwrap();
         for version in 0..=1 + others {
             let path =
                 object_store::path::Path::from(format!("queue/_delta_log/{version:020}.json"));
             lake.store().objects().delete(&path).await.unwrap();
         }
+
         let (commit_id, bytes) = entry();
-        assert!(matches!(
-            lake.write_entry(2, bytes, commit_id).await.unwrap(),
-            (Written::Yes, 1)
-        ));
+        put_entry(&lake, 2, bytes, commit_id).await;
+
         committer.stale_after = Duration::ZERO;
         let error = committer
             .confirm_commit(BootInstant::now(), 0)
             .await
             .unwrap_err();
+
         assert!(error.to_string().contains("cleaned"), "{others}: {error}");
     }
 }

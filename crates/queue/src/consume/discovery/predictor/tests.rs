@@ -143,11 +143,13 @@ fn a_steady_producer_costs_few_misses_and_is_found_sooner_than_by_a_fixed_poll()
         (FAR, 1e3, 500.0),
     ] {
         let found = &follow(store, expected_ms, every(period_ms), agrees)[20..];
+
         let late_ms = mean(found, |one| one.late_ms);
+        let gets = gets(found);
+        assert!(gets <= 1.7, "{period_ms}: {gets}, {late_ms}");
         assert!(
-            gets(found) <= 1.7 && late_ms <= period_ms / 20.0,
-            "{period_ms}: {}, {late_ms}",
-            gets(found)
+            late_ms <= period_ms / 20.0,
+            "{period_ms}: {gets}, {late_ms}"
         );
     }
 }
@@ -169,32 +171,20 @@ fn the_aim_follows_the_moment_at_which_writes_appear() {
 
 #[test]
 fn producers_that_take_turns_are_followed_from_their_fourth_commit() {
-    for (store, producers) in [NEAR, CLUSTER]
-        .into_iter()
-        .flat_map(|store| (1..=4).map(move |count| (store, count)))
-    {
-        let found = follow(
-            store,
-            1e3,
-            every(1e3 / f64::from(producers)).take(30),
-            agrees,
-        );
-        // Until then the predictor is no slower than a fixed poll.
-        assert!(
-            latest_ms(&found) <= 105.0,
-            "{producers}: {}",
-            latest_ms(&found)
-        );
-        assert!(
-            latest_ms(&found[3..]) <= 20.0,
-            "{producers}: {}",
-            latest_ms(&found[3..])
-        );
-        assert!(
-            gets(&found[3..13]) <= 3.0,
-            "{producers}: {}",
-            gets(&found[3..13])
-        );
+    for store in [NEAR, CLUSTER] {
+        for producers in 1..=4 {
+            let commits = every(1e3 / f64::from(producers)).take(30);
+            let found = follow(store, 1e3, commits, agrees);
+
+            // Until then the predictor is no slower than a fixed poll.
+            let late_ms = latest_ms(&found);
+            assert!(late_ms <= 105.0, "{producers}: {late_ms}");
+
+            let late_ms = latest_ms(&found[3..]);
+            assert!(late_ms <= 20.0, "{producers}: {late_ms}");
+            let gets = gets(&found[3..13]);
+            assert!(gets <= 3.0, "{producers}: {gets}");
+        }
     }
 }
 
@@ -205,12 +195,11 @@ fn producers_at_their_own_times_cost_a_few_misses_in_an_interval() {
             (0..producers).map(move |number| (at_ms + f64::from(number * number * 13), 0.0))
         };
         let found = &follow(FAR, 1e3, every(1e3).flat_map(turn), agrees)[20..];
+
         let misses = (gets(found) - 1.0) * f64::from(producers);
-        assert!(
-            misses <= 3.0 && latest_ms(found) <= 400.0,
-            "{producers}: {misses}, {}",
-            latest_ms(found)
-        );
+        let late_ms = latest_ms(found);
+        assert!(misses <= 3.0, "{producers}: {misses}, {late_ms}");
+        assert!(late_ms <= 400.0, "{producers}: {misses}, {late_ms}");
     }
 }
 
@@ -227,12 +216,11 @@ fn at_random(gap_ms: f64) -> impl Iterator<Item = Commit> {
 fn commits_at_random_times_cost_less_than_a_miss_each_and_dense_ones_are_found_sooner() {
     for (gap_ms, most_gets, most_late_ms) in [(300.0, 1.7, 200.0), (30.0, 1.3, 50.0)] {
         let found = &follow(NEAR, 1e3, at_random(gap_ms), agrees)[20..];
+
         let late_ms = mean(found, |one| one.late_ms);
-        assert!(
-            gets(found) <= most_gets && late_ms <= most_late_ms,
-            "{gap_ms}: {}, {late_ms}",
-            gets(found)
-        );
+        let gets = gets(found);
+        assert!(gets <= most_gets, "{gap_ms}: {gets}, {late_ms}");
+        assert!(late_ms <= most_late_ms, "{gap_ms}: {gets}, {late_ms}");
     }
 }
 
@@ -308,7 +296,7 @@ fn an_idle_table_costs_a_get_in_an_interval_also_without_a_first_commit() {
 
 #[test]
 fn a_backlog_is_read_without_pauses() {
-    for (before, ahead_ns) in [(0, 0.0), (0, 1e12), (20, 0.0), (20, 1e12)] {
+    for (followed, ahead_ns) in [(0, 0.0), (0, 1e12), (20, 0.0), (20, 1e12)] {
         for commits in [
             every(1e3).take(70).collect::<Vec<_>>(),
             at_random(1e3).take(70).collect(),
@@ -323,16 +311,15 @@ fn a_backlog_is_read_without_pauses() {
                 at_ns: ms * MS + ahead_ns,
                 put_ns: MS,
             };
-            for &(ms, _) in &commits[..before] {
+            for &(ms, _) in &commits[..followed] {
                 predictor.miss(at(ms * MS));
                 predictor.hit(at((ms + 1.0) * MS), Some(sent(ms)));
             }
-            for &(ms, _) in &commits[before..] {
-                assert_eq!(
-                    predictor.hit(at(2e11), Some(sent(ms))),
-                    2e11 as u64,
-                    "{before}, {ahead_ns}"
-                );
+
+            let now_ns = 2e11;
+            for &(ms, _) in &commits[followed..] {
+                let next_get_ns = predictor.hit(at(now_ns), Some(sent(ms)));
+                assert_eq!(next_get_ns, now_ns as u64, "{followed}, {ahead_ns}");
             }
         }
     }
@@ -404,15 +391,18 @@ fn gets_come_soon_after_the_lock_whatever_the_clock_of_the_producer() {
         (|ns| if ns > 2e10 { ns + 7.03e9 } else { ns }, 0.02),
         (|ns| if ns > 2e10 { ns - 7.03e9 } else { ns }, 0.02),
     ];
+
     for (number, (clock, most_met)) in clocks.into_iter().enumerate() {
         for period_ms in [100.0, 50.0] {
             let found = &follow(CLUSTER, 100.0, every(period_ms), clock)[1_000..];
-            let (met, late_ms) = (mean(found, |one| one.met_the_lock.into()), latest_ms(found));
-            assert!(
-                met <= most_met && gets(found) <= 1.05 && late_ms <= 25.0,
-                "{number}, {period_ms}: {met}, {}, {late_ms}",
-                gets(found)
-            );
+
+            let met = mean(found, |one| one.met_the_lock.into());
+            let gets = gets(found);
+            let late_ms = latest_ms(found);
+            let case = format!("clock {number}, {period_ms}: {met}, {gets}, {late_ms}");
+            assert!(met <= most_met, "{case}");
+            assert!(gets <= 1.05, "{case}");
+            assert!(late_ms <= 25.0, "{case}");
         }
     }
 }

@@ -192,22 +192,18 @@ async fn a_checkpoint_that_would_lack_files_does_not_appear() {
     let reads = ObservedReads::new(1, entries.clone());
     let store = lake.store().connect_observed(reads).await.unwrap();
     let place = Lake::new(&store, lake.prefix().clone()).unwrap();
+
     let refused = spawn_blocking(move || {
         let engine = engine(&place);
         let snapshot = with_snapshot(&place, Some(14), &Ok).unwrap().kernel;
         let nothing_is_deleted: IsDeleted = Box::new(|_, _| false);
         write_counted(&place, &engine, snapshot, &entries, &nothing_is_deleted)
     });
-    let error = refused
-        .await
-        .unwrap()
-        .unwrap_err()
-        .downcast::<CoreError>()
-        .unwrap();
+    let error = refused.await.unwrap().unwrap_err();
+
+    let error = error.downcast::<CoreError>().unwrap().to_string();
     assert!(
-        error
-            .to_string()
-            .contains("4 of the table's 14 data files; nothing was written"),
+        error.contains("4 of the table's 14 data files; nothing was written"),
         "{error}"
     );
     assert_eq!(log_of(&lake).await, before);
@@ -222,7 +218,9 @@ async fn a_checkpoint_fetches_each_entry_once() {
         made.unwrap();
         requests.attempts(Purpose::CommitGetHit)
     };
-    assert_eq!((fetched(20).await, fetched(30).await), (21, 10));
+
+    assert_eq!(fetched(20).await, 21);
+    assert_eq!(fetched(30).await, 10);
 }
 
 #[s3mq_testkit::test]
@@ -262,6 +260,7 @@ async fn a_producer_knows_the_entries_of_its_checkpoints() {
         ..ProducerOptions::default()
     };
     let mut producer = Producer::open(&lake, options).await.unwrap();
+
     let mut fetched = Vec::new();
     while fetched.len() < 2 {
         producer.append(Batch::from_iter(["x"])).await.unwrap();
@@ -277,6 +276,7 @@ async fn a_producer_knows_the_entries_of_its_checkpoints() {
             }
         }
     }
+
     // The checkpoints fetch version 0, which the producer didn't write, and the first entry that it
     // did write.
     assert_eq!(fetched, [2, 1]);
@@ -309,16 +309,15 @@ async fn a_producer_makes_checkpoints_after_one_that_lacks_a_part() {
             ..ProducerOptions::default()
         };
         let mut producer = Producer::open(&lake, options).await.unwrap();
+
         producer.append(Batch::from_iter(["x"])).await.unwrap();
         let made = loop {
             if let Notice::Checkpoint(made) = told.recv().await.unwrap() {
                 break made;
             }
         };
-        assert_eq!(
-            (made.version, made.outcome),
-            (9, CheckpointOutcome::Made),
-            "{is_cleaned}"
-        );
+
+        assert_eq!(made.version, 9, "{is_cleaned}");
+        assert_eq!(made.outcome, CheckpointOutcome::Made, "{is_cleaned}");
     }
 }
