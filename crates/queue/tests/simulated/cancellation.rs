@@ -19,6 +19,7 @@ async fn redeliveries_and_dead_letters_go_on_although_every_wait_is_cancelled() 
         .max_redeliveries(1)
         .nack_delay(Duration::ZERO)
         .lease(Duration::from_secs(4));
+
     // After a crash, each delivery is saved before it is made.
     let mut crashes = builder.clone().open().await.unwrap();
     let _unacknowledged = crashes.receive_batch(10).await.unwrap();
@@ -38,5 +39,7 @@ async fn redeliveries_and_dead_letters_go_on_although_every_wait_is_cancelled() 
         }
     };
     in_time(refusing).await;
-    assert_eq!((refused, subscription.metrics().buried), (10, 10));
+
+    assert_eq!(refused, 10);
+    assert_eq!(subscription.metrics().buried, 10);
 }

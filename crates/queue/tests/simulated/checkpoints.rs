@@ -199,11 +199,13 @@ async fn a_preloaded_table_is_whole_and_goes_on_where_it_ends(store: &TestStore)
     let mut reported = Vec::new();
     let message = || Some(b"1724403133.066217".to_vec());
     let report = |versions| reported.push(versions);
+
     let done = queue
         .preload(preload_options(25, 10), ONE_WRITER, message, report)
         .await
         .unwrap();
-    assert_eq!((done.last_version, done.checkpoints), (25, 3));
+    assert_eq!(done.last_version, 25);
+    assert_eq!(done.checkpoints, 3);
     assert_eq!(reported, (1..=25).collect::<Vec<_>>());
     assert_eq!(checkpoint_files(store, &queue).await, [10, 20, 25]);
 
@@ -212,7 +214,8 @@ async fn a_preloaded_table_is_whole_and_goes_on_where_it_ends(store: &TestStore)
         .preload(preload_options(5, 0), ONE_WRITER, message, drop)
         .await
         .unwrap();
-    assert_eq!((done.last_version, done.checkpoints), (30, 0));
+    assert_eq!(done.last_version, 30);
+    assert_eq!(done.checkpoints, 0);
 
     send(&queue, 1, 2).await;
     let mut after = open_consumer_at(&queue, StartAt::Version(31)).await;

@@ -74,13 +74,17 @@ async fn messages_of_one_interval_share_a_file_with_and_without_keys() {
         .open()
         .await
         .unwrap();
+
     let first = producer.send("a").await.unwrap();
     producer.send_keyed("ann", "b").await.unwrap();
     producer.send_keyed("", b"").await.unwrap();
     producer.send("d").await.unwrap();
-    assert!(!first.is_committed() && producer.pending_messages() == 4);
+    assert!(!first.is_committed());
+    assert_eq!(producer.pending_messages(), 4);
+
     producer.flush().await.unwrap();
-    assert!(first.is_committed() && producer.committed_messages() == 4);
+    assert!(first.is_committed());
+    assert_eq!(producer.committed_messages(), 4);
 
     let mut consumer = queue.consumer().open().await.unwrap();
     let batch = consumer.receive_batch(10).await.unwrap();
@@ -93,18 +97,12 @@ async fn messages_of_one_interval_share_a_file_with_and_without_keys() {
         contents,
         [(None, "a"), (Some("ann"), "b"), (Some(""), ""), (None, "d")]
     );
-    assert!(
-        messages
-            .iter()
-            .all(|message| message.commit_time().is_some())
-    );
-    assert!(
-        consumer
-            .receive_timeout(Duration::from_millis(1))
-            .await
-            .unwrap()
-            .is_none()
-    );
+    for message in &messages {
+        assert!(message.commit_time().is_some(), "{message:?}");
+    }
+    let more = consumer.receive_timeout(Duration::from_millis(1)).await;
+    assert!(more.unwrap().is_none());
+
     producer.close().await.unwrap();
     assert_eq!(
         described(producer.send("late").await),
@@ -141,6 +139,7 @@ async fn tasks_that_share_a_producer_keep_their_order_through_full_batches() {
         .await
         .unwrap();
     let producer = std::sync::Arc::new(producer);
+
     let tasks = ["0", "1", "2"].map(|key| {
         let producer = producer.clone();
         tokio::spawn(async move {
@@ -151,12 +150,14 @@ async fn tasks_that_share_a_producer_keep_their_order_through_full_batches() {
     });
     futures::future::try_join_all(tasks).await.unwrap();
     producer.close().await.unwrap();
+
     // Messages that are kept take no room from later ones.
     let mut consumer = queue.consumer().max_inflight_bytes(1).open().await.unwrap();
     let mut kept = Vec::new();
     while kept.len() < 300 {
         kept.push(consumer.receive().await.unwrap());
     }
+
     for key in ["0", "1", "2"] {
         let numbers = kept
             .iter()
@@ -179,20 +180,17 @@ async fn a_store_that_commits_nothing_holds_the_sender_up() {
         .open()
         .await
         .unwrap();
+
     // The producer takes seven batches: four are in flight, two wait to enter the pipeline, and one
     // is open.
     for _ in 0..7 {
         producer.send("a").await.unwrap();
     }
-    assert!(
-        tokio::time::timeout(Duration::from_millis(200), producer.send("b"))
-            .await
-            .is_err()
-    );
-    assert_eq!(
-        (producer.committed_messages(), producer.pending_messages()),
-        (0, 7)
-    );
+    let eighth = tokio::time::timeout(Duration::from_millis(200), producer.send("b")).await;
+
+    assert!(eighth.is_err());
+    assert_eq!(producer.committed_messages(), 0);
+    assert_eq!(producer.pending_messages(), 7);
 }
 
 #[s3mq_testkit::test]
@@ -210,11 +208,11 @@ async fn a_refused_commit_fails_its_confirmation_and_no_earlier_one() {
         .unwrap();
     let first = producer.send("a").await.unwrap();
     first.clone().await.unwrap();
+
     let error = producer.send("b").await.unwrap().await.unwrap_err();
-    assert!(
-        error.to_string().contains("status 403") && std::error::Error::source(&error).is_some(),
-        "{error}"
-    );
+    assert!(error.to_string().contains("status 403"), "{error}");
+    assert!(std::error::Error::source(&error).is_some(), "{error}");
+
     first.await.unwrap();
     for later in [
         producer.send("c").await.map(drop),
@@ -239,26 +237,19 @@ async fn a_table_without_keys_takes_only_messages_without() {
         .close()
         .await
         .unwrap();
+
     let refusal = (ErrorKind::Unsupported, Some(Remedy::NoKeys));
     assert_eq!(described(queue.producer().keys(true).open().await), refusal);
     let producer = queue.producer().open().await.unwrap();
     assert_eq!(described(producer.send_keyed("ann", "a").await), refusal);
+
     // No runtime is needed while there is room.
     producer.send("b").now_or_never().unwrap().unwrap();
     producer.close().await.unwrap();
-    assert_eq!(
-        text(
-            &queue
-                .consumer()
-                .open()
-                .await
-                .unwrap()
-                .receive()
-                .await
-                .unwrap()
-        ),
-        "b"
-    );
+
+    let mut consumer = queue.consumer().open().await.unwrap();
+    let message = consumer.receive().await.unwrap();
+    assert_eq!(text(&message), "b");
 }
 
 #[s3mq_testkit::test]
@@ -267,6 +258,7 @@ async fn each_type_resumes_after_what_was_acknowledged_and_seeks() {
     let server = server().await;
     let queue = &queue(&server).await;
     send(queue, &["a", "b", "c"]).await;
+
     let of_type = |kind: SubscriptionType| async move {
         let name = &kind.to_string();
         let mut subscription = queue
@@ -276,30 +268,35 @@ async fn each_type_resumes_after_what_was_acknowledged_and_seeks() {
             .await
             .unwrap();
         let first = next(&mut subscription).await;
-        assert_eq!((first.key(), text(&first)), (Some("key"), "a"));
+        assert_eq!(first.key(), Some("key"));
+        assert_eq!(text(&first), "a");
         assert_eq!(subscription.statistics().await.unwrap().backlog, 3);
+
         first.ack();
         subscription.flush().await.unwrap();
         assert_eq!(subscription.statistics().await.unwrap().backlog, 2);
+
         subscription.close().await.unwrap();
         let statistics = queue.statistics(name).await.unwrap();
-        assert_eq!(
-            (statistics.subscription_type, statistics.backlog),
-            (kind, 2)
-        );
+        assert_eq!(statistics.subscription_type, kind);
+        assert_eq!(statistics.backlog, 2);
 
         let mut subscription = queue.subscription(name).open().await.unwrap();
         assert_eq!(text(&next(&mut subscription).await), "b");
         subscription.close().await.unwrap();
+
         for (to, backlog) in [
             (StartAt::Latest, 0),
             (StartAt::Time(SystemTime::UNIX_EPOCH), 3),
         ] {
             queue.seek(name, to).await.unwrap();
-            assert_eq!(queue.statistics(name).await.unwrap().backlog, backlog);
+            let statistics = queue.statistics(name).await.unwrap();
+            assert_eq!(statistics.backlog, backlog, "{kind}, {to}");
         }
     };
+
     futures::future::join_all([Exclusive, Failover, Shared, KeyShared].map(of_type)).await;
+
     queue.delete_subscription("shared").await.unwrap();
     assert_eq!(
         queue.subscriptions().await.unwrap(),
@@ -316,11 +313,12 @@ async fn a_message_that_is_refused_too_often_becomes_a_dead_letter() {
     let server = server().await;
     let queue = queue(&server).await;
     send(&queue, &["good", "bad"]).await;
-    let subscription = queue
+    let builder = queue
         .subscription("billing")
         .nack_delay(Duration::ZERO)
         .max_redeliveries(1);
-    let mut subscription = subscription.open().await.unwrap();
+    let mut subscription = builder.open().await.unwrap();
+
     let mut seen = Vec::new();
     while seen.len() < 3 {
         for message in subscription.receive_batch(10).await.unwrap() {
@@ -333,6 +331,7 @@ async fn a_message_that_is_refused_too_often_becomes_a_dead_letter() {
         }
     }
     assert_eq!(seen, ["good 0", "bad 0", "bad 1"]);
+
     let mut dead_letters = queue
         .dead_letters()
         .unwrap()
@@ -399,22 +398,19 @@ async fn retention_expires_what_is_old() {
         .await
         .unwrap();
     producer.send("old").await.unwrap().await.unwrap();
+
     // A consumer from version 0 fails once the log is cleaned.
+    let from_version_0 = || queue.consumer().start(StartAt::Version(0));
     let expired = async {
-        while queue
-            .consumer()
-            .start(StartAt::Version(0))
-            .open()
-            .await
-            .is_ok()
-        {
+        while from_version_0().open().await.is_ok() {
             producer.send("new").await.unwrap().await.unwrap();
         }
     };
     tokio::time::timeout(Duration::from_secs(120), expired)
         .await
         .unwrap();
-    let cleaned = queue.consumer().start(StartAt::Version(0)).open().await;
+
+    let cleaned = from_version_0().open().await;
     assert_eq!(
         described(cleaned),
         (ErrorKind::Broken, Some(Remedy::LongerRetention))
@@ -455,33 +451,20 @@ async fn a_subscriber_needs_no_permission_to_write_beside_the_table() {
 async fn errors_have_kinds_and_remedies() {
     let server = server().await;
     let invalid = (ErrorKind::Invalid, None);
-    assert_eq!(
-        described(builder(&server, "gs://s3mq/orders").open().await),
-        invalid
-    );
-    assert_eq!(
-        described(
-            builder(&server, "s3:/s3mq/orders")
-                .option("bucket", "s3mq")
-                .open()
-                .await
-        ),
-        invalid
-    );
-    assert_eq!(
-        described(
-            builder(&server, "/a/local/table")
-                .option("bucket", "s3mq")
-                .open()
-                .await
-        ),
-        invalid
-    );
+
+    let other_scheme = builder(&server, "gs://s3mq/orders");
+    assert_eq!(described(other_scheme.open().await), invalid);
+    for url in ["s3:/s3mq/orders", "/a/local/table"] {
+        let with_bucket = builder(&server, url).option("bucket", "s3mq");
+        assert_eq!(described(with_bucket.open().await), invalid, "{url}");
+    }
+
     let no_bucket = builder(&server, "s3://another/orders").open().await;
     assert_eq!(
         described(no_bucket),
         (ErrorKind::Invalid, Some(Remedy::CreateBucket))
     );
+
     let wrong_key = builder(&server, "s3://s3mq/orders")
         .option("secret_access_key", "wrong")
         .open()
@@ -493,6 +476,7 @@ async fn errors_have_kinds_and_remedies() {
         described(queue.subscriptions().await),
         (ErrorKind::NotFound, None)
     );
+
     let beyond = || queue.subscription("a").start(StartAt::Version(9)).open();
     assert_eq!(described(beyond().await), invalid);
     send(&queue, &["a"]).await;
@@ -501,42 +485,21 @@ async fn errors_have_kinds_and_remedies() {
         described(queue.seek("a", StartAt::Version(9)).await),
         invalid
     );
-    assert_eq!(
-        described(
-            queue
-                .producer()
-                .retention(Duration::from_secs(1))
-                .open()
-                .await
-        ),
-        invalid
-    );
-    assert_eq!(
-        described(queue.producer().commit_interval(Duration::MAX).open().await),
-        invalid
-    );
-    assert_eq!(
-        described(
-            queue
-                .producer()
-                .commit_interval(Duration::ZERO)
-                .group_commit(true)
-                .open()
-                .await
-        ),
-        invalid
-    );
+
+    let short_retention = queue.producer().retention(Duration::from_secs(1));
+    assert_eq!(described(short_retention.open().await), invalid);
+    let endless_interval = queue.producer().commit_interval(Duration::MAX);
+    assert_eq!(described(endless_interval.open().await), invalid);
+    let group_without_interval = queue
+        .producer()
+        .commit_interval(Duration::ZERO)
+        .group_commit(true);
+    assert_eq!(described(group_without_interval.open().await), invalid);
+
     assert_eq!(described(queue.subscription("a/b").open().await), invalid);
-    assert_eq!(
-        described(
-            queue
-                .subscription("a")
-                .lease(Duration::from_millis(5))
-                .open()
-                .await
-        ),
-        invalid
-    );
+    let short_lease = queue.subscription("a").lease(Duration::from_millis(5));
+    assert_eq!(described(short_lease.open().await), invalid);
+
     let _first = queue.subscription("a").open().await.unwrap();
     assert_eq!(
         described(queue.subscription("a").open().await),
@@ -557,6 +520,7 @@ async fn retention_is_refused_where_no_round_could_succeed() {
     let server = store.server.as_ref().unwrap();
     let fields = [("data", "binary"), ("producer", "integer"), ("seq", "long")];
     let of_older_build = r#"{"delta.appendOnly":"true","delta.enableExpiredLogCleanup":"false"}"#;
+
     for (name, properties, reason) in [
         ("old", of_older_build, "append-only"),
         ("foreign", "{}", "not created"),
@@ -569,11 +533,11 @@ async fn retention_is_refused_where_no_round_could_succeed() {
             .await
             .unwrap();
         let producer = queue.producer().append_to_existing(true);
+
         let error = producer.clone().retention(NEVER).open().await.unwrap_err();
-        assert!(
-            error.kind() == ErrorKind::Unsupported && error.to_string().contains(reason),
-            "{error}"
-        );
+        assert_eq!(error.kind(), ErrorKind::Unsupported, "{error}");
+        assert!(error.to_string().contains(reason), "{error}");
+
         producer.open().await.unwrap().close().await.unwrap();
     }
 }
@@ -589,11 +553,14 @@ async fn a_dropped_message_comes_again_unless_it_was_acknowledged() {
         .open()
         .await
         .unwrap();
+
     next(&mut subscription).await.ack();
     drop(next(&mut subscription).await);
     send(&queue, &["later"]).await;
+
     let again = next(&mut subscription).await;
-    assert_eq!((text(&again), again.redeliveries()), ("dropped", 1));
+    assert_eq!(text(&again), "dropped");
+    assert_eq!(again.redeliveries(), 1);
 }
 
 #[s3mq_testkit::test]
@@ -601,21 +568,26 @@ async fn what_is_dispatched_ahead_comes_after_redeliveries_and_is_not_counted() 
     let server = server().await;
     let queue = queue(&server).await;
     send(&queue, &["a", "b", "c"]).await;
+
     for kind in [SubscriptionType::Exclusive, SubscriptionType::KeyShared] {
         let builder = queue
             .subscription(&kind.to_string())
             .subscription_type(kind)
             .nack_delay(Duration::ZERO);
         let mut subscription = builder.clone().open().await.unwrap();
+
         next(&mut subscription).await.nack();
-        for expected in [("a", 1), ("b", 0)] {
+        for (expected, redeliveries) in [("a", 1), ("b", 0)] {
             let message = next(&mut subscription).await;
-            assert_eq!((text(&message), message.redeliveries()), expected);
+            assert_eq!(text(&message), expected, "{kind}");
+            assert_eq!(message.redeliveries(), redeliveries, "{kind}");
             message.ack();
         }
+
         subscription.close().await.unwrap();
         let last = next(&mut builder.open().await.unwrap()).await;
-        assert_eq!((text(&last), last.redeliveries()), ("c", 0));
+        assert_eq!(text(&last), "c", "{kind}");
+        assert_eq!(last.redeliveries(), 0, "{kind}");
     }
 }
 
@@ -631,22 +603,22 @@ async fn a_batch_is_settled_as_a_whole() {
         .await
         .unwrap();
     let control = subscription.control();
+
     drop(subscription.receive_batch(2).await.unwrap());
     let again = subscription.receive_batch(10).await.unwrap();
-    assert!(
-        again.data().eq([b"a", b"b"])
-            && again.keys().eq([Some("key"); 2])
-            && again.redeliveries() == 1
-    );
+    assert!(again.data().eq([b"a", b"b"]));
+    assert!(again.keys().eq([Some("key"); 2]));
+    assert_eq!(again.redeliveries(), 1);
+
     let receipt = again.into_receipt();
     control.flush().await.unwrap();
     assert_eq!(control.statistics().await.unwrap().backlog, 3);
+
     receipt.ack();
     let last = subscription.receive_batch(10).await.unwrap();
-    assert_eq!(
-        (last.len(), last.position().message, receipt.is_open()),
-        (1, 2, false)
-    );
+    assert_eq!(last.len(), 1);
+    assert_eq!(last.position().message, 2);
+    assert!(!receipt.is_open());
     control.flush().await.unwrap();
     assert_eq!(control.statistics().await.unwrap().backlog, 1);
 }

@@ -192,6 +192,7 @@ fn the_files_of_a_folder_import_in_no_circle() {
     ] {
         let mut left = imports_within(path);
         assert!(left.len() > least, "{path}: {left:?}");
+
         // An import of a file that imports nothing is part of no circle.
         while let Some(at) = left
             .iter()
@@ -199,6 +200,7 @@ fn the_files_of_a_folder_import_in_no_circle() {
         {
             left.swap_remove(at);
         }
+
         assert_eq!(left, [], "{path}");
     }
 }

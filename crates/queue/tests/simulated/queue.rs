@@ -223,7 +223,8 @@ async fn loses_one_file_and_goes_on(queue: &Queue) -> LostFile {
     send(queue, 2, 1).await;
     let mut consumer = open_consumer(queue).await;
     let lost = next_lost(&mut consumer).await;
-    assert_eq!((lost.version, lost.rows), (1, Some(10)));
+    assert_eq!(lost.version, 1);
+    assert_eq!(lost.rows, Some(10));
 
     let end = next_stamped(&mut consumer).await.unwrap();
     assert!(matches!(end, Received::End(end) if end.count == 10));

@@ -17,6 +17,7 @@ on_every_store!(
 async fn a_damaged_file_is_lost_to_consumers_and_left_out_of_a_compaction(store: &TestStore) {
     let queue = unhedged(&new_queue(store, "damaged"));
     send_each(&queue, 3).await;
+
     let damaged = data_files(store, &queue).await.remove(0);
     let mut file = store.get(&damaged).await.to_vec();
     // In the file, a message is its length in four bytes and then its text, such as `0.1`.
@@ -26,15 +27,15 @@ async fn a_damaged_file_is_lost_to_consumers_and_left_out_of_a_compaction(store:
         .unwrap();
     file[message + 4] = b'9';
     put_bytes(store, &damaged, file).await;
+
     let compacting = RetentionOptions {
         retention: 3_600 * SECOND,
         compact: true,
         ..a_second()
     };
-    assert_eq!(
-        queue.maintain(&compacting).await.unwrap().compacted_files,
-        2
-    );
+    let round = queue.maintain(&compacting).await.unwrap();
+    assert_eq!(round.compacted_files, 2);
+
     let mut consumer = open_consumer(&queue).await;
     let lost = loop {
         match next_stamped(&mut consumer).await.unwrap() {
@@ -43,10 +44,8 @@ async fn a_damaged_file_is_lost_to_consumers_and_left_out_of_a_compaction(store:
             Received::End(_) => panic!("no file was lost"),
         }
     };
-    assert!(
-        damaged.as_ref().ends_with(&lost.path) && lost.reason.contains("checksum"),
-        "{lost}"
-    );
+    assert!(damaged.as_ref().ends_with(&lost.path), "{lost}");
+    assert!(lost.reason.contains("checksum"), "{lost}");
 }
 
 async fn what_a_subscription_has_not_acknowledged_stays(store: &TestStore) {

@@ -28,7 +28,9 @@ async fn a_store_is_connected_checked_and_measured() {
 
     let mut passed = 0;
     let is_versioned = preflight(&store, &prefix, |_| passed += 1).await.unwrap();
-    assert!(passed > 0 && !is_versioned);
+    assert!(passed > 0);
+    assert!(!is_versioned);
+
     let is_versioned = preflight_for(Needs::Read, &store, &prefix, |_| {}).await;
     assert!(!is_versioned.unwrap());
     assert!(!if_match_creates(&store, &prefix).await.unwrap());
@@ -37,6 +39,7 @@ async fn a_store_is_connected_checked_and_measured() {
         .await
         .unwrap();
     assert_eq!(all.unwrap().len(), 5);
+
     let puts = round_trips_of(&[Trip::Put], &store, &prefix, 3, 10, pending())
         .await
         .unwrap();
@@ -48,8 +51,10 @@ async fn a_table_is_preloaded_maintained_and_deleted() {
     let store = &TestStore::embedded().await;
     let lake = lake(store, "administered");
     let message = || Some(vec![1]);
+
     let done = preload(&lake, preload_options(3, 0), message, drop).await;
     assert_eq!(done.unwrap().last_version, 3);
+
     let round = maintain(&lake, &compaction(3)).await.unwrap();
     assert_eq!(round.compacted_files, 3);
 
@@ -70,6 +75,7 @@ async fn a_table_is_preloaded_maintained_and_deleted() {
         panic!("{owned:?}")
     };
     assert_eq!(found.describe(), lake.describe());
+
     delete_tables(std::slice::from_ref(found)).await.unwrap();
     assert_eq!(data_files(store, &lake).await, []);
 }

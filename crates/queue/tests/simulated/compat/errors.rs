@@ -32,9 +32,11 @@ async fn a_missing_column_keeps_from_writing_to_the_table() {
         .finish()
         .await
         .unwrap();
+
     // The wording holds for the whole process; no other test meets this remedy.
     Remedy::set_wording(|remedy| (remedy == Remedy::NoDueTimes).then_some("drop --due"));
     assert_eq!(Remedy::NoDueTimes.to_string(), "drop --due");
+
     for (column, remedy) in [
         (OptionalColumn::Key, "; send no keys, or use another table"),
         (OptionalColumn::DueUs, "; drop --due"),
@@ -43,7 +45,9 @@ async fn a_missing_column_keeps_from_writing_to_the_table() {
             columns: vec![column],
             ..ProducerOptions::default()
         };
+
         let error = Producer::open(&lake, options).await.unwrap_err();
+
         assert!(
             matches!(
                 error,
@@ -189,7 +193,8 @@ async fn error_of_reading(faulty: Faulty) -> QueueError {
 #[s3mq_testkit::test]
 async fn failures_of_the_store_have_their_variants() {
     let failing = "action = 'status'\nstatus = 500";
-    let error = error_of_reading(Faulty::new(&gets_of_entry(3, failing), SECOND).await).await;
+    let faulty = Faulty::new(&gets_of_entry(3, failing), SECOND).await;
+    let error = error_of_reading(faulty).await;
     assert_variant!(error, QueueError::Unreadable { lost, .. } if *lost == (3..=6));
     assert!(error.is_loss());
 
@@ -202,11 +207,8 @@ async fn failures_of_the_store_have_their_variants() {
     let error = error_at_open(&lake_of(&faulty.queue), Start::Earliest).await;
     assert_variant!(error, QueueError::Stalled { .. });
 
-    let faulty = Faulty::new(
-        &commits("nth = [2]\naction = 'status'\nstatus = 403"),
-        SECOND,
-    )
-    .await;
+    let refused_commit = commits("nth = [2]\naction = 'status'\nstatus = 403");
+    let faulty = Faulty::new(&refused_commit, SECOND).await;
     let mut producer = producer(&lake_of(&faulty.queue), 0).await;
     producer.append(Batch::from_iter(["x"])).await.unwrap();
     let error = producer.finish().await.unwrap_err();

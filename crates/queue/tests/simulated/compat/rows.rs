@@ -15,12 +15,11 @@ async fn a_producer_takes_only_rows_of_its_schema() {
     let columns = schema(&orders());
     let open = |lake, key| Producer::open_with_schema(lake, Default::default(), &columns, key);
     let mut producer = open(&of_rows, Some("customer")).await.unwrap();
+
     let mut rows = Batch::with_schema(&columns);
     rows.try_push(order(1).as_bytes()).unwrap();
-    assert_eq!(
-        rows.try_push(br#"{"cents":1.5}"#).unwrap_err().field(),
-        "cents"
-    );
+    let error = rows.try_push(br#"{"cents":1.5}"#).unwrap_err();
+    assert_eq!(error.field(), "cents");
 
     let mut mixed = Batch::with_schema(&columns);
     mixed.push(b"bytes");
@@ -32,29 +31,26 @@ async fn a_producer_takes_only_rows_of_its_schema() {
         (Batch::from_iter(["{}"]), "another schema"),
     ] {
         let error = producer.append(batch).await.unwrap_err();
-        assert!(error.to_string().contains(reason), "{error}");
+        assert!(error.to_string().contains(reason), "{reason}: {error}");
     }
+
     let mut bytes = TransactionalProducer::open(&of_bytes, Default::default())
         .await
         .unwrap();
-    assert!(
-        bytes
-            .append(rows.clone(), &[])
-            .await
-            .unwrap_err()
-            .to_string()
-            .contains("another schema")
-    );
+    let error = bytes.append(rows.clone(), &[]).await.unwrap_err();
+    assert!(error.to_string().contains("another schema"), "{error}");
+
     for (lake, key, reason) in [
         (&of_bytes, None, "are the bytes"),
         (&of_rows, Some("cents"), "key column is"),
     ] {
         let error = open(lake, key).await.unwrap_err();
-        assert!(error.to_string().contains(reason), "{error}");
+        assert!(error.to_string().contains(reason), "{reason}: {error}");
     }
 
     producer.append(rows).await.unwrap();
     assert_eq!(producer.finish().await.unwrap().messages, 1);
+
     let mut consumer = Consumer::open(&of_rows.with_rows(), Default::default())
         .await
         .unwrap();

@@ -25,10 +25,13 @@ on_every_store!(
 async fn messages_come_as_they_were_sent(store: &TestStore) {
     let lake = lake(store, "plain");
     let by = send(&lake, 7, 25).await;
+
     let mut consumer = Consumer::open(&lake, options()).await.unwrap();
     let (messages, others) = receive(&mut consumer, 1).await;
+
     assert!(others.is_empty());
-    assert_eq!((by.producer, messages[&by].len()), (7, 250));
+    assert_eq!(by.producer, 7);
+    assert_eq!(messages[&by].len(), 250);
     assert_in_order(&messages[&by]);
 }
 
@@ -61,9 +64,11 @@ async fn a_producer_reports_its_progress_and_its_keys_are_read() {
         columns: vec![OptionalColumn::Key],
         ..ProducerOptions::default()
     };
+
     let began = tokio::time::Instant::now();
     let mut producer = Producer::open(&lake, with_keys).await.unwrap();
     assert!(producer.cold_open() <= began.elapsed());
+
     let mut batch = Batch::from_iter(["paid"]);
     batch.push_key(7);
     producer.append(batch).await.unwrap();
@@ -77,6 +82,7 @@ async fn a_producer_reports_its_progress_and_its_keys_are_read() {
 
     let reader = lake.with_keys().without_notifications().bound();
     assert_eq!(reader.table_id(), None);
+
     let mut consumer = Consumer::open(&reader, options()).await.unwrap();
     let Received::Batch(batch) = next(&mut consumer).await.unwrap() else {
         panic!("no batch")
@@ -91,6 +97,7 @@ async fn a_consumer_says_where_it_began() {
     let store = &TestStore::embedded().await;
     let lake = lake(store, "start");
     send_each(&lake, 3).await;
+
     let from_the_log = Consumer::open(&lake, options()).await.unwrap();
     assert_eq!(from_the_log.first_version(), 0);
     assert_eq!(from_the_log.snapshot(), None);
@@ -102,6 +109,7 @@ async fn a_consumer_says_where_it_began() {
         .await
         .unwrap();
     assert_eq!(at_the_end.first_version(), 5);
+
     let earliest = StartAt::Earliest.resolve(&lake).await.unwrap();
     assert_eq!(earliest.start, Start::Earliest);
     let refused = StartAt::Snapshot.resolve(&lake).await;

@@ -57,6 +57,7 @@ fn texts(messages: &Messages) -> Vec<String> {
 async fn what_is_acknowledged_does_not_come_again(store: &TestStore) {
     let lake = lake(store, "subscription");
     send(&lake, 1, 3).await;
+
     let mut first = open(&lake, quick()).await.unwrap();
     let messages = next(&mut first, 4).await;
     assert_eq!(texts(&messages), ["0.0", "0.1", "0.2", "0.3"]);
@@ -68,18 +69,16 @@ async fn what_is_acknowledged_does_not_come_again(store: &TestStore) {
 
     let mut second = open(&lake, quick()).await.unwrap();
     let messages = next(&mut second, 100).await;
-    assert_eq!(
-        (
-            texts(&messages)[0].as_str(),
-            messages.len(),
-            messages.redeliveries
-        ),
-        ("0.4", 6, 1)
-    );
+    assert_eq!(texts(&messages)[0].as_str(), "0.4");
+    assert_eq!(messages.len(), 6);
+    assert_eq!(messages.redeliveries, 1);
+
     let messages = next(&mut second, 100).await;
-    assert_eq!((texts(&messages)[0].as_str(), messages.len()), ("1.0", 10));
+    assert_eq!(texts(&messages)[0].as_str(), "1.0");
+    assert_eq!(messages.len(), 10);
     assert_eq!(second.ack_cumulative(&messages).unwrap(), 16);
     second.close().await.unwrap();
+
     let mut third = open(&lake, quick()).await.unwrap();
     assert_eq!(texts(&next(&mut third, 1).await), ["2.0"]);
 
@@ -129,6 +128,7 @@ async fn a_subscription_is_counted_moved_and_deleted() {
     subscription.handle().flush().await.unwrap();
     let saved = subscription.acknowledged_until().await.unwrap();
     assert_eq!(saved, subscription.mark_delete_position());
+
     let mut monitor = SubscriptionMonitor::new(&lake, name.clone());
     assert_eq!(monitor.stats().await.unwrap().backlog, 10);
     subscription.close().await.unwrap();
@@ -136,6 +136,7 @@ async fn a_subscription_is_counted_moved_and_deleted() {
     let start = seek_subscription(&lake, &name, Start::Earliest).await;
     assert_eq!(start.unwrap(), Position::default());
     assert_eq!(subscription_stats(&lake, &name).await.unwrap().backlog, 30);
+
     assert_eq!(
         list_subscriptions(&lake).await.unwrap(),
         std::slice::from_ref(&name)
@@ -153,6 +154,7 @@ async fn a_dispatcher_delivers_until_the_subscription_is_drained() {
         subscription_type: SubscriptionType::Shared,
         ..quick()
     };
+
     let [puts_of_one, ..] = shared.requests_a_second(1);
     let [puts_of_four, ..] = shared.requests_a_second(4);
     assert!(puts_of_four > puts_of_one);
@@ -161,6 +163,7 @@ async fn a_dispatcher_delivers_until_the_subscription_is_drained() {
     let (dispatcher, mut receivers) = subscription.dispatch(1, 100);
     let receiver = &mut receivers[0];
     assert_eq!(receiver.permits(), 100);
+
     let Delivery::Messages(messages) = in_time(receiver.receive(10)).await.unwrap() else {
         panic!("no messages")
     };
@@ -169,6 +172,7 @@ async fn a_dispatcher_delivers_until_the_subscription_is_drained() {
         refused,
         Err(SubscriptionError::NotCumulative { .. })
     ));
+
     assert!(!receiver.is_drained().await.unwrap());
     assert_eq!(receiver.ack(&messages), 10);
     in_time(async {
@@ -248,11 +252,15 @@ async fn what_is_not_acknowledged_in_time_comes_again() {
         ..quick()
     };
     let mut subscription = open(&lake, options).await.unwrap();
+
     let slow = next(&mut subscription, 2).await;
     let quick = next(&mut subscription, 8).await;
     subscription.ack(&quick);
+
     let again = next(&mut subscription, 100).await;
-    assert_eq!((texts(&again), again.redeliveries), (texts(&slow), 1));
+    assert_eq!(texts(&again), texts(&slow));
+    assert_eq!(again.redeliveries, 1);
+
     subscription.ack(&slow);
     let more = timeout(Duration::from_millis(900), subscription.receive(1)).await;
     assert!(more.is_err(), "{more:?}");
@@ -268,6 +276,7 @@ async fn a_last_attempt_has_nothing_beside_it() {
         max_redeliveries: Some(2),
         ..quick()
     };
+
     let mut crashes = open(&lake, options()).await.unwrap();
     next(&mut crashes, 9).await;
     let last = next(&mut crashes, 1).await;
@@ -275,22 +284,17 @@ async fn a_last_attempt_has_nothing_beside_it() {
     assert_eq!(next(&mut crashes, 1).await.redeliveries, 1);
     crashes.flush().await.unwrap();
     drop(crashes);
-    let mut subscription = open(
-        &lake,
-        SubscriptionOptions {
-            lease: Duration::from_secs(4),
-            ..options()
-        },
-    )
-    .await
-    .unwrap();
+
+    let with_lease = SubscriptionOptions {
+        lease: Duration::from_secs(4),
+        ..options()
+    };
+    let mut subscription = open(&lake, with_lease).await.unwrap();
     let others = next(&mut subscription, 9).await;
     assert_eq!(others.len(), 9);
-    assert!(
-        timeout(Duration::from_millis(300), subscription.receive(1))
-            .await
-            .is_err()
-    );
+    let more = timeout(Duration::from_millis(300), subscription.receive(1)).await;
+    assert!(more.is_err(), "{more:?}");
+
     subscription.ack(&others);
     assert_eq!(texts(&next(&mut subscription, 1).await), ["0.9"]);
 }

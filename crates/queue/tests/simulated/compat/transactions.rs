@@ -203,6 +203,7 @@ async fn transactions_whose_answers_are_lost_are_committed_once() {
     "#;
     let faulty = Faulty::new(rules, Duration::from_secs(20)).await;
     let mut producer = open(&lake_of(&faulty.queue)).await;
+
     for number in 0..40 {
         let transaction = Transaction {
             app_id: "a",
@@ -214,16 +215,12 @@ async fn transactions_whose_answers_are_lost_are_committed_once() {
             .await
             .unwrap();
     }
+
     faulty.assert_all_fired();
-    let set: Vec<_> = faulty
-        .log()
-        .await
+    let log = faulty.log().await;
+    let numbers: Vec<_> = log
         .iter()
         .filter(|action| action["txn"]["appId"] == "a")
-        .cloned()
-        .collect();
-    let numbers: Vec<_> = set
-        .iter()
         .filter_map(|action| action["txn"]["version"].as_i64())
         .collect();
     assert_eq!(numbers, (0..40).collect::<Vec<_>>());

@@ -131,22 +131,23 @@ async fn entries_that_were_read_ahead_are_not_believed_after_a_pause() {
     let store = TestStore::embedded().await;
     let queue = new_queue(&store, "paused");
     fill(&queue, 40, 40).await;
+
     let before = queue.requests();
     let mut one_at_a_time = consumer_settings();
     one_at_a_time.max_inflight_messages = 1;
     let mut consumer = queue.consumer_with(one_at_a_time).await.unwrap();
     let first = next_batch(&mut consumer).await.unwrap();
     until(|| queue.requests().since(&before).attempts(CommitGetHit) > 15).await;
+
     clean(&store, &queue, 0..40).await;
-    for file in data_files(&store, &queue)
-        .await
-        .iter()
-        .filter(|file| !file.as_ref().contains("_delta_log"))
-    {
-        store.delete(file).await;
+    for file in data_files(&store, &queue).await {
+        if !file.as_ref().contains("_delta_log") {
+            store.delete(&file).await;
+        }
     }
     sleep(Duration::from_millis(2_100)).await;
     drop(first);
+
     // The consumer had passed version 2 already.
     let error = next_batch(&mut consumer).await.unwrap_err();
     assert_eq!(error.kind(), ErrorKind::Lost, "{error}");
@@ -175,23 +176,26 @@ async fn throttled_and_missing_answers_change_nothing_that_is_delivered() {
 async fn an_entry_that_listings_omit_is_neither_skipped_nor_missed() {
     let store = TestStore::embedded().await;
     for (omitted, checkpoint_interval) in [(0, 0), (1, 0), (5, 0), (0, 5), (5, 5)] {
+        let case = format!("version {omitted} omitted, checkpoint interval {checkpoint_interval}");
         let queue = new_queue(&store, "omitted");
         fill(&queue, 5, checkpoint_interval).await;
         let rules = format!("[[rule]]\naction = 'omit'\nlisted = '*/{omitted:020}.json'");
         let (proxy, omitting) = behind(&queue, &rules).await;
+
         for start in [StartAt::Earliest, StartAt::Version(0)] {
             let mut consumer = open_polling_once(&omitting, start).await;
-            assert_eq!(
-                (consumer.first_version(), consumer.missing_history()),
-                (0, None)
-            );
+            assert_eq!(consumer.first_version(), 0, "{case}, {start}");
+            assert_eq!(consumer.missing_history(), None, "{case}, {start}");
+
             consumer.check_log();
             take(&mut consumer, 0..5).await;
-            assert!(consumer.receive_stamped().await.unwrap().is_none());
+            let more = consumer.receive_stamped().await.unwrap();
+            assert!(more.is_none(), "{case}, {start}");
         }
+
         // No listing reaches back before the checkpoint.
         let is_listed = omitted >= checkpoint_interval;
-        assert_eq!(proxy.fault_counts()[0].fired > 0, is_listed);
+        assert_eq!(proxy.fault_counts()[0].fired > 0, is_listed, "{case}");
     }
 }
 
@@ -221,6 +225,7 @@ async fn files_that_retention_compacted_and_another_client_vacuumed_come_from_a_
     let kept = data_files(&store, &queue).await;
     fill(&queue, 2, 0).await;
     let small = data_files(&store, &queue).await;
+
     let day = Duration::from_secs(86_400);
     let retention = RetentionOptions {
         retention: day,
@@ -233,6 +238,7 @@ async fn files_that_retention_compacted_and_another_client_vacuumed_come_from_a_
     assert_eq!(queue.maintain(&retention).await.unwrap().compacted_files, 2);
     let first = open_consumer(&queue).await.receive().await.unwrap();
     assert_eq!(snapshot_of(first.position()), None);
+
     for file in small.iter().filter(|file| !kept.contains(file)) {
         store.delete(file).await;
     }

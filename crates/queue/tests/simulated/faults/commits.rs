@@ -150,13 +150,12 @@ async fn eight_producers_whose_answers_get_lost_commit_everything_once() {
         commits("probability = 0.1\naction = 'apply-then-status'\nstatus = 500"),
         commits("probability = 0.1\naction = 'status'\nstatus = 409"),
     ];
-    for ProducerReport { totals, .. } in
-        exactly_once(&rules.concat(), 8, 25, Committing::Alone).await
-    {
-        assert!(
-            totals.conflicts > 0 && totals.commit_retries > 0,
-            "{totals:?}"
-        );
+
+    let reports = exactly_once(&rules.concat(), 8, 25, Committing::Alone).await;
+
+    for ProducerReport { totals, .. } in reports {
+        assert!(totals.conflicts > 0, "{totals:?}");
+        assert!(totals.commit_retries > 0, "{totals:?}");
     }
 }
 
@@ -212,18 +211,21 @@ async fn a_producer_that_gives_up_has_told_the_truth() {
     // The first match is the table's creation, so four batches come through.
     let from_the_sixth_on: Vec<_> = (6..400).collect();
     let later_commits = |fault: &str| commits(&format!("nth = {from_the_sixth_on:?}\n{fault}"));
+
     for refused in [
         "action = 'status'\nstatus = 503",
         "action = 'reset'",
         "action = 'status'\nstatus = 409",
     ] {
         let end = send_until_failure(&later_commits(refused)).await;
-        assert_eq!((end.confirmed, end.stored), (4, 4), "{refused}: {end:?}");
+        assert_eq!(end.confirmed, 4, "{refused}: {end:?}");
+        assert_eq!(end.stored, 4, "{refused}: {end:?}");
         assert!(gave_up(&end.error), "{refused}: {end:?}");
     }
 
     let end = send_until_failure(&later_commits("action = 'status'\nstatus = 403")).await;
-    assert_eq!((end.confirmed, end.stored), (4, 4), "{end:?}");
+    assert_eq!(end.confirmed, 4, "{end:?}");
+    assert_eq!(end.stored, 4, "{end:?}");
     assert_error(
         &end.error,
         ErrorKind::Other,
@@ -234,7 +236,8 @@ async fn a_producer_that_gives_up_has_told_the_truth() {
     let unreadable = gets_of_entry(5, "times = 1\naction = 'status'\nstatus = 403");
     let lost = later_commits("action = 'apply-then-status'\nstatus = 400");
     let end = send_until_failure(&(lost + &unreadable)).await;
-    assert_eq!((end.confirmed, end.stored), (4, 5), "{end:?}");
+    assert_eq!(end.confirmed, 4, "{end:?}");
+    assert_eq!(end.stored, 5, "{end:?}");
     let text = end.error.to_string();
     assert!(text.contains("so the commit may have succeeded"), "{text}");
 
@@ -245,7 +248,8 @@ async fn a_producer_that_gives_up_has_told_the_truth() {
         "action = 'apply-then-status'\nstatus = 500",
     ] {
         let end = send_until_failure(&later_commits(lost)).await;
-        assert_eq!((end.confirmed, end.stored), (4, 5), "{lost}: {end:?}");
+        assert_eq!(end.confirmed, 4, "{lost}: {end:?}");
+        assert_eq!(end.stored, 5, "{lost}: {end:?}");
         assert!(gave_up(&end.error), "{lost}: {end:?}");
     }
 }
@@ -272,9 +276,11 @@ async fn a_producer_that_is_refused_while_others_commit_soon_says_so() {
                 commit_batches(&other, 1).await;
             }
         });
+
         producer.send("x").await.unwrap();
         let error = producer.close().await.unwrap_err();
         others.abort();
+
         assert!(error.to_string().starts_with("the commit of"), "{error}");
         assert_error(&error, ErrorKind::Other, "failed after 5 attempts");
         assert!(error.to_string().contains(code), "{error}");

@@ -160,33 +160,28 @@ async fn an_old_table_has_small_directories_and_its_idle_log_is_not_listed() {
         .preload(options, writers, || Some(vec![1]), drop)
         .await
         .unwrap();
-    let mut directories = BTreeMap::<_, u32>::new();
-    for file in data_files(&store, &writer)
-        .await
-        .iter()
-        .filter(|file| file.as_ref().contains("/batches/"))
-    {
-        *directories
-            .entry(file.as_ref().rsplit_once('/').unwrap().0.to_owned())
-            .or_default() += 1;
+
+    let mut files_by_directory = BTreeMap::<_, u32>::new();
+    for file in data_files(&store, &writer).await {
+        if file.as_ref().contains("/batches/") {
+            let (directory, _name) = file.as_ref().rsplit_once('/').unwrap();
+            *files_by_directory.entry(directory.to_owned()).or_default() += 1;
+        }
     }
-    assert_eq!(
-        (
-            directories.values().sum::<u32>(),
-            directories.values().max()
-        ),
-        (2_200, Some(&256))
-    );
+    assert_eq!(files_by_directory.values().sum::<u32>(), 2_200);
+    assert_eq!(files_by_directory.values().max(), Some(&256));
 
     let mut idle = consumer(&reader, StartAt::Latest).await;
     let lists = sent(&reader, Purpose::List);
     assert_quiet(&mut idle, 20 * INTERVAL).await;
     assert_eq!(sent(&reader, Purpose::List), lists);
+
     // A consumer notices a gap all the same, and that the table is gone.
     let mut before_a_gap = consumer(&reader, StartAt::Latest).await;
     put(&store, &entry(&writer, 1_103), "{}").await;
     let error = error_of(&mut before_a_gap).await;
     assert_error(&error, ErrorKind::Broken, "missing, while 1103 exists");
+
     clean(&store, &writer, 1_103..1_104).await;
     let mut of_a_deleted_table = consumer(&reader, StartAt::Version(1_100)).await;
     for _ in 0..2 {

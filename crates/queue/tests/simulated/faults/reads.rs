@@ -83,14 +83,17 @@ async fn a_key_that_is_refused_to_a_lone_consumer_is_named_and_no_silence_of_the
         Faulty::with_timeouts(&rules, Duration::from_secs(30), Duration::from_secs(2)).await;
     let mut consumer = open_consumer(&faulty.queue).await;
     send_each(&faulty.queue, 5).await;
+
     // The producer has finished: nothing else is asked of the store.
     let error = error_of(&mut consumer).await;
+
     assert_error(&error, ErrorKind::Broken, "versions 3-6 are not delivered");
     let text = error.to_string();
-    let said = "(InternalError: A fault rule answers this.)";
-    let named = text.contains(&format!("GET of version 3, s3://s3mq/{key} {said} failed"));
+    let answer = "(InternalError: A fault rule answers this.)";
+    let failure = format!("GET of version 3, s3://s3mq/{key} {answer} failed");
+    assert!(text.contains(&failure), "{text}");
     assert!(
-        named && text.contains("nothing but status 500 to it for 2 s"),
+        text.contains("nothing but status 500 to it for 2 s"),
         "{text}"
     );
     assert!(!text.contains("has not answered"), "{text}");
@@ -103,16 +106,19 @@ async fn a_file_that_is_refused_while_others_come_is_named() {
         Faulty::with_timeouts(&rules, Duration::from_secs(2), Duration::from_secs(30)).await;
     let mut consumer = open_consumer(&faulty.queue).await;
     send_each(&faulty.queue, 1).await;
+
     // The consumer's polls for the next version are answered. A caller that asks for a check of the
     // log gets the error too.
     consumer.check_log();
     let error = consumer.receive_stamped().await.unwrap_err();
+
     assert!(is_failed_request(&error), "{error}");
     let text = error.to_string();
     assert!(
-        text.starts_with("GET of data file s3://s3mq/queue/part-") && text.contains("answers 500"),
+        text.starts_with("GET of data file s3://s3mq/queue/part-"),
         "{text}"
     );
+    assert!(text.contains("answers 500"), "{text}");
     assert!(text.contains("check the store's health"), "{text}");
 }
 
@@ -126,12 +132,12 @@ async fn no_failure_of_the_store_advises_deleting_a_file() {
         let rules = file_gets(&format!("action = 'status'\nstatus = {status}"));
         let faulty = Faulty::new(&rules, Duration::from_secs(2)).await;
         send_each(&faulty.queue, 1).await;
+
         let mut consumer = open_without_polls(&faulty.queue).await;
         let text = error_of(&mut consumer).await.to_string();
-        assert!(
-            text.contains("s3://s3mq/queue/part-") && !text.contains("delete"),
-            "{text}"
-        );
+
+        assert!(text.contains("s3://s3mq/queue/part-"), "{text}");
+        assert!(!text.contains("delete"), "{text}");
         assert_eq!(
             text.contains("the store's health"),
             blames_the_store,
@@ -196,7 +202,9 @@ async fn a_file_that_one_answer_has_wrong_is_asked_for_once_more() {
             lost,
             gets,
         } = read_files(wrong).await;
-        assert_eq!((messages, lost.len()), (50, 0), "{wrong}: {lost:?}");
+
+        assert_eq!(messages, 50, "{wrong}: {lost:?}");
+        assert_eq!(lost.len(), 0, "{wrong}: {lost:?}");
         assert!((6..=10).contains(&gets), "{wrong}: {gets} GETs");
     }
 }
@@ -210,7 +218,9 @@ async fn a_file_that_many_answers_have_wrong_still_comes() {
         "action = 'hide'\nreads = 11",
     ] {
         let FilesRead { messages, lost, .. } = read_files(wrong).await;
-        assert_eq!((messages, lost.len()), (50, 0), "{wrong}: {lost:?}");
+
+        assert_eq!(messages, 50, "{wrong}: {lost:?}");
+        assert_eq!(lost.len(), 0, "{wrong}: {lost:?}");
     }
 }
 
@@ -221,12 +231,14 @@ async fn a_listed_file_that_the_store_keeps_calling_absent_is_lost() {
         lost,
         gets,
     } = read_files("action = 'status'\nstatus = 404").await;
-    assert_eq!((messages, lost.len(), gets), (0, 5, 5 * 40), "{lost:?}");
-    assert!(
-        lost.iter()
-            .all(|file| file.rows == Some(10) && file.reason.contains("no longer there")),
-        "{lost:?}"
-    );
+
+    assert_eq!(messages, 0, "{lost:?}");
+    assert_eq!(lost.len(), 5, "{lost:?}");
+    assert_eq!(gets, 5 * 40, "{lost:?}");
+    for file in &lost {
+        assert_eq!(file.rows, Some(10), "{lost:?}");
+        assert!(file.reason.contains("no longer there"), "{lost:?}");
+    }
 }
 
 #[s3mq_testkit::test]

@@ -84,10 +84,11 @@ async fn a_trickling_download_is_given_up() {
     )
     .await;
     put(&store, "a").await.unwrap();
-    assert_eq!(
-        (get(&store, "a").await.unwrap(), elapsed().as_secs()),
-        (FILE_BYTES, 34)
-    );
+
+    let downloaded_bytes = get(&store, "a").await.unwrap();
+
+    assert_eq!(downloaded_bytes, FILE_BYTES);
+    assert_eq!(elapsed().as_secs(), 34);
 }
 
 #[s3mq_testkit::test]

@@ -264,6 +264,7 @@ async fn no_kind_of_opening_lists_more_than_the_end_of_a_long_log() {
             queue.consumer().start(start).open().await.unwrap();
             table.take_sent().assert_at_most_end_listings();
         }
+
         for kind in [SubscriptionType::Exclusive, SubscriptionType::KeyShared] {
             let start = StartAt::Version(table.latest() - 1);
             // The second consumer goes on from the cursor of the first.
@@ -619,14 +620,16 @@ async fn expired_files_are_deleted_by_name_and_the_rest_once_a_day() {
     for round in 0..5 {
         deleted += table.later_round().await.deleted_data_files;
         let sent = table.take_sent();
-        assert!(
-            !sent.has_listed(DATA_FILES) && !sent.has_listed(WHOLE_LOG),
-            "{sent:?}"
-        );
-        assert!(round > 0 || table.has(&third));
+        assert!(!sent.has_listed(DATA_FILES), "{sent:?}");
+        assert!(!sent.has_listed(WHOLE_LOG), "{sent:?}");
+        if round == 0 {
+            assert!(table.has(&third));
+        }
     }
     assert_eq!(deleted, 3);
-    assert!(!table.has(&third) && table.has(UNCOMMITTED));
+    assert!(!table.has(&third));
+    assert!(table.has(UNCOMMITTED));
+
     // The checkpoint is left with the protocol, the metadata and a `txn` for each producer.
     table.fill(table.latest() + 1..table.latest() + 2);
     table.round().await;
@@ -674,11 +677,14 @@ async fn a_restored_file_is_not_deleted_by_its_earlier_removal() {
         "dataChange": true,
     }});
     table.put(&entry(table.latest() + 1), add.to_string());
+
     let mut deleted = 0;
     for _ in 0..3 {
         deleted += table.later_round().await.deleted_data_files;
     }
-    assert!(deleted > 0 && table.has(&third));
+
+    assert!(deleted > 0);
+    assert!(table.has(&third));
 }
 
 #[s3mq_testkit::test]

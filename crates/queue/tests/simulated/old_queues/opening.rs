@@ -26,6 +26,7 @@ async fn openings_and_hand_overs_skip_what_short_and_long_lives_have_appended() 
     }
     let producer = table.append(500).await;
     table.take_sent();
+
     assert_eq!(table.found_latest().await, table.latest());
     let sent = table.take_sent();
     assert!(sent.counts.gets < 50, "{sent:?}");
@@ -54,6 +55,7 @@ async fn openings_and_hand_overs_skip_what_short_and_long_lives_have_appended() 
     for _ in 0..64 {
         stays.receive().await.unwrap().ack();
     }
+
     assert!(began.elapsed() < 3 * SECOND);
     let sent = table.take_sent();
     assert!(sent.counts.gets < 150, "{sent:?}");
@@ -96,6 +98,7 @@ async fn a_gap_among_the_appends_is_never_filled_and_stops_consumers_and_rounds(
     let _producer = table.append(300).await;
     let missing = LONG + 101;
     table.delete(&entry(missing));
+
     table.send("after").await;
     assert!(!table.has(&entry(missing)));
 
@@ -103,12 +106,11 @@ async fn a_gap_among_the_appends_is_never_filled_and_stops_consumers_and_rounds(
     let builder = queue.consumer().start(StartAt::Version(missing));
     let of_consumer = builder.open().await.unwrap().receive().await.unwrap_err();
     let of_round = queue.maintain(&an_hour()).await.unwrap_err();
+
     for error in [of_consumer, of_round] {
         let text = error.to_string();
-        assert!(
-            text.contains("gap") && text.contains(&missing.to_string()),
-            "{text}"
-        );
+        assert!(text.contains("gap"), "{text}");
+        assert!(text.contains(&missing.to_string()), "{text}");
     }
 }
 
@@ -121,11 +123,14 @@ async fn a_checkpoint_from_cached_entries_reports_a_gap() {
         options.entries.insert(version, table.get(&entry(version)));
     }
     table.delete(&entry(LONG + 20));
+
     let (_, made) = table
         .queue()
         .await
         .make_checkpoint(LONG + 50, options)
         .await;
+
     let error = made.unwrap_err().to_string();
-    assert!(error.contains("gap") && error.contains("12020"), "{error}");
+    assert!(error.contains("gap"), "{error}");
+    assert!(error.contains("12020"), "{error}");
 }

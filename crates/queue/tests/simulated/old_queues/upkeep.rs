@@ -146,16 +146,8 @@ async fn a_subscription_without_a_backlog_holds_no_message_back() {
     let preview = queue.preview_round(&options).await.unwrap();
     let round = queue.maintain(&options).await.unwrap();
 
-    assert_eq!(
-        queue
-            .monitor("billing")
-            .unwrap()
-            .stats()
-            .await
-            .unwrap()
-            .backlog,
-        0
-    );
+    let stats = queue.monitor("billing").unwrap().stats().await.unwrap();
+    assert_eq!(stats.backlog, 0);
     assert_eq!(preview.subscriptions_behind, []);
     assert_eq!(round.expired_files, 1);
 }

@@ -79,6 +79,7 @@ async fn mapped_columns_are_found_by_physical_name_or_id() {
         ("col-x", strings(&["b"])),
         ("third", strings(&["c"])),
     ];
+
     for (mode, expected) in [("none", "a"), ("name", "b"), ("Name", "b"), ("id", "c")] {
         let properties = json!({ "delta.columnMapping.mode": mode }).to_string();
         let table = table(
@@ -92,11 +93,10 @@ async fn mapped_columns_are_found_by_physical_name_or_id() {
         metadata["metaData"]["schemaString"] = json!({ "type": "struct", "fields": fields })
             .to_string()
             .into();
-        assert_eq!(
-            read(&format!("{protocol}\n{metadata}"), &columns).await,
-            expected,
-            "{mode}"
-        );
+
+        let delivered = read(&format!("{protocol}\n{metadata}"), &columns).await;
+
+        assert_eq!(delivered, expected, "{mode}");
     }
 }
 
@@ -123,11 +123,10 @@ async fn diff_retracts_only_in_pathways_layout() {
             .iter()
             .map(|&(name, kind)| (name, values(kind)))
             .collect();
-        assert_eq!(
-            read(&table(PLAIN_PROTOCOL, fields, "[]", "{}"), &columns).await,
-            expected,
-            "{fields:?}"
-        );
+
+        let delivered = read(&table(PLAIN_PROTOCOL, fields, "[]", "{}"), &columns).await;
+
+        assert_eq!(delivered, expected, "{fields:?}");
     }
 }
 

@@ -222,13 +222,13 @@ async fn files_that_are_not_there_are_lost_by_name(store: &TestStore) {
     put(store, &entry(&queue, 1), &adds.join("\n")).await;
     put_file(store, &queue, "there.parquet", plain(&messages(3))).await;
     put(store, &entry(&queue, 2), &add("there.parquet", 3)).await;
+
     let mut consumer = open_consumer(&queue).await;
     for path in paths {
         let lost = next_lost(&mut consumer).await;
-        assert_eq!(
-            (lost.path.as_str(), lost.rows, lost.version),
-            (path, Some(7), 1)
-        );
+        assert_eq!(lost.path, path);
+        assert_eq!(lost.rows, Some(7), "{path}");
+        assert_eq!(lost.version, 1, "{path}");
         assert!(
             lost.reason.contains("no longer there"),
             "{path}: {}",

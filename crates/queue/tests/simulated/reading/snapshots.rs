@@ -100,20 +100,19 @@ async fn a_snapshot_hides_no_missing_file_and_no_deleted_row() {
     for name in ["ab", "cd"] {
         store.delete(&key_in(&queue, name)).await;
     }
+
     let lost = next_lost(&mut open_consumer(&queue).await).await;
-    assert_eq!((lost.path.as_str(), lost.rows), ("ab", Some(2)));
+    assert_eq!(lost.path.as_str(), "ab");
+    assert_eq!(lost.rows, Some(2));
 
     let vector = r#"{"storageType":"i","pathOrInlineDv":"x","sizeInBytes":1,"cardinality":1}"#;
     let vector_and_path = format!(r#""deletionVector":{vector},"path""#);
     let with_vector = |action: &str| action.replace(r#""path""#, &vector_and_path);
     letters(store, &queue, "ab").await;
     let remove = r#"{"remove":{"path":"ab","dataChange":true}}"#;
-    put(
-        store,
-        &entry(&queue, 5),
-        &format!("{remove}\n{}", with_vector(&add("ab", 2))),
-    )
-    .await;
+    let actions = format!("{remove}\n{}", with_vector(&add("ab", 2)));
+    put(store, &entry(&queue, 5), &actions).await;
+
     let error = next_batch(&mut open_consumer(&queue).await)
         .await
         .unwrap_err();
@@ -135,6 +134,7 @@ async fn a_subscription_goes_on_within_its_snapshot() {
         let queue = optimized(store).await;
         store.delete(&key_in(&queue, "cd")).await;
         let backlog = async || queue.statistics("s").await.unwrap().backlog;
+
         assert_eq!(consume(&queue, kind, 3).await, "abc", "{kind}");
         assert_eq!(backlog().await, 3, "{kind}");
 
@@ -148,6 +148,6 @@ async fn a_subscription_goes_on_within_its_snapshot() {
         assert_eq!(backlog().await, 0, "{kind}");
 
         let position = queue.seek("s", StartAt::Version(3)).await.unwrap();
-        assert_eq!(position.version, 3);
+        assert_eq!(position.version, 3, "{kind}");
     }
 }

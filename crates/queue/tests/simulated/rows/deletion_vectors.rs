@@ -17,6 +17,7 @@ async fn each_kind_of_vector_is_applied_to_each_part_of_its_file() {
     for kind in kinds {
         let table = table(store, true, |location| kind(&location.table_url())).await;
         let queue = table.queue().await;
+
         // With room for one byte, a file is decoded row by row.
         for (start, room) in [
             (StartAt::Snapshot, 1),
@@ -30,18 +31,14 @@ async fn each_kind_of_vector_is_applied_to_each_part_of_its_file() {
                 .max_inflight_bytes(room);
             let mut consumer = builder.open().await.unwrap();
             consumer.end_after(2);
+
             for (index, number) in (0..).zip(LEFT) {
                 let message = consumer.receive().await.unwrap();
-                assert_eq!(
-                    (text(&message), message.position().message),
-                    (&*order(number), index),
-                    "{start}"
-                );
+                assert_eq!(text(&message), order(number), "{start}");
+                assert_eq!(message.position().message, index, "{start}");
             }
-            assert_eq!(
-                consumer.receive().await.unwrap_err().kind(),
-                ErrorKind::Closed
-            );
+            let end = consumer.receive().await.unwrap_err();
+            assert_eq!(end.kind(), ErrorKind::Closed, "{start}");
         }
     }
 }
@@ -66,9 +63,12 @@ async fn cursors_and_backlogs_count_only_the_rows_that_are_left() {
                 .unwrap();
             let taken = take(&mut subscription, count).await;
             subscription.close().await.unwrap();
-            (taken, queue.statistics("s").await.unwrap().backlog)
+            taken
         };
-        assert_eq!(consume(2).await, ([2, 3].map(order).into(), 4), "{kind}");
+        let backlog = async || queue.statistics("s").await.unwrap().backlog;
+
+        assert_eq!(consume(2).await, [2, 3].map(order), "{kind}");
+        assert_eq!(backlog().await, 4, "{kind}");
 
         // The saved position stays in the snapshot of version 2, whatever happens to the file
         // later.
@@ -79,20 +79,19 @@ async fn cursors_and_backlogs_count_only_the_rows_that_are_left() {
         });
         table.commit(&[json!({ "remove": remove })]).await;
         table.add(&orders(), [order(10)]).await;
-        assert_eq!(
-            consume(5).await,
-            ([4, 6, 7, 8, 10].map(order).into(), 0),
-            "{kind}"
-        );
+        assert_eq!(consume(5).await, [4, 6, 7, 8, 10].map(order), "{kind}");
+        assert_eq!(backlog().await, 0, "{kind}");
 
         let at = |message| Position {
             version: 2,
             file: 1 << 30,
             message,
         };
-        assert_eq!(queue.seek_position("s", at(7)).await.is_err(), has_stats);
+        let beyond_the_end = queue.seek_position("s", at(7)).await;
+        assert_eq!(beyond_the_end.is_err(), has_stats, "{kind}");
         queue.seek_position("s", at(4)).await.unwrap();
-        assert_eq!(consume(1).await, (vec![order(7)], 2), "{kind}");
+        assert_eq!(consume(1).await, [order(7)], "{kind}");
+        assert_eq!(backlog().await, 2, "{kind}");
     }
 }
 
@@ -119,20 +118,15 @@ async fn a_bad_vector_stops_the_consumer_before_any_row_of_its_file() {
         (vector("u", &RELATIVE[2..]), "is not there"),
         (vector("p", "s3://other/vector.bin"), "outside the bucket"),
     ];
+
     let check = async |(vector, reason): (Value, &str)| {
         let queue = table(store, true, |_| vector.clone()).await.queue().await;
-        let error = queue
-            .consumer()
-            .open()
-            .await
-            .unwrap()
-            .receive()
-            .await
-            .unwrap_err();
-        assert!(
-            error.kind() == ErrorKind::Unsupported && error.to_string().contains(reason),
-            "{reason}: {error}"
-        );
+        let mut consumer = queue.consumer().open().await.unwrap();
+
+        let error = consumer.receive().await.unwrap_err();
+
+        assert_eq!(error.kind(), ErrorKind::Unsupported, "{reason}: {error}");
+        assert!(error.to_string().contains(reason), "{reason}: {error}");
     };
     futures::future::join_all(cases.map(check)).await;
 }

@@ -38,10 +38,8 @@ async fn a_skipped_version_is_no_backlog_even_if_an_earlier_consumer_began_it() 
         assert_eq!(take(&mut skipping, 1).await, [order(3)]);
         skipping.close().await.unwrap();
         let statistics = queue.statistics(name).await.unwrap();
-        assert!(
-            statistics.backlog == 0 && statistics.acknowledged_until.version >= 3,
-            "{statistics:?}"
-        );
+        assert_eq!(statistics.backlog, 0, "{statistics:?}");
+        assert!(statistics.acknowledged_until.version >= 3, "{statistics:?}");
 
         queue.seek(name, StartAt::Earliest).await.unwrap();
         assert_eq!(backlog().await, 4, "{kind}");
@@ -59,6 +57,7 @@ async fn a_consumer_has_no_lag_after_it_skipped_the_last_version() {
         .commit(&[json!({ "remove": { "path": "1.parquet", "dataChange": true } })])
         .await;
     let queue = table.queue().await;
+
     let mut consumer = queue
         .consumer()
         .skip_change_commits(true)
@@ -66,6 +65,7 @@ async fn a_consumer_has_no_lag_after_it_skipped_the_last_version() {
         .await
         .unwrap();
     assert_eq!(next_batch(&mut consumer).await.len(), 1);
+
     let control = consumer.control();
     let caught_up = async {
         while control.metrics().waiting_for.is_none() || !control.metrics().lag.is_zero() {

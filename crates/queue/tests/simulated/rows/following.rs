@@ -8,6 +8,7 @@ use arrow_array::cast::AsArray;
 use arrow_array::types::Int64Type;
 use arrow_array::{ArrayRef, Int64Array, RecordBatch, StringArray};
 use parquet::file::properties::{EnabledStatistics, WriterProperties};
+use s3mq_queue::arrow_schema::{DataType, Field};
 use s3mq_queue::rows::{RowBuilder, Schema};
 use s3mq_queue::{ErrorKind, StartAt, SubscriptionType};
 
@@ -21,37 +22,30 @@ async fn mapped_columns_are_found_by_physical_name_or_id() {
         schema["fields"][index]["metadata"] =
             json!({ "delta.columnMapping.physicalName": name, "delta.columnMapping.id": id });
     }
+
     let column = |name: &str, id: u8| {
-        let field = s3mq_queue::arrow_schema::Field::new(
-            name,
-            s3mq_queue::arrow_schema::DataType::Utf8,
-            true,
-        );
+        let field_id = ("PARQUET:field_id".to_owned(), id.to_string());
+        let field = Field::new(name, DataType::Utf8, true).with_metadata([field_id].into());
         let values: ArrayRef = Arc::new(StringArray::from(vec![name]));
-        (
-            Arc::new(field.with_metadata([("PARQUET:field_id".to_owned(), id.to_string())].into())),
-            values,
-        )
+        (Arc::new(field), values)
     };
     let rows = arrow_array::StructArray::from(vec![
         column("col-a", 1),
         column("second", 2),
         column("renamed", 3),
     ]);
+
     for (mode, expected) in [("name", "col-a"), ("id", "second")] {
         let properties = json!({ "delta.columnMapping.mode": mode });
         let mut table = Foreign::new(store, metadata(&schema, &["part"], properties)).await;
-        table
-            .add_file(
-                file(&(&rows).into(), WriterProperties::default()),
-                json!({ "col-p": "-5" }),
-            )
-            .await;
+        let parquet = file(&(&rows).into(), WriterProperties::default());
+        table.add_file(parquet, json!({ "col-p": "-5" })).await;
+
         let mut consumer = table.queue().await.consumer().open().await.unwrap();
-        assert_eq!(
-            lines(&next_batch(&mut consumer).await),
-            [format!(r#"{{"renamed":"{expected}","part":-5}}"#)]
-        );
+        let batch = next_batch(&mut consumer).await;
+
+        let row = format!(r#"{{"renamed":"{expected}","part":-5}}"#);
+        assert_eq!(lines(&batch), [row], "{mode}");
     }
 }
 
@@ -85,11 +79,11 @@ async fn no_name_of_a_column_is_special() {
     let row = r#"{"data":null,"key":"k","seq":5,"time":0,"diff":-1}"#;
     let mut table = Foreign::new(store, plain(&schema)).await;
     table.add(&schema, [row]).await;
+
     let batch = next_batch(&mut table.queue().await.consumer().open().await.unwrap()).await;
-    assert_eq!(
-        (lines(&batch), batch.keys().collect()),
-        (vec![row], vec![None])
-    );
+
+    assert_eq!(lines(&batch), [row]);
+    assert_eq!(batch.keys().collect::<Vec<_>>(), [None]);
 }
 
 #[s3mq_testkit::test]
@@ -104,6 +98,7 @@ async fn a_column_that_is_added_appears_even_if_it_is_data() {
         };
         queue.subscription(name).subscription_type(kind).open()
     };
+
     let names = ["early", "early-shared", "late"];
     let early = subscribe(names[0]).await.unwrap();
     let early_shared = subscribe(names[1]).await.unwrap();
@@ -122,6 +117,7 @@ async fn a_column_that_is_added_appears_even_if_it_is_data() {
     ]);
     table.commit(&[plain(&wider)]).await;
     table.add(&wider, [r#"{"data":"new"}"#]).await;
+
     assert_eq!(
         lines(&next_batch(&mut consumer).await),
         [order(0), order(1)]
@@ -130,6 +126,7 @@ async fn a_column_that_is_added_appears_even_if_it_is_data() {
         lines(&next_batch(&mut consumer).await),
         [r#"{"customer":null,"cents":null,"data":"new"}"#]
     );
+
     // As bytes, the row without `data` would be skipped.
     for name in names {
         assert_eq!(queue.statistics(name).await.unwrap().backlog, 2, "{name}");
@@ -144,6 +141,13 @@ async fn a_column_that_is_added_appears_even_if_it_is_data() {
 
 #[s3mq_testkit::test]
 async fn earlier_rows_get_the_latest_schema_only_if_it_has_evolved_from_theirs() {
+    struct Case<'a> {
+        before: Value,
+        after: Value,
+        key: &'a str,
+        expected: &'a str,
+    }
+
     let store = &TestStore::embedded().await;
     let text = || json!("string");
     let long = || json!("long");
@@ -154,57 +158,65 @@ async fn earlier_rows_get_the_latest_schema_only_if_it_has_evolved_from_theirs()
             ("cents", "cents", "long"),
         ])
     };
-    for (before, after, key, expected) in [
-        (
-            plain(&orders()),
-            plain(&fields(&[("customer", text()), ("euros", long())])),
-            "customer",
-            as_written,
-        ),
-        (
-            plain(&orders()),
-            plain(&fields(&[("customer", long()), ("cents", long())])),
-            "customer",
-            as_written,
-        ),
-        (
-            plain(&orders()),
-            metadata(&orders(), &["customer"], json!({})),
-            "customer",
-            as_written,
-        ),
-        (
-            of_orders(),
-            mapped(&[("customer", "a", "string"), ("cents", "b", "long")]),
-            "customer",
-            as_written,
-        ),
-        (
-            of_orders(),
-            mapped(&[("who", "customer", "string"), ("cents", "cents", "double")]),
-            "who",
-            as_written,
-        ),
-        (
-            of_orders(),
-            mapped(&[("who", "customer", "string")]),
-            "who",
-            r#"{"who":"c1"}"#,
-        ),
-    ] {
+    let cases = [
+        Case {
+            before: plain(&orders()),
+            after: plain(&fields(&[("customer", text()), ("euros", long())])),
+            key: "customer",
+            expected: as_written,
+        },
+        Case {
+            before: plain(&orders()),
+            after: plain(&fields(&[("customer", long()), ("cents", long())])),
+            key: "customer",
+            expected: as_written,
+        },
+        Case {
+            before: plain(&orders()),
+            after: metadata(&orders(), &["customer"], json!({})),
+            key: "customer",
+            expected: as_written,
+        },
+        Case {
+            before: of_orders(),
+            after: mapped(&[("customer", "a", "string"), ("cents", "b", "long")]),
+            key: "customer",
+            expected: as_written,
+        },
+        Case {
+            before: of_orders(),
+            after: mapped(&[("who", "customer", "string"), ("cents", "cents", "double")]),
+            key: "who",
+            expected: as_written,
+        },
+        Case {
+            before: of_orders(),
+            after: mapped(&[("who", "customer", "string")]),
+            key: "who",
+            expected: r#"{"who":"c1"}"#,
+        },
+    ];
+
+    for Case {
+        before,
+        after,
+        key,
+        expected,
+    } in cases
+    {
         let mut table = Foreign::new(store, before).await;
         table.add(&orders(), [order(1)]).await;
         table.commit(std::slice::from_ref(&after)).await;
         let queue = table.queue().await;
+
         // With and without the entry that has their schema.
         for start in [StartAt::Earliest, StartAt::Version(1)] {
-            let batch =
-                next_batch(&mut queue.consumer().start(start).key(key).open().await.unwrap()).await;
-            assert_eq!(
-                (lines(&batch), batch.keys().collect()),
-                (vec![expected], vec![Some("c1")]),
-                "{after}"
-            );
+            let builder = queue.consumer().start(start).key(key);
+            let batch = next_batch(&mut builder.open().await.unwrap()).await;
+
+            assert_eq!(lines(&batch), [expected], "{start}: {after}");
+            let keys: Vec<_> = batch.keys().collect();
+            assert_eq!(keys, [Some("c1")], "{start}: {after}");
         }
     }
 }
@@ -239,23 +251,18 @@ async fn what_cannot_be_delivered_is_named_and_not_skipped() {
     let mut table = Foreign::new(store, plain(&orders())).await;
     let queue = table.queue().await;
     let mut subscription = queue.subscription("s").open().await.unwrap();
-    table
-        .add(
-            &fields(&[("cents", json!("string"))]),
-            [r#"{"cents":"many"}"#],
-        )
-        .await;
+    let other_type = fields(&[("cents", json!("string"))]);
+    table.add(&other_type, [r#"{"cents":"many"}"#]).await;
+
     let error = subscription.receive().await.unwrap_err();
-    assert!(
-        error.kind() == ErrorKind::Unsupported && error.to_string().contains("`cents`"),
-        "{error}"
-    );
+    assert_error(&error, ErrorKind::Unsupported, "`cents`");
 
     let mut table = Foreign::new(store, plain(&orders())).await;
     let mut consumer = table.queue().await.consumer().open().await.unwrap();
     table
         .commit(&[plain(&fields(&[("extra", json!("variant"))]))])
         .await;
+
     let error = consumer.receive().await.unwrap_err();
     assert!(
         error.to_string().contains("`extra` has the type `variant`"),
@@ -272,18 +279,17 @@ async fn each_type_of_subscription_delivers_counts_and_resumes() {
         table.add(&orders(), (first..first + 10).map(order)).await;
     }
     let queue = table.queue().await;
+
     for kind in [Exclusive, Failover, Shared, KeyShared] {
         let name = kind.to_string();
         let mut by_key = BTreeMap::<_, Vec<_>>::new();
+        let first = queue
+            .subscription(&name)
+            .subscription_type(kind)
+            .key("customer");
         // The second consumer names neither the type nor the key.
-        let builders = [
-            queue
-                .subscription(&name)
-                .subscription_type(kind)
-                .key("customer"),
-            queue.subscription(&name),
-        ];
-        for (builder, (count, left)) in builders.into_iter().zip([(13, 17), (17, 0)]) {
+        let second = queue.subscription(&name);
+        for (builder, count, left) in [(first, 13, 17), (second, 17, 0)] {
             let mut subscription = builder.open().await.unwrap();
             for _ in 0..count {
                 let message = next(&mut subscription).await;
@@ -294,12 +300,10 @@ async fn each_type_of_subscription_delivers_counts_and_resumes() {
                 message.ack();
             }
             subscription.close().await.unwrap();
-            assert_eq!(
-                queue.statistics(&name).await.unwrap().backlog,
-                left,
-                "{kind}"
-            );
+            let statistics = queue.statistics(&name).await.unwrap();
+            assert_eq!(statistics.backlog, left, "{kind}");
         }
+
         let expected = |customer| {
             (
                 format!("c{customer}"),
@@ -313,11 +317,11 @@ async fn each_type_of_subscription_delivers_counts_and_resumes() {
         assert_eq!(next(&mut subscription).await.key(), Some("c6"), "{kind}");
         subscription.close().await.unwrap();
     }
+
     let since = StartAt::Age(Duration::from_secs(3_600));
-    assert_eq!(
-        lines(&next_batch(&mut queue.consumer().start(since).open().await.unwrap()).await)[0],
-        order(0)
-    );
+    let mut consumer = queue.consumer().start(since).open().await.unwrap();
+    let batch = next_batch(&mut consumer).await;
+    assert_eq!(lines(&batch)[0], order(0));
 }
 
 #[s3mq_testkit::test]
@@ -329,6 +333,7 @@ async fn a_key_that_would_divide_the_rows_otherwise_is_refused() {
             .subscription("s")
             .subscription_type(SubscriptionType::KeyShared)
     };
+
     for (builder, named) in [
         (builder(), "no key column"),
         (builder().key("client"), "`client`"),
@@ -337,19 +342,11 @@ async fn a_key_that_would_divide_the_rows_otherwise_is_refused() {
         assert!(error.to_string().contains(named), "{error}");
     }
     assert!(queue.subscriptions().await.unwrap().is_empty());
-    builder()
-        .key("customer")
-        .open()
-        .await
-        .unwrap()
-        .close()
-        .await
-        .unwrap();
+
+    let by_customer = builder().key("customer").open().await.unwrap();
+    by_customer.close().await.unwrap();
     let error = builder().key("cents").open().await.unwrap_err();
-    assert!(
-        error.kind() == ErrorKind::Invalid && error.to_string().contains("`customer`"),
-        "{error}"
-    );
+    assert_error(&error, ErrorKind::Invalid, "`customer`");
 
     // Released builds would save the cursor without its key. They can't open a cursor that has no
     // `slots`.
@@ -359,10 +356,8 @@ async fn a_key_that_would_divide_the_rows_otherwise_is_refused() {
         .find(|key| key.filename() == Some("cursor.json"))
         .unwrap();
     let state = &store.get_json(cursor).await["state"];
-    assert_eq!(
-        (state["key"].as_str(), state.get("slots")),
-        (Some("customer"), None)
-    );
+    assert_eq!(state["key"].as_str(), Some("customer"));
+    assert_eq!(state.get("slots"), None);
 }
 
 #[s3mq_testkit::test]
@@ -396,24 +391,18 @@ async fn a_standby_gets_the_key_that_the_subscription_got_meanwhile() {
             .subscription_type(SubscriptionType::Failover)
     };
     let first = builder().open().await.unwrap();
+
     // The standby reads the subscription without a key, and then isn't polled until the
     // subscription has a key.
     let mut standby = std::pin::pin!(builder().open());
-    assert!(
-        tokio::time::timeout(Duration::from_millis(300), &mut standby)
-            .await
-            .is_err()
-    );
+    let opened = tokio::time::timeout(Duration::from_millis(300), &mut standby).await;
+    assert!(opened.is_err());
+
     first.close().await.unwrap();
-    builder()
-        .key("customer")
-        .open()
-        .await
-        .unwrap()
-        .close()
-        .await
-        .unwrap();
+    let by_customer = builder().key("customer").open().await.unwrap();
+    by_customer.close().await.unwrap();
     table.add(&orders(), [order(1)]).await;
+
     assert_eq!(next(&mut standby.await.unwrap()).await.key(), Some("c1"));
 }
 
@@ -429,21 +418,25 @@ async fn a_dead_letter_has_the_json_and_the_key_of_its_row() {
         .max_redeliveries(1)
         .nack_delay(Duration::ZERO);
     let mut subscription = builder.open().await.unwrap();
+
     let batch = subscription.receive_batch(10).await.unwrap();
     let rows = batch.rows().unwrap();
     assert_eq!(
         rows["cents"].as_primitive::<Int64Type>().values(),
         &[0, 1, 2]
     );
+
     batch.nack_rows([1]).unwrap();
     batch.ack();
     let again = next(&mut subscription).await;
     assert_eq!(
-        (again.row(), again.redeliveries()),
-        (Some(s3mq_queue::rows::Value::from_row(&rows, 1)), 1)
+        again.row(),
+        Some(s3mq_queue::rows::Value::from_row(&rows, 1))
     );
+    assert_eq!(again.redeliveries(), 1);
+
     again.nack();
-    let mut dead = queue
+    let mut dead_letters = queue
         .dead_letters()
         .unwrap()
         .consumer()
@@ -451,29 +444,24 @@ async fn a_dead_letter_has_the_json_and_the_key_of_its_row() {
         .await
         .unwrap();
     let dead = tokio::select! {
-        dead = next_batch(&mut dead) => dead,
+        dead = next_batch(&mut dead_letters) => dead,
         message = subscription.receive() => panic!("{message:?}"),
     };
-    assert_eq!(
-        (lines(&dead), dead.keys().collect()),
-        (vec![&*order(1)], vec![Some("c1")])
-    );
+    assert_eq!(lines(&dead), [&*order(1)]);
+    assert_eq!(dead.keys().collect::<Vec<_>>(), [Some("c1")]);
 }
 
 #[s3mq_testkit::test]
 async fn a_run_of_large_rows_is_buried_whole_and_in_order() {
     let store = &TestStore::embedded().await;
+    let customer = "x".repeat(400_000);
     let rows: Vec<_> = (0..5)
-        .map(|cents| {
-            format!(
-                r#"{{"customer":"{}","cents":{cents}}}"#,
-                "x".repeat(400_000)
-            )
-        })
+        .map(|cents| format!(r#"{{"customer":"{customer}","cents":{cents}}}"#))
         .collect();
     let mut table = Foreign::new(store, plain(&orders())).await;
     table.add(&orders(), &rows).await;
     let queue = table.queue().await;
+
     let mut subscription = queue.subscription("s").open().await.unwrap();
     subscription
         .receive_batch(10)
@@ -481,16 +469,11 @@ async fn a_run_of_large_rows_is_buried_whole_and_in_order() {
         .unwrap()
         .bury("too large");
     subscription.close().await.unwrap();
-    let dead = next_batch(
-        &mut queue
-            .dead_letters()
-            .unwrap()
-            .consumer()
-            .open()
-            .await
-            .unwrap(),
-    )
-    .await;
+
+    let dead_letters = queue.dead_letters().unwrap();
+    let mut consumer = dead_letters.consumer().open().await.unwrap();
+    let dead = next_batch(&mut consumer).await;
+    // `assert_eq!` would print megabytes.
     assert!(lines(&dead) == rows, "{} dead letters", dead.len());
 }
 
@@ -512,35 +495,33 @@ async fn small_files_of_large_rows_come_in_parts() {
     }
     let rows = rows.finish().project(&[0, 1]).unwrap();
     let ids: ArrayRef = Arc::new(Int64Array::from_iter_values(0..600));
+    let only_ids = RecordBatch::try_from_iter([("id", ids)]).unwrap();
     let without_sizes = WriterProperties::builder()
         .set_statistics_enabled(EnabledStatistics::None)
         .build();
-    for (file, partition) in [
-        (file(&rows, WriterProperties::default()), ""),
-        (file(&rows, without_sizes), ""),
+
+    for (case, file, partition) in [
+        ("with sizes", file(&rows, WriterProperties::default()), ""),
+        ("without sizes", file(&rows, without_sizes), ""),
         (
-            file(
-                &RecordBatch::try_from_iter([("id", ids)]).unwrap(),
-                WriterProperties::default(),
-            ),
+            "large partition value",
+            file(&only_ids, WriterProperties::default()),
             &large,
         ),
     ] {
-        assert!(file.len() < LIMIT / 10);
+        assert!(file.len() < LIMIT / 10, "{case}");
         let mut table = Foreign::new(store, metadata(&schema, &["part"], json!({}))).await;
         table.add_file(file, json!({ "part": partition })).await;
         let builder = table.queue().await.consumer().max_inflight_bytes(LIMIT);
         let mut consumer = builder.open().await.unwrap();
+
         let mut ids = Vec::<i64>::new();
         while ids.len() < 600 {
             let rows = next_batch(&mut consumer).await.rows().unwrap();
-            assert!(
-                s3mq_queue::rows::bytes(&rows, 0..rows.num_rows()) <= LIMIT,
-                "{} rows",
-                rows.num_rows()
-            );
+            let bytes = s3mq_queue::rows::bytes(&rows, 0..rows.num_rows());
+            assert!(bytes <= LIMIT, "{case}: {} rows", rows.num_rows());
             ids.extend(rows["id"].as_primitive::<Int64Type>().values());
         }
-        assert_eq!(ids, (0..600).collect::<Vec<_>>());
+        assert_eq!(ids, (0..600).collect::<Vec<_>>(), "{case}");
     }
 }

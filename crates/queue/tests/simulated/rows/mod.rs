@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::common::TestStore;
 use crate::common::rows::*;
-use crate::support::{DEADLINE, key_in, new_queue, prefix};
+use crate::support::{DEADLINE, assert_error, key_in, new_queue, prefix};
 
 /// Opens a queue without a table yet, as a program does.
 async fn open_new_queue(store: &TestStore, name: &str) -> Queue {

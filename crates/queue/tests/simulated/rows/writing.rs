@@ -45,32 +45,20 @@ async fn a_row_that_does_not_fit_harms_no_other() {
         ])
     };
     producer.send(order(0)).await.unwrap();
+
     let lines = [order(8), r#"{"cents":1.9}"#.to_owned()];
-    for (error, row) in [
-        (
-            producer
-                .send_all(lines.iter().map(|line| (None, line.as_bytes())))
-                .await,
-            Some(1),
-        ),
-        (
-            producer.send_rows(&frame(vec![8.0, 8.0, 1.9])).await,
-            Some(2),
-        ),
-        (producer.send_row(&row(Cell::Double(1.9))).await, None),
-    ] {
-        let error = error.unwrap_err();
-        assert_eq!((error.kind(), error.row()), (ErrorKind::Invalid, row));
-        assert!(error.to_string().contains("`cents`"), "{error}");
+    let messages = lines.iter().map(|line| (None, line.as_bytes()));
+    let of_lines = producer.send_all(messages).await;
+    let of_frame = producer.send_rows(&frame(vec![8.0, 8.0, 1.9])).await;
+    let of_row = producer.send_row(&row(Cell::Double(1.9))).await;
+    for (result, bad_row) in [(of_lines, Some(1)), (of_frame, Some(2)), (of_row, None)] {
+        let error = result.unwrap_err();
+        assert_error(&error, ErrorKind::Invalid, "`cents`");
+        assert_eq!(error.row(), bad_row, "{error}");
     }
-    assert_eq!(
-        producer
-            .send_keyed("c1", order(8))
-            .await
-            .unwrap_err()
-            .kind(),
-        ErrorKind::Invalid
-    );
+    let error = producer.send_keyed("c1", order(8)).await.unwrap_err();
+    assert_eq!(error.kind(), ErrorKind::Invalid);
+
     producer.send_row(&row(Cell::Integer(1))).await.unwrap();
     producer.send_rows(&frame(vec![2.0])).await.unwrap();
     producer.close().await.unwrap();
@@ -82,15 +70,9 @@ async fn a_row_that_does_not_fit_harms_no_other() {
             .subscription("s")
             .subscription_type(SubscriptionType::KeyShared)
     };
-    assert!(
-        builder()
-            .key("cents")
-            .open()
-            .await
-            .unwrap_err()
-            .to_string()
-            .contains("`customer`")
-    );
+    let error = builder().key("cents").open().await.unwrap_err();
+    assert!(error.to_string().contains("`customer`"), "{error}");
+
     let batch = builder()
         .open()
         .await
@@ -114,6 +96,7 @@ async fn a_subscription_that_came_before_its_table_counts_by_key() {
         .open()
         .await
         .unwrap();
+
     let producer = queue
         .producer()
         .schema(schema(&orders()))
@@ -127,10 +110,12 @@ async fn a_subscription_that_came_before_its_table_counts_by_key() {
         .await
         .unwrap();
     producer.close().await.unwrap();
+
     for _ in 0..4 {
         next(&mut subscription).await.ack();
     }
     subscription.close().await.unwrap();
+
     assert_eq!(queue.statistics("s").await.unwrap().backlog, 6);
 }
 
@@ -151,22 +136,24 @@ async fn a_large_frame_is_sent_in_batches_of_the_usual_size() {
         ("customer", Arc::new(customers)),
         ("cents", Arc::new(UInt32Array::from_iter_values(0..2_000))),
     ];
+
     let mut rest = RecordBatch::try_from_iter(columns).unwrap();
     while rest.num_rows() > 0 {
         let (count, _) = producer.send_some_rows(&rest).await.unwrap();
         rest = rest.slice(count, rest.num_rows() - count);
     }
     producer.close().await.unwrap();
+
     let mut consumer = queue.consumer().open().await.unwrap();
     let mut cents = Vec::new();
     while cents.len() < 2_000 {
         let batch = next_batch(&mut consumer).await;
-        assert!(s3mq_queue::rows::bytes(&batch.rows().unwrap(), 0..batch.len()) <= MAX_BYTES);
-        cents.extend(batch.into_iter().map(|row| {
-            text(&row).parse::<Value>().unwrap()["cents"]
-                .as_u64()
-                .unwrap()
-        }));
+        let bytes = s3mq_queue::rows::bytes(&batch.rows().unwrap(), 0..batch.len());
+        assert!(bytes <= MAX_BYTES, "{bytes} bytes");
+        for message in batch {
+            let row: Value = text(&message).parse().unwrap();
+            cents.push(row["cents"].as_u64().unwrap());
+        }
     }
     assert_eq!(cents, (0..2_000).collect::<Vec<_>>());
 }
@@ -177,18 +164,17 @@ async fn a_schema_or_key_that_the_table_does_not_have_is_refused() {
     let rows = open_new_queue(store, "contract").await;
     let with = |columns: &[(&str, Value)]| rows.producer().schema(schema(&fields(columns)));
     let of_orders = || rows.producer().schema(schema(&orders()));
+
     for (builder, named) in [
         (with(&[("Data", json!("binary"))]), "`Data`"),
         (of_orders().key("client"), "`client`"),
         (rows.producer().key("customer"), "needs a schema"),
     ] {
         let error = builder.open().await.unwrap_err();
-        assert!(
-            error.kind() == ErrorKind::Invalid && error.to_string().contains(named),
-            "{error}"
-        );
+        assert_error(&error, ErrorKind::Invalid, named);
     }
     assert_eq!(rows.schema().await.unwrap(), None);
+
     of_orders()
         .key("customer")
         .open()
@@ -212,12 +198,18 @@ async fn a_schema_or_key_that_the_table_does_not_have_is_refused() {
         (of_bytes.producer().schema(schema(&orders())), "bytes"),
     ] {
         let error = refusal(builder).await;
-        assert!(error.contains(named), "{error}");
+        assert!(error.contains(named), "{named}: {error}");
     }
 }
 
 #[s3mq_testkit::test]
 async fn what_cannot_be_written_is_named_at_open_and_while_writing() {
+    struct Case {
+        change: Vec<Value>,
+        named: &'static str,
+        is_refused_at_open: bool,
+    }
+
     let store = &TestStore::embedded().await;
     let mut nested = fields(&[
         ("cents", json!("long")),
@@ -227,7 +219,7 @@ async fn what_cannot_be_written_is_named_at_open_and_while_writing() {
     nested["fields"][2]["type"]["fields"][1]["metadata"] = json!({ "delta.invariants": "{}" });
     let mut required = fields(&[("cents", json!("long")), ("customer", json!("string"))]);
     required["fields"][0]["nullable"] = json!(false);
-    let constraint = [
+    let constraint = vec![
         json!({ "protocol": { "minReaderVersion": 1, "minWriterVersion": 3 } }),
         metadata(
             &orders(),
@@ -235,38 +227,50 @@ async fn what_cannot_be_written_is_named_at_open_and_while_writing() {
             json!({ "delta.constraints.positive": "cents > 0" }),
         ),
     ];
-    for (change, named, is_refused_at_open) in [
-        (
-            &[metadata(&orders(), &["customer"], json!({}))][..],
-            "partitioned by `customer`",
-            true,
-        ),
-        (&constraint, "delta.constraints.positive", true),
-        (&[plain(&nested)], "`more.cents` has an invariant", true),
-        (&[plain(&required)], "`cents` must not be null", false),
-        (
-            &[plain(&fields(&[("customer", json!("string"))]))],
-            "no column `cents`",
-            false,
-        ),
-    ] {
+    let cases = [
+        Case {
+            change: vec![metadata(&orders(), &["customer"], json!({}))],
+            named: "partitioned by `customer`",
+            is_refused_at_open: true,
+        },
+        Case {
+            change: constraint,
+            named: "delta.constraints.positive",
+            is_refused_at_open: true,
+        },
+        Case {
+            change: vec![plain(&nested)],
+            named: "`more.cents` has an invariant",
+            is_refused_at_open: true,
+        },
+        Case {
+            change: vec![plain(&required)],
+            named: "`cents` must not be null",
+            is_refused_at_open: false,
+        },
+        Case {
+            change: vec![plain(&fields(&[("customer", json!("string"))]))],
+            named: "no column `cents`",
+            is_refused_at_open: false,
+        },
+    ];
+
+    for case in cases {
+        let named = case.named;
         let mut table = Foreign::new(store, plain(&orders())).await;
         let builder = table.queue().await.producer().append_to_existing(true);
         let producer = builder.clone().open().await.unwrap();
-        table.commit(change).await;
+
+        table.commit(&case.change).await;
         producer.send("{}").await.unwrap();
         let error = producer.close().await.unwrap_err();
-        assert!(
-            error.to_string().contains(named) && producer.committed_messages() == 0,
-            "{error}"
-        );
-        assert_eq!(
-            builder
-                .open()
-                .await
-                .is_err_and(|error| error.to_string().contains(named)),
-            is_refused_at_open
-        );
+
+        assert!(error.to_string().contains(named), "{named}: {error}");
+        assert_eq!(producer.committed_messages(), 0, "{error}");
+
+        let reopened = builder.open().await;
+        let is_refused = reopened.is_err_and(|error| error.to_string().contains(named));
+        assert_eq!(is_refused, case.is_refused_at_open, "{named}");
     }
 }
 

@@ -96,13 +96,12 @@ async fn every_second_message_of_many_comes_again(store: &TestStore) {
         }
     }
     assert_eq!(first.metrics().acknowledged, 25_000);
+
     first.flush().await.unwrap();
     let before = stats(&queue).await;
-    assert_eq!(
-        (before.backlog, before.unacknowledged, before.ack_holes),
-        (25_000, 25_000, 25_000),
-        "{before:?}"
-    );
+    assert_eq!(before.backlog, 25_000, "{before:?}");
+    assert_eq!(before.unacknowledged, 25_000, "{before:?}");
+    assert_eq!(before.ack_holes, 25_000, "{before:?}");
     let cursor_bytes = store.get(&cursor(&queue)).await.len();
     assert!(cursor_bytes < 1_000_000, "{cursor_bytes} bytes");
 
@@ -119,13 +118,12 @@ async fn every_second_message_of_many_comes_again(store: &TestStore) {
         second.inbox.ack(&messages);
     }
     assert!(again.iter().eq(sent.iter().step_by(2)));
+
     second.stop().await.close().await.unwrap();
     let after = stats(&queue).await;
-    assert_eq!(
-        (after.backlog, after.unacknowledged, after.ack_holes),
-        (0, 0, 0),
-        "{after:?}"
-    );
+    assert_eq!(after.backlog, 0, "{after:?}");
+    assert_eq!(after.unacknowledged, 0, "{after:?}");
+    assert_eq!(after.ack_holes, 0, "{after:?}");
 }
 
 /// The table gets versions without messages, as when retention runs and nobody sends.
@@ -136,13 +134,16 @@ async fn a_quiet_table_leaves_nothing_to_acknowledge(store: &TestStore) {
         let mut subscription = open(&billing(&queue).subscription_type(kind).lease(LONG)).await;
         next(&mut subscription, 10).await.ack();
         assert_eq!(subscription.metrics().acknowledged, 10);
+
         for version in 3..6 {
             put(store, &entry(&queue, version), r#"{"commitInfo":{}}"#).await;
         }
         pass_version(&mut subscription, 5).await;
         subscription.close().await.unwrap();
+
         let stats = queue.statistics("billing").await.unwrap();
-        assert_eq!((stats.backlog, stats.versions_behind), (0, 0), "{stats:?}");
+        assert_eq!(stats.backlog, 0, "{stats:?}");
+        assert_eq!(stats.versions_behind, 0, "{stats:?}");
     }
 }
 
@@ -223,10 +224,14 @@ async fn what_is_not_acknowledged_in_time_comes_again(store: &TestStore) {
     let queue = new_queue(store, "in-time");
     send(&queue, 1, 1).await;
     let mut subscription = open(&billing(&queue).ack_timeout(Duration::from_millis(700))).await;
+
     let slow = next(&mut subscription, 2).await;
     next(&mut subscription, 8).await.ack();
+
     let again = next(&mut subscription, 100).await;
-    assert_eq!((texts(&again), again.redeliveries()), (texts(&slow), 1));
+    assert_eq!(texts(&again), texts(&slow));
+    assert_eq!(again.redeliveries(), 1);
+
     slow.ack();
     assert_nothing_comes(&mut subscription, Duration::from_millis(900)).await;
 }

@@ -43,17 +43,19 @@ async fn a_long_backlog_is_counted_exactly_without_reading_its_entries() {
     let mut monitor = new_monitor();
     let before = count(&mut monitor, &own).await.backlog;
     let Count { backlog, requests } = count(&mut monitor, &own).await;
-    assert!(
-        backlog == before && requests <= 4,
-        "{backlog} in {requests} requests"
-    );
+    assert_eq!(backlog, before, "{backlog} in {requests} requests");
+    assert!(requests <= 4, "{backlog} in {requests} requests");
+
+    // Two batches add 20 messages, and the seek from version 700 skips 20.
     send(&queue, 1, 2).await;
     seek(720).await.unwrap();
     let Count { backlog, requests } = count(&mut monitor, &own).await;
-    assert!(
-        backlog == before + 20 - 20 && requests < 60,
+    assert_eq!(
+        backlog,
+        before + 20 - 20,
         "{backlog} in {requests} requests"
     );
+    assert!(requests < 60, "{backlog} in {requests} requests");
 
     // Another writer's rows are in no producer's count.
     let file = data_files(&store, &queue)
@@ -62,10 +64,10 @@ async fn a_long_backlog_is_counted_exactly_without_reading_its_entries() {
         .find(|key| key.as_ref().contains("/part-"))
         .unwrap();
     let file = store.get(&file).await;
-    let rows = parquet::file::metadata::ParquetMetaDataReader::new()
+    let footer = parquet::file::metadata::ParquetMetaDataReader::new()
         .parse_and_finish(&file)
         .unwrap();
-    let rows = rows.file_metadata().num_rows() as u64;
+    let rows = footer.file_metadata().num_rows() as u64;
     put_bytes(&store, &key_in(&queue, "other.parquet"), file).await;
     let version = queue
         .seek("billing", StartAt::Latest)
@@ -75,5 +77,6 @@ async fn a_long_backlog_is_counted_exactly_without_reading_its_entries() {
     put(&store, &entry(&queue, version), &add("other.parquet", rows)).await;
     checkpoint(&queue, version).await;
     seek(720).await.unwrap();
+
     assert_eq!(count(&mut new_monitor(), &own).await.backlog, before + rows);
 }

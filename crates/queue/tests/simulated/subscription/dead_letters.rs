@@ -25,6 +25,7 @@ async fn what_is_refused_too_often_goes_to_the_dead_letters(store: &TestStore) {
     let queue = new_queue(store, "refused-often");
     send(&queue, 1, 1).await;
     let mut subscription = open(&billing(&queue).max_redeliveries(2)).await;
+
     let mut delivered: BTreeMap<String, u32> = BTreeMap::new();
     // Dead letters are added within `receive`, which doesn't return for them.
     let control = subscription.control();
@@ -41,10 +42,10 @@ async fn what_is_refused_too_often_goes_to_the_dead_letters(store: &TestStore) {
         }
         *delivered.entry(text).or_default() += 1;
     }
-    assert_eq!(
-        (delivered["0.3"], delivered["0.4"], delivered["0.5"]),
-        (3, 3, 1)
-    );
+
+    assert_eq!(delivered["0.3"], 3);
+    assert_eq!(delivered["0.4"], 3);
+    assert_eq!(delivered["0.5"], 1);
     assert_eq!(dead_letters(&queue).await, ["0.3", "0.4"]);
     subscription.close().await.unwrap();
     assert_eq!(backlog(&queue).await, 0);

@@ -179,6 +179,7 @@ async fn handlers_of_keys_acknowledge_one_by_one(store: &TestStore) {
     let queue = new_queue(store, "keys-one-by-one");
     send_keyed(&queue, 2).await;
     let mut subscription = open(&billing(&queue).subscription_type(KeyShared).lease(LONG)).await;
+
     let mut handled = 0;
     let mut refused = 0;
     while handled < 800 {
@@ -192,11 +193,13 @@ async fn handlers_of_keys_acknowledge_one_by_one(store: &TestStore) {
         }
     }
     pass_version(&mut subscription, latest_version(&queue).await).await;
+
     assert_eq!(subscription.metrics().acknowledged, 800);
     assert_eq!(subscription.metrics().redelivered, refused);
     subscription.close().await.unwrap();
     let stats = stats(&queue).await;
-    assert_eq!((stats.backlog, stats.ack_holes), (0, 0), "{stats:?}");
+    assert_eq!(stats.backlog, 0, "{stats:?}");
+    assert_eq!(stats.ack_holes, 0, "{stats:?}");
 }
 
 /// What one consumer refused comes to the next, which then has everything.
@@ -206,6 +209,7 @@ async fn refused_messages_of_keys_leave_no_gap_behind(store: &TestStore) {
     let builder = billing(&queue)
         .subscription_type(KeyShared)
         .nack_delay(DEADLINE);
+
     let mut refuses = open(&builder).await;
     let mut left = 0;
     for number in 0..800 {
@@ -227,8 +231,10 @@ async fn refused_messages_of_keys_leave_no_gap_behind(store: &TestStore) {
     }
     pass_version(&mut subscription, latest_version(&queue).await).await;
     subscription.close().await.unwrap();
+
     let stats = stats(&queue).await;
-    assert_eq!((stats.backlog, stats.ack_holes), (0, 0), "{stats:?}");
+    assert_eq!(stats.backlog, 0, "{stats:?}");
+    assert_eq!(stats.ack_holes, 0, "{stats:?}");
 }
 
 async fn a_receiver_that_is_dropped_ends_the_consumer(store: &TestStore) {

@@ -51,6 +51,7 @@ async fn refused_messages_do_not_hold_their_files() {
             .open()
             .await
             .unwrap();
+
         let mut good = 0;
         let mut bad = BTreeMap::new();
         let handle = async {
@@ -60,11 +61,8 @@ async fn refused_messages_do_not_hold_their_files() {
                 let seen = (message.position(), message.commit_time());
                 assert_eq!(message.key(), Some(&*number.to_string()));
                 if number % 100 == 7 && good < 495 {
-                    assert_eq!(
-                        *bad.entry(number).or_insert(seen),
-                        seen,
-                        "a copy is the same message"
-                    );
+                    let first_seen = *bad.entry(number).or_insert(seen);
+                    assert_eq!(first_seen, seen, "a copy is the same message");
                     message.nack();
                 } else {
                     good += 1;
@@ -74,6 +72,7 @@ async fn refused_messages_do_not_hold_their_files() {
         };
         timeout(DEADLINE, handle).await.unwrap();
         subscription.close().await.unwrap();
+
         assert_eq!(
             queue.statistics("billing").await.unwrap().backlog,
             0,
@@ -119,11 +118,10 @@ async fn a_batch_that_fails_buries_only_its_bad_messages() {
             .open()
             .await
             .unwrap();
+
         loop {
-            match timeout(PAUSE, subscription.receive_batch(1_000))
-                .await
-                .map(Result::unwrap)
-            {
+            let received = timeout(PAUSE, subscription.receive_batch(1_000)).await;
+            match received.map(Result::unwrap) {
                 Ok(batch) if batch.data().all(|data| !BAD.contains(&number(data))) => batch.ack(),
                 Ok(batch) if is_refused => batch.nack(),
                 Ok(_dropped) => {}
@@ -131,6 +129,7 @@ async fn a_batch_that_fails_buries_only_its_bad_messages() {
                 Err(_) => {}
             }
         }
+
         assert_eq!(
             dead_letters(&queue).await,
             BAD,
@@ -157,14 +156,16 @@ async fn a_handler_that_gathers_messages_and_fails_buries_only_the_bad_ones() {
         let queue = numbers(&store, 2).await;
         let open = || retrying(&queue).max_redeliveries(max_redeliveries).open();
         let mut subscription = open().await.unwrap();
+
         loop {
             let messages = gather(&mut subscription).await;
             if messages.is_empty() && is_done(&subscription).await {
                 break;
-            } else if messages
+            }
+            let are_all_good = messages
                 .iter()
-                .all(|message| !BAD.contains(&number(message.data())))
-            {
+                .all(|message| !BAD.contains(&number(message.data())));
+            if are_all_good {
                 for message in &messages {
                     message.ack();
                 }
@@ -173,10 +174,11 @@ async fn a_handler_that_gathers_messages_and_fails_buries_only_the_bad_ones() {
                 subscription = open().await.unwrap();
             }
         }
+
         assert_eq!(
             dead_letters(&queue).await,
             BAD,
-            "{max_redeliveries} redeliveries, {ends_the_program}"
+            "{max_redeliveries} redeliveries, ends the program: {ends_the_program}"
         );
     }
 }
@@ -199,11 +201,13 @@ async fn only_a_failure_or_a_refusal_counts_as_an_attempt() {
                 .nack_delay(DEADLINE)
                 .open()
         };
+
         let mut first = open().await.unwrap();
         let _kept = first.receive().await.unwrap();
         drop(first.receive().await.unwrap());
         first.receive().await.unwrap().nack();
         first.close_with(reason).await.unwrap();
+
         let mut second = open().await.unwrap();
         for redeliveries in expected {
             let message = second.receive().await.unwrap();
@@ -227,10 +231,10 @@ async fn single_rows_of_a_batch_are_refused() {
             .max_redeliveries(0);
         let mut subscription = builder.nack_delay(DEADLINE).open().await.unwrap();
         let mut batch = subscription.receive_batch(100).await.unwrap();
-        assert_eq!(
-            batch.nack_rows([5, 100]).unwrap_err().kind(),
-            ErrorKind::Invalid
-        );
+
+        let beyond_the_batch = batch.nack_rows([5, 100]).unwrap_err();
+        assert_eq!(beyond_the_batch.kind(), ErrorKind::Invalid);
+
         batch.nack_rows([61, 0, 7, 8, 7]).unwrap();
         let rest = batch.split_off(60).unwrap();
         rest.nack_rows([39]).unwrap();
@@ -238,6 +242,7 @@ async fn single_rows_of_a_batch_are_refused() {
         for message in rest {
             message.ack();
         }
+
         // The refused messages are buried although their delay isn't over.
         subscription.close().await.unwrap();
         assert_eq!(queue.statistics("billing").await.unwrap().backlog, 0);
