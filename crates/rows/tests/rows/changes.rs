@@ -37,6 +37,7 @@ fn a_table_may_only_have_got_nullable_columns() {
             assert_eq!(check(&table, &written).err().as_deref(), problem);
         }
     }
+
     let stricter = schema(&items(required(record([("id", "long")]))));
     assert_eq!(stricter.check_columns(&written), Ok(()));
     assert!(stricter.check_files(&written).is_err());
@@ -110,14 +111,11 @@ fn every_other_change_is_refused_by_name() {
             .added_to(&table, false)
             .unwrap_err()
             .to_string();
-        assert!(error.contains(words), "{error}");
+        assert!(error.contains(words), "{words}: {error}");
     }
-    assert!(
-        only("timestamp_ntz")
-            .added_to(&table, true)
-            .unwrap()
-            .is_some()
-    );
+
+    let with_the_feature = only("timestamp_ntz").added_to(&table, true).unwrap();
+    assert!(with_the_feature.is_some());
 }
 
 #[test]

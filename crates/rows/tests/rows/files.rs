@@ -67,16 +67,13 @@ fn mapped_columns_go_by_id_or_physical_name() {
     let inner = json!({"type": "struct", "fields": [field("a", json!("long"), 2), field("b", json!("long"), 3)]});
     let table =
         json!({"type": "struct", "fields": [field("x", inner, 1), field("day", json!("date"), 4)]});
+
     let file = |has_ids: bool| {
         let column = |name: &str, id: i64, column: ArrayRef| {
             let ids = has_ids.then(|| ("PARQUET:field_id".to_owned(), id.to_string()));
-            (
-                Arc::new(
-                    Field::new(name, column.data_type().clone(), true)
-                        .with_metadata(ids.into_iter().collect()),
-                ),
-                column,
-            )
+            let field = Field::new(name, column.data_type().clone(), true)
+                .with_metadata(ids.into_iter().collect());
+            (Arc::new(field), column)
         };
         let inner = StructArray::from(vec![
             column("col-2", 3, one(20)),
@@ -89,32 +86,29 @@ fn mapped_columns_go_by_id_or_physical_name() {
         ];
         RecordBatch::from(StructArray::from(columns))
     };
+
     for (mapping, has_ids, x) in [
         (ColumnMapping::Name, true, r#"{"a":20,"b":30}"#),
         (ColumnMapping::Id, true, r#"{"a":30,"b":20}"#),
         (ColumnMapping::Id, false, r#"{"a":20,"b":30}"#),
     ] {
+        let case = format!("{mapping:?}, the file has ids: {has_ids}");
         let schema = reading(&table, mapping, &["day"]);
-        assert_eq!(schema.columns_in(&file(has_ids).schema()), [1]);
-        let rows = schema
-            .conform_file(
-                &file(has_ids),
-                &[("col-4".into(), Some("2026-01-01".into()))],
-            )
-            .unwrap();
-        assert_eq!(lines(&rows), [format!(r#"{{"x":{x},"day":"2026-01-01"}}"#)]);
+        assert_eq!(schema.columns_in(&file(has_ids).schema()), [1], "{case}");
+
+        let partition = [("col-4".into(), Some("2026-01-01".into()))];
+        let rows = schema.conform_file(&file(has_ids), &partition).unwrap();
+        let expected = format!(r#"{{"x":{x},"day":"2026-01-01"}}"#);
+        assert_eq!(lines(&rows), [expected], "{case}");
     }
+
     let unmapped = Schema::for_reading(
         &record([("x", "long")]).to_string(),
         ColumnMapping::Name,
         &[],
     );
-    assert!(
-        unmapped
-            .unwrap_err()
-            .to_string()
-            .contains("`x` has no mapping")
-    );
+    let error = unmapped.unwrap_err().to_string();
+    assert!(error.contains("`x` has no mapping"), "{error}");
 }
 
 #[test]
@@ -127,19 +121,15 @@ fn types_are_widened_exactly_and_overflow_is_no_null() {
         conform("decimal(12,2)", Int32Array::from(vec![i32::MIN])),
         "-2147483648.00"
     );
-    assert_eq!(
-        conform(
-            "decimal(12,4)",
-            Decimal128Array::from(vec![15])
-                .with_precision_and_scale(3, 1)
-                .unwrap()
-        ),
-        "1.5000"
-    );
+    let decimals = Decimal128Array::from(vec![15])
+        .with_precision_and_scale(3, 1)
+        .unwrap();
+    assert_eq!(conform("decimal(12,4)", decimals), "1.5000");
     assert_eq!(
         conform("timestamp_ntz", Date32Array::from(vec![1])),
         r#""1970-01-02T00:00:00""#
     );
+
     assert_eq!(
         conform("integer", Int64Array::from(vec![1 << 40])),
         "row 0: `x`: 1099511627776 doesn't fit the type integer"
@@ -187,6 +177,7 @@ fn partition_values_are_read_in_every_writers_spelling() {
             )
             .map(|rows| values(&rows))
     };
+
     for (kind, text, expected) in [
         ("string", "", "null"),
         ("long", "", "null"),
@@ -217,6 +208,7 @@ fn partition_values_are_read_in_every_writers_spelling() {
     ] {
         assert_eq!(read(kind, Some(text)).unwrap(), expected, "{kind} {text}");
     }
+
     assert_eq!(read("date", None).unwrap(), "null");
     assert_eq!(
         read("long", Some("many")).unwrap_err().to_string(),

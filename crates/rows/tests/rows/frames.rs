@@ -32,48 +32,28 @@ fn lists(items: ArrayRef, lengths: &[usize], present: &[bool]) -> ListArray {
 
 #[test]
 fn foreign_types_are_converted_if_every_value_fits() {
-    assert_eq!(
-        conform("integer", UInt32Array::from(vec![Some(7), None])),
-        "7 null"
-    );
-    assert_eq!(
-        conform("long", Float64Array::from(vec![Some(2.0), None])),
-        "2 null"
-    );
-    assert_eq!(
-        conform(
-            "string",
-            StringViewArray::from(vec!["longer than a view holds"])
-        ),
-        r#""longer than a view holds""#
-    );
-    assert_eq!(
-        conform(
-            "string",
-            DictionaryArray::<Int8Type>::from_iter([Some("a"), None, Some("a")])
-        ),
-        r#""a" null "a""#
-    );
-    assert_eq!(
-        conform(
-            "string",
-            RunArray::<Int32Type>::from_iter([Some("a"), Some("a"), None]).slice(1, 2)
-        ),
-        r#""a" null"#
-    );
+    let unsigned = UInt32Array::from(vec![Some(7), None]);
+    assert_eq!(conform("integer", unsigned), "7 null");
+    let floats = Float64Array::from(vec![Some(2.0), None]);
+    assert_eq!(conform("long", floats), "2 null");
+
+    let views = StringViewArray::from(vec!["longer than a view holds"]);
+    assert_eq!(conform("string", views), r#""longer than a view holds""#);
+    let dictionary = DictionaryArray::<Int8Type>::from_iter([Some("a"), None, Some("a")]);
+    assert_eq!(conform("string", dictionary), r#""a" null "a""#);
+    let runs = RunArray::<Int32Type>::from_iter([Some("a"), Some("a"), None]);
+    assert_eq!(conform("string", runs.slice(1, 2)), r#""a" null"#);
+
     assert_eq!(conform(list("long"), NullArray::new(2)), "null null");
-    assert_eq!(
-        conform(
-            "date",
-            TimestampNanosecondArray::from(vec![86_400_000_000_000])
-        ),
-        r#""1970-01-02""#
-    );
+
+    let midnight = TimestampNanosecondArray::from(vec![86_400_000_000_000]);
+    assert_eq!(conform("date", midnight), r#""1970-01-02""#);
     let zoned = TimestampNanosecondArray::from(vec![-1000]).with_timezone("Asia/Tokyo");
     assert_eq!(
         conform("timestamp", zoned),
         r#""1969-12-31T23:59:59.999999Z""#
     );
+
     let decimals = |digits, precision, scale| {
         Decimal128Array::from(vec![digits])
             .with_precision_and_scale(precision, scale)
@@ -128,15 +108,14 @@ fn slices_of_the_types_of_pandas_and_polars_keep_their_values() {
             array(TimestampNanosecondArray::from(times(1_000_000_000)).with_timezone("+01:00")),
         ),
     ];
+
     for (kind, column) in columns {
         for frame in [4, 1, 0].map(|len| batch([("x", column.slice(1, len))])) {
-            assert_eq!(
-                lines(&only(kind).conform_frame(&frame).unwrap()),
-                lines(&frame),
-                "{frame:?}"
-            );
+            let conformed = only(kind).conform_frame(&frame).unwrap();
+            assert_eq!(lines(&conformed), lines(&frame), "{frame:?}");
         }
     }
+
     let unused = DictionaryArray::new(
         Int8Array::from(vec![1, 1]),
         array(TimestampNanosecondArray::from(vec![1, 0])),
@@ -158,6 +137,7 @@ fn a_value_that_does_not_fit_is_refused_by_row_and_field() {
         "row 0: `x`: 1.9 doesn't fit the type long"
     );
     assert!(conform("long", DurationSecondArray::from(vec![1])).contains("Duration"));
+
     let micros = TimestampMicrosecondArray::from(vec![0]);
     for (error, cause) in [
         (
@@ -178,11 +158,10 @@ fn a_value_that_does_not_fit_is_refused_by_row_and_field() {
             "s3mq.epoch",
         ),
     ] {
-        assert!(
-            error.starts_with("row 0: `x`: ") && error.contains(cause),
-            "{error}"
-        );
+        assert!(error.starts_with("row 0: `x`: "), "{error}");
+        assert!(error.contains(cause), "{error}");
     }
+
     let items = structs(
         vec![("n", array(Int64Array::from(vec![1, 2, 3, 300])))],
         &[true; 4],
@@ -195,7 +174,8 @@ fn a_value_that_does_not_fit_is_refused_by_row_and_field() {
         .conform_frame(&frame)
         .unwrap_err()
         .after_rows(10);
-    assert_eq!((error.row(), error.field()), (Some(12), "x[1].n"));
+    assert_eq!(error.row(), Some(12));
+    assert_eq!(error.field(), "x[1].n");
 }
 
 #[test]
@@ -214,21 +194,15 @@ fn fields_go_by_name_and_none_is_dropped() {
             .conform_frame(&batch(columns))
             .map_err(|error| error.to_string())
     };
-    assert_eq!(
-        values(&conform(vec![("x", one(1)), ("__index_level_0__", one(9))]).unwrap()),
-        "1"
-    );
-    assert!(
-        conform(vec![
-            ("x", one(1)),
-            ("__index_level_0__", array(Date32Array::from(vec![9])))
-        ])
-        .is_err()
-    );
-    assert_eq!(
-        conform(vec![("x", one(1)), ("x", one(2))]).unwrap_err(),
-        "`x`: the field is there twice"
-    );
+    let numbered = conform(vec![("x", one(1)), ("__index_level_0__", one(9))]);
+    assert_eq!(values(&numbered.unwrap()), "1");
+
+    let dates = array(Date32Array::from(vec![9]));
+    let indexed_by_date = conform(vec![("x", one(1)), ("__index_level_0__", dates)]);
+    assert!(indexed_by_date.is_err());
+
+    let twice = conform(vec![("x", one(1)), ("x", one(2))]);
+    assert_eq!(twice.unwrap_err(), "`x`: the field is there twice");
 }
 
 #[test]
@@ -246,16 +220,14 @@ fn values_under_a_null_are_not_judged() {
         with([true, false, true, true]),
         "row 2: `x.n`: it is null, but not nullable"
     );
-    assert_eq!(
-        conform(
-            list("byte"),
-            lists(numbers(), &[1, 2, 1], &[true, false, true])
-        ),
-        "[1] null [2]"
-    );
+
+    let with_a_null = lists(numbers(), &[1, 2, 1], &[true, false, true]);
+    assert_eq!(conform(list("byte"), with_a_null), "[1] null [2]");
+
     let item = Arc::new(Field::new("item", DataType::Int64, true));
     let pairs = FixedSizeListArray::new(item.clone(), 2, numbers(), Some(vec![false, true].into()));
     assert_eq!(conform(list("byte"), pairs), "null [null,2]");
+
     let views = ListViewArray::new(
         item,
         vec![3, 0, 0].into(),
@@ -277,6 +249,7 @@ fn maps_come_as_maps_pairs_or_full_structs() {
         maps.append(true).unwrap();
         maps.finish()
     };
+
     assert_eq!(
         conform(kind(), maps(["a", "b"], 1)),
         r#"null {"a":null,"b":1}"#
@@ -302,13 +275,13 @@ fn maps_come_as_maps_pairs_or_full_structs() {
         conform(kind(), lists(array(pairs), &[1], &[true])),
         r#"{"a":1}"#
     );
-    assert_eq!(
-        conform(kind(), structs(vec![("a", number(Some(1)))], &[true])),
-        r#"{"a":1}"#
-    );
-    assert!(
-        conform(kind(), structs(vec![("a", number(None))], &[true])).contains("Arrow's map type")
-    );
+
+    let full = structs(vec![("a", number(Some(1)))], &[true]);
+    assert_eq!(conform(kind(), full), r#"{"a":1}"#);
+
+    let with_a_null = structs(vec![("a", number(None))], &[true]);
+    let error = conform(kind(), with_a_null);
+    assert!(error.contains("Arrow's map type"), "{error}");
 }
 
 #[test]

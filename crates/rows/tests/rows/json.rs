@@ -34,9 +34,11 @@ fn check(kind: impl Into<Json> + Clone, read_as: &[(&str, &str)], refused: &[&st
         );
         assert_eq!(read(kind.clone(), expected).as_deref(), Ok(*expected));
     }
+
     for value in refused {
         let error = read(kind.clone(), value).expect_err(value);
-        assert!(error.starts_with("`x") && !error.contains('\n'), "{error}");
+        assert!(error.starts_with("`x"), "{error}");
+        assert!(!error.contains('\n'), "{error}");
     }
 }
 
@@ -86,6 +88,7 @@ fn integers_are_exact_or_refused() {
         "NaN",
     ];
     check("long", &read_as, &refused);
+
     check("byte", &[("-128", "-128")], &["128"]);
     check("short", &[("32767", "32767")], &["-32769"]);
     check("integer", &[("2147483647", "2147483647")], &["2147483648"]);
@@ -174,19 +177,22 @@ fn times_never_shift() {
         "1767225600",
     ];
     check("timestamp", &read_as, &refused);
+
     let read_as = [(
         r#""2026-01-01 12:00:00.000001""#,
         r#""2026-01-01T12:00:00.000001""#,
     )];
-    check(
-        "timestamp_ntz",
-        &read_as,
-        &[
-            r#""2026-01-01T12:00:00+02:00""#,
-            r#""2026-01-01T12:00:00Z""#,
-            "1767225600",
-        ],
-    );
+    let refused = [
+        r#""2026-01-01T12:00:00+02:00""#,
+        r#""2026-01-01T12:00:00Z""#,
+        "1767225600",
+    ];
+    check("timestamp_ntz", &read_as, &refused);
+
+    let read_as = [
+        (r#""2000-02-29""#, r#""2000-02-29""#),
+        (r#""2026-01-01T00:00:00""#, r#""2026-01-01""#),
+    ];
     let refused = [
         r#""2026-01-01T23:00:00-05:00""#,
         r#""2026-01-01T00:00:01""#,
@@ -196,14 +202,7 @@ fn times_never_shift() {
         r#""26-01-01""#,
         "20454",
     ];
-    check(
-        "date",
-        &[
-            (r#""2000-02-29""#, r#""2000-02-29""#),
-            (r#""2026-01-01T00:00:00""#, r#""2026-01-01""#),
-        ],
-        &refused,
-    );
+    check("date", &read_as, &refused);
 }
 
 #[test]
@@ -219,19 +218,12 @@ fn times_count_from_1970_to_the_ends_of_their_types() {
         "+5881580-07-11",
     ];
     assert_eq!(dates, spelled.map(|date| format!(r#"{{"x":"{date}"}}"#)));
-    assert_eq!(
-        build(&only("date"), &dates)
-            .column(0)
-            .as_primitive::<Date32Type>()
-            .values(),
-        &days
-    );
+    let read = build(&only("date"), &dates);
+    assert_eq!(read.column(0).as_primitive::<Date32Type>().values(), &days);
 
     let micros = [1_767_225_600_000_001, i64::MIN, i64::MAX];
-    let times = lines(&batch([(
-        "x",
-        array(TimestampMicrosecondArray::from(micros.to_vec()).with_timezone("UTC")),
-    )]));
+    let column = TimestampMicrosecondArray::from(micros.to_vec()).with_timezone("UTC");
+    let times = lines(&batch([("x", array(column))]));
     let spelled = [
         "2026-01-01T00:00:00.000001",
         "-290308-12-21T19:59:05.224192",
@@ -270,17 +262,15 @@ fn maps_have_any_keys_but_each_once() {
         (r#"[["a",1],["b",2]]"#, r#"{"a":1,"b":2}"#),
         ("[]", "{}"),
     ];
-    check(
-        map("string", "long"),
-        &read_as,
-        &[
-            r#"{"a":1,"\u0061":2}"#,
-            "[[null,1]]",
-            r#"[["a"]]"#,
-            r#"[["a",1,2]]"#,
-            "[1]",
-        ],
-    );
+    let refused = [
+        r#"{"a":1,"\u0061":2}"#,
+        "[[null,1]]",
+        r#"[["a"]]"#,
+        r#"[["a",1,2]]"#,
+        "[1]",
+    ];
+    check(map("string", "long"), &read_as, &refused);
+
     check(
         map("long", "long"),
         &[("[[-1,2]]", r#"{"-1":2}"#)],
@@ -296,12 +286,14 @@ fn maps_have_any_keys_but_each_once() {
         &[("[[true,1]]", r#"{"true":1}"#)],
         &[r#"{"yes":1}"#],
     );
+
     let pairs = r#"[[["a","b"],1],[["ab"],2],[[null],3],[[""],4]]"#;
     check(
         map(list("string"), "long"),
         &[(pairs, pairs)],
         &[r#"[[["a"],1],[["a"],2]]"#, r#"{"a":1}"#],
     );
+
     let many: String = (0..40).map(|key| format!(r#""{key}":1,"#)).collect();
     assert!(read(map("string", "long"), &format!(r#"{{{many}"40":1}}"#)).is_ok());
     assert_eq!(
@@ -328,6 +320,7 @@ fn a_bad_line_is_refused_by_its_field_and_harms_no_other() {
     rows.push_json(b"\xef\xbb\xbf { \"items\" : [ {\"name\":\"a\"} , null ], \"id\" : 1 }\r\n")
         .unwrap();
     let size = rows.bytes();
+
     let deep = format!(r#"{{"id":1,"items":{}"#, "[".repeat(100_000));
     for (line, error) in [
         (
@@ -370,15 +363,18 @@ fn a_bad_line_is_refused_by_its_field_and_harms_no_other() {
         ),
     ] {
         assert_eq!(rows.push_json(line).unwrap_err().to_string(), error);
-        assert_eq!((rows.len(), rows.bytes()), (1, size));
+        assert_eq!(rows.len(), 1, "{error}");
+        assert_eq!(rows.bytes(), size, "{error}");
     }
+
     rows.push_json(br#"{"id":4}"#).unwrap();
     let expected = [
         r#"{"id":1,"items":[{"price":null,"name":"a"},null]}"#,
         r#"{"id":4,"items":null}"#,
     ];
     assert_eq!(lines(&rows.finish()), expected);
-    assert_eq!((rows.len(), rows.bytes()), (0, 0));
+    assert_eq!(rows.len(), 0);
+    assert_eq!(rows.bytes(), 0);
 }
 
 #[test]
@@ -409,6 +405,7 @@ fn a_callers_values_follow_the_same_rules() {
     );
     assert_eq!(push("float", Value::Double(0.1)).unwrap(), "0.1");
     assert_eq!(push("string", Value::Bytes(b"a".into())).unwrap(), r#""a""#);
+
     for (kind, value) in [
         ("long", Value::Double(1.9)),
         ("long", Value::Double(f64::NAN)),
@@ -425,18 +422,13 @@ fn a_callers_values_follow_the_same_rules() {
     ] {
         assert_eq!(push(kind, value.clone()), None, "{kind} {value:?}");
     }
+
     let mut rows = RowBuilder::new(&only("long"));
-    assert_eq!(
-        rows.push(&Value::Struct(vec![("y".into(), Value::Null)]))
-            .unwrap_err()
-            .field(),
-        "y"
-    );
-    assert!(
-        rows.push(&Value::Null).is_err()
-            && rows.push(&Value::Integer(1)).is_err()
-            && rows.is_empty()
-    );
+    let unknown_field = Value::Struct(vec![("y".into(), Value::Null)]);
+    assert_eq!(rows.push(&unknown_field).unwrap_err().field(), "y");
+    assert!(rows.push(&Value::Null).is_err());
+    assert!(rows.push(&Value::Integer(1)).is_err());
+    assert!(rows.is_empty());
 }
 
 #[test]
@@ -461,9 +453,11 @@ fn the_text_of_keys_never_changes() {
             &only(kind),
             &[format!(r#"{{"x":{value}}}"#), "{}".to_owned()],
         );
+
         assert_eq!(
             keys(rows.column(0)).iter().collect::<Vec<_>>(),
-            [Some(key), None]
+            [Some(key), None],
+            "{kind} {value}"
         );
     }
 }

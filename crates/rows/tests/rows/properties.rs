@@ -152,11 +152,11 @@ fn what_is_printed_is_json_and_reads_back_as_the_same_rows() {
     for seed in 0..300 {
         let (_, schema, rows) = random_table(seed);
         let lines = lines(&rows);
-        assert!(
-            lines
-                .iter()
-                .all(|line| !line.contains('\n') && serde_json::from_str::<Json>(line).is_ok())
-        );
+
+        for line in &lines {
+            assert!(!line.contains('\n'), "seed {seed}");
+            assert!(serde_json::from_str::<Json>(line).is_ok(), "seed {seed}");
+        }
         assert_eq!(build(&schema, &lines), rows, "seed {seed}");
     }
 }
@@ -166,23 +166,27 @@ fn a_damaged_line_is_taken_only_if_it_is_json_and_else_leaves_no_trace() {
     for seed in 0..200 {
         let (mut rng, schema, rows) = random_table(seed);
         let mut built = RowBuilder::new(&schema);
+
         for line in lines(&rows) {
-            let (len, mut damaged) = (built.len(), line.clone().into_bytes());
+            let rows_before = built.len();
+            let mut damaged = line.clone().into_bytes();
             let at = rng.random_range(0..damaged.len());
             match rng.random_range(0..3) {
                 0 => damaged.truncate(at),
                 1 => drop(damaged.remove(at)),
                 _ => damaged[at] = *b"\"\\{}[],:-.0eu \n\xc3".choose(&mut rng).unwrap(),
             }
+
             if built.push_json(&damaged).is_ok() {
                 assert!(
                     serde_json::from_slice::<Json>(&damaged).is_ok(),
                     "seed {seed}"
                 );
-                built.truncate(len);
+                built.truncate(rows_before);
             }
             built.push_json(line.as_bytes()).unwrap();
         }
+
         assert_eq!(
             built.bytes(),
             bytes(&rows, 0..rows.num_rows()),
@@ -198,17 +202,18 @@ fn slices_are_conformed_measured_and_joined() {
         let (mut rng, schema, rows) = random_table(seed);
         let cut = rng.random_range(0..=rows.num_rows());
         let mut joined = RowBuilder::new(&schema);
+
         for part in [0..cut, cut..rows.num_rows()] {
-            let (slice, before) = (rows.slice(part.start, part.len()), joined.bytes());
-            assert_eq!(
-                lines(&schema.conform_file(&slice, &[]).unwrap()),
-                lines(&slice),
-                "seed {seed}"
-            );
+            let slice = rows.slice(part.start, part.len());
+            let conformed = schema.conform_file(&slice, &[]).unwrap();
+            assert_eq!(lines(&conformed), lines(&slice), "seed {seed}");
+
+            let before = joined.bytes();
             joined.append(&slice).unwrap();
             assert_eq!(joined.bytes() - before, bytes(&rows, part), "seed {seed}");
             joined = joined.clone();
         }
+
         assert_eq!(joined.finish(), rows, "seed {seed}");
     }
 }
@@ -233,16 +238,18 @@ fn compare(a: &Value<'_>, b: &Value<'_>) -> Ordering {
 fn no_bound_hides_a_row_of_any_batch() {
     let mut bounded = std::collections::BTreeSet::new();
     for (seed, kind) in (0..1400).zip(PRIMITIVES.into_iter().cycle()) {
-        let (mut rng, schema) = (StdRng::seed_from_u64(seed), only(kind));
+        let mut rng = StdRng::seed_from_u64(seed);
+        let schema = only(kind);
         let count = rng.random_range(1..6);
-        let (rows, cut) = (
-            random_rows(&mut rng, &record([("x", kind)]), count),
-            rng.random_range(0..=count),
-        );
-        let (mut whole, mut in_parts) = (Stats::new(&schema), Stats::new(&schema));
+        let rows = random_rows(&mut rng, &record([("x", kind)]), count);
+        let cut = rng.random_range(0..=count);
+
+        let mut whole = Stats::new(&schema);
         whole.add(&rows);
+        let mut in_parts = Stats::new(&schema);
         in_parts.add(&rows.slice(0, cut));
         in_parts.add(&rows.slice(cut, count - cut));
+
         for json in [whole.to_json(), in_parts.to_json()] {
             let sections: std::collections::HashMap<&str, &serde_json::value::RawValue> =
                 serde_json::from_str(&json).unwrap();
@@ -251,23 +258,31 @@ fn no_bound_hides_a_row_of_any_batch() {
                 sections["nullCount"].get(),
                 format!(r#"{{"x":{}}}"#, rows.column(0).null_count())
             );
+
             let Some(min) = sections.get("minValues") else {
                 continue;
             };
             let bounds = build(&schema, &[min.get(), sections["maxValues"].get()]);
-            let [min, max] = [0, 1].map(|row| Value::from_array(bounds.column(0), row));
-            for value in (0..count)
-                .map(|row| Value::from_array(rows.column(0), row))
-                .filter(|x| *x != Value::Null)
-            {
+            let min = Value::from_array(bounds.column(0), 0);
+            let max = Value::from_array(bounds.column(0), 1);
+            for row in 0..count {
+                let value = Value::from_array(rows.column(0), row);
+                if value == Value::Null {
+                    continue;
+                }
                 assert!(
-                    compare(&min, &value).is_le() && compare(&value, &max).is_le(),
+                    compare(&min, &value).is_le(),
+                    "seed {seed}: {value:?} {json}"
+                );
+                assert!(
+                    compare(&value, &max).is_le(),
                     "seed {seed}: {value:?} {json}"
                 );
             }
             bounded.insert(kind);
         }
     }
+
     assert_eq!(
         bounded.len(),
         PRIMITIVES.len() - ["boolean", "binary"].len()

@@ -24,18 +24,17 @@ fn a_row_from_any_source_needs_room_for_exactly_its_bytes() {
             let mut rows = RowBuilder::new(&schema);
             rows.set_room(2 * size - 1);
             push(&mut rows).unwrap();
-            assert!(
-                push(&mut rows)
-                    .unwrap_err()
-                    .to_string()
-                    .contains("bytes in memory"),
-                "{line}"
-            );
-            assert_eq!((rows.bytes(), rows.room()), (size, size - 1), "{line}");
+
+            let error = push(&mut rows).unwrap_err().to_string();
+            assert!(error.contains("bytes in memory"), "{line}");
+            assert_eq!(rows.bytes(), size, "{line}");
+            assert_eq!(rows.room(), size - 1, "{line}");
+
             rows.set_room(size);
             push(&mut rows).unwrap();
             assert_eq!(rows.finish(), build(&schema, &[line, line]));
         };
+
         check(&|rows| rows.push_json(line.as_bytes()));
         check(&|rows| rows.push(&Value::from_row(&frame, 0)));
         check(&|rows| rows.append(&frame));
@@ -44,7 +43,8 @@ fn a_row_from_any_source_needs_room_for_exactly_its_bytes() {
 
 #[test]
 fn a_frame_of_uneven_rows_is_conformed_in_parts() {
-    let (schema, long) = (only("string"), "a".repeat(96));
+    let schema = only("string");
+    let long = "a".repeat(96);
     let texts = || (0..200).map(|row| if row < 100 { "" } else { long.as_str() });
     for column in [
         array(texts().collect::<DictionaryArray<Int8Type>>()),
@@ -54,6 +54,7 @@ fn a_frame_of_uneven_rows_is_conformed_in_parts() {
         let frame = batch([("x", column)]);
         let whole = schema.conform_frame_within(&frame, 10_400).unwrap();
         assert!(schema.conform_frame_within(&frame, 10_399).is_err());
+
         let mut done = 0;
         while done < 200 {
             let part = schema
@@ -63,17 +64,10 @@ fn a_frame_of_uneven_rows_is_conformed_in_parts() {
             assert_eq!(part, whole.slice(done, part.num_rows()));
             done += part.num_rows();
         }
-        assert_eq!(
-            schema
-                .conform_first_rows(&frame.slice(100, 100), 0, 100)
-                .unwrap()
-                .num_rows(),
-            1
-        );
-        assert!(
-            schema
-                .conform_first_rows(&frame.slice(100, 100), 1000, 99)
-                .is_err()
-        );
+
+        let long_rows = frame.slice(100, 100);
+        let smallest_part = schema.conform_first_rows(&long_rows, 0, 100).unwrap();
+        assert_eq!(smallest_part.num_rows(), 1);
+        assert!(schema.conform_first_rows(&long_rows, 1000, 99).is_err());
     }
 }

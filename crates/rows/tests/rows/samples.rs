@@ -111,16 +111,14 @@ fn a_field_gets_the_closest_type_and_each_guess_is_told() {
         (r#"{"a":1,"a":2}"#, json!("string"), "a key twice"),
     ] {
         let (proposed, guesses) = column(values.split('|'));
+
         assert_eq!(proposed, kind, "{values}");
-        assert!(
-            guesses.contains(guess) && guesses.is_empty() == guess.is_empty(),
-            "{values}: {guesses}"
-        );
+        assert!(guesses.contains(guess), "{values}: {guesses}");
+        assert_eq!(guesses.is_empty(), guess.is_empty(), "{values}: {guesses}");
     }
-    assert_eq!(
-        column((0..50).map(|key| format!(r#"{{"k{key}":1}}"#))).0,
-        map("string", "long")
-    );
+
+    let (of_many_keys, _guesses) = column((0..50).map(|key| format!(r#"{{"k{key}":1}}"#)));
+    assert_eq!(of_many_keys, map("string", "long"));
 }
 
 #[test]
@@ -139,9 +137,8 @@ fn a_sample_that_no_table_can_hold_is_refused() {
 fn depth_and_fields_end_at_their_limits() {
     let nested = |depth| column([r#"{"a":"#.repeat(depth) + "1" + &"}".repeat(depth)]).1;
     assert_eq!(nested(MAX_DEPTH), "");
-    assert!(
-        nested(MAX_DEPTH + 1).contains("nested deeper") && nested(50_000).contains("nested deeper")
-    );
+    assert!(nested(MAX_DEPTH + 1).contains("nested deeper"));
+    assert!(nested(50_000).contains("nested deeper"));
 
     let (kind, guesses) =
         column((0..Sample::MAX_FIELDS).map(|key| format!(r#"{{"by":{{"k{key}":{{"n":1}}}}}}"#)));
@@ -150,15 +147,13 @@ fn depth_and_fields_end_at_their_limits() {
         record([("by", map("string", record([("n", "long")])))])
     );
     assert!(guesses.starts_with("`x.by` has more keys"), "{guesses}");
+
     let wide: Vec<_> = (0..=Sample::MAX_FIELDS)
         .map(|key| format!(r#"{{"k{key}":1}}"#))
         .collect();
-    assert!(
-        propose(&wide[1..]).is_ok()
-            && propose(&wide)
-                .unwrap_err()
-                .contains("more than 10000 columns")
-    );
+    assert!(propose(&wide[1..]).is_ok());
+    let error = propose(&wide).unwrap_err();
+    assert!(error.contains("more than 10000 columns"), "{error}");
 }
 
 fn random_type(rng: &mut StdRng, depth: usize) -> Json {
@@ -295,17 +290,19 @@ fn assert_same(kind: &Json, is_json: bool, sent: &str, got: &str) {
 fn random_json_fits_its_proposal_unchanged_and_one_type_stays_that_type() {
     for seed in 0..600 {
         let rng = &mut StdRng::seed_from_u64(seed);
-        let (kind, noise) = (random_type(rng, 3), [0.0, 0.05, 0.3][seed as usize % 3]);
+        let kind = random_type(rng, 3);
+        let noise = [0.0, 0.05, 0.3][seed as usize % 3];
         let rows = [0.0, 0.1, 0.1, 0.3, 0.3]
             .map(|gaps| format!(r#"{{"x":{}}}"#, random_json(rng, &kind, gaps, noise)));
+
         let proposal = propose(&rows).unwrap();
+
         let proposed: Json = proposal.json.parse().unwrap();
         for (sent, got) in rows.iter().zip(lines(&build(&proposal.schema, &rows))) {
             assert_same(&proposed, false, sent, &got);
         }
-        assert!(
-            noise > 0.0 || proposed == record([("x", kind)]),
-            "seed {seed}: {proposed}"
-        );
+        if noise == 0.0 {
+            assert_eq!(proposed, record([("x", kind)]), "seed {seed}");
+        }
     }
 }

@@ -23,13 +23,16 @@ fn a_file_is_read_as_people_save_it_and_written_back() {
     json["fields"][0] = json!({"name": "a", "type": "decimal(10,2)", "nullable": false, "metadata": {"comment": "net"}});
     let mut saved = json.clone();
     saved["fields"][0]["metadata"]["delta.columnMapping.id"] = 1.into();
+
     let read = Schema::from_json(format!("\u{feff}{saved:#}\n\n").replace('\n', "\r\n")).unwrap();
+
     assert_eq!(serde_json::from_str::<Json>(&read.to_json()).unwrap(), json);
     assert_eq!(
         Schema::from_arrow(read.arrow()).unwrap().arrow(),
         read.arrow()
     );
-    assert!(read.has_timestamp_ntz() && !only("timestamp").has_timestamp_ntz());
+    assert!(read.has_timestamp_ntz());
+    assert!(!only("timestamp").has_timestamp_ntz());
 }
 
 #[test]
@@ -66,6 +69,7 @@ fn what_cannot_be_written_is_refused_by_name_at_any_depth() {
             expected
         );
     }
+
     for key in [
         "delta.invariants",
         "delta.generationExpression",
@@ -75,11 +79,12 @@ fn what_cannot_be_written_is_refused_by_name_at_any_depth() {
         let mut inner = record([("b", "string")]);
         inner["fields"][0]["metadata"][key] = "...".into();
         let json = record([("a", inner)]);
-        assert!(
-            refusal(&json).starts_with("the column `a.b` has ") && refusal(&json).contains(key)
-        );
+        let error = refusal(&json);
+        assert!(error.starts_with("the column `a.b` has "), "{key}: {error}");
+        assert!(error.contains(key), "{key}: {error}");
         assert!(Schema::for_reading(&json.to_string(), ColumnMapping::None, &[]).is_ok());
     }
+
     assert!(refusal(&record([("a", "long"), ("A", "long")])).contains("`A` is there twice"));
     assert!(
         refusal(&record([("a", record::<Json>([]))])).contains("`a` is a struct without fields")
@@ -94,34 +99,29 @@ fn a_new_table_has_no_bytes_in_data_and_no_name_that_spark_refuses() {
             .check_new_table()
             .map_err(|error| error.to_string())
     };
-    assert_eq!(
-        check(record([("data", record([("data", "string")]))])),
-        Ok(())
-    );
-    assert!(
-        check(record([("Data", "string")]))
-            .unwrap_err()
-            .contains("`Data`")
-    );
-    assert!(
-        check(record([("a", record([("b c", "long")]))]))
-            .unwrap_err()
-            .contains("`a.b c` has ' '")
-    );
-    assert_eq!(
-        check(record([
-            ("key", record([("data", "long")])),
-            ("größe.cm", json!("long"))
-        ])),
-        Ok(())
-    );
+
+    let struct_in_data = record([("data", record([("data", "string")]))]);
+    assert_eq!(check(struct_in_data), Ok(()));
+
+    let error = check(record([("Data", "string")])).unwrap_err();
+    assert!(error.contains("`Data`"), "{error}");
+
+    let error = check(record([("a", record([("b c", "long")]))])).unwrap_err();
+    assert!(error.contains("`a.b c` has ' '"), "{error}");
+
+    let allowed_names = record([
+        ("key", record([("data", "long")])),
+        ("größe.cm", json!("long")),
+    ]);
+    assert_eq!(check(allowed_names), Ok(()));
 }
 
 #[test]
 fn a_key_is_a_column_that_is_not_nested() {
     let schema = schema(&record([("a", list("long")), ("b", json!("long"))]));
     assert_eq!(schema.check_key("b"), Ok(1));
-    assert!(schema.check_key("a").is_err() && schema.check_key("c").is_err());
+    assert!(schema.check_key("a").is_err());
+    assert!(schema.check_key("c").is_err());
 }
 
 #[test]
@@ -172,6 +172,7 @@ fn types_that_delta_lacks_are_mapped_or_refused() {
     ] {
         assert_eq!(from_arrow(arrow), Ok(only(delta)));
     }
+
     for arrow in [
         Null,
         DataType::new_list(Null, true),
@@ -179,11 +180,10 @@ fn types_that_delta_lacks_are_mapped_or_refused() {
         Time64(TimeUnit::Microsecond),
     ] {
         let error = from_arrow(arrow).unwrap_err();
-        assert!(
-            error.starts_with("the column `x") && error.contains("which Delta lacks"),
-            "{error}"
-        );
+        assert!(error.starts_with("the column `x"), "{error}");
+        assert!(error.contains("which Delta lacks"), "{error}");
     }
+
     let indexed = vec![
         Field::new("x", Int64, true),
         Field::new("__index_level_0__", Int64, true),
@@ -212,6 +212,7 @@ fn not_null_is_warned_of_only_where_spark_cannot_cope_with_it() {
             "{warnings:?}"
         );
     }
+
     let no_nulls = json!({"type": "array", "elementType": "long", "containsNull": false});
     for fine in [
         schema(&required(item())),

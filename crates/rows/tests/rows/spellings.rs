@@ -84,7 +84,8 @@ fn times_and_dates_fit_in_spellings_with_one_meaning() {
         "14-MAR-2026",
         "Saturday, March 14th, 2026",
     ];
-    for (kind, texts, right) in [
+
+    for (kind, texts, expected) in [
         ("timestamp", &instants[..], "2026-03-14T09:30:00Z"),
         ("date", &dates, "2026-03-14"),
         (
@@ -94,9 +95,11 @@ fn times_and_dates_fit_in_spellings_with_one_meaning() {
         ),
     ] {
         for text in texts {
-            assert_eq!(read(&only(kind), json!(text)), Ok(json!(right).to_string()));
+            let outcome = read(&only(kind), json!(text));
+            assert_eq!(outcome, Ok(json!(expected).to_string()), "{text}");
         }
     }
+
     for text in &instants {
         refused(read(&only("timestamp_ntz"), json!(text)), "without a zone");
     }
@@ -130,6 +133,7 @@ fn other_times_are_refused_with_the_cause() {
         "2026-03-14 09:30:60 UTC",
         "2026-03-14 09:30 +130",
     ];
+
     for kind in ["date", "timestamp", "timestamp_ntz"].map(only) {
         for text in &ambiguous {
             refused(read(&kind, json!(text)), "ambiguous");
@@ -157,9 +161,11 @@ fn numbers_are_times_in_the_declared_unit() {
         .unwrap();
         assert_eq!(
             read(&schema, format!(r#"{{"a":[{number}]}}"#)).unwrap(),
-            r#"{"a":["2026-01-01T00:00:00.250Z"]}"#
+            r#"{"a":["2026-01-01T00:00:00.250Z"]}"#,
+            "{number} {unit}"
         );
     }
+
     let seconds = |kind| declared(kind, json!({"s3mq.epoch": "seconds"})).unwrap();
     assert_eq!(
         frame(&seconds("timestamp_ntz"), Int64Array::from(vec![-1])).unwrap(),
@@ -196,6 +202,7 @@ fn finer_digits_are_cut_off_only_if_the_column_says_so() {
             ),
         ]
     };
+
     assert_eq!(
         outcomes(true).map(Result::unwrap),
         [r#""1969-12-31T23:59:59.999999Z""#; 7]
@@ -224,6 +231,7 @@ fn a_column_of_json_keeps_any_value() {
         json!(r#"["NaN",{"ä":[]}]"#).to_string()
     );
     assert_eq!(read(&schema, "null").unwrap(), "null");
+
     for broken in [
         "[1,]",
         "[1 2]",
@@ -236,16 +244,19 @@ fn a_column_of_json_keeps_any_value() {
     ] {
         refused(read(&schema, broken), "invalid JSON");
     }
+
     assert_eq!(
         frame(&schema, StringArray::from(vec![Some("[1]"), None])).unwrap(),
         r#""[1]" null"#
     );
     refused(frame(&schema, StringArray::from(vec!["a"])), "is not JSON");
+
     let structs = |value: Option<i64>| {
         StructArray::from(batch([("a", array(Int64Array::from(vec![value])))]))
     };
     assert_eq!(frame(&schema, structs(Some(1))).unwrap(), r#""{\"a\":1}""#);
     refused(frame(&schema, structs(None)), "missing key");
+
     for part in [
         Value::Unsupported("a set".into()),
         Value::Number("NaN".into()),
@@ -298,20 +309,18 @@ fn a_setting_is_never_ignored() {
         declared("string", json!({"s3mq.jsn": true})),
         "unknown setting s3mq.jsn",
     );
-    let [table, given] = ["seconds", "milliseconds"]
-        .map(|unit| declared("date", json!({"s3mq.epoch": unit})).unwrap());
+
+    let table = declared("date", json!({"s3mq.epoch": "seconds"})).unwrap();
+    let given = declared("date", json!({"s3mq.epoch": "milliseconds"})).unwrap();
     refused(
         table
             .check_settings(&given)
             .map_err(|error| error.to_string()),
         "`x` lacks your schema's s3mq.epoch",
     );
-    assert_eq!(
-        table
-            .check_settings(&table)
-            .and(table.check_settings(&only("date"))),
-        Ok(())
-    );
+    assert_eq!(table.check_settings(&table), Ok(()));
+    assert_eq!(table.check_settings(&only("date")), Ok(()));
+
     let field = table
         .arrow()
         .field(0)

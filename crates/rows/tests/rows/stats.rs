@@ -18,17 +18,13 @@ fn bounds(kind: &str, values: &[&str]) -> Option<String> {
         .map(|value| format!(r#"{{"x":{value}}}"#))
         .collect();
     let json = stats(&only(kind), &build(&only(kind), &lines));
-    assert!(
-        json.contains(r#""nullCount":{"x":"#)
-            && json.contains("minValues") == json.contains("maxValues")
-    );
+    assert!(json.contains(r#""nullCount":{"x":"#));
+    assert_eq!(json.contains("minValues"), json.contains("maxValues"));
+
     let bound = |section| {
-        Some(
-            json.split_once(&format!(r#""{section}":{{"x":"#))?
-                .1
-                .split_once('}')?
-                .0,
-        )
+        let (_, rest) = json.split_once(&format!(r#""{section}":{{"x":"#))?;
+        let (value, _) = rest.split_once('}')?;
+        Some(value)
     };
     Some(format!("{} {}", bound("minValues")?, bound("maxValues")?))
 }
@@ -42,11 +38,10 @@ fn floats_have_bounds_only_if_all_are_finite_and_zero_has_both_signs() {
         &["1", "Infinity"],
         &["-Infinity", "1"],
     ] {
-        assert_eq!(
-            (bounds("double", values), bounds("float", values)),
-            (None, None)
-        );
+        assert_eq!(bounds("double", values), None, "{values:?}");
+        assert_eq!(bounds("float", values), None, "{values:?}");
     }
+
     assert_eq!(bounds("double", &["-0.0"]).unwrap(), "-0.0 0.0");
     assert_eq!(bounds("double", &["0.0"]).unwrap(), "-0.0 0.0");
     assert_eq!(
@@ -146,11 +141,11 @@ fn only_the_first_columns_have_statistics() {
         .map(|index| json!({"name": format!("c{index}"), "type": "long"}))
         .collect();
     let wide = schema(&json!({"type": "struct", "fields": fields}));
+
     let json = stats(&wide, &build(&wide, &[r#"{"c31":1,"c32":1}"#]));
-    assert!(
-        json.contains(r#""maxValues":{"c31":1}"#) && !json.contains("c32"),
-        "{json}"
-    );
+
+    assert!(json.contains(r#""maxValues":{"c31":1}"#), "{json}");
+    assert!(!json.contains("c32"), "{json}");
 }
 
 #[test]
