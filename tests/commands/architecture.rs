@@ -29,7 +29,8 @@ fn imports(path: &Path) -> Vec<String> {
 #[test]
 fn the_harness_reaches_tables_and_brokers_only_through_a_transport() {
     let clients = "delta rdkafka Cluster PacedProducer QueueProducer QueueConsumer QueueSubscription OpenSubscription s3mq_server";
-    for (folder, above) in [
+
+    for (folder, layers_above) in [
         (
             "measure",
             "cli bench launch roles transport output analysis cost model s3mq_queue",
@@ -42,15 +43,14 @@ fn the_harness_reaches_tables_and_brokers_only_through_a_transport() {
         ("launch", "cli bench"),
         ("bench", "cli s3mq_queue"),
     ] {
+        let forbidden: Vec<_> = clients.split(' ').chain(layers_above.split(' ')).collect();
         let imports = imports(&Path::new("src").join(folder));
         assert!(imports.len() > 10, "{folder}");
+
         for import in imports {
             let mut names = import.split(|c: char| !c.is_alphanumeric() && c != '_');
             assert!(
-                !names.any(|name| clients
-                    .split(' ')
-                    .chain(above.split(' '))
-                    .any(|no| no == name)),
+                !names.any(|name| forbidden.contains(&name)),
                 "{folder}: {import}"
             );
         }
@@ -154,14 +154,17 @@ fn use_of_released<'a>(code: &'a str, names: &[String]) -> Option<&'a str> {
 
 #[test]
 fn only_compat_uses_the_compat_of_the_queue() {
-    let (names, files) = (released_names(), sources("src".into()));
+    let names = released_names();
+    let files = sources("src".into());
     assert!(files.len() > 100, "only {} files were found", files.len());
+
     let others = files
         .iter()
         .filter(|(path, _)| !path.starts_with("src/compat"));
     let uses: Vec<_> = others
         .filter_map(|(path, code)| Some((path, use_of_released(code, &names)?)))
         .collect();
+
     assert!(
         uses.is_empty(),
         "use `Queue` or `s3mq_queue::command` instead: {uses:#?}"

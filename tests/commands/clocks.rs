@@ -27,26 +27,21 @@ fn messages_that_seem_to_come_before_they_were_due_are_counted_apart() {
         .s3mq("producer --lake-path clocks --rate 1000 --messages 300 --autocommit-duration-ms 50")
         .run()
         .exits(0);
+
     // With a clock that is an hour behind, every message seems to arrive before it was due.
     let consumed = consume(&store, 3_600_000_000);
-    assert_eq!(
-        (&consumed["received"], &consumed["negative_latencies"]),
-        (&300.into(), &300.into())
-    );
+    assert_eq!(consumed["received"], 300);
+    assert_eq!(consumed["negative_latencies"], 300);
     assert_eq!(consumed["latency"], Value::Null);
     assert!(
         consumed["wall_clock_step_us"].as_i64().unwrap() > 3_500_000_000,
         "{consumed}"
     );
+
     // With a correct clock, no message arrives early.
     let consumed = consume(&store, 0);
-    assert_eq!(
-        (
-            &consumed["negative_latencies"],
-            &consumed["latency"]["count"]
-        ),
-        (&0.into(), &300.into())
-    );
+    assert_eq!(consumed["negative_latencies"], 0);
+    assert_eq!(consumed["latency"]["count"], 300);
 }
 
 #[test]

@@ -20,6 +20,7 @@ fn a_kafka_property_overrides_only_the_same_one_of_the_file() {
         .unwrap();
         bench
     };
+
     for merged in [
         bench("--transport kafka --kafka-config linger.ms=100").run(),
         bench("--transport kafka")
@@ -27,8 +28,10 @@ fn a_kafka_property_overrides_only_the_same_one_of_the_file() {
             .run(),
     ] {
         let both = r#"kafka-config = ["compression.type=lz4", "linger.ms=100"]"#;
-        merged.exits(0).check(merged.stdout.contains(both), both);
+        merged.exits(0);
+        merged.check(merged.stdout.contains(both), both);
     }
+
     let unused = s3mq("plan --rate 100 --config topic.toml --kafka-config linger.ms=100");
     fs::write(
         unused.path("topic.toml"),
@@ -48,23 +51,28 @@ fn check_takes_the_store_from_the_file_of_a_bench() {
         fs::write(check.path("topic.toml"), TOPIC.to_owned() + &more).unwrap();
         check.run()
     };
+
     let checked = check(String::new());
     checked.exits(0).check(
         checked.stdout.contains("\nbest case: "),
         "the store was not checked",
     );
+
     check(format!("endpoint = '{}'", gateway.endpoint())).exits(0);
+    let heads = gateway.heads();
     assert!(
-        gateway
-            .heads()
+        heads
             .iter()
-            .any(|head| head.starts_with("PUT /s3mq/teams/a/"))
+            .any(|head| head.starts_with("PUT /s3mq/teams/a/")),
+        "{heads:?}"
     );
+
     store
         .s3mq("check --round-trips 1")
         .env("S3MQ_CONFIG", "of-a-bench.toml")
         .run()
         .exits(0);
+
     snapshot!([check("buckt = 'b'".to_owned()).failure(2)]);
 }
 
@@ -107,15 +115,18 @@ fn files_that_are_not_in_the_working_directory_are_sought_beside_the_config() {
         }
         plan.run().exits(0).stdout.clone()
     };
+
     assert_eq!(
         plan("--config topics/named.toml", false),
         plan("--prices r2", false)
     );
+
     for (has_one_here, found) in [(false, "topics/mine"), (true, "mine")] {
         let flags = format!("--prices topics/ours.toml --payload-file {found}");
         assert_eq!(
             plan("--config topics/orders.toml", has_one_here),
-            plan(&flags, has_one_here)
+            plan(&flags, has_one_here),
+            "{found}"
         );
     }
 }

@@ -115,7 +115,8 @@ impl ControlGroup {
 
     /// A group with this much processor time in each 100 ms, in microseconds.
     fn with_quota(quota_us: u32) -> Self {
-        let (v1, v2) = (quota_us.to_string(), format!("{quota_us} 100000"));
+        let v1 = quota_us.to_string();
+        let v2 = format!("{quota_us} 100000");
         Self::below([("cpu", "cpu.cfs_quota_us", &v1), ("", "cpu.max", &v2)])
     }
 
@@ -196,10 +197,8 @@ fn a_quota_that_runs_out_in_a_control_group_is_said() {
         .check(finished.stdout.contains("slow client"), "the verdict");
     let result = finished.result(1000000);
     let consumer = &result["result"]["consumer"]["resources"];
-    finished.check(
-        consumer["cpu_quota"] == 0.2 && consumer["throttled_share"].as_f64() > Some(0.05),
-        consumer,
-    );
+    finished.check(consumer["cpu_quota"] == 0.2, consumer);
+    finished.check(consumer["throttled_share"].as_f64() > Some(0.05), consumer);
 }
 
 #[test]

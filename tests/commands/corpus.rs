@@ -71,14 +71,17 @@ fn fuzzing_runs_with_the_versions_that_are_tested() {
     };
     let tested = versions(Path::new(env!("CARGO_MANIFEST_DIR")).join("Cargo.lock"));
     let fuzzed = versions(fuzz().join("Cargo.lock"));
+
+    let is_only_for_fuzzing = |package: &str| {
+        ["s3mq-fuzz", "libfuzzer-sys", "arbitrary"]
+            .iter()
+            .any(|name| package.contains(&format!("\"{name}\"")))
+    };
     let others: Vec<_> = fuzzed
         .difference(&tested)
-        .filter(|package| {
-            !["s3mq-fuzz", "libfuzzer-sys", "arbitrary"]
-                .iter()
-                .any(|name| package.contains(&format!("\"{name}\"")))
-        })
+        .filter(|package| !is_only_for_fuzzing(package))
         .collect();
+
     assert!(
         others.is_empty(),
         "{others:?}: after a change of Cargo.lock, `cp Cargo.lock fuzz/ && cargo metadata --manifest-path \

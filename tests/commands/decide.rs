@@ -113,22 +113,20 @@ fn a_plan_has_the_time_and_the_cost_of_a_replay() {
         ["gets", "bytes", "seconds", "usd"].map(|name| replay[name].as_f64().unwrap())
     };
     let is_near = |a: f64, b: f64| (a / b - 1.0).abs() < 1e-6;
+
     // A week has 1,209,600 commits, each with an entry and a data file. A million GETs cost $0.40.
     let [gets, _, seconds, usd] = replay("--rate 100");
-    assert!(
-        gets == 2_419_200.0 && is_near(seconds, gets / 2e3) && is_near(usd, 0.96768),
-        "{gets} {seconds} {usd}"
-    );
-    let [gets, _, of_two, _] = replay("--rate 100 --producers 2 --tables 2");
-    assert!(
-        gets == 4_838_400.0 && is_near(of_two, seconds),
-        "{gets} {of_two}"
-    );
+    assert_eq!(gets, 2_419_200.0);
+    assert!(is_near(seconds, gets / 2e3), "{gets} {seconds}");
+    assert!(is_near(usd, 0.96768), "{usd}");
+
+    let [gets, _, seconds_of_two, _] = replay("--rate 100 --producers 2 --tables 2");
+    assert_eq!(gets, 4_838_400.0);
+    assert!(is_near(seconds_of_two, seconds), "{seconds_of_two}");
+
     let [_, bytes, seconds, _] = replay("--rate 10000 --message-size 1000");
-    assert!(
-        (6_048e9..6_500e9).contains(&bytes) && is_near(seconds, bytes / 500e6),
-        "{bytes} {seconds}"
-    );
+    assert!((6_048e9..6_500e9).contains(&bytes), "{bytes}");
+    assert!(is_near(seconds, bytes / 500e6), "{bytes} {seconds}");
 
     let plan = s3mq(
         "bench --dry-run --prices s3-standard --rate 100 --retention 7d --commit-interval 500ms",
@@ -140,31 +138,25 @@ fn a_plan_has_the_time_and_the_cost_of_a_replay() {
 #[test]
 fn a_dry_run_prints_the_parts_of_its_bill_in_one_table_before_the_answer() {
     let options = "bench --dry-run --prices s3-standard --rate 1k --retention 7d --subscription a";
-    let (plan, json) = (s3mq(options).run(), s3mq(options).arg("--json").run());
+
+    let plan = s3mq(options).run();
+    let json = s3mq(options).arg("--json").run();
+
     let parts = json_lines(json.exits(0)).remove(0)["bill"][0]["parts"].take();
-    let cells = |line| {
-        Vec::from_iter(
-            plan.exits(0)
-                .stdout
-                .lines()
-                .nth(line)
-                .unwrap()
-                .trim()
-                .split("  "),
-        )
-    };
-    let [head, row] = [4, 5].map(|line| {
-        cells(line)
-            .into_iter()
+    plan.exits(0);
+    let cells_of_line = |index: usize| {
+        let line = plan.stdout.lines().nth(index).unwrap();
+        line.split("  ")
             .map(str::trim)
             .filter(|cell| !cell.is_empty())
-    });
-    let row = Vec::from_iter(head.zip(row));
+    };
+    let headings = cells_of_line(4);
+    let amounts = cells_of_line(5);
+    let row = Vec::from_iter(headings.zip(amounts));
+
     for part in ["data", "commits", "subscriptions", "retention", "storage"] {
-        plan.check(
-            row.contains(&(part, &format!("{:.0}", parts[part].as_f64().unwrap()))),
-            part,
-        );
+        let amount = format!("{:.0}", parts[part].as_f64().unwrap());
+        plan.check(row.contains(&(part, amount.as_str())), part);
     }
     plan.check(
         plan.stdout.matches("rate/s").count() == 2,
@@ -187,24 +179,20 @@ fn a_plan_has_the_requests_of_the_peak_and_the_bill_of_the_average() {
         .run();
         json_lines(plan.exits(0)).remove(0)
     };
-    let [both, peak, average, below] = [
-        "--rate 6k --average-rate 1.5k",
-        "--rate 6k",
-        "--rate 1.5k",
-        "--rate 1.5k --average-rate 6k",
-    ]
-    .map(plan);
-    assert!(
-        both["per_second"] == peak["per_second"] && both["puts"] == peak["puts"],
-        "{both}"
-    );
+
+    let both = plan("--rate 6k --average-rate 1.5k");
+    let peak = plan("--rate 6k");
+    let average = plan("--rate 1.5k");
+    let peak_below_average = plan("--rate 1.5k --average-rate 6k");
+
+    assert_eq!(both["per_second"], peak["per_second"], "{both}");
+    assert_eq!(both["puts"], peak["puts"], "{both}");
     for field in ["usd_per_month", "bill", "stored", "replay"] {
-        assert!(
-            both[field] == average[field] && both[field] != peak[field],
-            "{field}: {both}"
-        );
+        assert_eq!(both[field], average[field], "{field}: {both}");
+        assert_ne!(both[field], peak[field], "{field}: {both}");
     }
-    assert_eq!(below, average);
+    assert_eq!(peak_below_average, average);
+
     snapshot!([s3mq("plan --rate 6k --average-rate 0").run().refusal()]);
 }
 

@@ -104,11 +104,13 @@ fn a_path_comes_before_the_bucket_in_the_requests_of_both_clients() {
         }
     });
     let store = Store::start();
+
     for slash in ["", "/"] {
         let command = store.s3mq("check");
         let endpoint = format!("{}/behind/s3{slash}", gateway.endpoint());
         texts.push(command.env("MINIO_S3_ENDPOINT", &endpoint).run().failure(1));
     }
+
     // The SDK lists, and the queue's client writes.
     let paths: Vec<_> = gateway
         .heads()
@@ -155,28 +157,27 @@ fn a_given_ca_certificate_is_trusted() {
 fn insecure_prints_a_warning() {
     let store = Store::start();
     let endpoint = tls_proxy(store.endpoint());
+
     let all = every_command_works(&store, |command| {
         command
             .env("MINIO_S3_ENDPOINT", &endpoint)
             .env("S3MQ_INSECURE", "true")
     });
+
     for finished in &all {
         // All but the checkpoint try the store out first.
-        let said = finished.stderr.starts_with("warning: --insecure: ");
+        let has_warned = finished.stderr.starts_with("warning: --insecure: ");
         let is_checkpoint = finished.stdout.contains("\"event\":\"checkpointed\"");
-        finished.check(said != is_checkpoint, "what it says of --insecure");
+        finished.check(has_warned != is_checkpoint, "what it says of --insecure");
     }
+
     let bench = &all[1];
     let result = bench.result(100);
     let place = result["run"]["store"].as_str().unwrap();
     bench.check(place.ends_with(", certificates not checked"), place);
+    let first_line = bench.stdout.lines().next().unwrap();
     bench.check(
-        bench
-            .stdout
-            .lines()
-            .next()
-            .unwrap()
-            .contains("certificates not checked"),
+        first_line.contains("certificates not checked"),
         "the first line",
     );
     snapshot!([lines_with(&bench.stderr, "--insecure")]);
@@ -197,10 +198,12 @@ fn a_certificate_for_another_host_is_rejected() {
 fn invalid_certificate_options_are_refused() {
     let store = Store::start();
     let check = |arguments: &str| store.s3mq(&format!("check {arguments}"));
+
     let mut texts = vec![
         check("--insecure").run().refusal(),
         check("--ca-cert").arg(AUTHORITY).run().refusal(),
     ];
+
     let https = |arguments: &str| {
         check(&format!(
             "{arguments} --endpoint https://{}",
@@ -208,23 +211,16 @@ fn invalid_certificate_options_are_refused() {
         ))
     };
     texts.push(https("--ca-cert none.pem").run().refusal());
-    texts.push(
-        https("")
-            .arg("--ca-cert")
-            .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/LICENSE"))
-            .run()
-            .refusal(),
-    );
-    texts.push(
-        https("--insecure")
-            .arg("--ca-cert")
-            .arg(AUTHORITY)
-            .run()
-            .refusal(),
-    );
+    let license = concat!(env!("CARGO_MANIFEST_DIR"), "/LICENSE");
+    let not_a_certificate = https("").arg("--ca-cert").arg(license);
+    texts.push(not_a_certificate.run().refusal());
+    let both_options = https("--insecure").arg("--ca-cert").arg(AUTHORITY);
+    texts.push(both_options.run().refusal());
+
     for flag in ["--insecure", "--ca-cert=x"] {
         texts.push(s3mq(BENCH).arg(flag).run().refusal());
     }
+
     snapshot!(grouped(texts));
 }
 
@@ -234,24 +230,16 @@ fn the_other_scheme_is_suggested() {
     let store = Store::start();
     let plain = store.endpoint();
     let tls = tls_proxy(plain);
+    let https_to_plain = plain.replace("http://", "https://");
+    let http_to_tls = tls.replace("https://", "http://");
+
     for command in ["check", "consumer --lake-path queue", BENCH] {
-        let https = plain.replace("http://", "https://");
-        texts.push(
-            store
-                .s3mq(command)
-                .env("MINIO_S3_ENDPOINT", &https)
-                .run()
-                .failure(1),
-        );
-        let http = tls.replace("https://", "http://");
-        texts.push(
-            store
-                .s3mq(command)
-                .env("MINIO_S3_ENDPOINT", &http)
-                .run()
-                .failure(1),
-        );
+        for endpoint in [&https_to_plain, &http_to_tls] {
+            let finished = store.s3mq(command).env("MINIO_S3_ENDPOINT", endpoint).run();
+            texts.push(finished.failure(1));
+        }
     }
+
     // Without a preflight too. The cases that wait for the stall timeout are system tests.
     let role = |endpoint: &str| {
         let role = "producer --lake-path queue --rate 1 --messages 1 --no-preflight";
@@ -270,6 +258,7 @@ fn the_other_scheme_is_suggested() {
         texts.push(check.run().failure(1));
         texts.push(role(&gateway.endpoint()).failure(1));
     }
+
     snapshot!(grouped(texts));
 }
 
@@ -297,9 +286,10 @@ fn the_help_does_not_show_what_an_endpoint_is_set_to() {
         .run();
     help.exits(0);
     help.check(
-        help.stdout.contains("S3MQ_ENDPOINT") && !help.stdout.contains("password@"),
-        "it shows it",
+        help.stdout.contains("S3MQ_ENDPOINT"),
+        "the variable isn't named",
     );
+    help.check(!help.stdout.contains("password@"), "it shows the password");
 }
 
 #[test]
@@ -340,6 +330,7 @@ fn the_environment_cannot_redirect_requests_or_weaken_commits() {
     let elsewhere_url = format!("http://{}", elsewhere.local_addr().unwrap());
     let store = Store::start();
     let gateway = Gateway::before(store.endpoint(), |_| None);
+
     let lead_astray = |mut command: S3mq| {
         let profile = format!(
             "[profile other]\nendpoint_url = {elsewhere_url}\nregion = nowhere\nuse_dualstack_endpoint = true\n\
@@ -377,11 +368,13 @@ fn the_environment_cannot_redirect_requests_or_weaken_commits() {
         }
         command
     };
+
     let endpoint = gateway.endpoint();
     let minio = every_command_works(&store, |command| {
         lead_astray(command.env("MINIO_S3_ENDPOINT", &endpoint))
     });
     drop(minio);
+
     let s3 = store
         .s3mq(BENCH)
         .arg("--s3-backend=s3")
@@ -402,11 +395,10 @@ fn the_environment_cannot_redirect_requests_or_weaken_commits() {
         store.s3mq("producer --lake-path more --rate 100 --duration 1h --commit-interval 10ms");
     let _producer = lead_astray(producer.env("MINIO_S3_ENDPOINT", &endpoint)).spawn();
     let commits = wait_for("more than 20 commits", || {
-        Some(Vec::from_iter(
-            gateway.heads().into_iter().filter(is_commit),
-        ))
-        .filter(|commits| commits.len() > 20)
+        let commits = Vec::from_iter(gateway.heads().into_iter().filter(is_commit));
+        (commits.len() > 20).then_some(commits)
     });
+
     assert!(elsewhere.accept().is_err(), "a request went elsewhere");
     for head in commits {
         assert!(

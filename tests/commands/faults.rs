@@ -70,6 +70,7 @@ fn a_bench_learns_of_faults_from_the_server_header() {
     let said = format!("# faults injected: {}", path.display());
     server.wait_for_line("that there are faults", |line| (line == said).then_some(()));
     let store = Store::from_server(server);
+
     let mut proxy = store
         .s3mq("serve")
         .arg("--faults")
@@ -81,14 +82,17 @@ fn a_bench_learns_of_faults_from_the_server_header() {
         line.strip_prefix("export MINIO_S3_ENDPOINT=")
             .map(str::to_owned)
     });
-    for (endpoint, more) in [(store.endpoint(), ""), (&endpoint, " (faults injected)")] {
+
+    for (endpoint, note_of_proxy) in [(store.endpoint(), ""), (&endpoint, " (faults injected)")] {
         let finished = store.s3mq(BENCH).env("MINIO_S3_ENDPOINT", endpoint).run();
+
         finished.exits(0);
-        let name = format!(" (modelled: minio-lan; faults injected){more}");
         texts.push(lines_with(&finished.said(), "calls itself"));
+        let name = format!(" (modelled: minio-lan; faults injected){note_of_proxy}");
         let summary = finished.read("benchmark-results/summary.csv");
         finished.check(summary.contains(&format!("{name},")), &summary);
     }
+
     snapshot!(texts);
 }
 
@@ -139,9 +143,14 @@ fn a_proxy_puts_faults_in_front_of_another_store() {
         "[[rule]]\nname = 'lost'\nmethod = 'PUT'\nkey = '*/_delta_log/*.json'\nevery = 2\naction = 'apply-then-reset'",
     );
     let store = Store::start();
-    let mut proxy = store.s3mq("serve").arg("--faults").arg(&path);
-    proxy = proxy.arg("--proxy").arg(store.endpoint());
-    let mut proxy = proxy.spawn();
+    let mut proxy = store
+        .s3mq("serve")
+        .arg("--faults")
+        .arg(&path)
+        .arg("--proxy")
+        .arg(store.endpoint())
+        .spawn();
+
     let line =
         |wanted: &'static str| move |line: &str| line.strip_prefix(wanted).map(str::to_owned);
     let upstream = proxy.wait_for_line("what it is before", line("# proxy at "));
@@ -149,6 +158,7 @@ fn a_proxy_puts_faults_in_front_of_another_store() {
     let endpoint = proxy.wait_for_line("its endpoint", line("export MINIO_S3_ENDPOINT="));
 
     let finished = store.s3mq(BENCH).env("MINIO_S3_ENDPOINT", &endpoint).run();
+
     finished.exits(0);
     let result = &finished.result(500)["result"];
     finished.check(
@@ -163,6 +173,7 @@ fn a_proxy_puts_faults_in_front_of_another_store() {
 
     proxy.signal(Signal::INT);
     let finished = proxy.finish();
+
     finished.exits(130);
     let fired = finished.stdout.lines().find_map(|line| {
         line.strip_prefix("# fault rule 1 \"lost\" (apply-then-reset; ")?

@@ -24,30 +24,27 @@ fn a_fleet_gives_the_files_of_a_local_bench_and_stores_them() {
         .unwrap();
         command.run()
     };
+
     let workers =
         ["a --role producer", "b --role consumer"].map(|name| worker(&store, name).spawn());
-    let (led, local) = (
-        with_payload(leader(&store, bench)),
-        with_payload(s3mq(bench)),
-    );
+    let led = with_payload(leader(&store, bench));
+    let local = with_payload(s3mq(bench));
+
     assert_eq!(led.exits(0).files(), local.exits(0).files());
     for worker in workers.map(Running::finish) {
         worker
             .exits(0)
             .check(worker.files().is_empty(), "it left files");
     }
-    let [result, expected] = [&led, &local].map(|bench| bench.result(200)["result"].take());
-    assert_eq!(
-        (led.received("200"), &expected["fleet"]),
-        (json!(800), &Value::Null)
-    );
+
+    let result = led.result(200)["result"].take();
+    let local_result = local.result(200)["result"].take();
+    assert_eq!(led.received("200"), 800);
+    assert_eq!(local_result["fleet"], Value::Null);
     assert!(result["producer"]["data_bytes"].as_u64() > Some(400 * 300));
-    assert_eq!(
-        led.read("benchmark-results/200.consumer-2.raw.csv")
-            .lines()
-            .count(),
-        401
-    );
+    let raw = led.read("benchmark-results/200.consumer-2.raw.csv");
+    assert_eq!(raw.lines().count(), 401);
+
     for (index, kind) in ["producer", "consumer"].into_iter().enumerate() {
         let host = &result["fleet"]["hosts"][index];
         assert_eq!(
@@ -55,10 +52,9 @@ fn a_fleet_gives_the_files_of_a_local_bench_and_stores_them() {
             json!([format!("{kind} 1 of 2"), format!("{kind} 2 of 2")])
         );
         let bound = |name: &str| host["offset_before"][name].as_i64().unwrap();
-        assert!(
-            bound("min_us") <= 0 && 0 <= bound("max_us") && host["machine"]["cpu"].is_string(),
-            "{host}"
-        );
+        assert!(bound("min_us") <= 0, "{host}");
+        assert!(0 <= bound("max_us"), "{host}");
+        assert!(host["machine"]["cpu"].is_string(), "{host}");
     }
 
     let keys = store.keys();
@@ -68,6 +64,7 @@ fn a_fleet_gives_the_files_of_a_local_bench_and_stores_them() {
         .collect();
     assert_eq!(stored, harness::files_below(&led.path("benchmark-results")));
     assert_eq!(keys.len(), stored.len() + 1, "{keys:?}");
+
     fetch_report(&store, &led);
     store
         .s3mq("compare --force")
@@ -75,12 +72,14 @@ fn a_fleet_gives_the_files_of_a_local_bench_and_stores_them() {
         .arg(local.path("benchmark-results"))
         .run()
         .exits(0);
+
     let late = [leader(&store, "bench --rate 1"), worker(&store, "late")];
     snapshot!(late.map(|host| masked(
         &host.run().failure(1),
         r"leader \S+-\d+",
         "leader [LEADER]"
     )));
+
     store
         .s3mq("clean --yes --results --run")
         .arg(RUN)

@@ -102,7 +102,8 @@ async fn a_sender_that_never_waits_lets_its_only_thread_commit() {
 
 #[test]
 fn a_producer_whose_runtime_has_ended_takes_no_message() {
-    let [first, second] = [(); 2].map(|()| tokio::runtime::Runtime::new().unwrap());
+    let first = tokio::runtime::Runtime::new().unwrap();
+    let second = tokio::runtime::Runtime::new().unwrap();
     let store = second.block_on(TestStore::embedded());
     let producer = first.block_on(async {
         queue(&store, &lake(&store, "orders"))
@@ -112,25 +113,25 @@ fn a_producer_whose_runtime_has_ended_takes_no_message() {
             .await
             .unwrap()
     });
+
     drop(first);
     let error = second.block_on(producer.send("a")).unwrap_err();
-    assert_eq!((error.kind(), error.remedy()), (ErrorKind::Closed, None));
+
+    assert_eq!(error.kind(), ErrorKind::Closed);
+    assert_eq!(error.remedy(), None);
+
     second.block_on(store.server.unwrap().shutdown());
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn tls_to_a_store_without_it_is_blamed_on_the_endpoint() {
     let store = TestStore::embedded().await;
-    let with_tls = store
-        .server
-        .as_ref()
-        .unwrap()
-        .endpoint()
-        .replace("http:", "https:");
+    let server = store.server.as_ref().unwrap();
+    let with_tls = server.endpoint().replace("http:", "https:");
     let builder = queue_builder(&store, &lake(&store, "tls")).option("endpoint_url", with_tls);
+
     let error = builder.open().await.unwrap_err();
-    assert_eq!(
-        (error.kind(), error.remedy()),
-        (ErrorKind::Invalid, Some(Remedy::Endpoint))
-    );
+
+    assert_eq!(error.kind(), ErrorKind::Invalid);
+    assert_eq!(error.remedy(), Some(Remedy::Endpoint));
 }

@@ -11,10 +11,8 @@ fn a_preload_is_whole() {
         .run();
     finished.exits(0);
     let event = finished.event("preloaded");
-    finished.check(
-        event["last_version"] == 40 && event["checkpoints"] == 3,
-        &event,
-    );
+    finished.check(event["last_version"] == 40, &event);
+    finished.check(event["checkpoints"] == 3, &event);
 }
 
 #[test]
@@ -31,30 +29,33 @@ fn a_checkpoint_needs_an_existing_version() {
             .iter()
             .any(|key| key.ends_with("00012.checkpoint.parquet"))
     };
+
     let missing = store
         .s3mq("checkpoint --lake-path aged --at-version 99")
         .run();
     texts.push(missing.failure(1));
     missing.check(!has_checkpoint(), "there is a checkpoint");
+
     let no_table = store
         .s3mq("checkpoint --lake-path nowhere --at-version 3")
         .run();
     texts.push(no_table.failure(1));
+
     let finished = store
         .s3mq("checkpoint --lake-path aged --at-version 12")
         .run();
     finished.exits(0);
     let event = finished.event("checkpointed");
-    finished.check(event["version"] == 12 && has_checkpoint(), &event);
+    finished.check(event["version"] == 12, &event);
+    finished.check(has_checkpoint(), &event);
     let requests = event["requests"].as_array().unwrap();
     let purposes: Vec<_> = requests
         .iter()
         .map(|row| row["purpose"].as_str().unwrap())
         .collect();
-    finished.check(
-        purposes.contains(&"checkpoint") && purposes.contains(&"commit_get_hit"),
-        &event,
-    );
+    finished.check(purposes.contains(&"checkpoint"), &event);
+    finished.check(purposes.contains(&"commit_get_hit"), &event);
+
     snapshot!(texts);
 }
 

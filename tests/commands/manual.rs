@@ -45,6 +45,7 @@ fn a_report_warns_of_results_whose_build_was_not_fully_optimized() {
             .run();
     let file = bench.exits(0).path("out/100.json");
     let mut result = bench.json("out/100.json");
+
     // The oldest results don't name their build.
     for (profile, is_slow) in [
         ("debug", true),
@@ -54,17 +55,13 @@ fn a_report_warns_of_results_whose_build_was_not_fully_optimized() {
     ] {
         result["run"]["build_profile"] = profile.into();
         fs::write(&file, result.to_string()).unwrap();
+
         let report = s3mq("report out").in_directory_of(&bench).run();
-        assert_eq!(
-            report.exits(0).stderr.contains(SLOW_BUILD),
-            is_slow,
-            "{profile}"
-        );
-        assert_eq!(
-            bench.read("report.html").contains(SLOW_BUILD),
-            is_slow,
-            "{profile}"
-        );
+
+        let command_warns = report.exits(0).stderr.contains(SLOW_BUILD);
+        assert_eq!(command_warns, is_slow, "{profile}");
+        let page_warns = bench.read("report.html").contains(SLOW_BUILD);
+        assert_eq!(page_warns, is_slow, "{profile}");
     }
 }
 
@@ -85,6 +82,7 @@ fn each_commands_help_names_every_unit_default_and_variable() {
     for command in COMMANDS {
         let finished = s3mq(command).arg("--help").run();
         finished.exits(0);
+
         let text = finished
             .stdout
             .split_whitespace()
@@ -97,17 +95,19 @@ fn each_commands_help_names_every_unit_default_and_variable() {
                 .split(|c: char| c != '-' && !c.is_ascii_alphanumeric())
                 .next()
                 .unwrap();
+
             let variable = format!("[env: S3MQ_{}", name.to_uppercase().replace('-', "_"));
             // What an endpoint is set to is not shown.
             let is_named = ["=]", "]"]
                 .iter()
                 .any(|end| option.contains(&format!("{variable}{end}")));
-            let has_none =
+            let has_no_variable =
                 command == "check" && name.ends_with("config") && !name.starts_with("kafka");
             finished.check(
-                is_named != has_none,
+                is_named != has_no_variable,
                 format_args!("--{name} does not name its variable"),
             );
+
             let units = match option.split_whitespace().nth(1) {
                 Some("<PER_SECOND>") => "messages/second, or 20k",
                 Some("<SECONDS>") => "seconds, or 500ms, 30s",
@@ -123,6 +123,7 @@ fn each_commands_help_names_every_unit_default_and_variable() {
             );
         }
         finished.check(options.len() > 2, "the options could not be told apart");
+
         if command != "serve" {
             let aws = [
                 "AWS_S3_BUCKET",
@@ -139,7 +140,12 @@ fn each_commands_help_names_every_unit_default_and_variable() {
             }
         }
     }
+}
+
+#[test]
+fn the_general_help_explains_rust_log() {
     let general = s3mq("--help").run();
+
     general.check(
         general.stdout.contains("RUST_LOG"),
         "RUST_LOG is not explained",

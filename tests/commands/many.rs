@@ -13,6 +13,7 @@ const BENCH: &str = "bench --rate 600 --seconds-to-stream 2 --autocommit-duratio
 #[ignore = "slow"]
 fn four_producers_write_to_two_tables_that_are_emptied() {
     let store = Store::start();
+
     let finished = store
         .s3mq(BENCH)
         .arg("--producers=4")
@@ -22,6 +23,7 @@ fn four_producers_write_to_two_tables_that_are_emptied() {
         .arg("--keep-data")
         .arg("--prefix=many")
         .run();
+
     finished.exits(0);
     let result = finished.result(600)["result"].take();
     finished.check(
@@ -40,17 +42,16 @@ fn four_producers_write_to_two_tables_that_are_emptied() {
         counts(&result["consumers"], "first_version") == [6, 6],
         "after the preload of each",
     );
+
     let schedule: Vec<_> = (0..1_200).map(|index| index * 1_000_000 / 600).collect();
     finished.check(
         due_us(&finished, &["600.consumer-1", "600.consumer-2"]) == schedule,
         "due times",
     );
+
     let is_below = |table: &str| store.keys().iter().any(|key| key.starts_with(table));
-    assert!(
-        is_below("many/600/1/_delta_log/") && is_below("many/600/2/_delta_log/"),
-        "{:?}",
-        store.keys()
-    );
+    assert!(is_below("many/600/1/_delta_log/"), "{:?}", store.keys());
+    assert!(is_below("many/600/2/_delta_log/"), "{:?}", store.keys());
 
     store
         .s3mq("bench --rate 600 --duration 1s --producers 4 --tables 2 --prefix many")
@@ -62,7 +63,7 @@ fn four_producers_write_to_two_tables_that_are_emptied() {
 #[test]
 fn a_process_that_is_killed_is_named_and_none_is_left() {
     let mut texts = Vec::new();
-    for flag in [" producer 2 ", " consumer 2 "] {
+    for role in [" producer 2 ", " consumer 2 "] {
         let bench =
             s3mq("bench --rate 600 --duration 1h --autocommit-duration-ms 100 --warmup-seconds 0")
                 .arg("--producers=3")
@@ -73,12 +74,13 @@ fn a_process_that_is_killed_is_named_and_none_is_left() {
         bench.wait_for_rows("benchmark-results/600.consumer-2.csv");
         let processes = children(bench.pid());
         assert_eq!(processes.len(), 5, "{processes:?}");
-        processes
+
+        let victim = processes
             .iter()
-            .find(|process| process.command.contains(flag))
-            .unwrap()
-            .signal(Signal::KILL);
+            .find(|process| process.command.contains(role));
+        victim.unwrap().signal(Signal::KILL);
         let finished = bench.finish();
+
         texts.push(finished.failure(1));
         finished.check(processes.iter().all(Process::is_gone), "a process is left");
         let whole = finished
@@ -87,6 +89,7 @@ fn a_process_that_is_killed_is_named_and_none_is_left() {
             .find(|file| !file.ends_with(".partial"));
         finished.check(whole.is_none(), format_args!("{whole:?} looks whole"));
     }
+
     snapshot!(texts);
 }
 

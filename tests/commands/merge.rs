@@ -19,7 +19,9 @@ fn logs_that_do_not_go_together_are_refused() {
     .run();
     bench.exits(0);
     let merge = |logs: &str| s3mq(&format!("merge {logs}")).in_directory_of(&bench).run();
-    let (one, two) = ("benchmark-results/200.hlog", "benchmark-results/400.hlog");
+    let one = "benchmark-results/200.hlog";
+    let two = "benchmark-results/400.hlog";
+
     merge(&format!("{one} {two}")).exits(0);
 
     fs::copy(bench.path(one), bench.path("copy.hlog")).unwrap();
@@ -62,9 +64,11 @@ fn logs_that_do_not_go_together_are_refused() {
     fs::write(bench.path("old.hlog"), old).unwrap();
     let merged = merge(&format!("{two} old.hlog"));
     texts.push(merged.exits(0).errors());
+
     let alone = merge("old.hlog");
     alone
         .exits(0)
         .check(alone.stderr.is_empty(), "a log alone goes with itself");
+
     snapshot!(texts);
 }

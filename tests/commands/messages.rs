@@ -33,21 +33,21 @@ fn numbered(count: usize) -> String {
 
 #[test]
 fn lines_come_back_in_order_across_data_files() {
-    let (store, lines) = (Store::start(), numbered(10_000));
+    let store = Store::start();
+    let lines = numbered(10_000);
+
     let sent = send(&store, "--commit-interval 600s", &lines);
+
     sent.exits(0);
     // 10 MB in files of 8 MiB, as in a bench.
-    assert_eq!(
-        store
-            .keys()
-            .iter()
-            .filter(|key| key.ends_with(".parquet"))
-            .count(),
-        2
-    );
+    let keys = store.keys();
+    let data_files = keys.iter().filter(|key| key.ends_with(".parquet"));
+    assert_eq!(data_files.count(), 2);
+
     assert!(received(&store, "") == lines);
     assert!(received(&store, "--count 5k") == numbered(5_000));
     assert_eq!(received(&store, "--start latest"), "");
+
     // The two files may share a commit.
     let beyond = receive(&store, "--start 999").run().exits(2).errors();
     snapshot!([sent.errors(), masked(&beyond, r"\b[3-4]\b", "[LATEST]")]);
@@ -69,11 +69,13 @@ fn keys_positions_and_any_bytes_are_printed() {
     let store = Store::start();
     send(&store, "-K \\t --commit-interval 1h", "k\ta\tb\n\tc\n").exits(0);
     assert_eq!(received(&store, "-K ="), "k=a\tb\n=c\n");
+
     send_bytes(
         &store,
         "--format length-prefixed --commit-interval 1h",
         b"\0\0\0\x02\xff\n\0\0\0\0",
     );
+
     let at =
         |version: u64, message: u64| json!({ "version": version, "file": 0, "message": message });
     let all = [
@@ -82,6 +84,7 @@ fn keys_positions_and_any_bytes_are_printed() {
         json!({ "position": at(3, 0), "key": null, "data_base64": "/wo=" }),
         json!({ "position": at(3, 1), "key": null, "data": "" }),
     ];
+
     for (options, expected) in [
         ("", &all[..]),
         ("--subscription s", &all),
@@ -92,23 +95,16 @@ fn keys_positions_and_any_bytes_are_printed() {
             .lines()
             .map(|line| serde_json::from_str(line).unwrap())
             .collect();
+
         for message in &mut printed {
-            assert!(
-                message
-                    .as_object_mut()
-                    .unwrap()
-                    .remove("commit_time")
-                    .unwrap()
-                    .is_string()
-            );
+            let commit_time = message.as_object_mut().unwrap().remove("commit_time");
+            assert!(commit_time.unwrap().is_string(), "{options}");
         }
         assert_eq!(printed, expected, "{options}");
     }
-    snapshot!([receive(&store, "")
-        .stdout_to("/dev/null")
-        .run()
-        .exits(0)
-        .errors()]);
+
+    let as_lines = receive(&store, "").stdout_to("/dev/null").run();
+    snapshot!([as_lines.exits(0).errors()]);
 }
 
 #[test]
@@ -117,19 +113,20 @@ fn a_start_may_be_a_time_a_date_or_an_age() {
     for line in ["a\n", "b\n"] {
         send(&store, "", line).exits(0);
     }
+
     let json: Value = serde_json::from_str(&received(&store, "--start 3 --format json")).unwrap();
-    let from_b = received(
-        &store,
-        &format!("--start {}", json["commit_time"].as_str().unwrap()),
-    );
+    let time_of_b = json["commit_time"].as_str().unwrap();
+    let from_b = received(&store, &format!("--start {time_of_b}"));
     // The store's clock has whole seconds, so a start may be that much too early.
     assert!(from_b.ends_with("b\n"), "{from_b}");
+
     for options in [
         "--start 2999-01-01",
         "--start 2999-01-01T00:00:00+01:00 --subscription late",
     ] {
-        assert_eq!(received(&store, options), "");
+        assert_eq!(received(&store, options), "", "{options}");
     }
+
     let mut texts = Vec::new();
     for options in [
         "--start 2001-01-01",
@@ -142,13 +139,13 @@ fn a_start_may_be_a_time_a_date_or_an_age() {
             .check(finished.stdout == "a\nb\n", options);
         texts.push(finished.errors());
     }
+
     let consumed = store.s3mq("consumer --lake-path t --start 2h").run();
     // The consumer stops at the end of the first stream, and may have read the second by then.
     let consumed = masked(&consumed.exits(0).errors(), "[12] messages", "[N] messages");
-    texts.extend([
-        consumed,
-        receive(&store, "--start 24.12.2026").run().refusal(),
-    ]);
+    texts.push(consumed);
+    texts.push(receive(&store, "--start 24.12.2026").run().refusal());
+
     // A commit at a whole second is printed without a fraction.
     snapshot!(
         texts
@@ -205,21 +202,21 @@ fn a_lease_needs_a_subscription() {
 
 #[test]
 fn what_could_not_be_written_is_not_acknowledged() {
+    let store = Store::start();
     // One delivery, and far more than a pipe holds.
-    let (store, lines) = (Store::start(), numbered(1_000));
+    let lines = numbered(1_000);
     send(&store, "--commit-interval 1m", &lines).exits(0);
-    snapshot!([receive(&store, "--subscription s")
+
+    let to_full_disk = receive(&store, "--subscription s")
         .stdout_to("/dev/full")
-        .run()
-        .failure(1)]);
-    assert_eq!(
-        receive(&store, "--subscription s")
-            .read_one_line_only()
-            .run()
-            .exits(0)
-            .stderr,
-        ""
-    );
+        .run();
+    snapshot!([to_full_disk.failure(1)]);
+
+    let to_closed_pipe = receive(&store, "--subscription s")
+        .read_one_line_only()
+        .run();
+    assert_eq!(to_closed_pipe.exits(0).stderr, "");
+
     assert!(received(&store, "--subscription s") == lines);
 }
 
@@ -242,8 +239,10 @@ fn a_closed_output_is_refused_and_dev_null_is_not() {
 
 #[test]
 fn a_full_disk_leaves_no_torn_message() {
-    let (store, lines) = (Store::start(), numbered(5));
+    let store = Store::start();
+    let lines = numbered(5);
     send(&store, "", &lines).exits(0);
+
     for format in ["lines", "length-prefixed"] {
         let run = format!(
             "\"$0\" receive --lake-path t --subscription {format} {LONG_LEASE} --format {format}"
@@ -251,7 +250,9 @@ fn a_full_disk_leaves_no_torn_message() {
         let script = format!(
             "{run} -c 1 >> out; (ulimit -f 4; exec {run} >> out); [ $? = 1 ] && {run} >> out"
         );
+
         let finished = shell(&store, &script).run();
+
         let written = fs::read(finished.exits(0).path("out")).unwrap();
         let record = |line: &str| [&999u32.to_be_bytes(), line.as_bytes()].concat();
         let expected = if format == "lines" {
@@ -280,25 +281,28 @@ fn no_message_is_joined_to_one_that_a_crash_has_torn() {
 
 #[test]
 fn a_non_blocking_socket_is_waited_for_and_its_reader_may_leave() {
-    let (store, lines) = (Store::start(), numbered(3_000));
+    let store = Store::start();
+    let lines = numbered(3_000);
     send(&store, "", &lines).exits(0);
     let start = || {
         let (ours, theirs) = UnixStream::pair().unwrap();
         theirs.set_nonblocking(true).unwrap();
-        (
-            ours,
-            with_streams(&store, "receive --lake-path t")
-                .stdout(OwnedFd::from(theirs))
-                .spawn()
-                .unwrap(),
-        )
+        let child = with_streams(&store, "receive --lake-path t")
+            .stdout(OwnedFd::from(theirs))
+            .spawn();
+        (ours, child.unwrap())
     };
-    let ((mut socket, mut child), mut read, mut piece) = (start(), Vec::<u8>::new(), [0; 16]);
+
+    let (mut socket, mut child) = start();
+    let mut read = Vec::<u8>::new();
+    let mut piece = [0; 16];
     // In small pieces, so that the socket fills.
     while let count @ 1.. = socket.read(&mut piece).unwrap() {
         read.extend(&piece[..count]);
     }
-    assert!(child.wait().unwrap().success() && read == lines.as_bytes());
+    assert!(child.wait().unwrap().success());
+    assert!(read == lines.as_bytes());
+
     let (mut socket, mut child) = start();
     socket.read_exact(&mut piece).unwrap();
     drop(socket);
@@ -336,25 +340,27 @@ fn refused_input_leaves_no_table_and_empty_input_does() {
 #[test]
 fn send_commits_in_a_group_and_takes_neither_that_nor_retention_from_a_bench() {
     let store = Store::start();
+
     store
         .s3mq("send --lake-path t --group-commit")
         .env("S3MQ_RETENTION", "wrong")
         .stdin_of("a\n")
         .run()
         .exits(0);
+
     // Files that another producer may commit are announced there.
     let files: Vec<_> = store
         .keys()
         .into_iter()
         .filter(|key| key.ends_with(".parquet"))
         .collect();
-    assert!(
-        files.len() == 1 && files[0].contains("/batches/"),
-        "{files:?}"
-    );
+    assert_eq!(files.len(), 1, "{files:?}");
+    assert!(files[0].contains("/batches/"), "{files:?}");
     assert_eq!(received(&store, ""), "a\n");
+
     let refused = ["--retention 10s", "--group-commit --commit-interval auto"];
     snapshot!(refused.map(|options| send(&store, options, "").refusal()));
+
     let alone = store
         .s3mq("send --lake-path t --commit-interval auto")
         .env("S3MQ_GROUP_COMMIT", "true");
@@ -385,26 +391,19 @@ fn the_quickstart_sends_receives_and_acknowledges() {
         "build the examples first, with `cargo test-quick --no-run`"
     );
     let store = Store::start();
-    assert_eq!(
-        store
-            .reached_by(s3mq_via(&[example.to_str().unwrap()], ""))
-            .run()
-            .exits(0)
-            .stdout,
-        "paid\n"
-    );
+
+    let quickstart = s3mq_via(&[example.to_str().unwrap()], "");
+    let finished = store.reached_by(quickstart).run();
+    assert_eq!(finished.exits(0).stdout, "paid\n");
+
     let left = |options: &str| {
         store
             .s3mq(&format!("receive --lake-path orders -K : {options}"))
             .run()
     };
     assert_eq!(left("").exits(0).stdout, "ann:paid\n");
-    assert_eq!(
-        left(&format!("--subscription billing {LONG_LEASE}"))
-            .exits(0)
-            .stdout,
-        ""
-    );
+    let unacknowledged = left(&format!("--subscription billing {LONG_LEASE}"));
+    assert_eq!(unacknowledged.exits(0).stdout, "");
 }
 
 #[test]

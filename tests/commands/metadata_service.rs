@@ -39,7 +39,8 @@ fn on_s3(store: &Store, command: &str) -> S3mq {
 #[ignore = "slow"]
 fn static_keys_never_query_the_metadata_service() {
     let store = Store::start();
-    let (endpoint, came) = service();
+    let (endpoint, requests) = service();
+
     for command in [
         "check --round-trips 1",
         "producer --lake-path queue --rate max --messages 10",
@@ -52,20 +53,23 @@ fn static_keys_never_query_the_metadata_service() {
             .env_remove("AWS_EC2_METADATA_DISABLED")
             .env("AWS_EC2_METADATA_SERVICE_ENDPOINT", &endpoint);
         on_minio.run().exits(0);
+
         let on_s3 = on_s3(&store, &command.replace("queue", "other"))
             .env("AWS_S3_ACCESS_KEY", ACCESS_KEY)
             .env("AWS_S3_SECRET_ACCESS_KEY", SECRET_KEY)
             .env("AWS_EC2_METADATA_SERVICE_ENDPOINT", &endpoint);
         on_s3.run().exits(0);
-        assert_eq!(came.load(Relaxed), 0, "{command}");
+
+        assert_eq!(requests.load(Relaxed), 0, "{command}");
     }
+
     // Without keys the service is asked, which proves that s3mq could have reached it.
     on_s3(&store, "check")
         .env("AWS_EC2_METADATA_SERVICE_ENDPOINT", &endpoint)
         .run()
         .exits(1);
     assert!(
-        came.load(Relaxed) > 0,
+        requests.load(Relaxed) > 0,
         "the chain has not asked the service of this test"
     );
 }

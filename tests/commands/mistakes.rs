@@ -104,12 +104,12 @@ fn a_commit_interval_that_could_be_seconds_is_named_with_its_unit() {
         (s3mq("plan --rate 10 --commit-interval 1ms").run(), false),
         (s3mq("plan --rate 10 --commit-interval 500").run(), false),
     ] {
-        plan.exits(0).check(
-            plan.complaints().len() == usize::from(is_doubtful),
-            "warnings",
-        );
+        let expected_warnings = usize::from(is_doubtful);
+        plan.exits(0);
+        plan.check(plan.complaints().len() == expected_warnings, "warnings");
         texts.push(plan.errors());
     }
+
     snapshot!(grouped(texts));
 }
 

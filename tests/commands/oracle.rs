@@ -43,6 +43,7 @@ fn every_figure_of_several_processes_is_what_their_raw_values_give() {
             "--rate {rate} --seconds-to-stream 4 --autocommit-duration-ms 100 --interval-seconds 0.3 {processes} \
              --checkpoint-interval 30 --arrival burst"
         ));
+
         results.agree_with_the_oracle(&[rate]);
         results.are_of_the_schema();
     }
@@ -57,8 +58,10 @@ fn the_oracle_finds_a_wrong_figure_of_several_consumers() {
     );
     let result = &results.json("600")["result"];
     let p99_us = |account: &Value| account["latency"]["p99_us"].as_i64().unwrap();
-    let (whole, own) = (p99_us(&result["consumer"]), p99_us(&result["consumers"][1]));
+    let whole = p99_us(&result["consumer"]);
+    let own = p99_us(&result["consumers"][1]);
     let seconds = |us: i64| format!("{}.{:06}", us / 1_000_000, us % 1_000_000);
+
     for (account, us) in [("/result/consumer", whole), ("/result/consumers/1", own)] {
         results.disagree_where(
             "600.json",
@@ -66,20 +69,11 @@ fn the_oracle_finds_a_wrong_figure_of_several_consumers() {
             us * 1003 / 1000,
         );
     }
-    for (file, (right, wrong)) in [
-        ("600.csv", (seconds(whole), seconds(whole * 1003 / 1000))),
-        (
-            "600.consumer-2.csv",
-            (seconds(own), seconds(own * 1003 / 1000)),
-        ),
-        (
-            "600.consumer-1.hlog",
-            ("Tag=e2e,".to_owned(), "Tag=other,".to_owned()),
-        ),
-        ("600.hlog", ("Tag=e2e,".to_owned(), "Tag=other,".to_owned())),
-    ] {
-        results.disagree_with(file, &right, &wrong);
-    }
+    let too_high = |us: i64| seconds(us * 1003 / 1000);
+    results.disagree_with("600.csv", &seconds(whole), &too_high(whole));
+    results.disagree_with("600.consumer-2.csv", &seconds(own), &too_high(own));
+    results.disagree_with("600.consumer-1.hlog", "Tag=e2e,", "Tag=other,");
+    results.disagree_with("600.hlog", "Tag=e2e,", "Tag=other,");
 }
 
 #[test]
@@ -109,11 +103,10 @@ fn a_message_within_the_warm_up_has_a_readable_result() {
     let results = Results::from_bench(
         "--range-start 1 --range-end 1 --range-step 1 --seconds-to-stream 1 --autocommit-duration-ms 100",
     );
+
     let consumer = &results.json("1")["result"]["consumer"];
-    assert_eq!(
-        (&consumer["received"], &consumer["warmup"]),
-        (&Value::from(1), &Value::from(1))
-    );
+    assert_eq!(consumer["received"], 1);
+    assert_eq!(consumer["warmup"], 1);
     results.have_nothing_measured("1");
 }
 
@@ -124,29 +117,20 @@ fn the_oracle_finds_a_wrong_figure_in_any_file() {
         "--range-start 200 --range-end 200 --range-step 1 --seconds-to-stream 2 --autocommit-duration-ms 100",
     );
     let latency = &results.json("200")["result"]["consumer"]["latency"];
-    let (p50_us, max_us) = (
-        latency["p50_us"].as_i64().unwrap(),
-        latency["max_us"].as_i64().unwrap(),
-    );
+    let p50_us = latency["p50_us"].as_i64().unwrap();
+    let max_us = latency["max_us"].as_i64().unwrap();
     let seconds = |us: i64| format!("{}.{:06}", us / 1_000_000, us % 1_000_000);
+
     results.disagree_where(
         "200.json",
         "/result/consumer/latency/p50_us",
         p50_us * 1003 / 1000,
     );
-    for (file, right, wrong) in [
-        ("200.csv", seconds(p50_us), seconds(p50_us * 997 / 1000)),
-        ("summary.csv", seconds(max_us), seconds(max_us + 1)),
-        // A message that was received in the second interval came in the first.
-        (
-            "200.intervals.csv",
-            "\n1.000000,".to_owned(),
-            "\n1.000000,1".to_owned(),
-        ),
-        ("200.hlog", "Tag=e2e,".to_owned(), "Tag=other,".to_owned()),
-    ] {
-        results.disagree_with(file, &right, &wrong);
-    }
+    results.disagree_with("200.csv", &seconds(p50_us), &seconds(p50_us * 997 / 1000));
+    results.disagree_with("summary.csv", &seconds(max_us), &seconds(max_us + 1));
+    // A message that was received in the second interval came in the first.
+    results.disagree_with("200.intervals.csv", "\n1.000000,", "\n1.000000,1");
+    results.disagree_with("200.hlog", "Tag=e2e,", "Tag=other,");
 }
 
 #[test]

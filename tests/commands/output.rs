@@ -31,7 +31,8 @@ fn disturbed_in_the_second_rate(disturb: impl FnOnce(&Running, Process)) -> Fini
     let is_held = |head: &str| {
         head.starts_with("PUT ") && head.contains("/400/") && head.contains(".parquet")
     };
-    let (store, disturbed) = (Store::start(), Arc::new(OnceLock::new()));
+    let store = Store::start();
+    let disturbed = Arc::new(OnceLock::new());
     let gate = disturbed.clone();
     let gateway = Gateway::before(store.endpoint(), move |head| {
         if is_held(head) {
@@ -39,6 +40,7 @@ fn disturbed_in_the_second_rate(disturb: impl FnOnce(&Running, Process)) -> Fini
         }
         None
     });
+
     let bench = store
         .s3mq(SWEEP)
         .env("MINIO_S3_ENDPOINT", &gateway.endpoint())
@@ -51,6 +53,7 @@ fn disturbed_in_the_second_rate(disturb: impl FnOnce(&Running, Process)) -> Fini
             .into_iter()
             .find(|child| child.command.contains(" consumer "))
     });
+
     disturb(&bench, consumer);
     disturbed.set(()).unwrap();
     bench.finish()
@@ -68,10 +71,8 @@ fn the_first_rate_is_whole_and_alone(finished: &Finished) {
         finished.read(&format!("benchmark-results/{name}"));
     }
     let summary = finished.read("benchmark-results/summary.csv");
-    finished.check(
-        summary.lines().count() == 2 && summary.contains("\n200,"),
-        &summary,
-    );
+    finished.check(summary.lines().count() == 2, &summary);
+    finished.check(summary.contains("\n200,"), &summary);
     finished.check(
         !finished
             .files()
@@ -164,10 +165,8 @@ fn a_sweep_does_not_mix_its_results_with_those_of_an_earlier_one() {
         "the other rate has changed",
     );
     let summary = again.read("benchmark-results/summary.csv");
-    again.check(
-        summary.lines().count() == 2 && summary.contains("\n200,"),
-        &summary,
-    );
+    again.check(summary.lines().count() == 2, &summary);
+    again.check(summary.contains("\n200,"), &summary);
 }
 
 #[test]

@@ -32,20 +32,18 @@ fn the_cheaper_side_changes_at_the_break_even() {
          --compression-ratio 1.5 --data-compression zstd",
     ] {
         let found = plan(&format!("{workload} --average-rate 5"), 20.0, "");
+
         for hosting in ["ec2", "msk"] {
             let rules = format!("rules = '{hosting}'");
             let range = &found["break_even"][hosting];
-            let [best, _] = savings(&plan(
-                workload,
-                0.97 * range["low"].as_f64().unwrap(),
-                &rules,
-            ));
-            let [_, worst] = savings(&plan(
-                workload,
-                1.02 * range["high"].as_f64().unwrap(),
-                &rules,
-            ));
-            assert!(best < 0.0 && worst > 0.0, "{range}: {best}, {worst}");
+            let rate_below = 0.97 * range["low"].as_f64().unwrap();
+            let rate_above = 1.02 * range["high"].as_f64().unwrap();
+
+            let [best, _] = savings(&plan(workload, rate_below, &rules));
+            let [_, worst] = savings(&plan(workload, rate_above, &rules));
+
+            assert!(best < 0.0, "{range}: {best}, {worst}");
+            assert!(worst > 0.0, "{range}: {best}, {worst}");
         }
     }
 }

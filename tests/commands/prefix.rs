@@ -24,7 +24,9 @@ fn what_lies_beside_a_benchs_tables_is_left_alone() {
             .exits(0);
     }
     let before = store.keys();
+
     store.s3mq(SWEEP).arg("--prefix=runs").run().exits(0);
+
     // Neither a table nor an object of the preflight is left.
     assert_eq!(store.keys(), before);
     for path in beside {
@@ -44,7 +46,9 @@ fn a_real_queue_in_the_place_of_a_rate_is_refused() {
         "{}.000000 GET /index.html\n",
         s3mq_clock::wall_us() / 1_000_000
     );
-    let (send, measure) = ("send", "producer --rate max --messages 5");
+    let send = "send";
+    let measure = "producer --rate max --messages 5";
+
     let mut errors = Vec::new();
     for (prefix, commands, input) in [
         ("plain", &[send][..], "order\n"),
@@ -61,29 +65,36 @@ fn a_real_queue_in_the_place_of_a_rate_is_refused() {
                 .exits(0);
         }
         let before = store.keys();
+
         let sweep = "bench --range-start 100 --range-end 200 --range-step 100 --duration 1s --keep-data --prefix";
         let refused = store.s3mq(sweep).arg(prefix).run();
+
         errors.push(refused.failure(2));
         assert_eq!(store.keys(), before, "{prefix}");
     }
+
     snapshot!(errors);
 }
 
 #[test]
 fn kept_tables_can_be_read_and_do_not_pollute_the_next_run() {
     let store = Store::start();
+
     store
         .s3mq(SWEEP)
         .arg("--prefix=kept")
         .arg("--keep-data")
         .run()
         .exits(0);
+
     let keys = store.keys();
+    assert!(!keys.is_empty(), "{keys:?}");
     assert!(
-        !keys.is_empty() && keys.iter().all(|key| key.starts_with("kept/200/")),
+        keys.iter().all(|key| key.starts_with("kept/200/")),
         "{keys:?}"
     );
     assert!(!keys.iter().any(|key| key.contains(".s3mq")), "{keys:?}");
+
     let consumer = store.s3mq("consumer --lake-path kept/200").run();
     consumer.exits(0);
     consumer.check(
@@ -92,6 +103,7 @@ fn kept_tables_can_be_read_and_do_not_pollute_the_next_run() {
     );
 
     let again = store.s3mq(SWEEP).arg("--prefix=kept").run();
+
     again.exits(0);
     again.check(
         again

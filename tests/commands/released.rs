@@ -38,9 +38,11 @@ const SHORT_BENCH: &str =
 
 /// A store that has the tables of a release under the names of their directories.
 fn with_table(release: &str) -> Store {
-    let (store, directory) = (Store::start(), released(release, ""));
+    let store = Store::start();
+    let directory = released(release, "");
     let config =
         storage::Config::of_server(store.endpoint(), "s3mq", ACCESS_KEY, SECRET_KEY).unwrap();
+
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let client = storage::Store::connect(config).await.unwrap();
         // The log sorts first, so no subscription is older than its table.
@@ -69,17 +71,18 @@ fn released_flags_parse() {
             error.contains("unexpected argument") || error.contains("unrecognized subcommand")
         })
     };
-    assert!(!is_known("bench --nothing") && !is_known("nothing --rate"));
+
+    assert!(!is_known("bench --nothing"));
+    assert!(!is_known("nothing --rate"));
+
     let mut checked = HashSet::new();
     for release in RELEASES {
-        for line in fs::read_to_string(released(release, "flags.txt"))
-            .unwrap()
-            .lines()
-        {
-            assert!(
-                !checked.insert(line.to_owned()) || is_known(line),
-                "{release}: {line}"
-            );
+        let flags = fs::read_to_string(released(release, "flags.txt")).unwrap();
+        for line in flags.lines() {
+            let is_new = checked.insert(line.to_owned());
+            if is_new {
+                assert!(is_known(line), "{release}: {line}");
+            }
         }
     }
 }
@@ -117,25 +120,20 @@ fn delays_are_fault_rules_after_those_of_the_file() {
     let bench = bench
         .env("S3MQ_DELAY", "commit-put=1500us,list=0s,data-get=1ms")
         .run();
+
     let file = json(&bench.exits(0).path("benchmark-results/100.json"));
     let delays = "commit-put=2ms,data-get=1ms";
     assert_eq!(file["run"]["delays"], delays);
-    bench.check(
-        bench
-            .read("benchmark-results/summary.csv")
-            .contains(&format!(",\"{delays}\"")),
-        "the column",
-    );
+    let summary = bench.read("benchmark-results/summary.csv");
+    bench.check(summary.contains(&format!(",\"{delays}\"")), "the column");
+
     for (rule, method) in ["LIST", "PUT", "GET"].into_iter().enumerate() {
         assert_eq!(file["run"]["faults"]["rules"][rule]["method"], method);
     }
     let faults = &file["result"]["faults"];
-    bench.check(
-        [1, 2]
-            .iter()
-            .all(|&rule| faults[rule]["fired"].as_u64() > Some(0)),
-        faults,
-    );
+    for rule in [1, 2] {
+        bench.check(faults[rule]["fired"].as_u64() > Some(0), faults);
+    }
 
     for delay in ["list", "put=1s", "list=61s", "list=1s,list=2s"] {
         texts.push(s3mq("serve --delay").arg(delay).run().refusal());
@@ -183,6 +181,7 @@ fn assert_has_fields(path: &str, old: &Value, new: &Value) {
 #[test]
 fn released_fields_and_columns_are_written() {
     let bench = s3mq(SHORT_BENCH).run();
+
     let new = bench.exits(0).path("benchmark-results");
     let file = json(&new.join("100.json"));
     assert_eq!(file["format_version"], 3);
@@ -194,6 +193,7 @@ fn released_fields_and_columns_are_written() {
         file["result"]["producer"]["epoch"],
         file["result"]["producers"][0]["epoch"]
     );
+
     let columns = |file: PathBuf| {
         csv::Reader::from_path(file)
             .unwrap()
@@ -219,12 +219,14 @@ fn released_fields_and_columns_are_written() {
 #[test]
 fn released_results_are_reported_compared_and_merged() {
     let report = with_results("report").args(RELEASES).run();
+
     // From the fourth release on, the verdicts are tentative.
-    let cells = ["  sustained  ", "  sustained (tentative)"]
-        .map(|cell| report.stdout.matches(cell).count());
-    report
-        .exits(0)
-        .check(cells == [3, RELEASES.len() - 3], "the answers");
+    let firm = report.stdout.matches("  sustained  ").count();
+    let tentative = report.stdout.matches("  sustained (tentative)").count();
+    report.exits(0);
+    report.check(firm == 3, "the firm answers");
+    report.check(tentative == RELEASES.len() - 3, "the tentative answers");
+
     let page = report.read("report.html");
     report.check(
         page.contains("<summary>100 messages/s: sustained for 4b0107a,"),
@@ -235,10 +237,12 @@ fn released_results_are_reported_compared_and_merged() {
         page.matches("<td>unknown</td>").count() == 2,
         "its stage `queued` and its throttled requests",
     );
+
     with_results("compare 4b0107a")
         .arg(RELEASES[1..].join(","))
         .run()
         .exits(0);
+
     let merged = with_results("merge 4b0107a/100.hlog 47941dd/100.hlog").run();
     merged
         .exits(0)
@@ -346,17 +350,17 @@ fn released_rows_are_appended_to_and_keep_their_subscription_and_dead_letter() {
             rows.map(|row| row["n"].as_u64().unwrap())
                 .collect::<Vec<_>>()
         };
+
         store
             .s3mq("send --lake-path rows")
             .stdin_of("{\"n\":30}\n")
             .run()
             .exits(0);
-        assert_eq!(numbers("rows"), Vec::from_iter(0..=30));
-        assert_eq!(
-            numbers("rows --subscription exclusive --lease-seconds 60"),
-            Vec::from_iter(10..=30)
-        );
-        assert_eq!(numbers("rows-dead-letter"), [3]);
+
+        assert_eq!(numbers("rows"), Vec::from_iter(0..=30), "{release}");
+        let unacknowledged = numbers("rows --subscription exclusive --lease-seconds 60");
+        assert_eq!(unacknowledged, Vec::from_iter(10..=30), "{release}");
+        assert_eq!(numbers("rows-dead-letter"), [3], "{release}");
     }
 }
 

@@ -25,10 +25,8 @@ fn external_text_is_escaped() {
         .exits(0);
     let page = bench.read("report.html");
     bench.check(page.contains("&lt;script&gt;alert(1)"), "the store");
-    bench.check(
-        !page.contains("<script>alert(1)") && !page.contains("<img"),
-        "not escaped",
-    );
+    bench.check(!page.contains("<script>alert(1)"), "not escaped");
+    bench.check(!page.contains("<img"), "not escaped");
 }
 
 #[test]
@@ -55,10 +53,9 @@ fn the_prices_are_those_of_the_store_and_of_its_encryption() {
         run.exits(0);
         run
     };
-    let (plain, directory) = (
-        Store::start(),
-        Store::with("--bucket queue--use1-az4--x-s3"),
-    );
+    let plain = Store::start();
+    let directory = Store::with("--bucket queue--use1-az4--x-s3");
+
     snapshot!(
         ["plan", "plan --prices s3-standard"].map(|plan| run(&directory, &[], plan).verdict())
     );
@@ -75,11 +72,13 @@ fn the_prices_are_those_of_the_store_and_of_its_encryption() {
             .unwrap()
     });
     // Twenty objects a second are written, and read.
-    let calls = 40.0 * 3e-6 * 730.0 * 3600.0;
+    let calls_usd = 40.0 * 3e-6 * 730.0 * 3600.0;
+    assert_eq!(without, with_key);
     assert!(
-        without == with_key && (with_calls - without - calls).abs() < 0.01,
+        (with_calls - without - calls_usd).abs() < 0.01,
         "{with_key}, {with_calls}"
     );
+
     // The members of a shared subscription each read the entries, and one of them a data file.
     let [without, with_calls] = [&[], &kms[..1]].map(|variables| {
         let plan = run(
@@ -94,10 +93,9 @@ fn the_prices_are_those_of_the_store_and_of_its_encryption() {
         ["puts", "gets"].map(|kind| without["per_second"][0][kind].as_f64().unwrap());
     // The other GETs read the subscription's own objects.
     assert!((50.0..70.0).contains(&gets), "{without}");
-    assert!(
-        (usd(&with_calls) - usd(&without) - calls * (puts + gets) / 40.0).abs() < 0.01,
-        "{with_calls}"
-    );
+    let surcharge = usd(&with_calls) - usd(&without);
+    let expected = calls_usd * (puts + gets) / 40.0;
+    assert!((surcharge - expected).abs() < 0.01, "{with_calls}");
 }
 
 #[test]
@@ -157,15 +155,16 @@ fn a_report_beside_kafka_has_one_name_for_each_side_and_no_green_for_the_dearer(
         for ending in ["hlog", "intervals.csv"] {
             fs::copy(file(reference, ending), report.path(&file("copy", ending))).unwrap();
         }
+
         let mut result: Value =
             serde_json::from_slice(&fs::read(file(reference, "json")).unwrap()).unwrap();
-        (
-            result["run"]["objective"],
-            result["run"]["broker_usd_per_month"],
-        ) = (vec!["max<60s"].into(), 1.into());
+        result["run"]["objective"] = vec!["max<60s"].into();
+        result["run"]["broker_usd_per_month"] = 1.into();
         fs::write(report.path(&file("copy", "json")), result.to_string()).unwrap();
     }
+
     let report = report.run();
+
     let page = report.exits(0).read("page.html");
     snapshot!([headline(&page)]);
     for words in ["MinIO: stored", "MinIO over loopback"] {
@@ -213,28 +212,24 @@ fn an_unknown_upper_bound_is_an_arrow_and_no_area() {
     let results = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/results/reference/delta");
     let report = s3mq("report -o page.html copy");
     fs::create_dir(report.path("copy")).unwrap();
-    for file in fs::read_dir(results)
-        .unwrap()
-        .map(|entry| entry.unwrap().path())
-    {
+    for entry in fs::read_dir(results).unwrap() {
+        let file = entry.unwrap().path();
         let copy = report.path("copy").join(file.file_name().unwrap());
         fs::copy(&file, &copy).unwrap();
         if let Ok(mut result) = serde_json::from_slice::<Value>(&fs::read(&file).unwrap()) {
-            for bounds in result["result"]["confidence_intervals"]
-                .as_array_mut()
-                .unwrap()
-            {
+            let intervals = &mut result["result"]["confidence_intervals"];
+            for bounds in intervals.as_array_mut().unwrap() {
                 bounds["high_us"] = Value::Null;
             }
             fs::write(copy, result.to_string()).unwrap();
         }
     }
+
     let report = report.run();
+
     let page = report.exits(0).read("page.html");
-    report.check(
-        page.contains(r#"<path class="open""#) && !page.contains("<polygon"),
-        "the bands",
-    );
+    report.check(page.contains(r#"<path class="open""#), "the bands");
+    report.check(!page.contains("<polygon"), "the bands");
 }
 
 #[test]

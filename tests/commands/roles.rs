@@ -218,6 +218,7 @@ fn producers_with_a_share_each_keep_one_schedule() {
     let start_us = s3mq_clock::wall_us();
     let consumer = "consumer --lake-path parts --producers 3 --autocommit-duration-ms 50 --raw-output-path raw.csv";
     let consumer = store.s3mq(consumer).spawn();
+
     let producers = [1, 2, 3].map(|number| {
         let command = format!(
             "producer --lake-path parts --rate 500 --seconds-to-stream 1 --autocommit-duration-ms 200 \
@@ -225,12 +226,14 @@ fn producers_with_a_share_each_keep_one_schedule() {
         );
         store.s3mq(&command).stdin_of(format!("{start_us}\n")).spawn()
     });
+
     let planned = producers.map(|producer| {
         let producer = producer.finish();
         producer.exits(0);
         producer.event("produced")["planned"].as_u64().unwrap()
     });
     assert_eq!(planned, [167, 167, 166]);
+
     let consumer = consumer.finish();
     consumer.exits(0);
     let raw = consumer.read("raw.csv");
@@ -240,12 +243,8 @@ fn producers_with_a_share_each_keep_one_schedule() {
         .map(|line| line.split_once(',').unwrap().0.parse::<i64>().unwrap());
     let mut due_us: Vec<_> = due_us.collect();
     due_us.sort_unstable();
-    assert_eq!(
-        due_us,
-        (0..500)
-            .map(|index| start_us + index * 2_000)
-            .collect::<Vec<_>>()
-    );
+    let schedule: Vec<_> = (0..500).map(|index| start_us + index * 2_000).collect();
+    assert_eq!(due_us, schedule);
 }
 
 #[test]

@@ -14,12 +14,11 @@ use crate::user_files::as_saved;
 fn results_say_that_rows_were_sent() {
     // A burst puts all 300 rows into one file, and the warning must ask for as many records.
     let rows = with_orders(s3mq(&format!("{BENCH} --arrival burst --output-dir rows")));
+
     let result = rows.exits(0).json("rows/300.json");
     let recorded = &result["run"]["rows"];
-    assert_eq!(
-        [&recorded["schema"], &recorded["key"]],
-        [&schema(&[("due_us", json!("long"))]), &Value::Null]
-    );
+    assert_eq!(recorded["schema"], schema(&[("due_us", json!("long"))]));
+    assert_eq!(recorded["key"], Value::Null);
     // Two longs and a string's offset, and Oslo in one of three rows.
     assert_eq!(recorded["mean_bytes"], 64.0 / 3.0);
     assert_eq!(result["result"]["producer"]["data_bytes"], 6_400);
@@ -33,6 +32,7 @@ fn results_say_that_rows_were_sent() {
         bytes.exits(0).json("bytes/300.json")["run"].get("rows"),
         None
     );
+
     let compared = beside("compare bytes rows");
     let said = [&*compared.stdout, &*compared.stderr].concat();
     snapshot!([
@@ -47,6 +47,7 @@ fn a_producer_writes_a_table_of_rows_whose_losses_a_consumer_finds() {
     let store = Store::start();
     let produce =
         || with_orders(store.s3mq("producer --lake-path t --rate 1000 --messages 4 --keys 1"));
+
     produce().exits(0);
     let printed = store.s3mq("receive --lake-path t").run();
     let rows = printed
@@ -55,9 +56,13 @@ fn a_producer_writes_a_table_of_rows_whose_losses_a_consumer_finds() {
         .lines()
         .map(|line| line.parse().unwrap())
         .collect::<Vec<Value>>();
+
     let first_due_us = rows[0]["due_us"].as_i64().unwrap();
     let oslo = json!({ "city": "Oslo" });
-    let row = |number: i64, id: Option<i64>, address: Option<&Value>| json!({ "id": id, "address": address, "due_us": first_due_us + 1_000 * number, "key": "1" });
+    let row = |number: i64, id: Option<i64>, address: Option<&Value>| {
+        let due_us = first_due_us + 1_000 * number;
+        json!({ "id": id, "address": address, "due_us": due_us, "key": "1" })
+    };
     let expected = [
         row(0, Some(1), Some(&oslo)),
         row(1, Some(2), None),
@@ -104,13 +109,15 @@ fn what_cannot_be_sent_as_rows_is_refused_before_anything_starts() {
     let mut texts = Vec::new();
     let store = Store::start();
     let with = |name: &str| schema(&[(name, json!("string"))]).to_string();
-    let (plain, many) = (with("note"), with(&"x".repeat(100_000)));
+    let plain = with("note");
+    let oversized = with(&"x".repeat(100_000));
     let refused = |command: &str, schema: &str, records: &str| {
         let finished = with_files(store.s3mq(command), schema, records);
         finished
             .check(finished.files() == ["orders", "schema"], "it left files")
             .failure(2)
     };
+
     for command in [BENCH, "producer --lake-path t --rate 1 --messages 1"] {
         texts.push(refused(command, "id long", ORDERS));
         texts.push(refused(command, &with("Data"), ORDERS));
@@ -120,6 +127,7 @@ fn what_cannot_be_sent_as_rows_is_refused_before_anything_starts() {
             &with("key"),
             ORDERS,
         ));
+
         for record in [
             r#"{"id":1.5}"#,
             r#"{"address":{"zip":1}}"#,
@@ -131,12 +139,14 @@ fn what_cannot_be_sent_as_rows_is_refused_before_anything_starts() {
             let records = format!("{ORDERS}{record}\n");
             texts.push(refused(command, &plain, &records));
         }
+
         texts.push(s3mq(command).arg("--schema=schema").run().refusal());
         let encoded =
             s3mq(command).args(["--schema=a", "--payload-file=b", "--data-encoding=prefix"]);
         texts.push(encoded.run().refusal());
     }
-    texts.push(refused(BENCH, &many, ORDERS));
+
+    texts.push(refused(BENCH, &oversized, ORDERS));
     texts.push(refused(
         &format!("{BENCH} --preload-versions 3"),
         &plain,
@@ -147,6 +157,7 @@ fn what_cannot_be_sent_as_rows_is_refused_before_anything_starts() {
         &plain,
         ORDERS,
     ));
+
     assert_eq!(store.keys(), [""; 0]);
     // Commands with the same error become neighbours.
     texts.sort_by(|one, other| one.lines().nth(1).cmp(&other.lines().nth(1)));
@@ -204,12 +215,15 @@ fn send_within(mebibytes: usize, store: &Store, schema: &Value, lines: String) -
 #[ignore = "slow"]
 fn a_line_that_stands_for_gigabytes_of_nulls_is_refused_within_a_memory_cap() {
     let mut texts = Vec::new();
-    let (store, schema) = (Store::start(), array_of(wide(17, "decimal(38,0)")));
+    let store = Store::start();
+    let schema = array_of(wide(17, "decimal(38,0)"));
+
     // The first line is also checked before the table is created.
     for before in ["", "{}\n"] {
         let lines = before.to_owned() + &empty_items(11_000_000);
         texts.push(send_within(700, &store, &schema, lines).failure(2));
     }
+
     assert_eq!(
         store.s3mq("receive --lake-path t").run().exits(0).stdout,
         "{\"items\":null}\n"
@@ -220,12 +234,12 @@ fn a_line_that_stands_for_gigabytes_of_nulls_is_refused_within_a_memory_cap() {
 #[test]
 #[ignore = "slow"]
 fn short_lines_with_many_nulls_are_sent_within_a_memory_cap() {
+    let schema = array_of(wide(1_000, "decimal(38,0)"));
     // 60 kB of JSON, and 320 MB in memory.
-    let (schema, lines) = (
-        array_of(wide(1_000, "decimal(38,0)")),
-        empty_items(400).repeat(50),
-    );
+    let lines = empty_items(400).repeat(50);
+
     let sent = send_within(300, &Store::start(), &schema, lines);
+
     sent.exits(0)
         .check(sent.stderr.contains("committed: 50"), "all rows");
 }

@@ -12,13 +12,15 @@ const EVENTS: &str = r#"{"at":1767225600000,"order":{"cents":5},"extra":[1,"ä"]
 
 #[test]
 fn a_proposal_is_edited_as_advised_and_takes_its_sample() {
-    let (store, proposed) = (Store::start(), s3mq("schema").stdin_of(EVENTS).run());
+    let store = Store::start();
     let epoch = r#"{"s3mq.epoch": "milliseconds"}"#;
-    proposed.exits(0).check(
-        proposed.stderr.contains(epoch) && proposed.stderr.lines().count() == 2,
-        "two guesses",
-    );
+
+    let proposed = s3mq("schema").stdin_of(EVENTS).run();
+    proposed.exits(0);
+    proposed.check(proposed.stderr.contains(epoch), "the guess of an epoch");
+    proposed.check(proposed.stderr.lines().count() == 2, "two guesses");
     snapshot!([proposed.transcript()]);
+
     let send = store.s3mq("send --lake-path t --schema schema.json");
     let edited = proposed
         .stdout
@@ -26,12 +28,14 @@ fn a_proposal_is_edited_as_advised_and_takes_its_sample() {
         .replacen("{}", epoch, 1);
     fs::write(send.path("schema.json"), edited).unwrap();
     send.stdin_of(EVENTS).run().exits(0);
+
     // The table has the settings now.
     store
         .s3mq("send --lake-path t")
         .stdin_of(EVENTS)
         .run()
         .exits(0);
+
     let rows = r#"{"at":"2026-01-01T00:00:00Z","order":{"cents":5},"extra":"[1,\"ä\"]"}
 {"at":"2026-01-01T00:00:00.250Z","order":null,"extra":"true"}
 "#;

@@ -11,7 +11,8 @@ use crate::support::store::{SECRET_KEY, Store};
 
 #[test]
 fn a_bench_keeps_its_secret() {
-    let (store, seen) = (Store::start(), Arc::new(OnceLock::new()));
+    let store = Store::start();
+    let seen = Arc::new(OnceLock::new());
     // No data file gets through until the test has seen the roles, so they can't end before.
     let gateway = Gateway::before(store.endpoint(), {
         let seen = seen.clone();
@@ -22,6 +23,7 @@ fn a_bench_keeps_its_secret() {
             None
         }
     });
+
     let command = "bench --range-start 100 --range-end 100 --range-step 1 --seconds-to-stream 1 \
                    --autocommit-duration-ms 100 --raw-output --verbose";
     // The loudest log, of every library too.
@@ -31,9 +33,11 @@ fn a_bench_keeps_its_secret() {
         .env("MINIO_S3_ENDPOINT", &gateway.endpoint())
         .spawn();
     let children = wait_for("both children", || {
-        Some(children(bench.pid())).filter(|children| children.len() == 2)
+        let children = children(bench.pid());
+        (children.len() == 2).then_some(children)
     });
     seen.set(()).unwrap();
+
     for child in &children {
         assert!(
             child.command.contains("--endpoint"),
@@ -46,6 +50,7 @@ fn a_bench_keeps_its_secret() {
             child.command
         );
     }
+
     let finished = bench.finish();
     finished.exits(0);
     finished.check(
@@ -86,6 +91,7 @@ fn errors_do_not_leak_secrets() {
         "preload --lake-path queue --versions 1",
         "checkpoint --lake-path queue --at-version 1",
     ];
+
     // A wrong key, one that has expired, one that nobody listens to, a value that isn't an
     // endpoint.
     for endpoint in [
@@ -110,6 +116,7 @@ fn errors_do_not_leak_secrets() {
                 .env("AWS_SESSION_TOKEN", TOKEN)
                 .spawn()
         });
+
         for run in runs {
             let finished = run.finish();
             finished.check(!finished.stderr.is_empty(), "it is silent");

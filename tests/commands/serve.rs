@@ -97,6 +97,14 @@ async fn a_killed_server_comes_back_with_all_it_acknowledged() {
             .env("S3MQ_SERVE_SECRET_KEY", SECRET_KEY)
     };
     let known = AllKnown::default();
+    let acknowledged_objects = || {
+        let objects = known.lock().unwrap();
+        objects
+            .values()
+            .filter(|object| object.acknowledged.is_some())
+            .count()
+    };
+
     let mut killed = None;
     for round in 1..=3 {
         let command = match &killed {
@@ -112,6 +120,7 @@ async fn a_killed_server_comes_back_with_all_it_acknowledged() {
         );
         let client = client(store.endpoint());
         everything_is_there(&client, &known).await;
+
         let writers: Vec<_> = (0..WRITERS)
             .map(|writer| {
                 // An odd step: each writer has even and odd numbers.
@@ -124,22 +133,17 @@ async fn a_killed_server_comes_back_with_all_it_acknowledged() {
                 ))
             })
             .collect();
-        while known
-            .lock()
-            .unwrap()
-            .values()
-            .filter(|known| known.acknowledged.is_some())
-            .count()
-            < ROUND_OBJECTS * round
-        {
+        while acknowledged_objects() < ROUND_OBJECTS * round {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
+
         store.signal(Signal::KILL);
         for writer in writers {
             writer.await.unwrap();
         }
         killed = Some(store.finish());
     }
+
     let store = Store::from_server(serve().in_directory_of(&killed.unwrap()).spawn());
     everything_is_there(&client(store.endpoint()), &known).await;
 }
@@ -190,6 +194,7 @@ async fn refusals_are_one_readable_line() {
     let store = Store::with("--max-memory-mib 1");
     let client = client(store.endpoint());
     let long = "x".repeat(1025);
+
     for key in [long.as_str(), &format!("{}ü", &long[..1023])] {
         // A body that the connection alone doesn't hold.
         let put = client
@@ -200,6 +205,7 @@ async fn refusals_are_one_readable_line() {
         let error = put.send().await.unwrap_err();
         assert_eq!(error.code(), Some("KeyTooLongError"), "{error:?}");
     }
+
     client
         .get_object()
         .bucket("s3mq")
@@ -214,6 +220,7 @@ async fn refusals_are_one_readable_line() {
         .send()
         .await
         .unwrap_err();
+
     let put = client
         .put_object()
         .bucket("s3mq")
@@ -221,6 +228,7 @@ async fn refusals_are_one_readable_line() {
         .body(vec![0; 2 << 20].into())
         .send();
     assert_eq!(put.await.unwrap_err().code(), Some("InsufficientStorage"));
+
     store.signal(Signal::INT);
     let finished = store.finish();
     snapshot!([finished.exits(130).errors()]);

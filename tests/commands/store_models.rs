@@ -14,36 +14,22 @@ fn a_model_that_is_wrong_is_refused_by_file_and_key() {
     let (_directory, wrong) =
         model_file(|text| text.replace("list]\np50_ms = 10", "list]\np50_ms = 'soon'"));
     let (_other_directory, copied) = model_file(|text| text.replace("constant", "s3-standard"));
+
     for command in ["serve", BENCH] {
-        texts.push(
-            s3mq(command)
-                .arg("--store-model")
-                .arg(&wrong)
-                .run()
-                .refusal(),
-        );
-        texts.push(
-            s3mq(command)
-                .arg("--store-model")
-                .arg(&copied)
-                .run()
-                .refusal(),
-        );
+        for model in [&wrong, &copied] {
+            let finished = s3mq(command).arg("--store-model").arg(model).run();
+            texts.push(finished.refusal());
+        }
         texts.push(s3mq(command).arg("--store-model=s3-slow").run().refusal());
     }
-    texts.push(
-        s3mq(BENCH)
-            .env("MINIO_S3_ENDPOINT", &closed_endpoint())
-            .args(["--bucket=queue", "--store-model=s3-express"])
-            .run()
-            .refusal(),
-    );
-    texts.push(
-        s3mq("serve --store-model s3-express --proxy")
-            .arg(closed_endpoint())
-            .run()
-            .refusal(),
-    );
+
+    let on_real_store = s3mq(BENCH)
+        .env("MINIO_S3_ENDPOINT", &closed_endpoint())
+        .args(["--bucket=queue", "--store-model=s3-express"]);
+    texts.push(on_real_store.run().refusal());
+    let as_proxy = s3mq("serve --store-model s3-express --proxy").arg(closed_endpoint());
+    texts.push(as_proxy.run().refusal());
+
     snapshot!(texts);
 }
 

@@ -46,6 +46,7 @@ fn acknowledged_messages_are_not_redelivered() {
         let subscription = &consumed["subscription"];
         ["acknowledged", "redelivered"].map(|name| subscription[name].as_u64().unwrap())
     };
+
     let first = consume("--expected-messages 300 --raw-output-path raw.csv");
     let [acknowledged, _] = counts(&first);
     first.check(
@@ -68,9 +69,12 @@ fn acknowledged_messages_are_not_redelivered() {
         second.event("consumed")["ended"] == "end_of_stream",
         "it ends once nothing is left",
     );
-    second.check(counts(&second)[0] == 1_000 - acknowledged, "the others");
+    let [acknowledged_later, _] = counts(&second);
+    second.check(acknowledged_later == 1_000 - acknowledged, "the others");
     let stats = stats(&store, "table");
-    second.check(stats["backlog"] == 0 && stats["consumers"] == 0, &stats);
+    second.check(stats["backlog"] == 0, &stats);
+    second.check(stats["consumers"] == 0, &stats);
+
     // Without a subscription, a consumer gets all messages.
     let plain = store.s3mq("consumer --lake-path table").run();
     plain.check(
@@ -88,18 +92,22 @@ fn a_subscription_is_listed_moved_and_deleted() {
             .s3mq(&format!("subscription --lake-path table {arguments}"))
             .run()
     };
+
     let missing = subscription("seek --subscription billing --to earliest").failure(2);
+
     let consumer = store
         .s3mq("consumer --lake-path table --subscription billing")
         .arg(LONG_LEASE)
         .run();
     consumer.exits(0);
     assert_eq!(subscription("list").stdout, "billing\n");
+
     subscription("seek --subscription billing --to earliest").exits(0);
     assert_eq!(stats(&store, "table")["backlog"], 10);
     subscription("seek --subscription billing --to 1/0/1").exits(0);
     assert_eq!(stats(&store, "table")["backlog"], 9);
     let beyond = subscription("seek --subscription billing --to 1/0/11").failure(1);
+
     let table = store.s3mq("stats --lake-path table").run();
     let narrow = store
         .s3mq("stats --lake-path table")
@@ -113,6 +121,7 @@ fn a_subscription_is_listed_moved_and_deleted() {
         )
     });
     snapshot!([missing, beyond, table, narrow]);
+
     subscription("delete --subscription billing").exits(0);
     assert_eq!(subscription("list").stdout, "");
 }
@@ -131,6 +140,7 @@ fn conflicting_options_are_refused() {
             .run()
             .refusal()
     });
+
     let of_bench = [
         "--consumers 2 --subscription a",
         "--subscription-type shared --subscription a,b --subscription a",
@@ -146,6 +156,7 @@ fn conflicting_options_are_refused() {
         .run()
         .exits(0);
     let of_another_type = store.s3mq(&format!("{consume} exclusive")).run().failure(2);
+
     snapshot!(
         of_consumer
             .into_iter()
@@ -158,15 +169,15 @@ fn conflicting_options_are_refused() {
 fn refused_messages_go_to_the_dead_letters() {
     let store = Store::start();
     produce(&store, "table", 20);
-    let consumer = store
-        .s3mq("consumer --lake-path table --subscription billing --nack-rate 1 --nack-delay-ms 10 --max-redeliveries 2").arg(LONG_LEASE)
-        .run();
+
+    let arguments = "consumer --lake-path table --subscription billing --nack-rate 1 --nack-delay-ms 10 --max-redeliveries 2";
+    let consumer = store.s3mq(arguments).arg(LONG_LEASE).run();
+
     snapshot!([lines_with(&consumer.exits(0).stderr, "table-dead-letter")]);
     let subscription = &consumer.event("consumed")["subscription"];
-    consumer.check(
-        subscription["dead_lettered"] == 20 && subscription["redelivered"] == 40,
-        subscription,
-    );
+    consumer.check(subscription["dead_lettered"] == 20, subscription);
+    consumer.check(subscription["redelivered"] == 40, subscription);
+
     let dead = store
         .s3mq("consumer --lake-path table-dead-letter --expected-messages 20")
         .run();
@@ -174,16 +185,16 @@ fn refused_messages_go_to_the_dead_letters() {
         dead.event("consumed")["unstamped"] == 0,
         "they are the messages",
     );
+
     let printed = store
         .s3mq("receive --lake-path table-dead-letter --format json")
         .run();
     let mut origins = std::collections::BTreeSet::new();
     for line in printed.exits(0).stdout.lines() {
         let dead = &serde_json::from_str::<serde_json::Value>(line).unwrap()["dead_letter"];
-        let says_why = dead["subscription"] == "billing"
-            && dead["deliveries"] == 3
-            && dead["reason"].is_string();
-        printed.check(says_why, line);
+        printed.check(dead["subscription"] == "billing", line);
+        printed.check(dead["deliveries"] == 3, line);
+        printed.check(dead["reason"].is_string(), line);
         origins.insert(dead["position"].to_string());
     }
     printed.check(origins.len() == 20, "each has its own position");
@@ -199,10 +210,8 @@ fn a_bench_of_two_subscriptions_is_reported_and_not_taken_for_one_of_one() {
         "each got all",
     );
     let recorded = &result["run"]["subscription"];
-    two.check(
-        recorded["name"] == "billing" && recorded["more_names"][0] == "search",
-        recorded,
-    );
+    two.check(recorded["name"] == "billing", recorded);
+    two.check(recorded["more_names"][0] == "search", recorded);
     two.check(
         two.read("benchmark-results/report.html")
             .contains("<td>search</td>"),
@@ -250,11 +259,13 @@ fn a_role_serves_metrics() {
         .unwrap()
         .local_addr()
         .unwrap();
+
     let arguments = format!(
         "consumer --lake-path table --subscription billing --producers 2 --metrics-listen {address}"
     );
     let mut consumer = store.s3mq(&arguments).arg(LONG_LEASE).spawn();
     consumer.wait_for_event("subscription", |event| event["acknowledged"] == 100);
+
     let ask = || {
         let mut connection = TcpStream::connect(address).unwrap();
         connection
@@ -264,11 +275,13 @@ fn a_role_serves_metrics() {
         connection.read_to_string(&mut answer).unwrap();
         answer
     };
+
     // The backlog is only counted now and then.
     wait_for("the backlog", || {
         ask().contains("s3mq_subscription_backlog 0").then_some(())
     });
     let answer = ask();
+
     for line in [
         "s3mq_messages_total 100",
         "s3mq_subscription_acknowledged_total 100",

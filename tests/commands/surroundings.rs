@@ -29,11 +29,13 @@ fn a_sweep_never_runs_a_binary_that_has_replaced_its_own() {
     // can't be run (ETXTBSY).
     s3mq_via(&["cp", S3MQ], "").arg(&copy).run().exits(0);
     let bench = s3mq_via(&[copy.to_str().unwrap()], TWO_RATES).spawn();
+
     // As package managers do it: another file gets the name.
     let other = directory.path().join("other");
     fs::write(&other, "#!/bin/sh\nexit 77\n").unwrap();
     fs::rename(&other, &copy).unwrap();
     let finished = bench.finish();
+
     if s3mq_system::IS_PORTABLE {
         finished.exits(1).check(
             finished.stderr.contains("binary was replaced"),
@@ -41,13 +43,15 @@ fn a_sweep_never_runs_a_binary_that_has_replaced_its_own() {
         );
         return;
     }
+
     finished.exits(0);
     for rate in [200, 400] {
         let result = finished.result(rate);
         let checkpoints = &result["result"]["producer"]["checkpoints"];
         // A checkpoint that isn't finished at the end of the rate was started all the same.
         let were_started = checkpoints["made"] != 0 || checkpoints["abandoned"] != 0;
-        finished.check(were_started && checkpoints["failed"] == 0, checkpoints);
+        finished.check(were_started, checkpoints);
+        finished.check(checkpoints["failed"] == 0, checkpoints);
     }
 }
 
@@ -71,10 +75,12 @@ fn colours_are_left_out_where_they_are_not_wanted() {
             .check(finished.stdout.contains("committed"), "nothing was logged");
         finished.stdout
     };
+
     assert!(
         said("COLUMNS", "200").contains("\x1b["),
         "a terminal has colours"
     );
+
     for (name, value) in [("NO_COLOR", "1"), ("TERM", "dumb")] {
         let said = said(name, value);
         // A progress bar may still move the cursor.

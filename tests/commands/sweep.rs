@@ -71,9 +71,11 @@ fn a_sweep_writes_its_results_and_every_message_is_in_them() {
                 format_args!("rate {rate}: {column} is not {expected}"),
             );
         }
+
         // This tests only that the rate ran to its end, since a busy machine may not keep up.
         let ended = ["sustained", "degrading"].contains(&row["verdict"].as_str());
         finished.check(ended, format_args!("rate {rate} is {}", row["verdict"]));
+
         let result = &finished.result(rate)["result"];
         for received in [
             &result["producer"]["committed"],
@@ -84,6 +86,7 @@ fn a_sweep_writes_its_results_and_every_message_is_in_them() {
                 format_args!("rate {rate}: {result}"),
             );
         }
+
         rows_are_in_order(&finished, *rate);
         the_last_row_is_what_the_raw_values_give(&finished, *rate);
         the_table_has_the_row(&finished, row);
@@ -119,32 +122,27 @@ fn a_second_sweep_replaces_the_results_of_the_first() {
     first.exits(0);
     // What a bench that was killed leaves behind.
     std::fs::write(first.path("results/100.csv.partial"), "old").unwrap();
-    let before = (
-        first.read("results/100.csv"),
-        first.read("results/summary.csv"),
-        first.files(),
-    );
+    let old_rows = first.read("results/100.csv");
+    let old_summary = first.read("results/summary.csv");
+    let mut whole_files = first.files();
+    whole_files.retain(|name| !name.ends_with(".partial"));
+
     let second = s3mq(sweep)
         .arg("--autocommit-duration-ms=200")
         .in_directory_of(&first)
         .run();
+
     second.exits(0);
     second.check(
-        second.read("results/100.csv") != before.0,
+        second.read("results/100.csv") != old_rows,
         "100.csv is the old one",
     );
     second.check(
-        second.read("results/summary.csv") != before.1,
+        second.read("results/summary.csv") != old_summary,
         "summary.csv is the old one",
     );
-    let files = before
-        .2
-        .iter()
-        .filter(|name| !name.ends_with(".partial"))
-        .cloned()
-        .collect::<Vec<_>>();
     second.check(
-        second.files() == files,
+        second.files() == whole_files,
         "the files are not the same as before",
     );
     let run = second.json("results/100.json");
@@ -157,6 +155,7 @@ fn a_second_sweep_replaces_the_results_of_the_first() {
 #[test]
 fn a_sweep_takes_its_options_from_the_environment_too() {
     let store = Store::start();
+
     let finished = store
         .s3mq("bench")
         .env("S3MQ_RANGE_START", "50")
@@ -178,24 +177,24 @@ fn a_sweep_takes_its_options_from_the_environment_too() {
         // Meant for a consumer on its own; nothing may reach the children past their flags.
         .env("S3MQ_EXPECTED_MESSAGES", "1")
         .run();
+
     finished.exits(0);
     let result = finished.json("elsewhere/50.json");
     finished.check(result["run"]["message_bytes"] == 100, "message_bytes");
     finished.check(result["run"]["poll_interval_ms"] == 7.0, "poll_interval_ms");
     finished.check(result["result"]["consumer"]["received"] == 50, "received");
+    let keys = store.keys();
     assert!(
-        store
-            .keys()
-            .iter()
+        keys.iter()
             .any(|key| key.starts_with("from/the/environment/50/")),
-        "{:?}",
-        store.keys()
+        "{keys:?}"
     );
 }
 
 #[test]
 fn accepts_extreme_values() {
     let store = Store::start();
+
     let finished = store
         .s3mq("bench --range-start 100 --range-end 100 --range-step 1 --seconds-to-stream 1 --keep-data")
         .arg("--autocommit-duration-ms=100")
@@ -203,11 +202,13 @@ fn accepts_extreme_values() {
         .arg("--output-dir=-results of 100 %")
         .arg("--drain-timeout-seconds=31622400")
         .run();
+
     finished.exits(0);
     finished.read("-results of 100 %/100.csv");
     let keys = store.keys();
+    assert!(!keys.is_empty(), "{keys:?}");
     assert!(
-        !keys.is_empty() && keys.iter().all(|key| key.starts_with("-a b/#?ü/100/")),
+        keys.iter().all(|key| key.starts_with("-a b/#?ü/100/")),
         "{keys:?}"
     );
 }
@@ -242,8 +243,9 @@ fn rows_are_in_order(finished: &Finished, rate: u64) {
             .split(',')
             .map_while(|field| field.parse().ok())
             .collect();
+        finished.check(digits, format_args!("{rate}.csv: not six numbers: {line}"));
         finished.check(
-            digits && fields.len() == 6,
+            fields.len() == 6,
             format_args!("{rate}.csv: not six numbers: {line}"),
         );
         finished.check(

@@ -34,9 +34,12 @@ fn a_line_has_no_bar_before_it() {
         .reached_by(producer)
         .env("RUST_LOG", "s3mq=debug")
         .env("NO_COLOR", "1");
+
     let shown = producer.env("TERM", "xterm").run();
+
     shown.exits(0);
     shown.check(shown.stdout.contains("producer 0: "), "there is no bar");
+
     // What is logged begins with the year.
     let starts = [
         "{\"event\":",
@@ -106,17 +109,15 @@ fn a_role_ends_with_a_summary_for_people() {
             "stty rows 24 cols 200; {} {role} --lake-path summed",
             env!("CARGO_BIN_EXE_s3mq")
         );
+
         let shown = store
             .reached_by(on_a_terminal(&line))
             .env("TERM", "dumb")
             .run();
-        for (line, start) in shown
-            .exits(0)
-            .stdout
-            .lines()
-            .rev()
-            .zip(summary.iter().rev())
-        {
+
+        shown.exits(0);
+        let last_lines = shown.stdout.lines().rev();
+        for (line, start) in last_lines.zip(summary.iter().rev()) {
             shown.check(line.starts_with(start), start);
         }
     }
@@ -146,23 +147,43 @@ fn a_dumb_terminal_has_lines_alone() {
 #[test]
 #[ignore = "needs script (util-linux)"]
 fn tables_are_as_wide_as_the_terminal() {
+    struct Case {
+        terminal_size: &'static str,
+        columns_variable: &'static str,
+        expected_width: usize,
+    }
     // The column of dollars makes the table too wide for the narrow terminals.
     let bench = format!(
         "bench --rate 200 --duration 1 --warmup-seconds 0 --commit-interval 50ms --quiet \
          --prices s3-standard {EARLY}"
     );
     let program = env!("CARGO_BIN_EXE_s3mq");
-    for (line, columns, width) in [
-        (
-            format!("stty rows 24 cols 45; {program} {bench}"),
-            "200",
-            45,
-        ),
-        (format!("stty rows 0 cols 0; {program} {bench}"), "46", 46),
-        (format!("stty rows 0 cols 0; {program} {bench}"), "", 100),
-    ] {
-        let bench = on_a_terminal(&line);
-        let shown = bench.env("COLUMNS", columns).run();
+    let cases = [
+        Case {
+            terminal_size: "rows 24 cols 45",
+            columns_variable: "200",
+            expected_width: 45,
+        },
+        Case {
+            terminal_size: "rows 0 cols 0",
+            columns_variable: "46",
+            expected_width: 46,
+        },
+        Case {
+            terminal_size: "rows 0 cols 0",
+            columns_variable: "",
+            expected_width: 100,
+        },
+    ];
+
+    for case in cases {
+        let width = case.expected_width;
+        let line = format!("stty {}; {program} {bench}", case.terminal_size);
+
+        let shown = on_a_terminal(&line)
+            .env("COLUMNS", case.columns_variable)
+            .run();
+
         shown.exits(0);
         let mut table = lines(&shown)
             .skip_while(|line| !line.contains("  verdict"))
@@ -172,7 +193,7 @@ fn tables_are_as_wide_as_the_terminal() {
             table
                 .peek()
                 .is_some_and(|head| head.contains("p50") == (width > 60)),
-            "which columns there are",
+            format_args!("which columns there are at a width of {width}"),
         );
         shown.check(
             table.all(|line| line.chars().count() <= width),

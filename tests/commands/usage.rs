@@ -125,35 +125,18 @@ fn a_rate_at_which_no_message_is_due_is_refused() {
 
 #[test]
 fn invalid_times_are_refused() {
+    let refusal_of = |option: &str| s3mq(BENCH).arg(option).run().refusal();
+
     let mut texts = Vec::new();
     for seconds in ["0", "-1", "nan", "inf", "1e12"] {
-        texts.push(
-            s3mq(BENCH)
-                .arg(format!("--seconds-to-stream={seconds}"))
-                .run()
-                .refusal(),
-        );
-        texts.push(
-            s3mq(BENCH)
-                .arg(format!("--drain-timeout-seconds={seconds}"))
-                .run()
-                .refusal(),
-        );
+        texts.push(refusal_of(&format!("--seconds-to-stream={seconds}")));
+        texts.push(refusal_of(&format!("--drain-timeout-seconds={seconds}")));
     }
     for seconds in ["-1", "nan", "inf"] {
-        texts.push(
-            s3mq(BENCH)
-                .arg(format!("--warmup-seconds={seconds}"))
-                .run()
-                .refusal(),
-        );
+        texts.push(refusal_of(&format!("--warmup-seconds={seconds}")));
     }
-    texts.push(
-        s3mq(BENCH)
-            .arg("--autocommit-duration-ms=0")
-            .run()
-            .refusal(),
-    );
+    texts.push(refusal_of("--autocommit-duration-ms=0"));
+
     snapshot!(grouped(texts));
 }
 
@@ -215,28 +198,24 @@ fn each_missing_variable_is_named() {
         "consumer --lake-path queue",
         "check",
     ];
-    for (command, variable) in VARIABLES
-        .iter()
-        .flat_map(|variable| commands.map(|command| (command, variable)))
-    {
-        let arguments = format!("{command} --s3-backend minio");
-        texts.push(
-            with_variables(&arguments)
-                .env_remove(variable)
-                .run()
-                .refusal(),
-        );
-        texts.push(with_variables(&arguments).env(variable, "").run().refusal());
+
+    for variable in &VARIABLES {
+        for command in commands {
+            let arguments = format!("{command} --s3-backend minio");
+            let unset = with_variables(&arguments).env_remove(variable);
+            texts.push(unset.run().refusal());
+            let empty = with_variables(&arguments).env(variable, "");
+            texts.push(empty.run().refusal());
+        }
     }
+
     for command in commands {
-        texts.push(
-            s3mq(command)
-                .arg("--s3-backend=s3")
-                .env("AWS_ENDPOINT_URL", &closed_endpoint())
-                .run()
-                .refusal(),
-        );
+        let on_s3 = s3mq(command)
+            .arg("--s3-backend=s3")
+            .env("AWS_ENDPOINT_URL", &closed_endpoint());
+        texts.push(on_s3.run().refusal());
     }
+
     snapshot!(grouped(texts));
 }
 
@@ -262,6 +241,7 @@ fn half_of_a_key_is_refused() {
 fn a_malformed_endpoint_is_refused() {
     let mut texts = Vec::new();
     let address = closed_address().to_string();
+
     for endpoint in [
         &address,
         "store.invalid",
@@ -278,14 +258,10 @@ fn a_malformed_endpoint_is_refused() {
         ] {
             texts.push(with(command).run().refusal());
         }
-        texts.push(
-            with_variables("check")
-                .arg("--endpoint")
-                .arg(endpoint)
-                .run()
-                .refusal(),
-        );
+        let with_flag = with_variables("check").arg("--endpoint").arg(endpoint);
+        texts.push(with_flag.run().refusal());
     }
+
     snapshot!(grouped(texts));
 }
 
@@ -305,25 +281,17 @@ fn a_lake_path_without_a_bucket_or_out_of_it_is_refused() {
         "gs://b/x",
     ] {
         for command in ["producer --rate 1 --messages 1", "consumer"] {
-            texts.push(
-                with_variables(command)
-                    .arg(format!("--lake-path={path}"))
-                    .run()
-                    .refusal(),
-            );
+            let role = with_variables(command).arg(format!("--lake-path={path}"));
+            texts.push(role.run().refusal());
         }
     }
+
     // A bucket's name that no store takes.
-    texts.push(
-        with_variables("consumer --lake-path s3://Bu_cket/x")
-            .run()
-            .refusal(),
-    );
-    texts.push(
-        with_variables("consumer --lake-path s3://one-bucket/x --bucket another")
-            .run()
-            .refusal(),
-    );
+    let invalid_bucket = with_variables("consumer --lake-path s3://Bu_cket/x");
+    texts.push(invalid_bucket.run().refusal());
+    let two_buckets = with_variables("consumer --lake-path s3://one-bucket/x --bucket another");
+    texts.push(two_buckets.run().refusal());
+
     snapshot!(grouped(texts));
 }
 
@@ -412,44 +380,24 @@ fn a_message_that_cannot_hold_its_stamp_is_refused() {
 
 #[test]
 fn flags_that_exclude_each_other_are_refused() {
-    let mut texts = vec![
-        s3mq(BENCH).arg("--interval-seconds=0.001").run().refusal(),
-        s3mq(BENCH).arg("--poll-interval-ms=5").run().refusal(),
-        with_variables("consumer --lake-path queue --poll-interval-ms 5")
-            .run()
-            .refusal(),
-        with_variables("producer --lake-path queue --rate 1 --messages 1 --seconds-to-stream 1")
-            .run()
-            .refusal(),
-        with_variables("producer --lake-path queue --rate 1")
-            .run()
-            .refusal(),
+    let producer = |flags: &str| with_variables(&format!("producer --lake-path queue {flags}"));
+    let commands = [
+        s3mq(BENCH).arg("--interval-seconds=0.001"),
+        s3mq(BENCH).arg("--poll-interval-ms=5"),
+        with_variables("consumer --lake-path queue --poll-interval-ms 5"),
+        producer("--rate 1 --messages 1 --seconds-to-stream 1"),
+        producer("--rate 1"),
+        producer("--rate 1 --messages 1 --schedule-share 0/2"),
+        producer("--rate 1 --messages 1 --schedule-share 3/2"),
+        producer("--rate 1 --messages 1 --schedule-share 2"),
+        producer("--rate max --messages 2 --schedule-share 1/2"),
+        producer("--rate 1 --messages 1 --schedule-share 2/2"),
+        with_variables(BENCH).arg("--data-dir=data"),
+        s3mq(BENCH).args(["--bucket=mine", "--s3-backend=embedded"]),
     ];
-    for share in ["0/2", "3/2", "2"] {
-        texts.push(
-            with_variables("producer --lake-path queue --rate 1 --messages 1 --schedule-share")
-                .arg(share)
-                .run()
-                .refusal(),
-        );
-    }
-    texts.push(
-        with_variables("producer --lake-path queue --rate max --messages 2 --schedule-share 1/2")
-            .run()
-            .refusal(),
-    );
-    texts.push(
-        with_variables("producer --lake-path queue --rate 1 --messages 1 --schedule-share 2/2")
-            .run()
-            .refusal(),
-    );
-    texts.push(with_variables(BENCH).arg("--data-dir=data").run().refusal());
-    texts.push(
-        s3mq(BENCH)
-            .args(["--bucket=mine", "--s3-backend=embedded"])
-            .run()
-            .refusal(),
-    );
+
+    let texts = commands.map(|command| command.run().refusal());
+
     snapshot!(grouped(texts));
 }
 

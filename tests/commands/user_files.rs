@@ -77,7 +77,6 @@ fn the_records_of_a_json_array_are_its_elements() {
 
 #[tokio::test]
 async fn a_payload_file_may_be_an_object_of_any_bucket() {
-    let mut texts = Vec::new();
     use object_store::ObjectStoreExt;
     use s3mq_queue::storage;
 
@@ -112,16 +111,10 @@ async fn a_payload_file_may_be_an_object_of_any_bucket() {
     );
     let result = bench.exits(0).result(100);
     let file = &result["run"]["payload_file"];
-    assert_eq!(
-        (&file["file"], &file["records"]),
-        (&"s3://samples/a b/large".into(), &9_001.into())
-    );
-    assert_eq!(
-        file["mean_bytes"]
-            .as_f64()
-            .map(|mean| (mean * 9_001.0).round()),
-        Some(8_991_004.0)
-    );
+    assert_eq!(file["file"], "s3://samples/a b/large");
+    assert_eq!(file["records"], 9_001);
+    let mean_bytes = file["mean_bytes"].as_f64().unwrap();
+    assert_eq!((mean_bytes * 9_001.0).round(), 8_991_004.0);
 
     with(
         "producer --lake-path queue --rate max --messages 2",
@@ -132,6 +125,8 @@ async fn a_payload_file_may_be_an_object_of_any_bucket() {
         stdout(store.s3mq("receive --lake-path queue").run()),
         RECORDS
     );
+
+    let mut texts = Vec::new();
     for key in ["absent", "empty", "a b/"] {
         for command in [
             "plan --rate 1",
@@ -141,11 +136,9 @@ async fn a_payload_file_may_be_an_object_of_any_bucket() {
         }
     }
     let plan = store.s3mq("plan --rate 1 --payload-file s3://samples/empty");
-    texts.push(
-        plan.env("MINIO_S3_SECRET_ACCESS_KEY", "wrong")
-            .run()
-            .failure(1),
-    );
+    let with_wrong_secret = plan.env("MINIO_S3_SECRET_ACCESS_KEY", "wrong").run();
+    texts.push(with_wrong_secret.failure(1));
+
     snapshot!(grouped(texts));
 }
 

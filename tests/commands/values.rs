@@ -364,6 +364,7 @@ fn a_misplaced_secret_is_not_repeated() {
             assert_no_password(&s3mq(command).arg(secret).run());
         }
     }
+
     for flags in [
         "--kafka-config sasl.password Hunter2",
         "--endpoint 127.0.0.1:1?a=Hunter2",
@@ -371,6 +372,7 @@ fn a_misplaced_secret_is_not_repeated() {
     ] {
         assert_no_password(&s3mq(&format!("bench --print-config {flags}")).run());
     }
+
     let warning = path_warning("me:Hunter2@bucket/q").unwrap();
     assert!(warning.contains("credentials in `***@bucket/q`"));
 }

@@ -22,10 +22,8 @@ fn with_variables(command: &str, endpoint: &str) -> S3mq {
 #[track_caller]
 fn every_request_has(gateway: &Gateway, text: &str) {
     let heads = gateway.heads();
-    assert!(
-        !heads.is_empty() && heads.iter().all(|head| head.contains(text)),
-        "{heads:?}"
-    );
+    assert!(!heads.is_empty(), "{heads:?}");
+    assert!(heads.iter().all(|head| head.contains(text)), "{heads:?}");
 }
 
 #[test]
@@ -98,26 +96,32 @@ fn renewing(time: Duration) -> Gateway {
 
 #[test]
 fn the_keys_of_aws_login_are_used_and_renewed() {
-    let (store, sign_in) = (Store::start(), renewing(Duration::ZERO));
+    let store = Store::start();
+    let sign_in = renewing(Duration::ZERO);
+
     for (expiry, token, renewals) in [
         ("2999-01-01T00:00:00Z", "cached", 0),
         ("2020-01-01T00:00:00Z", "renewed", 1),
     ] {
         let gateway = Gateway::before(store.endpoint(), |_| None);
+
         logged_in(&gateway.endpoint(), &sign_in, Some(expiry))
             .run()
             .exits(0);
+
         every_request_has(&gateway, &format!("x-amz-security-token: {token}"));
-        assert_eq!(sign_in.heads().len(), renewals);
+        assert_eq!(sign_in.heads().len(), renewals, "{token}");
     }
 }
 
 #[test]
 fn processes_that_share_a_login_renew_it_once() {
-    let (store, sign_in) = (Store::start(), renewing(Duration::from_secs(1)));
+    let store = Store::start();
+    let sign_in = renewing(Duration::from_secs(1));
     let producers =
         [(); 3].map(|()| logged_in(store.endpoint(), &sign_in, Some("2020-01-01T00:00:00Z")));
     let cache = producers[0].path(".aws/login/cache").display().to_string();
+
     let mut number = 0;
     let running = producers.map(|producer| {
         number += 1;
@@ -130,13 +134,14 @@ fn processes_that_share_a_login_renew_it_once() {
     for finished in &running.map(|producer| producer.finish()) {
         finished.exits(0);
     }
+
     assert_eq!(sign_in.heads().len(), 1);
 }
 
 /// A renewal isn't signed, so its region shows only in the request for a role that follows it.
 #[test]
 fn a_login_stays_in_its_own_region() {
-    for (issued_to, of_profile, region) in [
+    for (issued_to, profile_setting, expected_region) in [
         (SESSION, "region = eu-west-1", "ap-south-1"),
         ("another session", "region = eu-west-1", "eu-west-1"),
         ("another session", "", "us-west-2"),
@@ -149,17 +154,20 @@ fn a_login_stays_in_its_own_region() {
         );
         let profiles = format!(
             "[profile own]\nrole_arn = arn:aws:iam::111122223333:role/test\nsource_profile = person\n\
-             [profile person]\nlogin_session = {SESSION}\n{of_profile}\n"
+             [profile person]\nlogin_session = {SESSION}\n{profile_setting}\n"
         );
         fs::write(producer.path(".aws/config"), profiles).unwrap();
+
         let mut cached: serde_json::Value =
             serde_json::from_slice(&fs::read(producer.path(CACHED_TOKEN)).unwrap()).unwrap();
         let claims = serde_json::json!({ "iss": "https://ap-south-1.signin.aws.amazon.com/signin", "sub": issued_to });
         cached["idToken"] =
             format!("e30.{}.", BASE64_URL_SAFE_NO_PAD.encode(claims.to_string())).into();
         fs::write(producer.path(CACHED_TOKEN), cached.to_string()).unwrap();
+
         producer.env("AWS_REGION", "us-west-2").run().exits(1);
-        every_request_has(&services, &format!("/{region}/sts/"));
+
+        every_request_has(&services, &format!("/{expected_region}/sts/"));
     }
 }
 

@@ -32,11 +32,13 @@ fn serving(role: S3mq) -> (Running, SocketAddr) {
 /// Waits until a series has a wanted value, and returns all metrics.
 fn scrape_until(address: SocketAddr, series: &str, is_wanted: fn(f64) -> bool) -> String {
     wait_for(series, || {
-        let (mut connection, mut answer) = (TcpStream::connect(address).ok()?, String::new());
+        let mut connection = TcpStream::connect(address).ok()?;
+        let mut answer = String::new();
         connection
             .write_all(b"GET /metrics HTTP/1.0\r\n\r\n")
             .unwrap();
         connection.read_to_string(&mut answer).unwrap();
+
         let (_, metrics) = answer.split_once("\r\n\r\n")?;
         let value = metrics
             .lines()
@@ -88,13 +90,16 @@ fn check_by_promtool(metrics: &str) {
 
 /// The pages of two `receive`s that have waited for their table, and of the `send` that made it.
 fn pages_of_send_and_receive() -> [String; 3] {
-    let (store, table) = (Store::start(), "table=\"s3://s3mq/t\"");
+    let store = Store::start();
+    let table = "table=\"s3://s3mq/t\"";
     let mut followers = ["", "--subscription s --lease-seconds 60"]
         .map(|options| serving(store.s3mq(&format!("receive --lake-path t --follow {options}"))));
     for (follower, _) in &mut followers {
         follower.wait_for_warning("there is no table at s3://s3mq/t yet");
     }
-    let (mut sender, address) = (Command::new(env!("CARGO_BIN_EXE_s3mq")), free_address());
+
+    let mut sender = Command::new(env!("CARGO_BIN_EXE_s3mq"));
+    let address = free_address();
     sender.args([
         "send",
         "--lake-path=t",
@@ -113,20 +118,25 @@ fn pages_of_send_and_receive() -> [String; 3] {
         .unwrap()
         .write_all(b"first message\nsecond message\n")
         .unwrap();
+
     let messages = |role| format!("s3mq_messages_total{{{table},role=\"{role}\"}}");
     let of_subscription = |name| format!("s3mq_subscription_{name}{{{table},subscription=\"s\"}}");
+    let [(_, consumer_address), (_, subscriber_address)] = &followers;
     scrape_until(
-        followers[1].1,
+        *subscriber_address,
         &of_subscription("acknowledged_total"),
         |count| count == 2.0,
     );
     let pages = [
         scrape_until(address, &messages("producer"), |count| count == 2.0),
-        scrape_until(followers[0].1, &messages("consumer"), |count| count == 2.0),
-        scrape_until(followers[1].1, &of_subscription("backlog"), |count| {
+        scrape_until(*consumer_address, &messages("consumer"), |count| {
+            count == 2.0
+        }),
+        scrape_until(*subscriber_address, &of_subscription("backlog"), |count| {
             count == 0.0
         }),
     ];
+
     assert!(sender.wait().unwrap().success());
     pages
 }
@@ -141,7 +151,8 @@ fn promtool_accepts_the_metrics_of_send_and_receive() {
 
 #[test]
 fn send_has_the_series_of_a_producer_before_its_first_message() {
-    let (store, address) = (Store::start(), free_address());
+    let store = Store::start();
+    let address = free_address();
     let mut sender = Command::new(env!("CARGO_BIN_EXE_s3mq"));
     sender.args([
         "send",
@@ -155,12 +166,14 @@ fn send_has_the_series_of_a_producer_before_its_first_message() {
         .stdin(Stdio::piped())
         .spawn()
         .unwrap();
+
     let page = scrape_until(
         address,
         "s3mq_producer_pending{table=\"s3://s3mq/t\"}",
         |count| count == 0.0,
     );
     assert!(sender.wait().unwrap().success());
+
     assert!(
         page.contains("s3mq_producer_failed_total{table=\"s3://s3mq/t\"} 0\n"),
         "{page}"
@@ -170,21 +183,21 @@ fn send_has_the_series_of_a_producer_before_its_first_message() {
 #[test]
 fn send_and_receive_refuse_an_address_in_use_unless_it_is_a_roles_variable() {
     let mut texts = Vec::new();
-    let (store, taken) = (Store::start(), TcpListener::bind("127.0.0.4:0").unwrap());
+    let store = Store::start();
+    let taken = TcpListener::bind("127.0.0.4:0").unwrap();
     let address = taken.local_addr().unwrap().to_string();
+
     for command in ["send --lake-path t", "receive --lake-path t"] {
         let command = || store.s3mq(command).stdin_of("");
         command()
             .env("S3MQ_METRICS_LISTEN", &address)
             .run()
             .exits(0);
-        texts.push(
-            command()
-                .args(["--metrics-listen", &address])
-                .run()
-                .failure(2),
-        );
+
+        let with_flag = command().args(["--metrics-listen", &address]).run();
+        texts.push(with_flag.failure(2));
     }
+
     snapshot!(grouped(texts));
 }
 
@@ -203,7 +216,8 @@ fn a_name_in_place_of_an_address_is_refused_with_an_example() {
 
 #[test]
 fn lag_is_zero_while_nothing_waits_and_grows_while_a_download_fails() {
-    let (store, fails) = (Store::start(), Arc::new(AtomicBool::new(false)));
+    let store = Store::start();
+    let fails = Arc::new(AtomicBool::new(false));
     let gateway = Gateway::before(store.endpoint(), {
         let fails = fails.clone();
         move |head| {
@@ -211,9 +225,11 @@ fn lag_is_zero_while_nothing_waits_and_grows_while_a_download_fails() {
                 .then(|| refusal("503 Slow Down", "SlowDown", "Later."))
         }
     });
+
     store.s3mq(ROLES[0]).run().exits(0);
     let (_consumer, address) = serving(at(store.s3mq(ROLES[1]), &gateway).arg("--producers=3"));
     scrape_until(address, "s3mq_lag_seconds", |lag| lag == 0.0);
+
     fails.store(true, Relaxed);
     store.s3mq(ROLES[0]).run().exits(0);
     scrape_until(address, "s3mq_lag_seconds", |lag| lag >= 2.0);

@@ -138,24 +138,20 @@ fn objects_that_are_left_are_said() {
     let gateway = Gateway::changing(store.endpoint(), move |head, answer| {
         let (_, body) = parts(&answer);
         let body = String::from_utf8_lossy(body).into_owned();
-        match body
-            .find("<Key>")
-            .filter(|_| is_bulk_delete(head) && body.contains("/100/part-"))
-        {
-            None => answer,
-            Some(_) => {
-                let failed =
-                    "<Code>InvalidObjectState</Code><Message>It is held.</Message></Error>";
-                with_body(
-                    &answer,
-                    &body
-                        .replace("<Deleted>", "<Error>")
-                        .replace("</Deleted>", failed),
-                )
-            }
+        let deletes_data =
+            is_bulk_delete(head) && body.contains("<Key>") && body.contains("/100/part-");
+        if !deletes_data {
+            return answer;
         }
+        let failed = "<Code>InvalidObjectState</Code><Message>It is held.</Message></Error>";
+        let errors = body
+            .replace("<Deleted>", "<Error>")
+            .replace("</Deleted>", failed);
+        with_body(&answer, &errors)
     });
+
     let finished = at(store.s3mq(BENCH), &gateway).run();
+
     finished.exits(1);
     let stderr = without_count(&finished.stderr, "1 object is");
     snapshot!(["left below", "InvalidObjectState"].map(|words| lines_with(&stderr, words)));
@@ -267,40 +263,36 @@ fn a_store_whose_pages_are_out_of_order_carries_a_queue() {
         .run()
         .exits(0);
     let gateway = before_a_store_of_two_shards(&store);
+
     for start in ["earliest", "0"] {
         let consumer = format!(
             "consumer --lake-path queue --start {start} --expected-messages 120 --no-preflight"
         );
         let consumed = at(store.s3mq(&consumer), &gateway).run();
         let summary = consumed.event("consumed");
-        consumed
-            .check(
-                summary["received"] == 120 && summary["lost_files"] == 0,
-                &summary,
-            )
-            .exits(0);
+        consumed.check(summary["received"] == 120, &summary);
+        consumed.check(summary["lost_files"] == 0, &summary);
+        consumed.exits(0);
     }
+
     for version in [119, 120] {
         let checkpoint = format!("checkpoint --lake-path queue --at-version {version}");
         at(store.s3mq(&checkpoint), &gateway).run().exits(0);
     }
+
     // Another client has cleaned the log, so the rows come from a snapshot.
     let name = |version: u64| format!("queue/_delta_log/{version:020}.json");
-    assert_eq!(
-        store.remove(|key| (0..=30).any(|version| key == name(version))),
-        31
-    );
+    let removed = store.remove(|key| (0..=30).any(|version| key == name(version)));
+    assert_eq!(removed, 31);
+
     let gateway = before_a_store_of_two_shards(&store);
     let consumer =
         "consumer --lake-path queue --start earliest --expected-messages 120 --no-preflight";
     let consumed = at(store.s3mq(consumer), &gateway).run();
     let summary = consumed.event("consumed");
-    consumed
-        .check(
-            summary["received"] == 120 && summary["first_version"] == 120,
-            &summary,
-        )
-        .exits(0);
+    consumed.check(summary["received"] == 120, &summary);
+    consumed.check(summary["first_version"] == 120, &summary);
+    consumed.exits(0);
 }
 
 /// A redirect that leads nowhere, or within the same host, doesn't come from AWS.
@@ -310,6 +302,7 @@ fn a_redirect_without_another_host_is_named() {
     let mut texts = Vec::new();
     let store = Store::start();
     let without_scheme = format!("Location: //localhost:{}/b\r\n", closed_address().port());
+
     for status in [
         "301 Moved Permanently",
         "302 Found",
@@ -328,13 +321,15 @@ fn a_redirect_without_another_host_is_named() {
             let redirect = answer(status, headers, body);
             Gateway::alone(move |_| redirect.clone())
         });
-        let role = ROLES.map(|role| format!("{role} --no-preflight"));
-        for command in ["check", &role[0], &role[1]] {
+
+        let [producer, consumer] = ROLES.map(|role| format!("{role} --no-preflight"));
+        for command in ["check", &producer, &consumer] {
             for gateway in &gateways {
                 texts.push(at(store.s3mq(command), gateway).run().failure(1));
             }
         }
     }
+
     snapshot!(grouped(texts));
 }
 
@@ -344,6 +339,7 @@ fn a_redirect_is_not_followed_and_its_target_is_named() {
     let mut texts = Vec::new();
     let elsewhere = Gateway::alone(|_| answer("200 OK", "", ""));
     let store = Store::start();
+
     for status in [
         "301 Moved Permanently",
         "302 Found",
@@ -359,16 +355,14 @@ fn a_redirect_is_not_followed_and_its_target_is_named() {
                 "<html>moved</html>",
             )
         });
-        let role = ROLES.map(|role| format!("{role} --no-preflight"));
-        for command in ["check", BENCH, &role[0], &role[1]] {
-            texts.push(
-                at(store.s3mq(command), &gateway)
-                    .run()
-                    .failure(1)
-                    .replace(&elsewhere.endpoint(), "[TARGET]"),
-            );
+
+        let [producer, consumer] = ROLES.map(|role| format!("{role} --no-preflight"));
+        for command in ["check", BENCH, &producer, &consumer] {
+            let error = at(store.s3mq(command), &gateway).run().failure(1);
+            texts.push(error.replace(&elsewhere.endpoint(), "[TARGET]"));
         }
     }
+
     assert!(
         elsewhere.heads().is_empty(),
         "followed: {:?}",
@@ -389,6 +383,7 @@ fn an_answer_without_its_length_or_its_etag_is_refused_soon_and_named() {
     )
     .run()
     .exits(0);
+
     let chunked = Gateway::changing(store.endpoint(), |head, answer| {
         if head.starts_with("GET ") && !head.contains("list-type=2") {
             in_chunks(&answer)
@@ -403,6 +398,7 @@ fn an_answer_without_its_length_or_its_etag_is_refused_soon_and_named() {
             answer
         }
     });
+
     let producer =
         "producer --lake-path queue --rate 1 --messages 1 --append-to-existing --no-preflight";
     for (gateway, header, command) in [
@@ -418,7 +414,9 @@ fn an_answer_without_its_length_or_its_etag_is_refused_soon_and_named() {
         (&no_etag, "etag", producer),
     ] {
         let before = gateway.heads().len();
+
         let finished = at(store.s3mq(command), gateway).run();
+
         finished.exits(1);
         finished.check(
             finished.stderr.to_lowercase().contains(header),
@@ -428,6 +426,7 @@ fn an_answer_without_its_length_or_its_etag_is_refused_soon_and_named() {
         let sent = gateway.heads().len() - before;
         finished.check(sent < 30, format_args!("{sent} requests"));
     }
+
     snapshot!(grouped(texts));
 }
 
@@ -470,20 +469,20 @@ fn a_stale_lock_is_taken_over_though_the_answer_is_lost() {
     )
     .run()
     .exits(0);
-    let (puts, is_held) = (AtomicUsize::new(0), |head: &str| {
-        head.contains("/.s3mq-bench.lock")
-    });
+
+    let puts = AtomicUsize::new(0);
+    let is_lock = |head: &str| head.contains("/.s3mq-bench.lock");
     let gateway = Gateway::changing(store.endpoint(), move |head, answer| {
         let is_first = || puts.fetch_add(1, Relaxed) == 0;
         if head.starts_with("PUT ")
-            && is_held(head)
+            && is_lock(head)
             && answer.starts_with(b"HTTP/1.1 200")
             && is_first()
         {
             return Vec::new();
         }
         // Make the lock look as if its holder were gone.
-        if head.starts_with("GET ") && is_held(head) && puts.load(Relaxed) == 0 {
+        if head.starts_with("GET ") && is_lock(head) && puts.load(Relaxed) == 0 {
             let lease = String::from_utf8_lossy(parts(&answer).1).into_owned();
             let held = lease.replace("\"holder\":null", "\"holder\":\"mine\"");
             return with_body(
@@ -493,7 +492,9 @@ fn a_stale_lock_is_taken_over_though_the_answer_is_lost() {
         }
         answer
     });
+
     let finished = at(store.s3mq(BENCH), &gateway).run();
+
     snapshot!([lines_with(&finished.exits(0).stderr, "taking over")]);
 }
 
@@ -555,24 +556,20 @@ fn clock_skew_is_reported_with_its_size() {
                 request time and the server's time is too large.</Message></Error>";
     let refused = answer("403 Forbidden", &headers, body);
     let gateway = Gateway::alone(move |_| refused.clone());
+    let mask_skew = |text: &str| masked(text, r"3\d{3} s behind", "[AN HOUR] behind");
+
     for command in ["check", BENCH] {
         let finished = at(store.s3mq(command), &gateway).run();
-        texts.push(masked(
-            &finished.failure(1),
-            r"3\d{3} s behind",
-            "[AN HOUR] behind",
-        ));
+        texts.push(mask_skew(&finished.failure(1)));
         finished.check(finished.stderr.len() < 300, "it is a short line");
         finished.check(!finished.stderr.contains("policy"), "it isn't the policy");
     }
+
     for role in ROLES {
         let finished = at(store.s3mq(&format!("{role} --no-preflight")), &gateway).run();
-        texts.push(masked(
-            &finished.failure(1),
-            r"3\d{3} s behind",
-            "[AN HOUR] behind",
-        ));
+        texts.push(mask_skew(&finished.failure(1)));
     }
+
     snapshot!(grouped(texts));
 }
 
@@ -597,9 +594,11 @@ fn the_stores_error_message_is_shown() {
     let store = Store::start();
     let sentence = "Access denied by bucket quota of tenant 7";
     let gateway = Gateway::alone(move |_| refusal("403 Forbidden", "AccessDenied", sentence));
+
     for command in ["check", BENCH] {
         texts.push(at(store.s3mq(command), &gateway).run().failure(1));
     }
+
     // The error blames the access policy only if the policy is the cause. The store's message is
     // shown even beside our own advice.
     for code in [
@@ -610,13 +609,14 @@ fn the_stores_error_message_is_shown() {
     ] {
         let gateway =
             Gateway::alone(move |_| refusal("403 Forbidden", code, "The store's own sentence"));
-        let role = ROLES.map(|role| format!("{role} --no-preflight"));
-        for command in ["check", BENCH, &role[0], &role[1]] {
+        let [producer, consumer] = ROLES.map(|role| format!("{role} --no-preflight"));
+        for command in ["check", BENCH, &producer, &consumer] {
             let finished = at(store.s3mq(command), &gateway).run();
             texts.push(finished.failure(1));
             finished.check(!finished.stderr.contains("policy"), "it isn't the policy");
         }
     }
+
     snapshot!(grouped(texts));
 }
 
@@ -644,6 +644,7 @@ fn unusual_responses_are_tolerated() {
             whole
         }
     };
+
     type Change = Box<dyn Fn(&str, Vec<u8>) -> Vec<u8> + Send + Sync>;
     let changes: [(&str, Change); 6] = [
         ("HTTP/1.0", Box::new(http_1_0)),
@@ -653,10 +654,13 @@ fn unusual_responses_are_tolerated() {
         ("100 Continue", Box::new(continued)),
         ("Retry-After", Box::new(retry_after)),
     ];
+
     at_once(changes, |(name, change)| {
         let store = Store::start();
         let gateway = Gateway::changing(store.endpoint(), change);
+
         let finished = at(store.s3mq(BENCH), &gateway).run();
+
         finished
             .exits(0)
             .check(finished.received("100") == 100, name);

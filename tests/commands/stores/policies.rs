@@ -34,7 +34,8 @@ struct User {
 
 impl User {
     fn new(policy: &Value, team: &str) -> Self {
-        let (name, prefix) = (unique_name(), format!("teams/{team}/orders"));
+        let name = unique_name();
+        let prefix = format!("teams/{team}/orders");
         let [endpoint, bucket, key, secret] = minio();
         let directory = tempfile::tempdir().unwrap();
         let policy = policy
@@ -42,6 +43,7 @@ impl User {
             .replace("BUCKET", &bucket)
             .replace("PREFIX", &prefix);
         std::fs::write(directory.path().join("policy.json"), policy).unwrap();
+
         for arguments in [
             format!("user add test {name} {SECRET_KEY}"),
             format!("policy create test {name} policy.json"),
@@ -59,6 +61,7 @@ impl User {
                 .expect("mc must be on the PATH");
             assert!(output.status.success(), "{output:?}");
         }
+
         Self { name, prefix }
     }
 
@@ -108,9 +111,11 @@ fn each_role_works_with_its_policy() {
     let team = unique_name();
     let [reader, subscriber, writer, owner] = ["Reader", "Subscriber", "Writer", "Owner"]
         .map(|title| User::new(&documented(title), &team));
+
     writer.may("preload --versions 3");
     writer.may("checkpoint --at-version 2");
     writer.may(&format!("{PRODUCER} --group-commit"));
+
     for (user, command) in [
         (&reader, "consumer"),
         (
@@ -122,16 +127,21 @@ fn each_role_works_with_its_policy() {
             "consumer --subscription many --subscription-type shared --lease-seconds 60",
         ),
     ] {
-        assert_eq!(user.may(command).event("consumed")["received"], 33);
+        let consumed = user.may(command).event("consumed");
+        assert_eq!(consumed["received"], 33, "{command}");
     }
+
     writer.s3mq("send").stdin_of("last\n").run().exits(0);
     assert!(reader.may("receive --format json").stdout.contains("last"));
     reader.may("stats");
     reader.may("subscription list");
+
     subscriber.may("subscription seek --subscription one --to earliest");
     subscriber.may("subscription delete --subscription one");
+
     reader.lacks(PRODUCER, "s3:PutObject");
     reader.lacks("consumer --subscription other", "s3:PutObject");
+
     owner.may("maintain --retention 1d");
     assert!(owner.may("clean --yes").stdout.contains("deleted"));
 }
@@ -175,24 +185,22 @@ fn a_policy_may_demand_encryption() {
         "Effect": "Deny", "Action": ["s3:PutObject"], "Resource": ["arn:aws:s3:::BUCKET/*"],
         "Condition": {"Null": {"s3:x-amz-server-side-encryption": ["true"]}},
     }));
+
     for encryption in ["AES256", "aws:kms"] {
         let user = User::new(&policy, &unique_name());
         user.lacks(PRODUCER, "AWS_SERVER_SIDE_ENCRYPTION");
+
         let run = |command| {
             user.s3mq(command)
                 .env("AWS_SERVER_SIDE_ENCRYPTION", encryption)
                 .env("AWS_CHECKSUM_ALGORITHM", "SHA256")
                 .run()
         };
-        assert_eq!(
-            run(PRODUCER).exits(0).event("produced")["checkpoints"]["failed"],
-            0
-        );
-        assert_eq!(
-            run("consumer --subscription one --lease-seconds 60")
-                .exits(0)
-                .event("consumed")["received"],
-            30
-        );
+        let produced = run(PRODUCER).exits(0).event("produced");
+        assert_eq!(produced["checkpoints"]["failed"], 0, "{encryption}");
+
+        let consumer = run("consumer --subscription one --lease-seconds 60");
+        let consumed = consumer.exits(0).event("consumed");
+        assert_eq!(consumed["received"], 30, "{encryption}");
     }
 }

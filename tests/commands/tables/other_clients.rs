@@ -98,6 +98,7 @@ print(len(rows), len(streams["1"]) > 1.5 * len(streams["2"]) > 2 * len(streams["
 async fn python_and_a_consumer_read_the_records_of_a_file(store: &TestStore) {
     let files = tempfile::tempdir().unwrap();
     let file = files.path().join("records");
+
     // The last two would be taken for stamps if they were looked at.
     for (format, text) in [
         (
@@ -133,23 +134,19 @@ async fn python_and_a_consumer_read_the_records_of_a_file(store: &TestStore) {
         stdout(run(&mut command), 0);
         // Messages that say themselves when they were due may follow.
         stdout(run(&mut s3mq(store, &produce)), 0);
+
         let consume = ["consumer", "--lake-path", &path, "--producers", "2"];
         let event = last_event(&stdout(run(&mut s3mq(store, &consume)), 0));
-        assert_eq!(
-            (&event["received"], &event["unreadable"]),
-            (&1_000.into(), &0.into()),
-            "{event}"
-        );
-        assert_eq!(
-            (&event["latency"]["count"], &event["negative_latencies"]),
-            (&1_000.into(), &0.into()),
-            "{event}"
-        );
+        assert_eq!(event["received"], 1_000, "{event}");
+        assert_eq!(event["unreadable"], 0, "{event}");
+        assert_eq!(event["latency"]["count"], 1_000, "{event}");
+        assert_eq!(event["negative_latencies"], 0, "{event}");
         // If the stamps of 2024 counted, the latency would be years.
         assert!(
             event["latency"]["max_us"].as_u64() < Some(60_000_000),
             "{event}"
         );
+
         let script = r#"
 rows = DeltaTable(uri, storage_options=options).to_pyarrow_table().sort_by("seq").to_pylist()
 sent = [row for row in rows if row["due_us"] is not None]
@@ -206,13 +203,9 @@ async fn python_reads_a_preloaded_table_with_its_checkpoints(store: &TestStore) 
         "10",
     ];
     let event = last_event(&stdout(run(&mut s3mq(store, &preload)), 0));
-    assert_eq!(
-        (
-            event["last_version"].as_u64(),
-            event["checkpoints"].as_u64()
-        ),
-        (Some(30), Some(3))
-    );
+    assert_eq!(event["last_version"].as_u64(), Some(30));
+    assert_eq!(event["checkpoints"].as_u64(), Some(3));
+
     // The producer runs until it has made a checkpoint, since a producer that has finished doesn't
     // wait for checkpoints.
     let produce = [
@@ -239,10 +232,10 @@ async fn python_reads_a_preloaded_table_with_its_checkpoints(store: &TestStore) 
         .map(|line| last_event(&line.unwrap()));
     assert!(events.any(|event| event["event"] == "mark" && event["outcome"] == "made"));
     kill_process(Pid::from_child(&producer), Signal::TERM).unwrap();
-    let committed = events.find(|event| event["event"] == "produced").unwrap()["committed"]
-        .as_u64()
-        .unwrap();
+    let produced = events.find(|event| event["event"] == "produced").unwrap();
+    let committed = produced["committed"].as_u64().unwrap();
     producer.wait().unwrap();
+
     let script = r#"
 table = DeltaTable(uri, storage_options=options)
 print(table.version() > 31, len(table.to_pyarrow_table()), len(DeltaTable(uri, version=30, storage_options=options).to_pyarrow_table()))
@@ -274,24 +267,21 @@ for extra in (0, 0, 7):
             run_python(store, &path, &script);
             let expected: u64 = if with_diff { 143 } else { 150 };
             let count = expected.to_string();
-            let out = run(&mut s3mq(
-                store,
-                &[
-                    "consumer",
-                    "--lake-path",
-                    &path,
-                    "--expected-messages",
-                    &count,
-                ],
-            ));
-            let event = last_event(&stdout(out, 0));
+
+            let consume = [
+                "consumer",
+                "--lake-path",
+                &path,
+                "--expected-messages",
+                &count,
+            ];
+            let event = last_event(&stdout(run(&mut s3mq(store, &consume)), 0));
+
             assert_eq!(event["event"], "consumed");
             assert_eq!(event["received"], expected);
             assert_eq!(event["retractions"], if with_diff { 7 } else { 0 });
-            assert_eq!(
-                (event["unreadable"].as_u64(), event["lost_files"].as_u64()),
-                (Some(0), Some(0))
-            );
+            assert_eq!(event["unreadable"].as_u64(), Some(0));
+            assert_eq!(event["lost_files"].as_u64(), Some(0));
         }
     }
 }
@@ -350,6 +340,7 @@ async fn a_table_that_is_compacted_and_vacuumed_while_read_is_delivered_once_or_
     let Received::Batch(held) = next(&mut slow).await.unwrap() else {
         panic!("a batch")
     };
+
     let script = r#"
 table = DeltaTable(uri, storage_options=options)
 added = table.optimize.compact()["numFilesAdded"]
@@ -359,18 +350,21 @@ print(added, len(gone), len(DeltaTable(uri, storage_options=options).to_pyarrow_
     assert_eq!(run_python(store, &prefix(&lake), script).trim(), "1 6 60");
     let second = send_each(&lake, 2).await;
     drop(held);
-    let (mut lost, mut came, mut ends) = (Vec::new(), 0, Vec::new());
+
+    let mut lost = Vec::new();
+    let mut received = 0;
+    let mut ends = Vec::new();
     while ends.len() < 2 {
         match next(&mut slow).await.unwrap() {
             Received::Lost(file) => lost.push((file.origin.unwrap().first_seq, file.rows.unwrap())),
-            Received::Batch(batch) => came += batch.len(),
+            Received::Batch(batch) => received += batch.len(),
             Received::End(end) => ends.push(end.by),
         }
     }
-    assert_eq!(
-        (lost, came),
-        ((1..6).map(|batch| (batch * 10, 10)).collect(), 20)
-    );
+
+    let vacuumed: Vec<_> = (1..6).map(|batch| (batch * 10, 10)).collect();
+    assert_eq!(lost, vacuumed);
+    assert_eq!(received, 20);
     assert_eq!(ends, [first, second]);
 
     // Whoever comes later begins with a snapshot, and gets everything once.
@@ -383,22 +377,15 @@ print(added, len(gone), len(DeltaTable(uri, storage_options=options).to_pyarrow_
     ];
     for more in [&["--subscription", "late"][..], &[]] {
         let event = last_event(&stdout(run(s3mq(store, &arguments).args(more)), 0));
-        assert_eq!(
-            (event["received"].as_u64(), event["lost_files"].as_u64()),
-            (Some(80), Some(0)),
-            "{event}"
-        );
+        assert_eq!(event["received"].as_u64(), Some(80), "{event}");
+        assert_eq!(event["lost_files"].as_u64(), Some(0), "{event}");
     }
+
     // The log's own files are still lost to whoever asks for them.
-    let event = last_event(&stdout(
-        run(s3mq(store, &arguments).args(["--start", "0"])),
-        3,
-    ));
-    assert_eq!(
-        (event["received"].as_u64(), event["lost_files"].as_u64()),
-        (Some(20), Some(6)),
-        "{event}"
-    );
+    let from_the_log = run(s3mq(store, &arguments).args(["--start", "0"]));
+    let event = last_event(&stdout(from_the_log, 3));
+    assert_eq!(event["received"].as_u64(), Some(20), "{event}");
+    assert_eq!(event["lost_files"].as_u64(), Some(6), "{event}");
 }
 
 /// Compacts and vacuums again and again while the roles stream, at this endpoint. What is compacted
@@ -522,6 +509,7 @@ write_deltalake(uri, wider, mode="append", schema_mode="merge", storage_options=
 print(len(DeltaTable(uri, storage_options=options).to_pyarrow_table()))
 "#;
     assert_eq!(run_python(store, &path, script).trim(), "30");
+
     let arguments = [
         "consumer",
         "--lake-path",
@@ -530,11 +518,9 @@ print(len(DeltaTable(uri, storage_options=options).to_pyarrow_table()))
         "30",
     ];
     let event = last_event(&stdout(run(&mut s3mq(store, &arguments)), 0));
-    assert_eq!(
-        (event["received"].as_u64(), event["unreadable"].as_u64()),
-        (Some(30), Some(0)),
-        "{event}"
-    );
+
+    assert_eq!(event["received"].as_u64(), Some(30), "{event}");
+    assert_eq!(event["unreadable"].as_u64(), Some(0), "{event}");
 }
 
 async fn a_table_that_python_overwrites_stops_the_consumer_unless_told_otherwise(
@@ -580,21 +566,17 @@ async fn a_producer_does_not_write_to_a_table_that_is_not_its_own(store: &TestSt
 
 async fn a_subscription_outlives_a_vacuum_by_python(store: &TestStore) {
     let path = fresh_path("subscribed-and-vacuumed");
-    stdout(
-        run(&mut s3mq(
-            store,
-            &[
-                "producer",
-                "--lake-path",
-                &path,
-                "--rate",
-                "max",
-                "--messages",
-                "50",
-            ],
-        )),
-        0,
-    );
+    let produce = [
+        "producer",
+        "--lake-path",
+        &path,
+        "--rate",
+        "max",
+        "--messages",
+        "50",
+    ];
+    stdout(run(&mut s3mq(store, &produce)), 0);
+
     let consume = [
         "consumer",
         "--lake-path",
@@ -602,10 +584,9 @@ async fn a_subscription_outlives_a_vacuum_by_python(store: &TestStore) {
         "--subscription",
         "billing",
     ];
-    assert_eq!(
-        last_event(&stdout(run(&mut s3mq(store, &consume)), 0))["received"],
-        50
-    );
+    let event = last_event(&stdout(run(&mut s3mq(store, &consume)), 0));
+    assert_eq!(event["received"], 50);
+
     let script = r#"
 table = DeltaTable(uri, storage_options=options)
 table.optimize.compact()
@@ -615,16 +596,12 @@ write_deltalake(uri, pa.table({"data": pa.array([b"1724403100.5"]), "producer": 
                 mode="append", storage_options=options)
 "#;
     run_python(store, &path, script);
+
     // The subscription's acknowledgements hold, although the data files are gone.
-    let event = last_event(&stdout(
-        run(s3mq(store, &consume).args(["--expected-messages", "1"])),
-        0,
-    ));
-    assert_eq!(
-        (&event["received"], &event["lost_files"]),
-        (&1.into(), &0.into()),
-        "{event}"
-    );
+    let resumed = run(s3mq(store, &consume).args(["--expected-messages", "1"]));
+    let event = last_event(&stdout(resumed, 0));
+    assert_eq!(event["received"], 1, "{event}");
+    assert_eq!(event["lost_files"], 0, "{event}");
 }
 
 async fn producers_and_retention_go_on_with_a_change_data_feed(store: &TestStore) {

@@ -208,7 +208,8 @@ async fn a_marker_does_not_outlive_a_table_of_somebody_else(store: &TestStore) {
 /// What a console or another client makes for a folder is an empty object with a slash at its end.
 async fn folders_of_a_console_are_no_hindrance(store: &TestStore) {
     let prefix = fresh_path("folders");
-    let (client, bucket) = (store.store.admin().client(), &store.store.config().bucket);
+    let client = store.store.admin().client();
+    let bucket = &store.store.config().bucket;
     for folder in ["", "200/"] {
         client
             .put_object()
@@ -218,14 +219,10 @@ async fn folders_of_a_console_are_no_hindrance(store: &TestStore) {
             .await
             .unwrap();
     }
+
     run(bench(store, &prefix, "200"), 0);
-    run(
-        s3mq_on(
-            store,
-            &format!("producer --rate max --messages 5 --quiet --lake-path {prefix}"),
-        ),
-        0,
-    );
+    let producer = format!("producer --rate max --messages 5 --quiet --lake-path {prefix}");
+    run(s3mq_on(store, &producer), 0);
 }
 
 /// Other clients' VACUUM deletes the files of a table that is within another one's directory.
@@ -321,11 +318,10 @@ async fn a_check_leaves_what_others_have(store: &TestStore) {
 #[ignore = "needs MinIO"]
 async fn what_stays_behind_in_a_versioned_bucket_is_said() {
     use aws_sdk_s3::types::{BucketVersioningStatus, VersioningConfiguration};
+
     let store = TestStore::of_minio().await;
-    let (client, bucket) = (
-        store.store.admin().client(),
-        format!("versioned-{}", Uuid::new_v4()),
-    );
+    let client = store.store.admin().client();
+    let bucket = format!("versioned-{}", Uuid::new_v4());
     client.create_bucket().bucket(&bucket).send().await.unwrap();
     let said = |store: &TestStore| {
         run(
@@ -334,6 +330,7 @@ async fn what_stays_behind_in_a_versioned_bucket_is_said() {
         )
     };
     assert!(!said(&store).contains("is versioned"));
+
     let versioning = VersioningConfiguration::builder()
         .status(BucketVersioningStatus::Enabled)
         .build();
@@ -349,6 +346,7 @@ async fn what_stays_behind_in_a_versioned_bucket_is_said() {
             .lines()
             .filter(|line| line.contains("is versioned"))
     );
+
     // The bucket really has the old versions.
     let versions = client
         .list_object_versions()
@@ -356,7 +354,8 @@ async fn what_stays_behind_in_a_versioned_bucket_is_said() {
         .send()
         .await
         .unwrap();
-    assert!(!versions.delete_markers().is_empty() && !versions.versions().is_empty());
+    assert!(!versions.delete_markers().is_empty());
+    assert!(!versions.versions().is_empty());
 
     let in_bucket = |arguments: &str| {
         run(
@@ -478,26 +477,24 @@ async fn nothing_foreign_is_emptied_whatever_lies_together(store: &TestStore) {
     for sample in samples(24, 1) {
         let prefix = fresh_path("random");
         let foreign = lay_out(store, &prefix, &sample).await;
-        match (
-            refuse_foreign(&lake(store, &prefix), &[]).await,
-            foreign.first(),
-        ) {
+
+        let outcome = refuse_foreign(&lake(store, &prefix), &[]).await;
+        match (outcome, foreign.first()) {
             (Ok(()), None) => {}
             (Err(QueueError::Foreign { foreign: found, .. }), Some(first)) => {
-                assert_eq!(
-                    (&found.first, found.count),
-                    (first, foreign.len() as u64),
-                    "{sample:?}"
-                );
+                assert_eq!(&found.first, first, "{sample:?}");
+                assert_eq!(found.count, foreign.len() as u64, "{sample:?}");
             }
             (refused, _) => panic!("{refused:?} {sample:?}"),
         }
+
         for directory in ["500", "1000", "500/sub"] {
             match empty_directory(&lake(store, &format!("{prefix}/{directory}"))).await {
                 Ok(_) | Err(QueueError::Foreign { .. }) => {}
                 Err(error) => panic!("{error} {sample:?}"),
             }
         }
+
         let left: Vec<_> = objects(store, &prefix).await.into_keys().collect();
         assert_eq!(left, foreign, "{sample:?}");
     }

@@ -57,17 +57,16 @@ async fn a_column_that_was_added_later_is_null_in_older_files(store: &TestStore)
         put(store, &entry(&lake, 2), wider.lines().nth(1).unwrap()).await;
         put_file(store, &lake, "new.parquet", plain(&messages(3))).await;
         put(store, &entry(&lake, 3), &add("new.parquet", 3)).await;
+
         let mut reader = Consumer::open(&lake, options()).await.unwrap();
         assert_eq!(batch(&mut reader).await, (Vec::new(), 50));
         assert_eq!(batch(&mut reader).await, (messages(3), 0));
+
         let summary = consumer(store, &lake, "--expected-messages 3")
             .exits(0)
             .event("consumed");
-        assert_eq!(
-            (&summary["received"], &summary["lost_files"]),
-            (&3.into(), &0.into()),
-            "{summary}"
-        );
+        assert_eq!(summary["received"], 3, "{summary}");
+        assert_eq!(summary["lost_files"], 0, "{summary}");
     }
 }
 
@@ -146,23 +145,17 @@ async fn lost_files_count_towards_the_expected_messages(store: &TestStore) {
         &[add("gone.parquet", 7), add("there.parquet", 3)].join("\n"),
     )
     .await;
+
     // Nobody ends this stream, and nothing more comes. Without counting what is lost it would wait
     // a minute.
     let summary = consumer(store, &lake, EXPECTS_TEN)
         .exits(3)
         .event("consumed");
-    assert_eq!(
-        (
-            summary["received"].as_u64(),
-            summary["lost_untracked"].as_u64()
-        ),
-        (Some(3), Some(7)),
-        "{summary}"
-    );
-    assert_eq!(
-        (summary["ended"].as_str(), summary["lost_files"].as_u64()),
-        (Some("expected"), Some(1))
-    );
+
+    assert_eq!(summary["received"].as_u64(), Some(3), "{summary}");
+    assert_eq!(summary["lost_untracked"].as_u64(), Some(7), "{summary}");
+    assert_eq!(summary["ended"].as_str(), Some("expected"));
+    assert_eq!(summary["lost_files"].as_u64(), Some(1));
 }
 
 async fn absurd_counts_and_paths_are_not_repeated(store: &TestStore) {
@@ -176,15 +169,14 @@ async fn absurd_counts_and_paths_are_not_repeated(store: &TestStore) {
         add("there.parquet", 3),
     ];
     put(store, &entry(&lake, 1), &adds.join("\n")).await;
+
     let mut consumer = Consumer::open(&lake, options()).await.unwrap();
     for rows in [None, None, Some(7)] {
         let lost = lost(&mut consumer).await;
         assert_eq!(lost.rows, rows, "{lost}");
         let said = lost.to_string();
-        assert!(
-            said.len() < 800 && !said.contains(char::is_control),
-            "{said}"
-        );
+        assert!(said.len() < 800, "{said}");
+        assert!(!said.contains(char::is_control), "{said}");
         assert!(
             said.ends_with(": 7 messages") || said.ends_with(": an unknown number of messages"),
             "{said}"
@@ -195,10 +187,10 @@ async fn absurd_counts_and_paths_are_not_repeated(store: &TestStore) {
     // A key that no client can ask for isn't lost, and can't be read.
     put(store, &entry(&lake, 2), &add(&long, 3)).await;
     let said = next(&mut consumer).await.unwrap_err().to_string();
-    assert!(
-        said.len() < 800 && !said.contains(char::is_control) && said.contains("version 2"),
-        "{said}"
-    );
+    assert!(said.len() < 800, "{said}");
+    assert!(!said.contains(char::is_control), "{said}");
+    assert!(said.contains("version 2"), "{said}");
+
     // What can be counted is, and nothing overflows; the command ends before it comes to that key.
     let lossy = self::consumer(store, &lake, EXPECTS_TEN);
     lossy.check(
@@ -226,6 +218,7 @@ async fn what_is_decoded_and_not_delivered_yet_is_bounded() {
     let adds: Vec<_> = (0..24).map(|_| add("large.parquet", ROWS as u64)).collect();
     // The statistics say nothing, or nothing of use.
     put(store, &entry(&lake, 1), &adds.join("\n")).await;
+
     let arguments = format!(
         "--expected-messages {} --max-inflight-bytes 67108864",
         24 * ROWS
@@ -233,6 +226,7 @@ async fn what_is_decoded_and_not_delivered_yet_is_bounded() {
     let summary = consumer(store, &lake, &arguments)
         .exits(0)
         .event("consumed");
+
     assert_eq!(summary["received"], 24 * ROWS, "{summary}");
     // Two files of 64 MiB, and what decoding one takes besides; 24 would be 1.5 GiB.
     let peak = summary["resources"]["peak_rss_bytes"].as_u64().unwrap();
@@ -252,6 +246,7 @@ async fn what_one_large_file_takes_is_bounded() {
         let n: ArrayRef = Arc::new(Int64Array::from_iter_values(0..rows as i64));
         RecordBatch::try_from_iter_with_nullable([("n", n, true), ("data", data, true)]).unwrap()
     };
+
     let properties = WriterProperties::builder()
         .set_compression(Compression::ZSTD(ZstdLevel::default()))
         .set_max_row_group_row_count(Some(128))
@@ -262,10 +257,12 @@ async fn what_one_large_file_takes_is_bounded() {
     }
     put_file(store, &lake, "large.parquet", writer.into_inner().unwrap()).await;
     put(store, &entry(&lake, 1), &add("large.parquet", ROWS as u64)).await;
+
     let arguments = format!("--expected-messages {ROWS} --max-inflight-bytes 33554432");
     let summary = consumer(store, &lake, &arguments)
         .exits(0)
         .event("consumed");
+
     assert_eq!(summary["received"], ROWS, "{summary}");
     let peak = summary["resources"]["peak_rss_bytes"].as_u64().unwrap();
     assert!(peak < 400 << 20, "{} MiB", peak >> 20);

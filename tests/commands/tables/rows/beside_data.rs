@@ -24,7 +24,9 @@ async fn a_subscription_keeps_its_choice_of_rows_or_bytes() {
     let store = &TestStore::embedded().await;
     let lake = &table(store).await;
     let queue = queue(store, lake).await;
+
     assert_eq!(receive(store, lake, &["--rows"]), ROWS);
+
     for kind in ["exclusive", "shared"] {
         let first = [
             "--subscription",
@@ -35,46 +37,33 @@ async fn a_subscription_keeps_its_choice_of_rows_or_bytes() {
             "--count",
             "1",
         ];
-        assert_eq!(receive(store, lake, &first), ROWS[..1]);
-        assert_eq!(queue.statistics(kind).await.unwrap().backlog, 2);
-        assert_eq!(receive(store, lake, &first[..2]), ROWS[1..]);
+        let by_name_only = ["--subscription", kind];
+        assert_eq!(receive(store, lake, &first), ROWS[..1], "{kind}");
+        assert_eq!(queue.statistics(kind).await.unwrap().backlog, 2, "{kind}");
+        assert_eq!(receive(store, lake, &by_name_only), ROWS[1..], "{kind}");
+
         queue.seek(kind, StartAt::Earliest).await.unwrap();
-        assert_eq!(receive(store, lake, &first[..2]), ROWS);
+        assert_eq!(receive(store, lake, &by_name_only), ROWS, "{kind}");
 
         // Earlier releases can't parse a state that has neither of these.
         let key = format!("{}/_s3mq/subscriptions/{kind}/cursor.json", prefix(lake));
-        let cursor = store
-            .store
-            .objects()
-            .get(&key.into())
-            .await
-            .unwrap()
-            .bytes()
-            .await
-            .unwrap();
+        let object = store.store.objects().get(&key.into()).await.unwrap();
+        let cursor = object.bytes().await.unwrap();
         let state = &serde_json::from_slice::<Value>(&cursor).unwrap()["state"];
-        assert_eq!((state.get("slots"), state.get("slotsOfRows")), (None, None));
+        assert_eq!(state.get("slots"), None);
+        assert_eq!(state.get("slotsOfRows"), None);
     }
+
     let as_bytes = Subscription::open(lake, "exclusive".parse().unwrap(), Default::default()).await;
-    assert!(
-        as_bytes
-            .unwrap_err()
-            .to_string()
-            .contains("created to deliver rows")
-    );
+    let error = as_bytes.unwrap_err().to_string();
+    assert!(error.contains("created to deliver rows"), "{error}");
 
     assert_eq!(
         receive(store, lake, &["--subscription", "bytes", "--count", "1"]),
         ["x"]
     );
-    snapshot!([s3mq(
-        store,
-        lake,
-        &["receive", "--subscription", "bytes", "--rows"],
-        ""
-    )
-    .exits(2)
-    .errors()]);
+    let as_rows = ["receive", "--subscription", "bytes", "--rows"];
+    snapshot!([s3mq(store, lake, &as_rows, "").exits(2).errors()]);
     assert_eq!(receive(store, lake, &["--subscription", "bytes"]), ["y"]);
 }
 

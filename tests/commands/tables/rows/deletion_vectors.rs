@@ -29,16 +29,10 @@ async fn retention_brings_back_no_deleted_message_of_a_queue() {
     let store = &TestStore::embedded().await;
     let lake = &lake(store, "vector");
     send_each(lake, 2).await;
-    let first = store
-        .store
-        .objects()
-        .get(&entry(lake, 1))
-        .await
-        .unwrap()
-        .bytes()
-        .await
-        .unwrap();
-    let add = serde_json::from_slice(first.rsplit(|byte| *byte == b'\n').next().unwrap()).unwrap();
+    let object = store.store.objects().get(&entry(lake, 1)).await.unwrap();
+    let first_entry = object.bytes().await.unwrap();
+    let last_action = first_entry.rsplit(|byte| *byte == b'\n').next().unwrap();
+    let add = serde_json::from_slice(last_action).unwrap();
     let [remove, add] = deletion(add, vector("i", INLINE));
     put(store, &entry(lake, 4), &format!("{remove}\n{add}")).await;
 
@@ -65,15 +59,8 @@ async fn retention_brings_back_no_deleted_message_of_a_queue() {
         receive(store, lake, &["--subscription", "s", "--count", "1"]),
         all[..1]
     );
-    assert_eq!(
-        queue(store, lake)
-            .await
-            .statistics("s")
-            .await
-            .unwrap()
-            .backlog,
-        15
-    );
+    let statistics = queue(store, lake).await.statistics("s").await.unwrap();
+    assert_eq!(statistics.backlog, 15);
     assert_eq!(receive(store, lake, &["--subscription", "s"]), all[1..]);
     assert_eq!(
         receive(store, lake, &["--start", "4", "--ignore-removes"]),

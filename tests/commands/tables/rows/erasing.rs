@@ -19,54 +19,51 @@ on_every_store!(
 async fn receive_stops_at_a_deletion_or_skips_it_or_starts_after_it() {
     let store = &TestStore::embedded().await;
     let lake = &rewritten(store).await.lake;
+
     let mut said = Vec::new();
-    for (more, other) in [
+    for (subscription, other_subscription) in [
         (&[][..], &[][..]),
         (&["--subscription", "one"], &["--subscription", "other"]),
     ] {
-        said.push(
-            s3mq(
-                store,
-                lake,
-                &[&["receive", "--start", "2"], more].concat(),
-                "",
-            )
-            .exits(1)
-            .errors(),
-        );
+        let stopping = [&["receive", "--start", "2"], subscription].concat();
+        said.push(s3mq(store, lake, &stopping, "").exits(1).errors());
 
-        let skipping = [&["receive", "--start", "2", "--skip-change-commits"], more].concat();
+        let skipping = [
+            &["receive", "--start", "2", "--skip-change-commits"],
+            subscription,
+        ]
+        .concat();
         let skipped = s3mq(store, lake, &skipping, "");
         assert_eq!(skipped.exits(0).stdout, order(3) + "\n");
         said.push(skipped.errors());
 
+        let from_snapshot = [&["--start", "snapshot"], other_subscription].concat();
         assert_eq!(
-            receive(store, lake, &[&["--start", "snapshot"], other].concat()),
-            [0, 2, 3].map(order)
+            receive(store, lake, &from_snapshot),
+            [0, 2, 3].map(order),
+            "{from_snapshot:?}"
         );
     }
-    s3mq(
-        store,
-        lake,
-        &[
-            "subscription",
-            "seek",
-            "--subscription",
-            "one",
-            "--to",
-            "snapshot",
-        ],
-        "",
-    )
-    .exits(0);
+
+    let seek = [
+        "subscription",
+        "seek",
+        "--subscription",
+        "one",
+        "--to",
+        "snapshot",
+    ];
+    s3mq(store, lake, &seek, "").exits(0);
     assert_eq!(
         receive(store, lake, &["--subscription", "one"]),
         [0, 2, 3].map(order)
     );
+
     assert_eq!(
         receive(store, lake, &["--ignore-removes", "--skip-change-commits"]),
         [0, 1, 2, 3].map(order)
     );
+
     snapshot!(said);
 }
 
@@ -130,6 +127,7 @@ async fn the_procedure_of_the_manual_leaves_no_copy(store: &TestStore) {
     let [prepare, delete, by_key, by_content, vacuum] = blocks[..] else {
         panic!("{blocks:?}")
     };
+
     let python = |script: &[&str]| run_python(store, &prefix(lake), &script.concat());
     let round = |retention| RetentionOptions {
         retention,
@@ -165,6 +163,7 @@ async fn the_procedure_of_the_manual_leaves_no_copy(store: &TestStore) {
         .open()
         .await
         .unwrap();
+
     for number in 0..3 {
         producer.send(order(number)).await.unwrap();
         producer
@@ -177,6 +176,7 @@ async fn the_procedure_of_the_manual_leaves_no_copy(store: &TestStore) {
         }
     }
     billing.flush().await.unwrap();
+
     let letters = Lake::new(
         &store.store,
         format!("{}-dead-letter", prefix(lake)).parse().unwrap(),
@@ -184,6 +184,7 @@ async fn the_procedure_of_the_manual_leaves_no_copy(store: &TestStore) {
     .unwrap();
     let without_key = json!({ "customer": PERSON }).to_string();
     s3mq(store, &letters, &["send"], &without_key).exits(0);
+
     python(&[prepare]);
     assert_eq!(compact().await, 2);
 
@@ -194,10 +195,8 @@ async fn the_procedure_of_the_manual_leaves_no_copy(store: &TestStore) {
         order(3)
     );
     let count = "print(letters.to_pyarrow_table().num_rows)\n";
-    let (delete, vacuum) = (
-        delete.replace("orders.delete", &send),
-        vacuum.replace("hours=1", "hours=0"),
-    );
+    let delete = delete.replace("orders.delete", &send);
+    let vacuum = vacuum.replace("hours=1", "hours=0");
     let printed = python(&[
         OVERTAKEN, &delete, by_key, count, by_content, count, COPIES, &vacuum, COPIES,
     ]);
@@ -207,6 +206,7 @@ async fn the_procedure_of_the_manual_leaves_no_copy(store: &TestStore) {
     producer.close().await.unwrap();
     assert_eq!(take(&mut billing, 2).await, [3, 4].map(order));
     billing.close().await.unwrap();
+
     assert_eq!(compact().await, 2);
     let mut rows = receive(store, lake, &["--start", "snapshot"]);
     rows.sort();

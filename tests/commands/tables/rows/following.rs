@@ -114,7 +114,8 @@ async fn earlier_rows_follow_the_rename_of_a_partition_column() {
         action["metaData"]["partitionColumns"] = json!([columns[0].0]);
         action
     };
-    let (item, secret) = (("item", "item", "string"), ("secret", "secret", "string"));
+    let item = ("item", "item", "string");
+    let secret = ("secret", "secret", "string");
     let mut table = Foreign::new(store, by_first(&[("who", "who", "string"), item, secret])).await;
     let column = |name| (name, Arc::new(StringArray::from(vec!["tea"])) as ArrayRef);
     let rows = RecordBatch::try_from_iter(["item", "secret"].map(column)).unwrap();
@@ -124,9 +125,11 @@ async fn earlier_rows_follow_the_rename_of_a_partition_column() {
             json!({ "who": "ann" }),
         )
         .await;
+
     table
         .commit(&[by_first(&[("customer", "who", "string"), item])])
         .await;
+
     assert_eq!(
         receive(store, &table.lake, &[]),
         [r#"{"customer":"ann","item":"tea"}"#]

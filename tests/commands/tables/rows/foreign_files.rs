@@ -26,6 +26,7 @@ async fn a_wrong_number_of_rows_is_named() {
         .unwrap();
     let mut without_total = intact.clone();
     without_total[total + 1] = 0;
+
     let mut said = Vec::new();
     for file in [intact, without_total] {
         let mut table = Foreign::new(store, plain(&orders())).await;
@@ -36,10 +37,12 @@ async fn a_wrong_number_of_rows_is_named() {
         )
         .await;
         table.commit(&[add("a.parquet", 0).parse().unwrap()]).await;
+
         for arguments in [&["receive"][..], &["receive", "--subscription", "s"]] {
             said.push(s3mq(store, &table.lake, arguments, "").exits(3).errors());
         }
     }
+
     snapshot!(said);
 }
 
@@ -60,6 +63,7 @@ async fn the_legacy_calendar_of_spark_is_converted_or_named() {
             ("timeZone", zone),
         ]
     };
+
     let mut said = Vec::new();
     for (footer, expected) in [
         (vec![("version", "3.5.0")], Some(stored)),
@@ -75,12 +79,14 @@ async fn the_legacy_calendar_of_spark_is_converted_or_named() {
             .build();
         let mut table = Foreign::new(store, plain(&schema)).await;
         table.add_file(file(&rows, properties), json!({})).await;
+
         let received = s3mq(store, &table.lake, &["receive"], "");
         match expected {
             Some(row) => assert_eq!(received.exits(0).stdout.trim_end(), row, "{footer:?}"),
             None => said.push(received.exits(1).errors()),
         }
     }
+
     snapshot!(said);
 }
 
@@ -89,12 +95,9 @@ async fn rows_of_an_earlier_schema_count_in_the_backlog() {
     let store = &TestStore::embedded().await;
     let mut table = Foreign::new(store, plain(&orders())).await;
     table.add(&orders(), (0..5).map(order)).await;
-    table
-        .commit(&[plain(&fields(&[
-            ("customer", json!("string")),
-            ("cents", json!("boolean")),
-        ]))])
-        .await;
+    let later_schema = fields(&[("customer", json!("string")), ("cents", json!("boolean"))]);
+    table.commit(&[plain(&later_schema)]).await;
+
     for kind in ["exclusive", "key_shared"] {
         let first = [
             "--subscription",
@@ -106,16 +109,9 @@ async fn rows_of_an_earlier_schema_count_in_the_backlog() {
             "--count",
             "1",
         ];
-        assert_eq!(receive(store, &table.lake, &first), [order(0)]);
-        assert_eq!(
-            queue(store, &table.lake)
-                .await
-                .statistics(kind)
-                .await
-                .unwrap()
-                .backlog,
-            4,
-            "{kind}"
-        );
+        assert_eq!(receive(store, &table.lake, &first), [order(0)], "{kind}");
+
+        let statistics = queue(store, &table.lake).await.statistics(kind).await;
+        assert_eq!(statistics.unwrap().backlog, 4, "{kind}");
     }
 }

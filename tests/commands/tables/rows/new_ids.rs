@@ -10,6 +10,7 @@ async fn a_subscription_continues_or_stops_but_skips_nothing() {
     let store = &TestStore::embedded().await;
     let arguments = ["--subscription", "s", "--start", "latest"];
     let mut said = Vec::new();
+
     // The log is cleaned up to a version: not at all, before the subscription's id came, before it
     // went, and after it went.
     for (cleaned, properties, continues) in [
@@ -28,28 +29,20 @@ async fn a_subscription_continues_or_stops_but_skips_nothing() {
         table.add(&orders(), [order(0)]).await;
         table.commit(&[with_id("saved")]).await;
         assert!(receive(store, &table.lake, &arguments).is_empty());
+
         table.commit(&[with_id("last")]).await;
         table.add(&orders(), [order(1)]).await;
         let options = CheckpointOptions {
             append_to_existing: true,
             ..Default::default()
         };
-        make_checkpoint(&table.lake, cleaned, options)
-            .await
-            .1
-            .unwrap();
+        let (_, made) = make_checkpoint(&table.lake, cleaned, options).await;
+        made.unwrap();
         clean(store, &table.lake, 0..cleaned).await;
+
         if !continues {
-            said.push(
-                s3mq(
-                    store,
-                    &table.lake,
-                    &[&["receive"], &arguments[..]].concat(),
-                    "",
-                )
-                .exits(1)
-                .errors(),
-            );
+            let command = [&["receive"], &arguments[..]].concat();
+            said.push(s3mq(store, &table.lake, &command, "").exits(1).errors());
             queue(store, &table.lake)
                 .await
                 .seek("s", s3mq_queue::StartAt::Version(3))
@@ -59,9 +52,10 @@ async fn a_subscription_continues_or_stops_but_skips_nothing() {
         assert_eq!(
             receive(store, &table.lake, &arguments),
             [order(1)],
-            "cleaned up to {cleaned}"
+            "cleaned up to {cleaned}, with {properties}"
         );
     }
+
     snapshot!(said);
 }
 
@@ -76,6 +70,7 @@ async fn a_later_time_of_creation_is_no_proof_of_a_new_table() {
     };
     let mut table = Foreign::new(store, with_id("saved")).await;
     let queue = queue(store, &table.lake).await;
+
     // A running consumer passes the second id, and keeps saving the first.
     let mut running = queue
         .subscription("s")
@@ -87,16 +82,16 @@ async fn a_later_time_of_creation_is_no_proof_of_a_new_table() {
     table.add(&orders(), [order(0)]).await;
     next(&mut running).await.ack();
     running.close().await.unwrap();
+
     let options = CheckpointOptions {
         append_to_existing: true,
         ..Default::default()
     };
-    make_checkpoint(&table.lake, 1, options).await.1.unwrap();
+    let (_, made) = make_checkpoint(&table.lake, 1, options).await;
+    made.unwrap();
     clean(store, &table.lake, 0..1).await;
     table.commit(&[with_id("third")]).await;
-    snapshot!([
-        s3mq(store, &table.lake, &["receive", "--subscription", "s"], "")
-            .exits(1)
-            .errors()
-    ]);
+
+    let stopped = s3mq(store, &table.lake, &["receive", "--subscription", "s"], "");
+    snapshot!([stopped.exits(1).errors()]);
 }

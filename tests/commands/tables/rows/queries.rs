@@ -127,22 +127,22 @@ files = [
 #[ignore = "needs Python"]
 async fn random_rows_come_back_through_json_and_no_bound_hides_one() {
     let store = &TestStore::embedded().await;
-    let (theirs, ours) = (lake(store, "theirs"), lake(store, "ours"));
+    let theirs = lake(store, "theirs");
+    let ours = lake(store, "ours");
     let write = r#"
 for file in files:
     write_deltalake(uri, file, mode="append", configuration={"delta.dataSkippingNumIndexedCols": "1"}, storage_options=options)
 print(len(files))
 "#;
     let files = run_python(store, &prefix(&theirs), &[RANDOM_ROWS, write].concat());
+
     let theirs = queue(store, &theirs).await;
     let builder = queue(store, &ours)
         .await
         .producer()
         .schema(theirs.schema().await.unwrap().unwrap());
-    let (producer, mut consumer) = (
-        builder.open().await.unwrap(),
-        theirs.consumer().open().await.unwrap(),
-    );
+    let producer = builder.open().await.unwrap();
+    let mut consumer = theirs.consumer().open().await.unwrap();
     for _ in 0..files.trim().parse::<usize>().unwrap() {
         let batch = next_batch(&mut consumer).await;
         producer
@@ -152,6 +152,7 @@ print(len(files))
         producer.flush().await.unwrap();
     }
     producer.close().await.unwrap();
+
     let checks = r#"
 import operator
 from pyarrow.dataset import field

@@ -177,7 +177,8 @@ print(len(table.file_uris()), rows["cents"].to_pylist(), rows["note"].drop_null(
 async fn the_deepest_rows_come_back_and_are_compacted() {
     let store = &TestStore::embedded().await;
     let nested = |depth| {
-        let (mut kinds, mut values) = ([(); 3].map(|()| json!("long")), [(); 3].map(|()| json!(1)));
+        let mut kinds = [(); 3].map(|()| json!("long"));
+        let mut values = [(); 3].map(|()| json!(1));
         for _ in 0..depth {
             let [of_struct, of_list, of_map] = kinds;
             kinds = [
@@ -191,26 +192,23 @@ async fn the_deepest_rows_come_back_and_are_compacted() {
                 json!({ "k": values[2] }),
             ];
         }
-        let ([a, b, c], [of_a, of_b, of_c]) = (kinds, values);
+        let [a, b, c] = kinds;
+        let [of_a, of_b, of_c] = values;
         (
             fields(&[("a", a), ("b", b), ("c", c)]),
             json!({ "a": of_a, "b": of_b, "c": of_c }).to_string(),
         )
     };
     let lake = lake(store, "deep");
+
     let (columns, row) = nested(MAX_DEPTH + 1);
-    snapshot!([send_with(store, &lake, &columns, &[], &row)
-        .exits(2)
-        .errors()]);
+    let too_deep = send_with(store, &lake, &columns, &[], &row);
+    snapshot!([too_deep.exits(2).errors()]);
+
     let (columns, row) = nested(MAX_DEPTH);
     send_with(store, &lake, &columns, &[], &row).exits(0);
-    assert_eq!(
-        maintain(&lake, &compaction(1))
-            .await
-            .unwrap()
-            .compacted_files,
-        1
-    );
+    let round = maintain(&lake, &compaction(1)).await.unwrap();
+    assert_eq!(round.compacted_files, 1);
     assert_eq!(receive(store, &lake, &[]), [row]);
 }
 
@@ -219,11 +217,9 @@ async fn send_commits_the_lines_before_a_bad_one() {
     let store = &TestStore::embedded().await;
     let lake = lake(store, "send");
     let mut said = Vec::new();
-    said.push(
-        send_with(store, &lake, &orders(), &[], "\n{\"client\":1}\n")
-            .exits(2)
-            .errors(),
-    );
+
+    let bad_first_row = send_with(store, &lake, &orders(), &[], "\n{\"client\":1}\n");
+    said.push(bad_first_row.exits(2).errors());
     assert!(
         store.store.objects().head(&entry(&lake, 0)).await.is_err(),
         "it has left a table"
@@ -235,17 +231,16 @@ async fn send_commits_the_lines_before_a_bad_one() {
         order(1),
         order(9)
     );
-    said.push(
-        send_with(store, &lake, &orders(), &["--key", "customer"], &input)
-            .exits(2)
-            .errors(),
-    );
+    let bad_third_row = send_with(store, &lake, &orders(), &["--key", "customer"], &input);
+    said.push(bad_third_row.exits(2).errors());
+
     // The table has the schema and the key from now on.
     s3mq(store, &lake, &["send"], &order(2)).exits(0);
     assert_eq!(
         receive(store, &lake, &["-K", " "]),
         [0, 1, 2].map(|number| format!("c{number} {}", order(number)))
     );
+
     snapshot!(said);
 }
 
@@ -253,31 +248,19 @@ async fn send_commits_the_lines_before_a_bad_one() {
 async fn a_changed_byte_of_a_row_is_a_loss_and_never_another_value() {
     let store = &TestStore::embedded().await;
     let lake = unhedged(&lake(store, "damaged"));
-    send_with(
-        store,
-        &lake,
-        &orders(),
-        &["--no-hedging"],
-        r#"{"customer":"annabel"}"#,
-    )
-    .exits(0);
+    let row = r#"{"customer":"annabel"}"#;
+    send_with(store, &lake, &orders(), &["--no-hedging"], row).exits(0);
+
     let key = data_files(store, &lake).await.remove(0);
-    let mut file = store
-        .store
-        .objects()
-        .get(&key)
-        .await
-        .unwrap()
-        .bytes()
-        .await
-        .unwrap()
-        .to_vec();
+    let object = store.store.objects().get(&key).await.unwrap();
+    let mut file = object.bytes().await.unwrap().to_vec();
     let place = file
         .windows(7)
         .position(|bytes| bytes == b"annabel")
         .unwrap();
     file[place] = b'A';
     put_bytes(store, &key, file).await;
+
     let error = queue(store, &lake)
         .await
         .consumer()
@@ -287,19 +270,18 @@ async fn a_changed_byte_of_a_row_is_a_loss_and_never_another_value() {
         .receive()
         .await
         .unwrap_err();
-    assert!(
-        error.kind() == ErrorKind::Lost && error.to_string().contains("checksum"),
-        "{error}"
-    );
+
+    assert_eq!(error.kind(), ErrorKind::Lost, "{error}");
+    assert!(error.to_string().contains("checksum"), "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_object_named_data_is_an_ordinary_column() {
     let store = &TestStore::embedded().await;
-    let (lake, event) = (
-        lake(store, "envelope"),
-        format!(r#"{{"data":{}}}"#, order(1)),
-    );
+    let lake = lake(store, "envelope");
+    let event = format!(r#"{{"data":{}}}"#, order(1));
+
     send_with(store, &lake, &fields(&[("data", orders())]), &[], &event).exits(0);
+
     assert_eq!(receive(store, &lake, &["--subscription", "s"]), [event]);
 }
