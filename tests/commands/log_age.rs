@@ -34,7 +34,8 @@ fn a_checkpoint_needs_an_existing_version() {
         .s3mq("checkpoint --lake-path aged --at-version 99")
         .run();
     texts.push(missing.failure(1));
-    missing.check(!has_checkpoint(), "there is a checkpoint");
+    let has_any_checkpoint = store.keys().iter().any(|key| key.contains(".checkpoint."));
+    missing.check(!has_any_checkpoint, "there is a checkpoint");
 
     let no_table = store
         .s3mq("checkpoint --lake-path nowhere --at-version 3")

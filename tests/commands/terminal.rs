@@ -116,8 +116,9 @@ fn a_role_ends_with_a_summary_for_people() {
             .run();
 
         shown.exits(0);
-        let last_lines = shown.stdout.lines().rev();
-        for (line, start) in last_lines.zip(summary.iter().rev()) {
+        let mut last_lines = shown.stdout.lines().rev();
+        for start in summary.iter().rev() {
+            let line = last_lines.next().unwrap_or_default();
             shown.check(line.starts_with(start), start);
         }
     }

@@ -143,7 +143,7 @@ async fn python_and_a_consumer_read_the_records_of_a_file(store: &TestStore) {
         assert_eq!(event["negative_latencies"], 0, "{event}");
         // If the stamps of 2024 counted, the latency would be years.
         assert!(
-            event["latency"]["max_us"].as_u64() < Some(60_000_000),
+            event["latency"]["max_us"].as_u64().unwrap() < 60_000_000,
             "{event}"
         );
 

@@ -50,6 +50,7 @@ async fn a_subscription_keeps_its_choice_of_rows_or_bytes() {
         let object = store.store.objects().get(&key.into()).await.unwrap();
         let cursor = object.bytes().await.unwrap();
         let state = &serde_json::from_slice::<Value>(&cursor).unwrap()["state"];
+        assert!(state.is_object(), "{kind}: {state}");
         assert_eq!(state.get("slots"), None);
         assert_eq!(state.get("slotsOfRows"), None);
     }
