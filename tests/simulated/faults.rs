@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use s3mq_testkit::{S3, elapsed, run_seeded};
-use serde_json::Value;
 use tokio::time::sleep;
 
 use crate::support::benches::toml_file;
@@ -36,56 +35,65 @@ fn a_bench_keeps_its_lock_when_responses_are_lost() {
 #[test]
 fn a_bench_over_faults_loses_nothing_and_says_what_fired() {
     let (_directory, path) = toml_file(
-        "[[rule]]\nname = 'lost'\nmethod = 'PUT'\nkey = '*/_delta_log/*.json'\nevery = 3\naction = 'apply-then-reset'\n\
-         [[rule]]\nmethod = 'PUT'\nkey = '*.parquet'\nnth = 2\naction = 'status'\nstatus = 503\n\
-         [[rule]]\nkey = 'nothing'\naction = 'stall'",
+        "[[rule]]
+         name = 'lost'
+         method = 'PUT'
+         key = '*/_delta_log/*.json'
+         every = 3
+         action = 'apply-then-reset'
+
+         [[rule]]
+         method = 'PUT'
+         key = '*.parquet'
+         nth = 2
+         action = 'status'
+         status = 503
+
+         [[rule]]
+         key = 'nothing'
+         action = 'stall'",
     );
+
     let finished = s3mq(BENCH).arg("--faults").arg(&path).run();
+
     finished.exits(0);
     let result = &finished.result(500)["result"];
     finished.check(
         result["consumer"]["received"] == 1000,
         format_args!("not all came: {result}"),
     );
-    let faults = result["faults"].as_array().unwrap();
-    let names: Vec<_> = faults
-        .iter()
-        .map(|fault| (&fault["rule"], &fault["action"]))
-        .collect();
-    finished.check(
-        names
-            == [
-                (&Value::from("lost"), &Value::from("apply-then-reset")),
-                (&Value::from("rule 2"), &Value::from("status")),
-                (&Value::from("rule 3"), &Value::from("stall")),
-            ],
-        format_args!("{names:?}"),
-    );
-    let (matched, fired) = (
-        faults[0]["matched"].as_u64().unwrap(),
-        faults[0]["fired"].as_u64().unwrap(),
-    );
-    finished.check(
-        fired > 0 && fired == matched / 3,
-        format_args!("{faults:?}"),
-    );
-    finished.check(
-        faults[1]["fired"] == 1 && faults[2]["matched"] == 0,
-        format_args!("{faults:?}"),
-    );
+    let faults = &result["faults"];
+    finished.check(faults.as_array().unwrap().len() == 3, faults);
+
+    let reset = &faults[0];
+    let matched = reset["matched"].as_u64().unwrap();
+    let fired = reset["fired"].as_u64().unwrap();
+    finished.check(reset["rule"] == "lost", reset);
+    finished.check(reset["action"] == "apply-then-reset", reset);
+    finished.check(fired > 0, reset);
+    finished.check(fired == matched / 3, reset);
     // A rule is identified by its position and by what it matches.
-    let matcher = "method = \"PUT\", key = \"*/_delta_log/*.json\", every = 3";
-    finished.check(
-        faults[0]["matcher"] == matcher && faults[0]["position"] == 1,
-        format_args!("{faults:?}"),
-    );
-    let rules = lines_with(&finished.stdout, "fault rule");
-    let rules = rules.replacen(
-        &format!(" {fired} of {matched} "),
-        " [FIRED] of [MATCHED] ",
-        1,
-    );
-    snapshot!([rules.replace(&format!(" of {} ", faults[1]["matched"]), " of [MATCHED] ")]);
+    let matcher = r#"method = "PUT", key = "*/_delta_log/*.json", every = 3"#;
+    finished.check(reset["position"] == 1, reset);
+    finished.check(reset["matcher"] == matcher, reset);
+
+    let status = &faults[1];
+    finished.check(status["rule"] == "rule 2", status);
+    finished.check(status["action"] == "status", status);
+    finished.check(status["fired"] == 1, status);
+
+    let stall = &faults[2];
+    finished.check(stall["rule"] == "rule 3", stall);
+    finished.check(stall["action"] == "stall", stall);
+    finished.check(stall["matched"] == 0, stall);
+
+    // A printed count is masked only if it agrees with the result file.
+    let reset_counts = format!(" {fired} of {matched} ");
+    let status_count = format!(" of {} ", status["matched"]);
+    let printed = lines_with(&finished.stdout, "fault rule")
+        .replacen(&reset_counts, " [FIRED] of [MATCHED] ", 1)
+        .replace(&status_count, " of [MATCHED] ");
+    snapshot!([printed]);
 }
 
 #[test]
