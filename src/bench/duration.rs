@@ -150,14 +150,55 @@ mod tests {
 
     #[test]
     fn a_refusal_names_a_duration_that_is_accepted() {
-        for (rate, limit, flags, duration) in [
-            ("20", "p99<1s", "", "60s"),
-            ("20", "p99<1s", "--autocommit-duration-ms 5s", "70s"),
-            ("20", "p99<1s", "--warmup-seconds 15", "70s"),
-            ("20", "p99<1s", "--consumers 2", "30s"),
-            ("1", "p99<1s", "", "18m"),
-            ("0.1", "lost=0", "--producers 3", "30s"),
-        ] {
+        struct Case {
+            rate: &'static str,
+            limit: &'static str,
+            flags: &'static str,
+            advised: &'static str,
+        }
+        let usual = Case {
+            rate: "20",
+            limit: "p99<1s",
+            flags: "",
+            advised: "60s",
+        };
+        let cases = [
+            Case {
+                flags: "--autocommit-duration-ms 5s",
+                advised: "70s",
+                ..usual
+            },
+            Case {
+                flags: "--warmup-seconds 15",
+                advised: "70s",
+                ..usual
+            },
+            Case {
+                flags: "--consumers 2",
+                advised: "30s",
+                ..usual
+            },
+            Case {
+                rate: "1",
+                advised: "18m",
+                ..usual
+            },
+            Case {
+                rate: "0.1",
+                limit: "lost=0",
+                flags: "--producers 3",
+                advised: "30s",
+            },
+            usual,
+        ];
+
+        for Case {
+            rate,
+            limit,
+            flags,
+            advised,
+        } in cases
+        {
             let checked = |duration: &str| {
                 let run = info_of(&format!("--seconds-to-stream {duration} {flags}")).run;
                 check(
@@ -168,12 +209,12 @@ mod tests {
                 )
                 .map_err(|failure| failure.message)
             };
+
             let refusal = checked("20s").unwrap_err();
-            assert!(
-                refusal.ends_with(&format!("give --duration {duration}")),
-                "{flags}: {refusal}"
-            );
-            assert_eq!(checked(duration), Ok(()), "{flags}");
+
+            let advice = format!("give --duration {advised}");
+            assert!(refusal.ends_with(&advice), "rate {rate} {flags}: {refusal}");
+            assert_eq!(checked(advised), Ok(()), "rate {rate} {flags}");
         }
     }
 }

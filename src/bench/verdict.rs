@@ -371,10 +371,9 @@ mod tests {
     #[test]
     fn a_healthy_rate_is_sustained() {
         let verdict = Run::healthy().verdict();
-        assert_eq!(
-            (verdict.outcome, verdict.reasons.as_slice()),
-            (Outcome::Sustained, [].as_slice())
-        );
+
+        assert_eq!(verdict.outcome, Outcome::Sustained);
+        assert!(verdict.reasons.is_empty(), "{verdict:?}");
         assert_eq!(verdict.to_string(), "sustained");
     }
 
@@ -382,16 +381,15 @@ mod tests {
     fn the_trend_decides_despite_random_arrivals() {
         let mut run = Run::healthy();
         run.producer["achieved_rate"] = json!(900.0);
+
         for (trend, outcome, is_tentative) in [
             (Trend::Level, Outcome::Sustained, false),
             (Trend::Unknown, Outcome::Sustained, true),
             (GROWING, Outcome::Degrading, false),
         ] {
             run.trend = trend;
-            assert_eq!(
-                (run.verdict().outcome, run.judged().is_tentative),
-                (outcome, is_tentative)
-            );
+            assert_eq!(run.verdict().outcome, outcome);
+            assert_eq!(run.judged().is_tentative, is_tentative);
         }
         assert!(
             run.verdict().reasons[0].contains("250 ± 10 ms a second, so messages arrive at 80 %")
@@ -404,29 +402,26 @@ mod tests {
             run.producer["achieved_rate"] = json!(950.0);
             run.timeline[19].send_delay = serde_json::from_value(latency(1_000_000)).unwrap();
         };
+        let behind: fn(&mut Run) = |run| {
+            run.timeline[19].lag_us = Some(1_500_000);
+            run.timeline[19].backlog = 1_500;
+        };
+        let slow: fn(&mut Run) = |run| run.consumer["latency"]["p50_us"] = json!(11_000_000);
+
         for (change, reason) in [
             (late, "95.0 % of the target"),
-            (
-                |run| {
-                    (run.timeline[19].lag_us, run.timeline[19].backlog) = (Some(1_500_000), 1_500)
-                },
-                "1.50 s behind",
-            ),
-            (
-                |run| run.consumer["latency"]["p50_us"] = json!(11_000_000),
-                "raise --duration",
-            ),
+            (behind, "1.50 s behind"),
+            (slow, "raise --duration"),
         ] {
             let mut run = Run::healthy();
             change(&mut run);
             assert_eq!(run.verdict().outcome, Outcome::Sustained, "{reason}");
+
             run.trend = Trend::Unknown;
             let verdict = run.verdict();
             let is_tentative = run.judged().is_tentative;
-            assert!(
-                is_tentative && verdict.outcome == Outcome::Degrading,
-                "{verdict:?}"
-            );
+            assert!(is_tentative, "{verdict:?}");
+            assert_eq!(verdict.outcome, Outcome::Degrading, "{verdict:?}");
             assert!(verdict.reasons[0].contains(reason), "{verdict:?}");
         }
     }
@@ -442,10 +437,8 @@ mod tests {
     fn messages_that_were_never_sent_degrade_a_rate_for_sure() {
         let mut run = Run::healthy();
         run.producer["committed"] = json!(19_400);
-        assert_eq!(
-            (run.verdict().outcome, run.judged().is_tentative),
-            (Outcome::Degrading, false)
-        );
+        assert_eq!(run.verdict().outcome, Outcome::Degrading);
+        assert!(!run.judged().is_tentative);
     }
 
     #[test]
@@ -527,12 +520,11 @@ mod tests {
         assert_eq!(stood_still.verdict().to_string(), "sustained (slow client)");
         stood_still.collapse();
         let verdict = stood_still.verdict();
+        assert!(verdict.harness_bound, "{verdict:?}");
+        let pause = "the bench itself stood still for 12.0 s";
         assert!(
-            verdict.harness_bound
-                && verdict
-                    .reasons
-                    .iter()
-                    .any(|why| why.contains("the bench itself stood still for 12.0 s"))
+            verdict.reasons.iter().any(|why| why.contains(pause)),
+            "{verdict:?}"
         );
 
         let mut stopped = Run::healthy();
@@ -548,15 +540,20 @@ mod tests {
                 .any(|reason| reason == "the consumer stood still for 5.0 s"),
             "{verdict:?}"
         );
+    }
 
+    #[test]
+    fn a_late_pacer_marks_a_verdict_only_if_it_is_the_cause() {
         let mut late = Run::healthy();
         late.trend = GROWING;
         late.producer["send_delay"] = latency(300_000);
         assert!(late.verdict().harness_bound);
+
         // That delay can't explain a latency of many seconds.
         let usual = std::mem::replace(&mut late.consumer["latency"], latency(12_000_000));
         assert!(!late.verdict().harness_bound);
         late.consumer["latency"] = usual;
+
         // Held up by the store, a pacer is late through no fault of the harness.
         late.producer["held_up_seconds"] = json!(5.0);
         assert!(!late.verdict().harness_bound);

@@ -48,6 +48,7 @@ fn the_objective_of_a_file_counts_in_every_command() {
             std::fs::write(command.path("topic.toml"), objective).unwrap();
             command.run()
         };
+
         for command in [
             "bench --rate 100",
             "tune --rate 100 --commit-intervals 500",
@@ -60,9 +61,11 @@ fn the_objective_of_a_file_counts_in_every_command() {
                 "it contradicts the verdict",
             );
         }
+
         let plan = run("plan --rate 100");
         texts.push(lines_with(&plan.exits(0).stdout, "cost <"));
     }
+
     snapshot!(texts);
 }
 

@@ -70,12 +70,12 @@ async fn a_new_producers_checkpoint_fetches_the_earlier_entries_in_parallel() {
         .run("preload --lake-path jobs --versions 260 --checkpoint-interval 0 --quiet")
         .await
         .exits(0);
+
     let mut producer =
         store.spawn("producer --lake-path jobs --rate 1 --duration 30s --checkpoint-interval 200");
     let mark = producer.wait_for_event("mark", |_| true).await;
+
+    assert_eq!(mark["outcome"], "made", "{mark}");
     // One after the other, the GETs take 8 s.
-    assert!(
-        mark["outcome"] == "made" && mark["seconds"].as_f64().unwrap() < 4.0,
-        "{mark}"
-    );
+    assert!(mark["seconds"].as_f64().unwrap() < 4.0, "{mark}");
 }

@@ -51,20 +51,13 @@ fn tells_a_difference_from_noise() {
     let mut texts = Vec::new();
     let bench = s3mq(BENCH).run();
     bench.exits(0);
-    let compare = |options: &str| {
-        s3mq(&format!("compare before after {options}"))
-            .in_directory_of(&bench)
-            .run()
-    };
+    let compare = |options: &str| bench.then(&format!("compare before after {options}"));
     let finding = |compared: &Finished, figure: &str| {
-        let row = compared
-            .stdout
-            .lines()
-            .find(|line| line.contains(figure))
-            .map(str::to_owned);
-        row.and_then(|row| Some(row.split_whitespace().last()?.to_owned()))
-            .unwrap_or_default()
+        let row = compared.stdout.lines().find(|line| line.contains(figure));
+        let last_word = row.and_then(|row| row.split_whitespace().last());
+        last_word.unwrap_or_default().to_owned()
     };
+
     two_sets(&bench, 1.015);
     let same = compare("--fail-on p99>10%");
     same.exits(0)
@@ -81,39 +74,30 @@ fn tells_a_difference_from_noise() {
     );
     texts.extend([slower.failure(4), lines_with(&same.stdout, "passes")]);
     slower.check(!slower.stdout.contains("passes"), "the gate passes");
+
     let markdown = compare("--markdown --fail-on p99>10%");
-    texts.push(without_figures(
-        &["**", "| 3000 | p99 |", "- failed"]
-            .map(|word| lines_with(&markdown.exits(4).stdout, word))
-            .join("\n"),
-    ));
+    markdown.exits(4);
+    let excerpts =
+        ["**", "| 3000 | p99 |", "- failed"].map(|word| lines_with(&markdown.stdout, word));
+    texts.push(without_figures(&excerpts.join("\n")));
+
     compare("--fail-on p99>60%").exits(0);
     // A figure that is unknown doesn't pass.
     texts.push(compare("--fail-on p99.9>60%").exits(4).errors());
-    let faster = s3mq("compare after before --fail-on p99>0%")
-        .in_directory_of(&bench)
-        .run();
+
+    let faster = bench.then("compare after before --fail-on p99>0%");
     faster
         .exits(0)
         .check(finding(&faster, "p99") == "better", "better");
 
     // Two runs in each set are too few to show a difference.
-    let few = s3mq("compare before/1,before/2 after/1,after/2")
-        .in_directory_of(&bench)
-        .run();
+    let few = bench.then("compare before/1,before/2 after/1,after/2");
     texts.push(without_figures(&few.exits(0).transcript()));
-    texts.push(
-        s3mq("compare before/1 after/1 --fail-on p99>10%")
-            .in_directory_of(&bench)
-            .run()
-            .failure(2),
-    );
-    texts.push(
-        s3mq("compare before/1,before/1 after")
-            .in_directory_of(&bench)
-            .run()
-            .failure(2),
-    );
+    let single_runs = bench.then("compare before/1 after/1 --fail-on p99>10%");
+    texts.push(single_runs.failure(2));
+    let same_run_twice = bench.then("compare before/1,before/1 after");
+    texts.push(same_run_twice.failure(2));
+
     snapshot!(texts);
 }
 
@@ -123,30 +107,31 @@ fn a_figure_missing_from_a_run_fails_the_gate() {
     let mut texts = Vec::new();
     let bench = s3mq(BENCH).run();
     bench.exits(0);
-    let compare = |options: &str| {
-        s3mq(&format!("compare before after {options}"))
-            .in_directory_of(&bench)
-            .run()
-    };
+    let compare = |options: &str| bench.then(&format!("compare before after {options}"));
     let change = |run: &str, pointer: &str, value: Value| {
         let mut result = bench.json(&format!("{run}/3000.json"));
         *result.pointer_mut(pointer).unwrap() = value;
         fs::write(bench.path(&format!("{run}/3000.json")), result.to_string()).unwrap();
     };
+
     two_sets(&bench, 1.0);
     compare("--fail-on p99>10%").exits(0);
+
     change("after/3", "/result/verdict/outcome", "collapsed".into());
     let collapsed = compare("--fail-on p99>10%");
     texts.push(collapsed.exits(4).errors());
+
     change("after/3", "/result/verdict/outcome", "lossy".into());
     let lossy = compare("--fail-on p99>10%");
     // The loss comes first.
     texts.extend(lossy.exits(3).stdout.lines().next().map(str::to_owned));
     compare("").exits(0);
+
     two_sets(&bench, 1.0);
     change("before/1", "/run/keys", 5.into());
     change("after/1", "/run/keys", 5.into());
     texts.push(compare("").failure(2));
+
     snapshot!(texts);
 }
 
@@ -158,16 +143,10 @@ fn a_repeated_bench_is_a_set_and_can_be_held_against_another() {
     for run in ["1", "2"] {
         first.read(&format!("benchmark-results/{run}/3000.json"));
     }
-    let again = s3mq(BENCH)
-        .arg("--output-dir=new")
-        .in_directory_of(&first)
-        .run();
-    again.exits(0);
-    let second = s3mq(BENCH)
-        .args(["--repeat=2", "--output-dir=new"])
-        .arg("--baseline=benchmark-results")
-        .in_directory_of(&first)
-        .run();
+
+    let bench_again = |options: &str| first.then(&format!("{BENCH} {options}"));
+    bench_again("--output-dir=new").exits(0);
+    let second = bench_again("--repeat=2 --output-dir=new --baseline=benchmark-results");
     texts.push(masked(
         &lines_with(&second.exits(0).stdout, "can't tell"),
         r"([a-z]\w+) .* % +",
@@ -177,50 +156,27 @@ fn a_repeated_bench_is_a_set_and_can_be_held_against_another() {
         second.files().contains(&"new/3000.json".to_owned()),
         "an older result is gone",
     );
-    texts.push(
-        s3mq(BENCH)
-            .arg("--baseline=benchmark-results")
-            .in_directory_of(&first)
-            .run()
-            .failure(2),
-    );
-    s3mq(BENCH)
-        .args([
-            "--baseline=benchmark-results",
-            "--output-dir=other",
-            "--message-size=99",
-        ])
-        .in_directory_of(&first)
-        .run()
-        .exits(2)
-        .check(
-            !first
-                .files()
-                .iter()
-                .any(|file| file.starts_with("other/3000")),
-            "it ran all the same",
-        );
-    texts.push(
-        s3mq(BENCH)
-            .args([
-                "--baseline=benchmark-results",
-                "--fail-on=p99>10%",
-                "--output-dir=other",
-            ])
-            .in_directory_of(&first)
-            .run()
-            .failure(2),
-    );
-    s3mq("report benchmark-results -o page.html")
-        .in_directory_of(&first)
-        .run()
-        .exits(0);
+
+    let onto_baseline = bench_again("--baseline=benchmark-results");
+    texts.push(onto_baseline.failure(2));
+
+    let other_size =
+        bench_again("--baseline=benchmark-results --output-dir=other --message-size=99");
+    let has_run = first
+        .files()
+        .iter()
+        .any(|file| file.starts_with("other/3000"));
+    other_size.exits(2).check(!has_run, "it ran all the same");
+
+    let too_few_runs =
+        bench_again("--baseline=benchmark-results --fail-on=p99>10% --output-dir=other");
+    texts.push(too_few_runs.failure(2));
+
+    first.then("report benchmark-results -o page.html").exits(0);
     texts.push(without_figures(headline(&first.read("page.html"))));
-    s3mq("report benchmark-results new")
-        .in_directory_of(&first)
-        .run()
-        .exits(0);
+    first.then("report benchmark-results new").exits(0);
     texts.push(without_figures(headline(&first.read("report.html"))));
+
     snapshot!(texts);
 }
 

@@ -16,36 +16,30 @@ fn options_come_from_a_file_and_a_flag_goes_before_it() {
     let bench = s3mq("bench --config bench.toml --message-size 200 --json")
         .env("S3MQ_SECONDS_TO_STREAM", "2");
     fs::write(bench.path("bench.toml"), FILE).unwrap();
+
     let finished = bench.run();
+
     finished
         .exits(0)
         .check(finished.stdout.lines().count() == 1, "a line for each rate");
     let line: Value = serde_json::from_str(&finished.stdout).unwrap();
-    finished.check(
-        line["message_bytes"] == 200 && line["planned"] == 2000,
-        &line,
-    );
-    finished.check(
-        line["p50"].is_number() && line["verdict"] == "sustained",
-        &line,
-    );
+    finished.check(line["message_bytes"] == 200, &line);
+    finished.check(line["planned"] == 2000, &line);
+    finished.check(line["p50"].is_number(), &line);
+    finished.check(line["verdict"] == "sustained", &line);
     let result = finished.result(1000);
     finished.check(result["run"]["tags"]["network"] == "10G", "tags");
 
     // A range on the command line excludes the rate of the file.
     let range =
         "bench --config bench.toml --range-start 100 --range-end 100 --range-step 1 --print-config";
-    let ranged = s3mq(range).in_directory_of(&finished).run();
+    let ranged = finished.then(range);
     ranged
         .exits(0)
         .check(!ranged.stdout.contains("\nrate ="), "the rate of the file");
 
     // The printed file gives the same configuration.
-    let print = |options: &str| {
-        s3mq(&format!("bench {options} --print-config"))
-            .in_directory_of(&finished)
-            .run()
-    };
+    let print = |options: &str| finished.then(&format!("bench {options} --print-config"));
     let printed = print("--config bench.toml --message-size 200");
     printed
         .exits(0)
@@ -54,6 +48,7 @@ fn options_come_from_a_file_and_a_flag_goes_before_it() {
         printed.stdout.contains("\n# payload = \"text\"\n"),
         "a default is a comment",
     );
+
     fs::write(finished.path("printed.toml"), &printed.stdout).unwrap();
     let again = print("--config printed.toml");
     again.exits(0).check(
@@ -68,27 +63,20 @@ fn a_bench_goes_on_where_it_was_interrupted() {
     let first = s3mq(&format!("{sweep} --range-end 200")).run();
     first.exits(0);
     let before = first.read("benchmark-results/200.json");
-    let resumed = s3mq(&format!("{sweep} --range-end 400 --resume"))
-        .in_directory_of(&first)
-        .run();
+
+    let resumed = first.then(&format!("{sweep} --range-end 400 --resume"));
+
     let kept = lines_with(&resumed.exits(0).stdout, "finished");
     resumed.check(
         resumed.read("benchmark-results/200.json") == before,
         "a finished rate ran again",
     );
-    let rates = resumed
-        .read("benchmark-results/summary.csv")
-        .lines()
-        .count();
-    resumed.check(rates == 5, "the summary has all rates");
-    let report = s3mq("report benchmark-results")
-        .in_directory_of(&first)
-        .run();
+    let summary = resumed.read("benchmark-results/summary.csv");
+    resumed.check(summary.lines().count() == 5, "the summary has all rates");
 
-    let other = s3mq(&format!(
+    let report = first.then("report benchmark-results");
+    let other = first.then(&format!(
         "{sweep} --range-end 200 --resume --message-size 50"
-    ))
-    .in_directory_of(&first)
-    .run();
+    ));
     snapshot!([kept, report.exits(0).verdict(), other.failure(2)]);
 }

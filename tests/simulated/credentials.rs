@@ -44,10 +44,8 @@ fn credentials_that_expire_in_the_middle_of_a_run_end_it_at_once_by_name() {
         // The only other complaint may be that the table couldn't be deleted, and no advice may be
         // specific to AWS.
         let lines = finished.complaints().len();
-        finished.check(
-            lines <= 2 && !finished.stderr.contains("SSO"),
-            format_args!("{lines} lines"),
-        );
+        finished.check(lines <= 2, format_args!("{lines} lines"));
+        finished.check(!finished.stderr.contains("SSO"), "advice for AWS");
         // Either role may be the first to notice.
         masked(
             &error(&finished),
@@ -59,7 +57,9 @@ fn credentials_that_expire_in_the_middle_of_a_run_end_it_at_once_by_name() {
 
 #[test]
 fn each_role_says_that_the_credentials_have_expired() {
-    let (log, data) = ("*/_delta_log/0*", "*.parquet");
+    let log = "*/_delta_log/0*";
+    let data = "*.parquet";
+
     snapshot!(
         [("GET", log), ("GET", data), ("PUT", log), ("PUT", data)].map(|(method, key)| {
             let finished =

@@ -10,7 +10,9 @@ fn the_capacity_is_the_highest_rate_that_meets_the_objective() {
     let mut texts = Vec::new();
     let search =
         "capacity --seconds-to-stream 1 --autocommit-duration-ms 50 --warmup-seconds 0 --quiet";
+
     let bounded = s3mq(&format!("{search} --max-rate 3000 --slo p50<60s")).run();
+
     bounded.exits(0).check(
         bounded.stdout.contains("\ncapacity: 3000 messages/s\n"),
         "the line for scripts",
@@ -22,6 +24,7 @@ fn the_capacity_is_the_highest_rate_that_meets_the_objective() {
         "the answer isn't last",
     );
     texts.push(without_figures(&lines_with(&bounded.said(), "higher")));
+
     let path = bounded.read("capacity-results/search.csv");
     let rates: Vec<_> = path
         .lines()
@@ -32,15 +35,12 @@ fn the_capacity_is_the_highest_rate_that_meets_the_objective() {
         rates == ["1000", "2000", "3000", "3000"],
         format_args!("the path: {path}"),
     );
-    let report = || {
-        s3mq("report capacity-results")
-            .in_directory_of(&bounded)
-            .run()
-    };
+
+    let report = || bounded.then("report capacity-results");
     texts.push(without_figures(&report().exits(0).verdict()));
-    s3mq("bench --rate 1000 --seconds-to-stream 1 --output-dir capacity-results")
-        .in_directory_of(&bounded)
-        .run()
+
+    bounded
+        .then("bench --rate 1000 --seconds-to-stream 1 --output-dir capacity-results")
         .exits(0);
     // A later bench is no search.
     texts.push(without_figures(&report().exits(0).verdict()));
@@ -51,6 +51,7 @@ fn the_capacity_is_the_highest_rate_that_meets_the_objective() {
     .run();
     texts.push(none.failure(4));
     texts.push(without_figures(&none.verdict()));
+
     snapshot!(texts);
 }
 
@@ -63,6 +64,7 @@ fn the_cheapest_commit_interval_is_found() {
             .arg("--max-seconds=3")
             .arg("--message-size=100B")
             .run();
+
     tune.exits(0);
     texts.push(lines_with(&tune.stdout, "s3mq bench"));
     tune.check(
@@ -73,22 +75,20 @@ fn the_cheapest_commit_interval_is_found() {
     // The answer says why the cheaper interval lost. Nine commits decide nothing.
     texts.push(without_figures(&lines_with(&tune.said(), "p99 < 2 s is")));
     texts.push(without_figures(&tune.verdict()));
+
     let page = tune.read("tune-results/report.html");
     texts.push(without_figures(headline(&page)));
-    s3mq("report tune-results")
-        .in_directory_of(&tune)
-        .run()
-        .exits(0);
+    tune.then("report tune-results").exits(0);
     tune.check(
         tune.read("report.html") == page,
         "the files alone give another report",
     );
     tune.read("tune-results/50ms/1000.json");
-    texts.push(
-        s3mq("tune --rate 1000 --seconds-to-stream 1 --commit-intervals 50ms --quiet --slo achieved>1k")
-            .run()
-            .failure(4),
-    );
+
+    let unreachable =
+        "tune --rate 1000 --seconds-to-stream 1 --commit-intervals 50ms --quiet --slo achieved>1k";
+    texts.push(s3mq(unreachable).run().failure(4));
+
     snapshot!(texts);
 }
 
@@ -194,11 +194,11 @@ fn auto_ends_a_rate_early_and_its_files_give_its_interval() {
         "--subscription-type=shared",
     ])
     .run();
+
     let row = json_lines(bench.exits(4)).remove(0);
-    assert!(
-        row["planned"].as_u64().unwrap() < 600 * 200 && row["planned"] == row["received"],
-        "{row}"
-    );
+    assert!(row["planned"].as_u64().unwrap() < 600 * 200, "{row}");
+    assert_eq!(row["planned"], row["received"], "{row}");
+
     let low_ms = row["p99_low"].as_f64().unwrap() * 1e3;
     assert!(low_ms <= row["p99"].as_f64().unwrap() * 1e3, "{row}");
     // An answer has three digits.
@@ -217,7 +217,7 @@ fn auto_ends_a_rate_early_and_its_files_give_its_interval() {
             format!("95% CI: {rounded}"),
         ),
     ] {
-        let read = s3mq(command).in_directory_of(&bench).run();
+        let read = bench.then(command);
         read.exits(0).check(
             read.stdout.replace("CI: at least", "CI:").contains(&low),
             format_args!("not {low}"),
@@ -230,10 +230,10 @@ fn without_an_objective_nothing_is_met() {
     let tune = s3mq("tune --rate 100 --seconds-to-stream 4 --commit-intervals 100,500,500 --quiet")
         .arg("--prices=own-machines=4x0.35")
         .run();
-    tune.exits(0).check(
-        !tune.stdout.contains(" met") && !tune.stdout.contains("meets"),
-        "something is met",
-    );
+
+    tune.exits(0);
+    tune.check(!tune.stdout.contains(" met"), "something is met");
+    tune.check(!tune.stdout.contains("meets"), "something is met");
     // At one price, the fewest requests win.
     snapshot!([without_figures(&tune.verdict())]);
 }
@@ -250,6 +250,7 @@ fn decisions_follow_from_their_files() {
         &format!("capacity capacity-results {}", found["rate"]),
     );
     recompute(&capacity, "report capacity-results");
+
     let tune = s3mq(
         "tune --rate 3000 --seconds-to-stream 1 --commit-intervals 100,500 --slo p99<60s --max-seconds 2",
     )
@@ -260,13 +261,8 @@ fn decisions_follow_from_their_files() {
         .split_whitespace()
         .skip_while(|word| *word != "--commit-interval")
         .nth(1);
-    recompute(
-        &tune,
-        &format!(
-            "tune tune-results {} 60000",
-            best.unwrap().trim_end_matches("ms")
-        ),
-    );
+    let best_ms = best.unwrap().trim_end_matches("ms");
+    recompute(&tune, &format!("tune tune-results {best_ms} 60000"));
 }
 
 #[test]

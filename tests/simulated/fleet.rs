@@ -27,16 +27,20 @@ fn leader(store: &TestStore, results: &TempDir, options: &str) -> Running {
 #[s3mq_testkit::test]
 #[ignore = "slow"]
 async fn a_fleet_ends_a_rate_once_it_is_decided() {
-    let (store, results) = (world::start(S3::default()).await, tempdir().unwrap());
+    let store = world::start(S3::default()).await;
+    let results = tempdir().unwrap();
     let workers = ["a", "b"].map(|name| worker(&store, name));
     let options = "--rate 200 --duration auto --commit-interval 1s --producers 2 --assert p50<1ms";
+
     leader(&store, &results, options).finish().await.exits(4);
+
     let mut summary = csv::Reader::from_path(results.path().join("summary.csv")).unwrap();
     let row: HashMap<String, String> = summary.deserialize().next().unwrap().unwrap();
     assert!(
-        row["planned"].parse::<u64>().unwrap() < 600 * 200 && row["planned"] == row["received"],
+        row["planned"].parse::<u64>().unwrap() < 600 * 200,
         "{row:?}"
     );
+    assert_eq!(row["planned"], row["received"], "{row:?}");
     for worker in workers {
         worker.finish().await.exits(0);
     }
@@ -46,11 +50,13 @@ async fn a_fleet_ends_a_rate_once_it_is_decided() {
 #[ignore = "slow"]
 async fn all_hosts_give_up_on_a_store_that_stops_answering() {
     let store = world::start(S3::default().rule("after = 50\naction = 'stall'")).await;
-    let (results, impatient) = (tempdir().unwrap(), "--stall-timeout-seconds 8");
+    let results = tempdir().unwrap();
+    let impatient = "--stall-timeout-seconds 8";
     let sweep =
         "--prefix tables --range-start 100 --range-end 200 --range-step 100 --seconds-to-stream 25";
     let leader = leader(&store, &results, &format!("{sweep} {impatient}"));
     let [a, b] = ["a", "b"].map(|name| worker(&store, &format!("{name} {impatient}")));
+
     sleep(Duration::from_millis(49_900)).await;
     assert!(
         has_data(&store, "tables/200/").await,
@@ -59,6 +65,7 @@ async fn all_hosts_give_up_on_a_store_that_stops_answering() {
     let hosts = timeout(LOSS, join_all([leader, a, b].map(Running::finish)))
         .await
         .unwrap();
+
     snapshot!(
         hosts
             .iter()
@@ -68,10 +75,13 @@ async fn all_hosts_give_up_on_a_store_that_stops_answering() {
 
 #[s3mq_testkit::test]
 async fn nobody_waits_beyond_the_join_timeout() {
-    let (store, results) = (world::start(S3::default()).await, tempdir().unwrap());
+    let store = world::start(S3::default()).await;
+    let results = tempdir().unwrap();
+
     let worker = worker(&store, "a --join-timeout-seconds 1").finish().await;
     let leader = leader(&store, &results, "--rate 1 --join-timeout-seconds 1")
         .finish()
         .await;
+
     snapshot!([worker, leader].map(|host| host.exits(1).errors()));
 }

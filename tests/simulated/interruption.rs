@@ -18,9 +18,11 @@ async fn an_interrupted_producer_commits_what_it_has_handed_over() {
     let command =
         "producer --lake-path cut --rate 100 --seconds-to-stream 50 --autocommit-duration-ms 100";
     let mut producer = store.spawn(command);
+
     producer.wait_for_progress().await;
     producer.terminate();
     let producer = timeout(NOTICED, producer.finish()).await.unwrap();
+
     producer.exits(130);
     let produced = producer.event("produced");
     producer.check(
@@ -55,12 +57,14 @@ async fn an_interrupted_consumer_leaves_a_partial_file() {
     let mut consumer = store.spawn(&format!(
         "consumer --lake-path long {files} --log-frequency 1"
     ));
+
     consumer.wait_for_progress().await;
     consumer.terminate();
     let consumer = Finished {
         directory: directory.into(),
         ..timeout(NOTICED, consumer.finish()).await.unwrap()
     };
+
     consumer.exits(130);
     consumer.check(
         consumer.event("consumed")["ended"] == "interrupted",
@@ -100,21 +104,21 @@ fn an_interrupted_search_or_set_of_runs_keeps_what_is_finished() {
             "1/summary.csv",
         ),
     ];
+
     let errors = cases.map(|(command, directory, first)| {
         let finished = s3mq(&format!("{command} --seconds-to-stream 2 --quiet"))
             .env(SIGTERM_AT, "4.3")
             .run();
+
         finished.read(&format!("{directory}/{first}"));
         finished.check(
             finished.stdout.contains("Partial"),
             "the answer is not marked",
         );
-        s3mq(&format!("report {directory}"))
-            .in_directory_of(&finished)
-            .run()
-            .exits(0);
+        finished.then(&format!("report {directory}")).exits(0);
         finished.failure(130)
     });
+
     snapshot!(errors);
 }
 
@@ -139,10 +143,12 @@ fn an_interruption_gives_the_figures_so_far_and_leaves_the_earlier_answer() {
             .into_iter()
             .map(|name| (first.read(&name), name))
             .collect();
+
         let second = s3mq(&format!(
             "{command} --warmup-seconds 0 --quiet --output-dir out"
         ));
         let second = second.in_directory_of(&first).env(SIGTERM_AT, "4.3").run();
+
         second.check(
             second.stdout.contains("out/report.partial.html"),
             "no report of its own",
@@ -159,6 +165,7 @@ fn an_interruption_gives_the_figures_so_far_and_leaves_the_earlier_answer() {
                 format_args!("{name} has changed"),
             );
         }
+
         let third =
             s3mq("tune --rate 500 --duration 1 --commit-intervals 100 --quiet --output-dir out");
         let third = third.in_directory_of(&first).run();
@@ -169,6 +176,7 @@ fn an_interruption_gives_the_figures_so_far_and_leaves_the_earlier_answer() {
         );
         second.failure(130)
     });
+
     snapshot!(errors);
 }
 
@@ -184,13 +192,15 @@ fn a_resumed_sweep_does_not_answer_with_a_later_bench_that_was_interrupted() {
         second.rows("1000.csv.partial").len() > 1,
         "it has measured nothing",
     );
-    let resumed = s3mq(&format!("{short} --resume"))
-        .in_directory_of(&first)
-        .run();
-    let is_whole = resumed.stdout.contains("2,000") && !resumed.stdout.contains("artial");
-    resumed
-        .exits(0)
-        .check(is_whole, "not the answer of the sweep");
+
+    let resumed = first.then(&format!("{short} --resume"));
+
+    resumed.exits(0);
+    resumed.check(
+        resumed.stdout.contains("2,000"),
+        "not the answer of the sweep",
+    );
+    resumed.check(!resumed.stdout.contains("artial"), "the answer is partial");
 }
 
 #[test]

@@ -194,22 +194,18 @@ fn results_with_other_intervals_are_replaced_or_left_out() {
     ] {
         let latest = run_after(&first, &bench(options));
         let report = run_after(&first, "report");
+
         assert_eq!(report.exits(0).verdict(), latest.exits(0).verdict());
         for ms in [200, 300, 400, 500, 900] {
             let is_named = lines_with(&report.stdout, "Messages of").contains(&format!("{ms} ms"));
             report.check(is_named == options.contains(&format!("{ms}ms")), ms);
         }
     }
-    assert!(
-        first
-            .path("benchmark-results/interval-400ms/40.json")
-            .exists()
-    );
-    assert!(
-        first
-            .path("benchmark-results/interval-mine/2/40.json")
-            .exists()
-    );
+
+    for kept in ["interval-400ms/40.json", "interval-mine/2/40.json"] {
+        let file = first.path("benchmark-results").join(kept);
+        assert!(file.exists(), "{kept} is gone");
+    }
 }
 
 #[test]

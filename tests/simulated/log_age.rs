@@ -25,12 +25,16 @@ fn a_bench_on_preloaded_tables_measures_nothing_of_the_preload() {
         .arg("--preload-versions=25")
         .arg("--checkpoint-interval=10")
         .run();
+
     finished.exits(0);
     snapshot!([preloads(&finished.said())]);
+
     for rate in [500, 1000] {
         let document = finished.result(rate);
-        let (run, result) = (&document["run"], &document["result"]);
-        let (producer, consumer) = (&result["producer"], &result["consumer"]);
+        let run = &document["run"];
+        let result = &document["result"];
+        let producer = &result["producer"];
+        let consumer = &result["consumer"];
         let count = |value: &Value| value.as_u64().unwrap();
         finished.check(count(&run["preload_versions"]) == 25, "preload_versions");
         finished.check(
@@ -47,6 +51,7 @@ fn a_bench_on_preloaded_tables_measures_nothing_of_the_preload() {
         );
         let streams = consumer["integrity"]["streams"].as_array().unwrap().len();
         finished.check(streams == 1, "there is one stream");
+
         finished.check(
             count(&producer["commit_time"]["count"]) == count(&producer["commits"]),
             "every commit has its time",
@@ -60,6 +65,7 @@ fn a_bench_on_preloaded_tables_measures_nothing_of_the_preload() {
                 format_args!("opened in {opened}"),
             );
         }
+
         let marks = result["marks"].as_array().unwrap();
         let first = marks.iter().map(|mark| count(&mark["version"])).min();
         finished.check(first == Some(30), format_args!("{marks:?}"));
@@ -68,10 +74,9 @@ fn a_bench_on_preloaded_tables_measures_nothing_of_the_preload() {
             .filter(|mark| mark["outcome"] == "made")
             .count();
         let counts = &producer["checkpoints"];
-        finished.check(
-            counts["made"] == made && counts["failed"] == 0,
-            format_args!("{marks:?}, {counts}"),
-        );
+        finished.check(counts["made"] == made, format_args!("{marks:?}, {counts}"));
+        finished.check(counts["failed"] == 0, format_args!("{marks:?}, {counts}"));
+
         let timeline = finished.rows(&format!("{rate}.intervals.csv"));
         let begun: u64 = timeline
             .iter()
@@ -85,6 +90,7 @@ fn a_bench_on_preloaded_tables_measures_nothing_of_the_preload() {
             begun == marked as u64,
             format_args!("{begun} on the timeline, {marked} marks"),
         );
+
         for role in ["producer_rss_bytes", "consumer_rss_bytes"] {
             // A role reports nothing of intervals in which it didn't run.
             let held = timeline
@@ -97,6 +103,7 @@ fn a_bench_on_preloaded_tables_measures_nothing_of_the_preload() {
             );
         }
     }
+
     for row in finished.rows("summary.csv") {
         for column in [
             "commit_p50",
@@ -144,16 +151,17 @@ async fn a_producer_makes_the_next_checkpoint_of_a_preloaded_table() {
         .run(&format!("preload {table} --versions 130 --quiet"))
         .await
         .exits(0);
+
     let producer =
         format!("producer {table} --rate 20 --seconds-to-stream 50 --autocommit-duration-ms 50");
     let mark = store
         .spawn(&producer)
         .wait_for_event("mark", |mark| mark["outcome"] != "skipped")
         .await;
-    assert!(
-        mark["outcome"] == "made" && mark["version"] == 150 && mark["bytes"].as_u64() > Some(0),
-        "{mark}"
-    );
+
+    assert_eq!(mark["outcome"], "made", "{mark}");
+    assert_eq!(mark["version"], 150, "{mark}");
+    assert!(mark["bytes"].as_u64() > Some(0), "{mark}");
 }
 
 #[s3mq_testkit::test]

@@ -68,6 +68,7 @@ async fn a_producer_warns_of_a_subscriptions_messages_that_it_expires_or_keeps_t
             "producer --lake-path {table} --rate 0.01 --seconds-to-stream 600 --retention 10s {flag}"
         ))
     };
+
     let mut expiring = start("expired", "").await;
     expiring
         .wait_for_event("maintained", |event| {
@@ -85,14 +86,13 @@ async fn a_producer_warns_of_a_subscriptions_messages_that_it_expires_or_keeps_t
 
     let mut keeping = start("kept", "--keep-unacknowledged").await;
     for _ in 0..4 {
-        assert_eq!(
-            keeping.wait_for_event("maintained", |_| true).await["expired_files"],
-            0
-        );
+        let round = keeping.wait_for_event("maintained", |_| true).await;
+        assert_eq!(round["expired_files"], 0);
     }
     keeping.terminate();
     let keeping = keeping.finish().await;
     keeping.check(!keeping.stderr.contains("not acknowledged"), "no warning");
+
     snapshot!([expiring.errors(), keeping.errors()]);
 }
 

@@ -22,9 +22,11 @@ fn three_producers_share_a_rate_and_two_consumers_each_receive_all_of_it() {
     let finished = bench
         .args(["--producers=3", "--consumers=2", "--raw-output"])
         .run();
+
     finished.exits(0);
     let result = finished.result(600)["result"].take();
-    let (producers, consumers) = (&result["producers"], &result["consumers"]);
+    let producers = &result["producers"];
+    let consumers = &result["consumers"];
     finished.check(
         counts(producers, "committed") == [400, 400, 400],
         "what each producer committed",
@@ -46,6 +48,7 @@ fn three_producers_share_a_rate_and_two_consumers_each_receive_all_of_it() {
         "what all consumers received",
     );
     finished.check(result["unsent"] == 0, "all was sent");
+
     // Each consumer has its account of each producer.
     let streams = result["consumer"]["integrity"]["streams"]
         .as_array()
@@ -55,6 +58,7 @@ fn three_producers_share_a_rate_and_two_consumers_each_receive_all_of_it() {
         streams.iter().filter(is_whole).count() == 6,
         format_args!("{streams:?}"),
     );
+
     let schedule: Vec<_> = (0..1_200).map(|index| index * 1_000_000 / 600).collect();
     for consumer in ["600.consumer-1", "600.consumer-2"] {
         finished.check(
@@ -62,7 +66,8 @@ fn three_producers_share_a_rate_and_two_consumers_each_receive_all_of_it() {
             format_args!("{consumer}: due times"),
         );
     }
-    let files = [
+
+    let mut files = [
         "600.csv",
         "600.hlog",
         "600.intervals.csv",
@@ -72,12 +77,12 @@ fn three_producers_share_a_rate_and_two_consumers_each_receive_all_of_it() {
         "report.html",
         "summary.csv",
     ]
-    .map(str::to_owned);
-    let own = ["csv", "hlog", "raw.csv"].into_iter();
-    let mut files: Vec<_> = own
-        .flat_map(|kind| [1, 2].map(|n| format!("600.consumer-{n}.{kind}")))
-        .chain(files)
-        .collect();
+    .map(str::to_owned)
+    .to_vec();
+    for kind in ["csv", "hlog", "raw.csv"] {
+        files.push(format!("600.consumer-1.{kind}"));
+        files.push(format!("600.consumer-2.{kind}"));
+    }
     files.sort();
     finished.check(
         files_below(&finished.path("benchmark-results")) == files,
@@ -108,18 +113,15 @@ fn three_producers_share_a_rate_and_two_consumers_each_receive_all_of_it() {
     // The combined log and the consumers' own logs have the same messages, so they can't be merged.
     let [whole, first, second] = ["600", "600.consumer-1", "600.consumer-2"]
         .map(|name| format!("benchmark-results/{name}.hlog"));
-    let merge = |logs: &str| {
-        s3mq(&format!("merge {logs}"))
-            .in_directory_of(&finished)
-            .run()
-    };
+    let merge = |logs: &str| finished.then(&format!("merge {logs}"));
     texts.push(merge(&format!("{whole} {first}")).failure(2));
-    let [sum, parts] = [merge(&whole), merge(&format!("{first} {second}"))];
+    let sum = merge(&whole);
+    let parts = merge(&format!("{first} {second}"));
     sum.exits(0);
     assert_eq!(sum.stdout, parts.stdout);
 
     // A rerun with fewer consumers leaves no files of the earlier consumers.
-    let again = s3mq(BENCH).in_directory_of(&finished).run();
+    let again = finished.then(BENCH);
     again.exits(0);
     again.check(
         !again.files().iter().any(|name| name.contains("consumer-")),
@@ -129,6 +131,7 @@ fn three_producers_share_a_rate_and_two_consumers_each_receive_all_of_it() {
         !again.said().contains("processes at rate"),
         "a table of one producer and one consumer",
     );
+
     snapshot!(texts);
 }
 
@@ -157,17 +160,15 @@ fn producers_that_share_a_rate_by_keys_have_unequal_loads_and_one_schedule() {
         .arg("--preload-versions=5")
         .arg("--raw-output")
         .run();
+
     finished.exits(0);
     let result = finished.result(600)["result"].take();
     let committed = counts(&result["producers"], "committed");
-    finished.check(
-        committed.iter().sum::<u64>() == 1_200 && result["unsent"] == 0,
-        "all was sent",
-    );
-    finished.check(
-        committed.iter().max() > committed.iter().min().map(|fewest| fewest * 5 / 4).as_ref(),
-        "loads",
-    );
+    finished.check(committed.iter().sum::<u64>() == 1_200, "all was sent");
+    finished.check(result["unsent"] == 0, "all was sent");
+    let most = *committed.iter().max().unwrap();
+    let fewest = *committed.iter().min().unwrap();
+    finished.check(most > fewest * 5 / 4, "the loads are about equal");
     finished.check(
         counts(&result["producers"], "planned") == committed,
         "what was planned",
@@ -176,9 +177,11 @@ fn producers_that_share_a_rate_by_keys_have_unequal_loads_and_one_schedule() {
         counts(&result["consumers"], "received") == committed,
         "each its table",
     );
+
     let schedule: Vec<_> = (0..1_200).map(|index| index * 1_000_000 / 600).collect();
     let consumers = ["600.consumer-1", "600.consumer-2", "600.consumer-3"];
     finished.check(due_us(&finished, &consumers) == schedule, "due times");
+
     let said = finished.said();
     for (number, messages) in (1..).zip(&committed) {
         let name = format!("producer {number} of 3 ");

@@ -37,10 +37,9 @@ async fn short_bench(store: &TestStore, prefix: &str) -> Finished {
 async fn a_table_that_another_bench_is_deleting_is_not_called_foreign() {
     // The second bench lists the table, and reads its first entry once the first bench has ended.
     let rule = "method = 'GET'\nkey = '*00000.json'\nafter = 2.5\nuntil = 4.5\naction = 'stall'\nseconds = 5";
-    let (store, results) = (
-        world::start(S3::default().rule(rule)).await,
-        tempdir().unwrap(),
-    );
+    let store = world::start(S3::default().rule(rule)).await;
+    let results = tempdir().unwrap();
+
     let first = sending(&store, &results, "shared", 5).await;
     short_bench(&store, "shared").await.exits(0);
     first.finish().await.exits(0);
@@ -48,12 +47,15 @@ async fn a_table_that_another_bench_is_deleting_is_not_called_foreign() {
 
 #[s3mq_testkit::test]
 async fn messages_that_are_sent_to_the_table_of_a_running_bench_stay() {
-    let (store, results) = (world::start(S3::default()).await, tempdir().unwrap());
+    let store = world::start(S3::default()).await;
+    let results = tempdir().unwrap();
     let bench = sending(&store, &results, "joined", 5).await;
+
     let table = queue(&store, "joined/10");
     let producer = table.producer().open().await.unwrap();
     producer.send("order").await.unwrap();
     producer.close().await.unwrap();
+
     snapshot!([bench.finish().await.errors()]);
     let mut subscription = table.subscription("s").open().await.unwrap();
     let found = async { while subscription.receive().await.unwrap().data() != b"order" {} };
@@ -64,9 +66,12 @@ async fn messages_that_are_sent_to_the_table_of_a_running_bench_stay() {
 
 #[s3mq_testkit::test]
 async fn a_second_bench_on_one_prefix_is_refused_and_told_who_is_there() {
-    let (store, results) = (world::start(S3::default()).await, tempdir().unwrap());
+    let store = world::start(S3::default()).await;
+    let results = tempdir().unwrap();
     let first = sending(&store, &results, "shared", 50).await;
+
     let second = short_bench(&store, "shared").await;
+
     second.check(
         second
             .stderr
@@ -85,11 +90,13 @@ async fn a_second_bench_on_one_prefix_is_refused_and_told_who_is_there() {
 
 #[s3mq_testkit::test]
 async fn clean_refuses_a_prefix_in_use() {
-    let (store, results) = (world::start(S3::default()).await, tempdir().unwrap());
+    let store = world::start(S3::default()).await;
+    let results = tempdir().unwrap();
     store
         .run("producer --rate max --messages 5 --lake-path used/queue")
         .await
         .exits(0);
+
     let mut errors = Vec::new();
     for (prefix, places) in [
         (
@@ -104,10 +111,12 @@ async fn clean_refuses_a_prefix_in_use() {
             let clean = store.run(&format!("clean {place} --yes")).await;
             errors.push(clean.failure(1));
         }
+
         bench.terminate();
         bench.finish().await.exits(130);
         store.run("clean --prefix used --yes").await.exits(0);
         assert_eq!(keys(&store).await, [""; 0]);
     }
+
     snapshot!(errors);
 }

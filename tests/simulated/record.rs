@@ -111,6 +111,7 @@ fn a_damaged_or_missing_record_costs_no_result() {
     let bench = s3mq(&command).run();
     let whole = bench.exits(0).read(RECORD);
     let table = |command: &Finished| lines_with(&command.stdout, " sustained ");
+
     for damaged in [
         String::new(),
         whole[..whole.len() / 2].to_owned(),
@@ -123,6 +124,7 @@ fn a_damaged_or_missing_record_costs_no_result() {
         report.check(report.stderr.contains("bench.record"), "no warning");
         report.check(report.stdout.starts_with('?'), "the mark");
     }
+
     let resumed = bench.then(&format!("{command} --resume"));
     resumed.exits(0).check(
         resumed.stdout.contains("finished: 4, left: 0"),
@@ -202,6 +204,7 @@ fn a_loss_outlasts_the_results_beside_it() {
     let bench = with_faults(&sweep, &losing_a_commit(40));
     fs::remove_file(bench.path("benchmark-results/20.json")).unwrap();
     bench.then(&format!("{BENCH} --rate 20 --resume")).exits(3);
+
     let anew = bench.then(&format!("{BENCH} --rate 20"));
     anew.exits(0).check(
         anew.stderr.contains("lost messages, and will be replaced"),
@@ -299,12 +302,8 @@ fn deleting_a_lossy_result_does_not_hide_the_loss() {
     bench
         .then("compare benchmark-results benchmark-results --fail-on p50>50%")
         .exits(3);
-    assert!(
-        bench
-            .then("report")
-            .verdict()
-            .contains("messages were lost")
-    );
+    let verdict = bench.then("report").verdict();
+    assert!(verdict.contains("messages were lost"), "{verdict}");
 
     // A record of 0.1.8 doesn't note the loss.
     let file = "benchmark-results/bench.record";

@@ -16,7 +16,9 @@ fn a_report_has_the_answer_and_the_figures_of_the_results() {
         .args(["--broker-cost-per-month=400", "--slo=p50<60s"])
         .run();
     bench.exits(0);
-    let report = s3mq("report -o page.html").in_directory_of(&bench).run();
+
+    let report = bench.then("report -o page.html");
+
     texts.push(without_figures(&report.exits(0).verdict()));
     let page = bench.read("page.html");
     texts.push(without_figures(headline(&page)));
@@ -44,13 +46,10 @@ fn a_report_has_the_answer_and_the_figures_of_the_results() {
             format_args!("p99 of {rate}"),
         );
     }
-    report.check(
-        !page.contains("src=") && !page.contains("href="),
-        "it fetches something",
-    );
-    let markdown = s3mq("report --markdown benchmark-results")
-        .in_directory_of(&bench)
-        .run();
+    report.check(!page.contains("src="), "it fetches something");
+    report.check(!page.contains("href="), "it fetches something");
+
+    let markdown = bench.then("report --markdown benchmark-results");
     markdown
         .exits(0)
         .check(markdown.stdout.contains("\n| 1,000 | "), "a row");
@@ -65,16 +64,14 @@ fn a_report_has_the_answer_and_the_figures_of_the_results() {
         )
         .unwrap();
     }
-    s3mq("report benchmark-results other")
-        .in_directory_of(&bench)
-        .run()
-        .exits(0);
+    bench.then("report benchmark-results other").exits(0);
     let page = bench.read("report.html");
     texts.push(without_figures(headline(&page)));
     report.check(
         page.contains("other: p50"),
         "the second sweep has no legend",
     );
+
     snapshot!(texts);
 }
 
@@ -177,7 +174,8 @@ fn an_answer_has_dollars_only_on_amazons_store_or_on_request() {
             "bench --rate 100 --duration 5s --commit-interval 200ms {flags}"
         ))
         .run();
-        let report = s3mq("report").in_directory_of(bench.exits(0)).run();
+        let report = bench.exits(0).then("report");
+
         for answer in [&bench, report.exits(0)] {
             answer.check(answer.stdout.contains('$') == has_dollars, "the dollars");
             answer.check(
@@ -197,6 +195,7 @@ fn two_intervals_have_one_picture_and_a_table_for_the_owner() {
     const INTERVALS: &str =
         "bench --duration 4s --rates 400,800 --commit-interval 100ms,200ms --repeat 2";
     let bench = s3mq(INTERVALS).run();
+
     let mut pictures = bench.exits(0).files();
     pictures.retain(|file| file.ends_with(".svg"));
     assert_eq!(pictures, ["benchmark-results/latency.svg"]);
@@ -210,15 +209,16 @@ fn two_intervals_have_one_picture_and_a_table_for_the_owner() {
     ] {
         bench.check(picture.contains(words), words);
     }
-    let is_for_owner = bench.stdout.contains("bytes/month") && !bench.stdout.contains('$');
-    bench.check(is_for_owner, "the table");
+    bench.check(
+        bench.stdout.contains("bytes/month"),
+        "the table has no bytes",
+    );
+    bench.check(!bench.stdout.contains('$'), "the table has dollars");
 
     // In a comparison, each set has its own lines for each interval.
     let later = s3mq(INTERVALS).arg("--output-dir=later");
     later.in_directory_of(&bench).run().exits(0);
-    let report = s3mq("report benchmark-results later")
-        .in_directory_of(&bench)
-        .run();
+    let report = bench.then("report benchmark-results later");
     let page = report.exits(0).read("report.html");
     for words in ["later, 100 ms: p99 of 2 runs", "later, 200 ms: best case"] {
         report.check(page.contains(words), words);

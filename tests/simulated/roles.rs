@@ -20,6 +20,7 @@ async fn a_rate_times_its_seconds_is_rounded_once() {
             format!("producer --lake-path at/{rate} --rate {rate} --seconds-to-stream {seconds}");
         (rate, messages, store.spawn(&command))
     });
+
     for (rate, messages, running) in runs {
         let producer = running.finish().await;
         producer.exits(0);
@@ -27,15 +28,14 @@ async fn a_rate_times_its_seconds_is_rounded_once() {
             producer.event("produced")["committed"] == messages,
             format_args!("not {messages} committed"),
         );
+
         let consumed = store
             .run(&format!("consumer --lake-path at/{rate}"))
             .await
             .exits(0)
             .event("consumed");
-        assert!(
-            consumed["ended"] == "end_of_stream" && consumed["received"] == messages,
-            "{rate}: {consumed}"
-        );
+        assert_eq!(consumed["ended"], "end_of_stream", "{rate}: {consumed}");
+        assert_eq!(consumed["received"], messages, "{rate}: {consumed}");
     }
 }
 
@@ -53,9 +53,10 @@ async fn a_consumer_whose_messages_never_come_gives_up_and_says_how_many_did() {
         .await;
     let consumed = consumer.event("consumed");
     consumer.check(
-        consumed["ended"] == "drain_timeout" && consumed["received"] == 30,
+        consumed["ended"] == "drain_timeout",
         "the event says otherwise",
     );
+    consumer.check(consumed["received"] == 30, "the event says otherwise");
 
     let of_two = store
         .run("consumer --lake-path few --producers 2 --drain-timeout-seconds 1")
@@ -127,12 +128,14 @@ async fn messages_before_the_start_version_are_not_lost() {
     producer
         .wait_for_event("progress", |event| event["messages"].as_u64() > Some(500))
         .await;
+
     let mut late = store.spawn("consumer --lake-path midway --start latest");
     late.wait_for_event("ready", |_| true).await;
     late.wait_for_progress().await;
     producer.terminate();
     let sent = producer.finish().await.exits(130).event("produced")["committed"].as_u64();
     let second = store.run("consumer --lake-path midway --start 2").await;
+
     for consumer in [late.finish().await, second] {
         consumer.exits(0);
         let consumed = consumer.event("consumed");
@@ -141,10 +144,8 @@ async fn messages_before_the_start_version_are_not_lost() {
             consumed["received"].as_u64() < sent,
             "it did not start midway",
         );
-        consumer.check(
-            consumed["received"] == stream["received"] && stream["lost"] == 0,
-            stream,
-        );
+        consumer.check(consumed["received"] == stream["received"], stream);
+        consumer.check(stream["lost"] == 0, stream);
     }
 }
 
@@ -162,17 +163,13 @@ async fn a_consumer_that_finds_nothing_but_lost_files_gives_up_too() {
         .filter(|key| key.ends_with(".parquet"))
         .map(Path::from)
     {
-        let mut bytes = objects
-            .get(&key)
-            .await
-            .unwrap()
-            .bytes()
-            .await
-            .unwrap()
-            .to_vec();
+        let file = objects.get(&key).await.unwrap();
+        let mut bytes = file.bytes().await.unwrap().to_vec();
+        // The last eight bytes of a Parquet file are its footer's length and its magic number.
         bytes.last_chunk_mut::<8>().unwrap().fill(0);
         objects.put(&key, bytes.into()).await.unwrap();
     }
+
     let mut errors = Vec::new();
     // Lost messages count towards the expected number. They are reported whether or not the
     // stream's end is read.
@@ -192,6 +189,7 @@ async fn a_consumer_that_finds_nothing_but_lost_files_gives_up_too() {
             "it ended for another reason",
         );
     }
+
     snapshot!(errors);
 }
 
@@ -207,7 +205,9 @@ async fn eight_producers_on_one_table_say_what_their_contention_costs() {
         );
         store.spawn(&command)
     });
-    let (mut conflicts, mut wasted) = (0, 0);
+
+    let mut conflicts = 0;
+    let mut wasted = 0;
     for producer in producers {
         let producer = producer.finish().await;
         producer.exits(0);
@@ -231,6 +231,7 @@ async fn eight_producers_on_one_table_say_what_their_contention_costs() {
         conflicts += count("conflicts");
         wasted += count("wasted_commit_puts");
     }
+
     let consumer = consumer.finish().await;
     consumer.exits(0);
     consumer.check(
@@ -238,7 +239,11 @@ async fn eight_producers_on_one_table_say_what_their_contention_costs() {
         "not 4,000 received",
     );
     consumer.check(
-        conflicts > 0 && wasted > 0,
+        conflicts > 0,
+        format_args!("{conflicts} conflicts, {wasted} PUTs wasted"),
+    );
+    consumer.check(
+        wasted > 0,
         format_args!("{conflicts} conflicts, {wasted} PUTs wasted"),
     );
 }
@@ -261,6 +266,7 @@ async fn an_end_while_another_producer_sends_is_no_success() {
             .unwrap()
     };
     let sent = end(short).await;
+
     // A producer counts as sending for ten of these intervals.
     let consumer = "consumer --lake-path two --autocommit-duration-ms 10000";
     let directory = tempfile::tempdir().unwrap();
@@ -274,6 +280,7 @@ async fn an_end_while_another_producer_sends_is_no_success() {
         directory: directory.into(),
         ..ended
     };
+
     snapshot!([ended.failure(1)]);
     let consumed = ended.event("consumed");
     ended.check(
@@ -285,6 +292,7 @@ async fn an_end_while_another_producer_sends_is_no_success() {
         ended.files() == ["rows.csv.partial"],
         "a result that looks whole",
     );
+
     let sent = sent + end(long).await;
     let whole = store.run(&format!("{consumer} --producers 2")).await;
     whole
@@ -295,10 +303,8 @@ async fn an_end_while_another_producer_sends_is_no_success() {
 /// What another producer sends would be in the figures of a bench.
 #[s3mq_testkit::test]
 async fn a_bench_that_another_producer_sends_to_is_no_success() {
-    let (store, results) = (
-        world::start(S3::default()).await,
-        tempfile::tempdir().unwrap(),
-    );
+    let store = world::start(S3::default()).await;
+    let results = tempfile::tempdir().unwrap();
     let bench = "bench --rate 200 --seconds-to-stream 3 --autocommit-duration-ms 50 --prefix shared --quiet";
     let bench = store.spawn(&format!(
         "{bench} --output-dir {}",
@@ -306,10 +312,12 @@ async fn a_bench_that_another_producer_sends_to_is_no_success() {
     ));
     sleep(Duration::from_secs(2)).await;
     assert!(has_data(&store, "shared/200/").await);
+
     let _other = store.spawn(
         "producer --lake-path shared/200 --rate 200 --commit-interval 50ms --producer-id 1 --duration 60",
     );
     let finished = bench.finish().await;
+
     snapshot!([finished.failure(1)]);
     finished.check(
         !files_below(results.path())

@@ -11,22 +11,19 @@ fn a_bench_accounts_for_each_row() {
         format!("{subscribed} shared"),
         format!("{subscribed} key_shared --keys 20 --data-compression zstd"),
     ];
+
     for flags in shapes {
         let bench = with_orders(s3mq(&format!("{BENCH} {flags}")));
+
         let consumer = &bench.exits(0).result(300)["result"]["consumer"];
-        bench.check(
-            ledger(consumer) == [300, 0, 0, 0] && consumer["latency"]["count"] == 300,
-            consumer,
-        );
+        bench.check(ledger(consumer) == [300, 0, 0, 0], consumer);
+        bench.check(consumer["latency"]["count"] == 300, consumer);
+
         let raw = bench
             .files()
             .into_iter()
             .filter(|name| name.ends_with(".raw.csv"));
-        assert_eq!(
-            raw.map(|name| bench.read(&name).lines().count() - 1)
-                .sum::<usize>(),
-            300,
-            "{flags}"
-        );
+        let raw_rows: usize = raw.map(|name| bench.read(&name).lines().count() - 1).sum();
+        assert_eq!(raw_rows, 300, "{flags}");
     }
 }

@@ -24,9 +24,12 @@ fn without_requests(text: &str) -> String {
 async fn a_store_that_stalls_while_the_table_is_opened_is_waited_for() {
     let store = world::start(S3::default().rule("until = 6.5\naction = 'stall'")).await;
     let both = format!("--lake-path queue --autocommit-duration-ms 100 --no-preflight {IMPATIENT}");
+
     let [consumer, producer] = ["consumer", "producer --rate 100 --messages 100"]
         .map(|role| store.spawn(&format!("{role} {both}")));
-    let (consumer, producer) = (consumer.finish().await, producer.finish().await);
+    let consumer = consumer.finish().await;
+    let producer = producer.finish().await;
+
     snapshot!([&consumer, &producer].map(|role| masked(
         &role.exits(0).errors(),
         r"\d\.\d s",
@@ -68,6 +71,7 @@ async fn a_checkpoint_that_meets_a_stall_harms_nobody() {
     let producer =
         format!("producer --rate 500 --seconds-to-stream 50 --checkpoint-interval 2 {both}");
     let mut producer = store.spawn(&producer);
+
     producer
         .wait_for_event("mark", |mark| mark["outcome"] == "made")
         .await;
@@ -80,7 +84,9 @@ async fn a_checkpoint_that_meets_a_stall_harms_nobody() {
         .wait_for_event("progress", |event| event["messages"].as_u64() > Some(3_000))
         .await;
     producer.terminate();
-    let (producer, consumer) = (producer.finish().await, consumer.finish().await);
+    let producer = producer.finish().await;
+    let consumer = consumer.finish().await;
+
     // In a simulated world, a background task writes to the oldest process's standard error.
     let warnings = lines_with(
         &format!("{}{}", producer.stderr, consumer.stderr),
@@ -91,6 +97,7 @@ async fn a_checkpoint_that_meets_a_stall_harms_nobody() {
             .lines()
             .map(|line| masked(line, " s: .*; ", " s: [REQUEST]; "))
     );
+
     let requests = producer.event("produced")["checkpoint_requests"].take();
     let has_met = requests
         .as_array()
@@ -98,6 +105,7 @@ async fn a_checkpoint_that_meets_a_stall_harms_nobody() {
         .iter()
         .any(|requests| requests["failed"] != 0);
     producer.check(has_met, "no checkpoint met the stall");
+
     let committed = producer.exits(130).event("produced")["committed"]
         .as_u64()
         .unwrap();

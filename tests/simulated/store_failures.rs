@@ -25,7 +25,9 @@ fn commands(results: &TempDir) -> [String; 6] {
 
 #[s3mq_testkit::test]
 async fn permanent_errors_fail_fast() {
-    let (server, results) = (S3::default().start().await, tempdir().unwrap());
+    let server = S3::default().start().await;
+    let results = tempdir().unwrap();
+
     for (bucket, access_key, secret_key) in [
         (BUCKET, ACCESS_KEY, "wrong"),
         (BUCKET, "nobody", SECRET_KEY),
@@ -36,6 +38,7 @@ async fn permanent_errors_fail_fast() {
             store: Store::connect(config).await.unwrap(),
             server: None,
         };
+
         for command in commands(&results) {
             timeout(LIMIT, store.run(&command))
                 .await
@@ -47,10 +50,9 @@ async fn permanent_errors_fail_fast() {
 
 #[s3mq_testkit::test]
 async fn a_role_that_waits_for_a_store_in_vain_can_be_interrupted() {
-    let (store, results) = (
-        world::start(S3::default().rule("action = 'stall'")).await,
-        tempdir().unwrap(),
-    );
+    let store = world::start(S3::default().rule("action = 'stall'")).await;
+    let results = tempdir().unwrap();
+
     for command in commands(&results) {
         let running = store.spawn(&command);
         sleep(Duration::from_millis(100)).await;

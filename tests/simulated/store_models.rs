@@ -14,14 +14,14 @@ const BENCH: &str = "bench --range-start 500 --range-end 500 --range-step 1 --se
 #[test]
 fn a_bench_over_a_model_takes_its_times_and_says_so() {
     let (_directory, path) = model_file(|text| text);
+
     let finished = s3mq(BENCH).arg("--store-model").arg(&path).run();
+
     finished.exits(0);
     let json = finished.result(500);
     let model = &json["run"]["store_model"];
-    finished.check(
-        model["name"] == "constant" && model["seed"] == 3,
-        format_args!("{model}"),
-    );
+    finished.check(model["name"] == "constant", format_args!("{model}"));
+    finished.check(model["seed"] == 3, format_args!("{model}"));
     finished.check(
         model["operations"]["put-conditional"]["p99_ms"] == 60.0,
         format_args!("{model}"),
@@ -31,16 +31,19 @@ fn a_bench_over_a_model_takes_its_times_and_says_so() {
         store.ends_with(", modelled: constant"),
         format_args!("{store}"),
     );
-    let (consumer, producer) = (&json["result"]["consumer"], &json["result"]["producer"]);
+    let consumer = &json["result"]["consumer"];
+    let producer = &json["result"]["producer"];
     let server = producer["store_server"].as_str().unwrap();
     finished.check(
         server.ends_with(" (modelled: constant)"),
         format_args!("{server}"),
     );
+
     // The data file, half of the commit, half of the entry's GET (it may have looked as the commit
     // took effect). The data file's GET may run beside them. The minimum is exact.
     let min_us = consumer["latency"]["min_us"].as_u64().unwrap();
     finished.check(min_us >= 80_000, format_args!("a message took {min_us} us"));
+
     snapshot!([
         finished.stdout.lines().next().unwrap(),
         &lines_with(&finished.said(), "constant;")

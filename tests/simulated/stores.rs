@@ -111,10 +111,8 @@ async fn objects_that_a_check_leaves_are_said() {
     let store = world::start(S3::default().rule(denied)).await;
     let finished = store.run(CHECK).await;
     let left = keys(&store).await.len();
-    finished.check(
-        left > 0 && finished.stderr.contains(&format!("{left} objects")),
-        left,
-    );
+    finished.check(left > 0, left);
+    finished.check(finished.stderr.contains(&format!("{left} objects")), left);
     snapshot!([finished.failure(1)]);
 }
 
@@ -122,24 +120,23 @@ async fn objects_that_a_check_leaves_are_said() {
 async fn objects_that_a_bench_leaves_are_counted() {
     // The first deletion is that of the preflight.
     let denied = "method = 'POST'\nnth = [2, 3, 4]\naction = 'status'\nstatus = 403";
-    let (store, results) = (
-        world::start(S3::default().rule(denied)).await,
-        tempfile::tempdir().unwrap(),
-    );
+    let store = world::start(S3::default().rule(denied)).await;
+    let results = tempfile::tempdir().unwrap();
     let bench = format!(
         "bench --rate 100 --duration 1s --quiet --output-dir {}",
         results.path().display()
     );
+
     let finished = store.run(&bench).await;
+
     let left = keys(&store)
         .await
         .iter()
         .filter(|key| key.contains("/100/"))
         .count();
-    finished.exits(1).check(
-        left > 1 && finished.stderr.contains(&format!(" {left} objects")),
-        left,
-    );
+    finished.exits(1);
+    finished.check(left > 1, left);
+    finished.check(finished.stderr.contains(&format!(" {left} objects")), left);
 }
 
 #[test]

@@ -22,23 +22,36 @@ fn consumers_of_a_bench_share_a_subscription() {
         ("key_shared", "--keys 64"),
         ("failover", ""),
     ];
+
     let reasons = cases.map(|(subscription_type, more)| {
-        let bench =
-            s3mq("bench --rate 2000 --seconds-to-stream 4 --autocommit-duration-ms 50 --quiet --consumers 2")
-                .arg("--subscription=billing")
-                .arg(format!("--subscription-type={subscription_type}"));
-        let bench = more.split_whitespace().fold(bench, |bench, argument| bench.arg(argument)).run();
+        let common = "bench --rate 2000 --seconds-to-stream 4 --autocommit-duration-ms 50 --quiet";
+        let bench = s3mq(&format!(
+            "{common} --consumers 2 --subscription=billing \
+             --subscription-type={subscription_type} {more}"
+        ))
+        .run();
+
         bench.exits(0);
         let result = bench.result(2000);
         let consumer = &result["result"]["consumer"];
         bench.check(consumer["received"] == 8_000, "they received all together");
-        bench.check(consumer["subscription"]["acknowledged"] == 8_000, "and acknowledged it");
+        bench.check(
+            consumer["subscription"]["acknowledged"] == 8_000,
+            "and acknowledged it",
+        );
         let streams = consumer["integrity"]["streams"].as_array().unwrap();
-        bench.check(streams.len() == 1 && streams[0]["lost"] == 0 && streams[0]["duplicated"] == 0, consumer);
+        bench.check(streams.len() == 1, consumer);
+        bench.check(streams[0]["lost"] == 0, consumer);
+        bench.check(streams[0]["duplicated"] == 0, consumer);
+
         let said = bench.said();
-        let reason = said.lines().find(|line| line.contains("of the waiting")).expect(&said);
+        let reason = said
+            .lines()
+            .find(|line| line.contains("of the waiting"))
+            .expect(&said);
         masked(reason, r"\d[\d.,]*", "[N]")
     });
+
     snapshot!(reasons);
 }
 
@@ -146,21 +159,15 @@ async fn a_lost_lease_is_reported_with_its_duplicates() {
         sleep(Duration::from_millis(4_900)).await;
         cut_off("consumer", Duration::from_secs(8)).await;
     };
+
     let (bench, ()) = join(bench(&store, options), partition).await;
 
     // In the 19th second, the consumer that has left doesn't count as lagging.
     let mut rows = bench.timeline.lines();
-    let column = rows
-        .next()
-        .unwrap()
-        .split(',')
-        .position(|name| name == "lag");
-    let lag = rows
-        .nth(18)
-        .unwrap()
-        .split(',')
-        .nth(column.unwrap())
-        .unwrap();
+    let header = rows.next().unwrap();
+    let column = header.split(',').position(|name| name == "lag").unwrap();
+    let row = rows.nth(18).unwrap();
+    let lag = row.split(',').nth(column).unwrap();
     assert!(lag.parse::<f64>().unwrap() < 1.0, "{}", bench.timeline);
 
     let answer = &bench.finished.exits(3).stdout;

@@ -9,6 +9,7 @@ fn a_bench_sends_the_records_of_a_file() {
         "bench --rate 400 --seconds-to-stream 1 --autocommit-duration-ms 100 --preload-versions 3",
     );
     std::fs::write(bench.path("orders"), "first\nsecond\n").unwrap();
+
     let finished = bench
         .args([
             "--payload-file=orders",
@@ -17,9 +18,11 @@ fn a_bench_sends_the_records_of_a_file() {
             "--quiet",
         ])
         .run();
+
     finished.exits(0);
     let document = finished.result(400);
-    let (run, result) = (&document["run"], &document["result"]);
+    let run = &document["run"];
+    let result = &document["result"];
     let expected =
         serde_json::json!({ "file": "orders", "format": "lines", "records": 2, "mean_bytes": 5.5 });
     finished.check(run["payload_file"] == expected, &run["payload_file"]);

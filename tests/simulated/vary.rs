@@ -23,6 +23,7 @@ fn every_combination_runs_and_all_share_a_summary_and_a_picture() {
          --vary message-size=100B,1KB --vary producers=1,4",
     )
     .run();
+
     let columns = [
         "vary_message_size",
         "message_bytes",

@@ -45,9 +45,11 @@ fn a_window_that_cannot_widen_further_is_named_instead_of_the_store() {
     )
     .delaying("method = 'PUT'\nkey = '*.parquet'\ndelay_ms = 2_000")
     .run();
+
     let verdict = verdict_of(bench.exits(0), "200");
+    bench.check(verdict["harness_bound"] == true, format_args!("{verdict}"));
     bench.check(
-        verdict["harness_bound"] == true && !bench.stdout.contains("bandwidth"),
+        !bench.stdout.contains("bandwidth"),
         format_args!("{verdict}"),
     );
     snapshot!([verdict["reasons"]

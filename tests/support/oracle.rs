@@ -67,10 +67,8 @@ impl Results {
     /// Checks that the files and the table of this rate have no latencies, and are valid anyway.
     pub(crate) fn have_nothing_measured(&self, rate: &str) {
         let consumer = &self.json(rate)["result"]["consumer"];
-        assert_eq!(
-            (&consumer["latency"], &consumer["stages"]),
-            (&Value::Null, &Value::from(Vec::<Value>::new()))
-        );
+        assert_eq!(consumer["latency"], Value::Null);
+        assert_eq!(consumer["stages"], Value::Array(Vec::new()));
         let rows = fs::read_to_string(self.path(&format!("{rate}.csv"))).unwrap();
         assert_eq!(rows, "time_from_start,p50,p75,p85,p95,p99\n");
 

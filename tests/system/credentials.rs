@@ -66,6 +66,7 @@ fn credentials_that_can_not_be_renewed_are_used_to_their_end_and_named() {
     );
     let mut producer = with_process(producer.arg(store.endpoint()), 14).spawn();
     producer.wait_for_progress();
+
     fs::write(producer.path("refuse"), "").unwrap();
     let before = calls(&producer.path("calls"));
     let finished = producer.finish_within(Duration::from_secs(40));
@@ -78,6 +79,7 @@ fn credentials_that_can_not_be_renewed_are_used_to_their_end_and_named() {
         (2..=40).contains(&asked),
         format_args!("asked {asked} times"),
     );
+
     let warnings = lines_with(&finished.stderr, "renewed yet");
     // Any request may be the first one after the keys have expired. A commit adds a clause.
     let last = finished.stderr.lines().last().unwrap();

@@ -8,13 +8,15 @@ use crate::support::store::Store;
 #[test]
 fn without_a_preflight_the_other_scheme_is_suggested_too() {
     let store = Store::start();
-    let (plain, tls) = (store.endpoint(), tls_proxy(store.endpoint()));
+    let plain = store.endpoint();
+    let tls = tls_proxy(store.endpoint());
     let role =
         "producer --lake-path queue --rate 1 --messages 1 --no-preflight --stall-timeout-seconds 2";
     let endpoints = [
         plain.replace("http://", "https://"),
         tls.replace("https://", "http://"),
     ];
+
     snapshot!(endpoints.map(|endpoint| {
         store
             .s3mq(role)

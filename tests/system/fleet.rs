@@ -43,7 +43,8 @@ fn a_leader_with_json_prints_only_its_row() {
     let _workers = ["a", "b"].map(|name| worker(&store, name).spawn());
     let led = leader(&store, "bench --rate 100 --duration 1 --json").run();
     let row: serde_json::Value = serde_json::from_str(&led.exits(0).stdout).unwrap();
-    led.check(row["planned"] == 100 && row["received"] == 100, &row);
+    led.check(row["planned"] == 100, &row);
+    led.check(row["received"] == 100, &row);
 }
 
 /// Starts a leader and two workers, and returns when the second rate is sending.
@@ -61,11 +62,8 @@ fn in_second_rate(store: &Store) -> [Running; 3] {
         .iter()
         .any(|key| key.starts_with("tables/200/") && key.ends_with(".parquet"))
     {
-        assert!(
-            !leader.has_ended() && began.elapsed() < harness::DEADLINE,
-            "{}",
-            leader.finish()
-        );
+        assert!(!leader.has_ended(), "{}", leader.finish());
+        assert!(began.elapsed() < harness::DEADLINE, "{}", leader.finish());
         std::thread::sleep(Duration::from_millis(200));
     }
     [leader, a, b]
@@ -88,9 +86,11 @@ fn a_killed_or_frozen_worker_is_named() {
     let lose = |signal| {
         let store = Store::start();
         let [leader, a, b] = in_second_rate(&store);
+
         b.signal(signal);
         let surplus = worker(&store, "b").run();
         let leader = leader.finish_within(LOSS);
+
         let texts = [
             surplus.failure(1),
             lines_with(&leader.exits(1).stderr, "error: "),
@@ -101,11 +101,13 @@ fn a_killed_or_frozen_worker_is_named() {
         clean_leaves_only_the_results(&store);
         texts
     };
+
     let texts = std::thread::scope(|scope| {
         [Signal::KILL, Signal::STOP]
             .map(|signal| scope.spawn(move || lose(signal)))
             .map(|case| case.join().unwrap())
     });
+
     snapshot!(texts.concat().iter().map(|text| masked(
         text,
         "the (consumer|producer) ",

@@ -22,6 +22,7 @@ fn messages_that_were_due_while_the_producer_was_frozen_are_late_by_the_schedule
             .find(|child| child.command.contains(" producer "))
     });
     bench.wait_for_rows("benchmark-results/100.csv");
+
     producer.signal(Signal::STOP);
     std::thread::sleep(Duration::from_secs(5));
     producer.signal(Signal::CONT);
@@ -64,15 +65,18 @@ fn messages_that_were_due_while_the_producer_was_frozen_are_late_by_the_schedule
         at("/result/consumer/latency/max_us") > 4_500_000,
         "the delay is not in the latency",
     );
+
     // Counted from their hand-over, most messages were as fast as ever: that figure alone would
     // hide the freeze.
-    let (due, since) = (
-        at("/result/consumer/latency/p75_us"),
-        at("/result/consumer/latency_since_handed_over/p75_us"),
+    let since_due_us = at("/result/consumer/latency/p75_us");
+    let since_handover_us = at("/result/consumer/latency_since_handed_over/p75_us");
+    finished.check(
+        since_due_us > 2_000_000,
+        format_args!("p75 is {since_due_us} us since due"),
     );
     finished.check(
-        due > 2_000_000 && since < 1_000_000,
-        format_args!("p75 {due} us since due, {since} us since"),
+        since_handover_us < 1_000_000,
+        format_args!("p75 is {since_handover_us} us since the hand-over"),
     );
 }
 
@@ -84,6 +88,7 @@ fn a_bench_that_stood_still_says_so_and_blames_nobody_else() {
     let options = "bench --range-start 100 --range-end 100 --range-step 1 --seconds-to-stream 6 --autocommit-duration-ms 100 \
                    --warmup-seconds 0 --drain-timeout-seconds 2 --quiet";
     let benches = [s3mq(options), store.s3mq(options)].map(S3mq::spawn);
+
     for bench in &benches {
         bench.wait_for_rows("benchmark-results/100.csv");
         bench.signal(Signal::STOP);
@@ -94,6 +99,7 @@ fn a_bench_that_stood_still_says_so_and_blames_nobody_else() {
         bench.signal(Signal::CONT);
         bench.finish()
     });
+
     for bench in [&embedded, &beside] {
         bench.exits(0);
         let result = bench.result(100);
@@ -108,6 +114,7 @@ fn a_bench_that_stood_still_says_so_and_blames_nobody_else() {
         );
         bench.check(result["consumer"]["received"] == 600, "not all came");
     }
+
     let said = "while the bench itself (and an embedded store) stood still for ";
     embedded.check(
         embedded.said().contains(said),

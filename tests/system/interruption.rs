@@ -49,7 +49,8 @@ impl Sweep {
                     .find(|child| is_role(child, role) && child.command.contains("/400 "))
             })
         };
-        let (consumer, producer) = (child("consumer"), child("producer"));
+        let consumer = child("consumer");
+        let producer = child("producer");
         bench.wait_for_rows("benchmark-results/400.csv");
         let finished =
             Self::FINISHED.map(|name| (name, fs::read_to_string(bench.path(name)).unwrap()));
@@ -81,8 +82,9 @@ impl Sweep {
             .into_iter()
             .filter(|name| name.contains("/400."))
             .collect();
-        let partial = !files.is_empty() && files.iter().all(|name| name.ends_with(".partial"));
-        finished.check(partial, "the second rate is not only partial");
+        finished.check(!files.is_empty(), "the second rate has no files");
+        let are_partial = files.iter().all(|name| name.ends_with(".partial"));
+        finished.check(are_partial, "the second rate is not only partial");
         finished
     }
 }
@@ -133,9 +135,10 @@ fn an_interrupted_bench_ends_its_children() {
             .stdout
             .lines()
             .any(|line| line.trim_start().starts_with("200 "));
+        finished.check(has_row, "the row of the finished rate is missing");
         finished.check(
-            has_row && finished.stdout.contains("Partial"),
-            "the row of the finished rate is missing",
+            finished.stdout.contains("Partial"),
+            "the answer is not marked",
         );
     });
     snapshot!(errors.into_inner().unwrap());
@@ -204,17 +207,21 @@ fn a_consumer_waits_for_a_frozen_producer_beyond_its_drain_timeout() {
                 .find(|child| is_role(child, role))
         })
     };
-    let (consumer, producer) = (child("consumer"), child("producer"));
+    let consumer = child("consumer");
+    let producer = child("producer");
     bench.wait_for_rows("benchmark-results/100.csv");
+
     producer.signal(Signal::STOP);
     std::thread::sleep(Duration::from_secs(4));
     let has_given_up = consumer.is_gone();
     producer.signal(Signal::CONT);
     let finished = bench.finish();
+
     finished.exits(0);
     let result = finished.result(100);
+    finished.check(!has_given_up, "the consumer gave up");
     finished.check(
-        !has_given_up && result["result"]["consumer"]["received"] == 500,
+        result["result"]["consumer"]["received"] == 500,
         "the consumer gave up",
     );
 }
@@ -250,6 +257,7 @@ fn a_second_interruption_ends_a_bench_at_once_and_its_children_with_it() {
             .then_some(())
     });
     let roles = children(bench.pid());
+
     // From now on nothing can be brought to its end, and a single interruption would wait for a
     // while.
     store.signal(Signal::STOP);
@@ -257,6 +265,7 @@ fn a_second_interruption_ends_a_bench_at_once_and_its_children_with_it() {
         bench.signal(Signal::INT);
         std::thread::sleep(Duration::from_millis(20));
     }
+
     snapshot!([bench.finish().failure(130)]);
     assert_eq!(roles.len(), 2);
     wait_at_most(NOTICED, "the end of the roles", || {

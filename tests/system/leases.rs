@@ -17,6 +17,7 @@ fn a_lease_that_a_host_cannot_keep_is_reported_as_that() {
             .find(|child| child.command.contains(" consumer 2 "))
     });
     bench.wait_for_rows("benchmark-results/200.consumer-2.csv");
+
     // The lowest id is the subscription's registration, and the highest its change marker.
     let is_member = |key: &String| {
         key.contains("/members/")
@@ -27,6 +28,7 @@ fn a_lease_that_a_host_cannot_keep_is_reported_as_that() {
     let before = wait_for("both members", || {
         Some(members()).filter(|keys| keys.len() == 2)
     });
+
     frozen.signal(Signal::STOP);
     // One look at the directory can miss a file that is being replaced.
     let is_gone = |member: &String| (0..10).all(|_| !members().contains(member));
@@ -41,27 +43,26 @@ fn a_lease_that_a_host_cannot_keep_is_reported_as_that() {
         "the cause",
     );
     let file = finished.result(200);
-    let (result, lost) = (&file["result"], &file["result"]["lost_leases"]);
-    finished.check(
-        lost[0]["consumer"] == 2 && lost[0]["cause"] == "not_scheduled" && lost[1].is_null(),
-        lost,
-    );
+    let result = &file["result"];
+    let lost = &file["result"]["lost_leases"];
+    finished.check(lost[0]["consumer"] == 2, lost);
+    finished.check(lost[0]["cause"] == "not_scheduled", lost);
+    finished.check(lost[1].is_null(), lost);
+
     // The messages that the consumer had already received count, and the other consumer has got the
     // rest.
     let stream = &result["consumer"]["integrity"]["streams"][0];
     let duplicated = stream["duplicated"].as_u64().unwrap();
-    finished.check(
-        stream["lost"] == 0 && stream["received"] == 2_000 + duplicated,
-        stream,
-    );
-    let (outcome, exit) = if duplicated > 0 {
-        ("lossy", 3)
-    } else {
-        ("degrading", 0)
-    };
+    finished.check(stream["lost"] == 0, stream);
+    finished.check(stream["received"] == 2_000 + duplicated, stream);
+
     let verdict = &result["verdict"];
-    finished.exits(exit).check(
-        verdict["outcome"] == outcome && verdict["harness_bound"] == true,
-        verdict,
-    );
+    if duplicated > 0 {
+        finished.exits(3);
+        finished.check(verdict["outcome"] == "lossy", verdict);
+    } else {
+        finished.exits(0);
+        finished.check(verdict["outcome"] == "degrading", verdict);
+    }
+    finished.check(verdict["harness_bound"] == true, verdict);
 }

@@ -53,10 +53,9 @@ async fn send_fresh(lake: &Lake, batches: usize) -> ProducerEpoch {
 /// commit.
 async fn send_announced(lake: &Lake, batches: usize) -> ProducerEpoch {
     let (notices, mut told) = tokio::sync::mpsc::unbounded_channel();
-    let (notices, group_commit) = (Some(notices), Some(SECOND / 50));
     let options = ProducerOptions {
-        notices,
-        group_commit,
+        notices: Some(notices),
+        group_commit: Some(SECOND / 50),
         ..ProducerOptions::default()
     };
     let mut producer = Producer::open(lake, options).await.unwrap();
@@ -94,14 +93,9 @@ async fn what_is_old_leaves_the_table_then_the_log_then_the_store(store: &TestSt
     let fresh = send_fresh(&lake, 3).await;
 
     let first = maintain(&lake, &three_seconds).await.unwrap();
-    assert_eq!(
-        (
-            first.expired_files,
-            first.deleted_log_files,
-            first.deleted_data_files
-        ),
-        (6, 0, 0)
-    );
+    assert_eq!(first.expired_files, 6);
+    assert_eq!(first.deleted_log_files, 0);
+    assert_eq!(first.deleted_data_files, 0);
     assert_eq!(run_python(store, &prefix(&lake), COUNT).trim(), "30 30");
     // Nothing is gone for whoever follows the log.
     let mut late = Consumer::open(&lake, options()).await.unwrap();
@@ -109,9 +103,9 @@ async fn what_is_old_leaves_the_table_then_the_log_then_the_store(store: &TestSt
 
     tokio::time::sleep(4 * SECOND).await;
     let second = maintain(&lake, &three_seconds).await.unwrap();
+    assert_eq!(second.expired_files, 0);
     assert_eq!(
-        (second.expired_files, second.deleted_data_files),
-        (0, 7),
+        second.deleted_data_files, 7,
         "six that expired, and the orphan"
     );
     assert!(second.deleted_log_files >= 8, "{second:?}");
@@ -125,6 +119,7 @@ async fn what_is_old_leaves_the_table_then_the_log_then_the_store(store: &TestSt
     );
     assert!(store.store.objects().head(&beside).await.is_ok());
     assert_eq!(run_python(store, &prefix(&lake), COUNT).trim(), "30 30");
+
     let third = maintain(&lake, &three_seconds).await.unwrap();
     assert_eq!(
         Maintained {
@@ -138,10 +133,10 @@ async fn what_is_old_leaves_the_table_then_the_log_then_the_store(store: &TestSt
     let more = send(&lake, 7, 2).await;
     let (messages, others) = receive(&mut consumer, 3).await;
     assert!(others.is_empty(), "{others:?}");
-    assert_eq!(
-        [old, fresh, more].map(|by| messages[&by].len()),
-        [60, 30, 20]
-    );
+    assert_eq!(messages[&old].len(), 60);
+    assert_eq!(messages[&fresh].len(), 30);
+    assert_eq!(messages[&more].len(), 20);
+
     // A later consumer finds a log that begins later, and gets all that the log still has.
     let mut late = Consumer::open(&lake, options()).await.unwrap();
     assert!(late.first_version() > 8, "{}", late.first_version());
@@ -152,15 +147,14 @@ async fn what_is_old_leaves_the_table_then_the_log_then_the_store(store: &TestSt
             Received::Batch(_) | Received::End(_) => {}
         }
     }
+
     let too_early = ConsumerOptions {
         start: Start::Version(3),
         ..options()
     };
     let error = Consumer::open(&lake, too_early).await.unwrap_err();
-    assert!(
-        error.is_loss() && error.to_string().contains("longer retention"),
-        "{error}"
-    );
+    assert!(error.is_loss(), "{error}");
+    assert!(error.to_string().contains("longer retention"), "{error}");
 }
 
 /// The same store by way of a proxy that loses the answer of this request, and refuses all that
@@ -239,13 +233,12 @@ async fn a_round_that_is_cut_off_after_any_request_leaves_a_whole_table(store: &
         ..a_second()
     };
     prepare(&[lake(0)]).await;
+
     let whole = maintain(&unhedged(&lake(0)), &round).await.unwrap();
-    let did = (
-        whole.expired_files,
-        whole.compacted_files,
-        whole.deleted_data_files,
-    );
-    assert!(did == (2, 3, 2) && whole.deleted_log_files > 3, "{whole:?}");
+    assert_eq!(whole.expired_files, 2, "{whole:?}");
+    assert_eq!(whole.compacted_files, 3, "{whole:?}");
+    assert_eq!(whole.deleted_data_files, 2, "{whole:?}");
+    assert!(whole.deleted_log_files > 3, "{whole:?}");
 
     // The lease, and what comes before it, are requests too.
     let requests = whole.requests.total() + 10;

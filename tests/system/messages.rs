@@ -31,6 +31,7 @@ fn a_signal_that_also_ends_the_pipe_commits_no_half_line() {
     let store = Store::start();
     let mut follower = receive(&store, "--follow").spawn();
     let rounds = ["1\n", "2\n", "3\n", "4\n", "5\n", "6\n"];
+
     for line in rounds {
         let mut sender = with_streams(&store, "send --lake-path t --commit-interval 10ms");
         let mut sender = sender
@@ -38,38 +39,42 @@ fn a_signal_that_also_ends_the_pipe_commits_no_half_line() {
             .stderr(Stdio::null())
             .spawn()
             .unwrap();
-        let (mut pipe, pid) = (sender.stdin.take().unwrap(), Pid::from_child(&sender));
+        let mut pipe = sender.stdin.take().unwrap();
+        let pid = Pid::from_child(&sender);
         pipe.write_all(format!("{line}half").as_bytes()).unwrap();
         follower.wait_for_line("the message", |printed| {
             (printed == line.trim()).then_some(())
         });
-        // It finds both when it goes on.
+
+        // The sender finds both the closed pipe and the signal when it goes on.
         kill_process(pid, Signal::STOP).unwrap();
         drop(pipe);
         for signal in [Signal::INT, Signal::CONT] {
             kill_process(pid, signal).unwrap();
         }
+
         assert_eq!(sender.wait().unwrap().code(), Some(130));
     }
+
     assert_eq!(received(&store, ""), rounds.concat());
 }
 
 #[test]
 fn a_signal_ends_both_commands_while_the_store_is_frozen() {
+    let store = Store::start();
     // Waiting for the store would outlast the test.
-    let (store, patient) = (
-        Store::start(),
-        "--stall-timeout-seconds 1h --request-timeout-seconds 1h",
-    );
+    let patient = "--stall-timeout-seconds 1h --request-timeout-seconds 1h";
     let mut follower = receive(&store, &format!("--follow --subscription s {patient}")).spawn();
     let script = format!(
         "mkfifo pipe; exec 0<>pipe; echo a >&0; exec \"$0\" send --lake-path t --commit-interval 10ms {patient}"
     );
     let sender = shell(&store, &script).spawn();
     follower.wait_for_line("the message", |line| (line == "a").then_some(()));
+
     store.signal(Signal::STOP);
     sender.signal(Signal::TERM);
     follower.signal(Signal::TERM);
+
     // The store may have frozen before it answered the commit.
     snapshot!([masked(
         &sender.finish().failure(130),

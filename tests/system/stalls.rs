@@ -147,8 +147,11 @@ fn a_store_that_fails_every_request_for_a_while_is_survived() {
             let producer = format!("producer --rate 100 --seconds-to-stream 10 {both}");
             let mut producer = store.s3mq(&producer).spawn();
             producer.wait_for_progress();
+
             store.stop_for(6, meanwhile);
-            let (producer, consumer) = (producer.finish(), consumer.finish());
+            let producer = producer.finish();
+            let consumer = consumer.finish();
+
             for (role, name) in [(&producer, "produced"), (&consumer, "consumed")] {
                 role.exits(0);
                 says_the_stall(role, &role.event(name), 5.0);

@@ -25,10 +25,8 @@ fn stages(finished: &Finished) -> Vec<(&str, f64)> {
     let consumer = &finished.result["consumer"];
     let mut stages = Vec::new();
     for stage in consumer["stages"].as_array().unwrap() {
-        assert_eq!(
-            (&stage["count"], stage["negative"].as_u64()),
-            (&consumer["latency"]["count"], Some(0))
-        );
+        assert_eq!(stage["count"], consumer["latency"]["count"], "{stage}");
+        assert_eq!(stage["negative"], 0, "{stage}");
         let name = stage["stage"].as_str().unwrap();
         let mean_ms = stage["mean_us"].as_f64().unwrap() / 1e3;
         stages.push((name, mean_ms));
@@ -43,29 +41,69 @@ fn stages(finished: &Finished) -> Vec<(&str, f64)> {
 #[test]
 #[ignore = "slow"]
 fn a_delay_moves_the_stage_that_waits_for_it_and_no_other() {
-    let (baseline, delay) = (bench().run(), f64::from(DELAY_MS));
-    for (method, key, waiting, most_ms) in [
-        ("PUT", "*/part-*.parquet", "stored", delay),
-        ("PUT", "*/_delta_log/*.json", "discovered", delay),
+    struct Case {
+        method: &'static str,
+        key: &'static str,
+        waiting_stage: &'static str,
+        most_ms: f64,
+    }
+    let delay = f64::from(DELAY_MS);
+    let cases = [
+        Case {
+            method: "PUT",
+            key: "*/part-*.parquet",
+            waiting_stage: "stored",
+            most_ms: delay,
+        },
+        Case {
+            method: "PUT",
+            key: "*/_delta_log/*.json",
+            waiting_stage: "discovered",
+            most_ms: delay,
+        },
         // A GET that comes too early is answered a delay later, and only then is the entry asked
         // for again.
-        ("GET", "*/_delta_log/*.json", "discovered", 2.0 * delay),
-        ("GET", "*/part-*.parquet", "fetched", delay),
-        ("LIST", "*", "none", 0.0),
-    ] {
+        Case {
+            method: "GET",
+            key: "*/_delta_log/*.json",
+            waiting_stage: "discovered",
+            most_ms: 2.0 * delay,
+        },
+        Case {
+            method: "GET",
+            key: "*/part-*.parquet",
+            waiting_stage: "fetched",
+            most_ms: delay,
+        },
+        Case {
+            method: "LIST",
+            key: "*",
+            waiting_stage: "none",
+            most_ms: 0.0,
+        },
+    ];
+    let baseline = bench().run();
+
+    for Case {
+        method,
+        key,
+        waiting_stage,
+        most_ms,
+    } in cases
+    {
         let delayed = bench().delaying(method, key, DELAY_MS).run();
+
         for ((stage, before_ms), (_, after_ms)) in
             stages(&baseline).into_iter().zip(stages(&delayed))
         {
-            let (least_ms, most_ms) = if stage == waiting {
-                (delay, most_ms)
+            let accepted_ms = if stage == waiting_stage {
+                delay - ERROR_MS..=most_ms + ERROR_MS
             } else {
-                (0.0, 0.0)
+                -ERROR_MS..=ERROR_MS
             };
             let moved_ms = after_ms - before_ms;
-            let is_right = (least_ms - ERROR_MS..=most_ms + ERROR_MS).contains(&moved_ms);
             assert!(
-                is_right,
+                accepted_ms.contains(&moved_ms),
                 "{method} {key}: {stage} moved by {moved_ms:.1} ms"
             );
         }
@@ -81,12 +119,13 @@ fn delayed_small_responses_are_diagnosed() {
         let bench = bench().rule(&format!(
             "method = {methods}\naction = 'delay'\ndelay_ms = 41"
         ));
+
         let trips = s3mq_testkit::run(async {
-            let (_server, store) = bench.serve().await;
-            let (store, prefix) = (
-                crate::transport::delta::connect_store(store).await.unwrap(),
-                "t".parse().unwrap(),
-            );
+            let (_server, config) = bench.serve().await;
+            let store = crate::transport::delta::connect_store(config)
+                .await
+                .unwrap();
+            let prefix = "t".parse().unwrap();
             measure_round_trips(
                 &[Trip::Put, Trip::Get],
                 &store,
@@ -98,6 +137,7 @@ fn delayed_small_responses_are_diagnosed() {
             .await
         });
         let advice = floor::advice(&trips.unwrap().unwrap());
+
         assert_eq!(
             advice.is_some_and(|advice| advice.contains("TCP_NODELAY")),
             is_recognised,

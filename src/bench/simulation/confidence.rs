@@ -300,8 +300,8 @@ fn settings(quick: Store) -> Vec<Setting> {
     settings
 }
 
-/// Appends a row to the calibration file, if there is one. Fails unless the row meets its goal.
-fn keep(row: &Value, is_met: bool) {
+/// Appends a row to the calibration file, if there is one.
+fn keep(row: &Value) {
     if let Some(file) = calibration_file() {
         let mut file = std::fs::File::options()
             .create(true)
@@ -310,7 +310,6 @@ fn keep(row: &Value, is_met: bool) {
             .unwrap();
         file.write_all(format!("{row}\n").as_bytes()).unwrap();
     }
-    assert!(is_met, "{row}");
 }
 
 #[test]
@@ -329,6 +328,7 @@ fn the_confidence_interval_covers_the_true_p99() {
             let run =
                 |seed| Run::new(store, interval, f64::from(commits) * interval, seed).finish();
             let runs: Vec<_> = (0..SEEDS).map(run).collect();
+
             let holds = |bounds: &Bounds| {
                 (bounds.low_us..=bounds.high_us.unwrap_or(u64::MAX)).contains(&truth_us)
             };
@@ -338,15 +338,27 @@ fn the_confidence_interval_covers_the_true_p99() {
                 .filter_map(|run| Some(100 * run.bounds.high_us? / run.p99_us - 100))
                 .collect();
             above.sort_unstable();
-            let row = json!({ "table": "intervals", "store": store.name, "interval_ms": interval * 1e3, "commits": commits,
-                "truth_ms": truth_us / 1_000, "held": held, "bounded": above.len(), "median_percent": above.get(49),
-                "p90_percent": above.get(89) });
-            let max_percent = if store.name == LIGHT.name { 15 } else { 50 };
-            let is_bounded = commits < 600 || above.len() == runs.len();
-            keep(
-                &row,
-                held >= 90 && is_bounded && (commits < 3_000 || above[89] <= max_percent),
-            );
+            let row = json!({
+                "table": "intervals",
+                "store": store.name,
+                "interval_ms": interval * 1e3,
+                "commits": commits,
+                "truth_ms": truth_us / 1_000,
+                "held": held,
+                "bounded": above.len(),
+                "median_percent": above.get(49),
+                "p90_percent": above.get(89),
+            });
+            keep(&row);
+
+            assert!(held >= 90, "{row}");
+            if commits >= 600 {
+                assert_eq!(above.len(), runs.len(), "{row}");
+            }
+            if commits >= 3_000 {
+                let max_percent = if store.name == LIGHT.name { 15 } else { 50 };
+                assert!(above[89] <= max_percent, "{row}");
+            }
         }
     }
 }
@@ -393,6 +405,7 @@ fn auto_decides_rightly() {
     } else {
         SEEDS / 10
     };
+
     for Setting {
         store,
         interval,
@@ -411,20 +424,32 @@ fn auto_decides_rightly() {
                     seed,
                 )
             };
+
             let mut runs: Vec<_> = (0..seeds)
                 .map(|seed| run_until_decided(run(seed), &limit))
                 .collect();
             runs.sort_by_key(|run| run.seconds);
+
             let percent = |said| {
                 100 * runs.iter().filter(|run| run.is_met == Some(said)).count() / runs.len()
             };
-            let (right, wrong) = (percent(is_met), percent(!is_met));
-            let row = json!({ "table": "auto", "store": store.name, "interval_ms": interval * 1e3, "is_met": is_met,
-                "right": right, "wrong": wrong, "median_seconds": runs[runs.len() / 2].seconds });
-            keep(
-                &row,
-                wrong <= 5 && (store.name != LIGHT.name || right >= 90),
-            );
+            let right = percent(is_met);
+            let wrong = percent(!is_met);
+            let row = json!({
+                "table": "auto",
+                "store": store.name,
+                "interval_ms": interval * 1e3,
+                "is_met": is_met,
+                "right": right,
+                "wrong": wrong,
+                "median_seconds": runs[runs.len() / 2].seconds,
+            });
+            keep(&row);
+
+            assert!(wrong <= 5, "{row}");
+            if store.name == LIGHT.name {
+                assert!(right >= 90, "{row}");
+            }
         }
     }
 }

@@ -127,7 +127,8 @@ fn copy(from: &Path, to: &Path) {
 
 #[test]
 fn saved_results_stay_and_are_not_counted() {
-    let (directory, elsewhere) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let directory = tempfile::tempdir().unwrap();
+    let elsewhere = tempfile::tempdir().unwrap();
     let out = directory.path();
     bench(out, "70", 3);
     copy(&out.join("1"), &out.join("copy"));
@@ -136,17 +137,16 @@ fn saved_results_stay_and_are_not_counted() {
     bench(&out.join("last-release"), "70", 1);
     bench(&out.join("2024"), "70", 1);
     copy(Path::new("tests/released/4b0107a/results"), &out.join("9"));
+
     bench(out, "100", 2);
+
     for saved in ["copy", "3", "last-release", "2024", "9"] {
         assert_eq!(reported(&out.join(saved)).len(), 1, "{saved}");
     }
     assert_eq!(counted(out), ["1", "2"]);
-    assert!(
-        bench_in(2030, out, "70", 3)
-            .unwrap_err()
-            .message
-            .contains("3 is a link")
-    );
+
+    let refused = bench_in(2030, out, "70", 3).unwrap_err();
+    assert!(refused.message.contains("3 is a link"), "{refused:?}");
 }
 
 #[test]
@@ -160,15 +160,16 @@ fn files_of_the_user_are_neither_deleted_nor_read_nor_replaced() {
         fs::create_dir_all(file.parent().unwrap()).unwrap();
         fs::write(file, "{}").unwrap();
     }
+
     bench(out, "100", 2);
+
     assert_eq!(counted(out), ["1", "2"]);
     assert_eq!(reported(&out.join("1")), ["100"]);
+
     for (repeat, file) in [(1, "summary.csv"), (7, "7/100.json")] {
         let refused = bench_in(2030, out, "100", repeat).unwrap_err();
-        assert!(
-            refused.exit == Exit::Usage && refused.message.contains(file),
-            "{refused:?}"
-        );
+        assert_eq!(refused.exit, Exit::Usage, "{refused:?}");
+        assert!(refused.message.contains(file), "{refused:?}");
     }
     assert!(files.iter().all(|file| fs::read(file).unwrap() == b"{}"));
 }
@@ -178,19 +179,19 @@ fn only_the_runs_of_the_latest_bench_count() {
     let directory = tempfile::tempdir().unwrap();
     let out = directory.path();
     bench(out, "100", 3);
+
     bench(out, "100", 1);
     assert_eq!(counted(out), [""]);
+
     bench(out, "100", 2);
     assert_eq!(counted(out), ["1", "2"]);
-    assert!(out.join("3/100.json").exists() && rates_in(out).len() == 1);
+    assert!(out.join("3/100.json").exists());
+    assert_eq!(rates_in(out).len(), 1);
+
     bench(&out.join("1"), "100", 1);
-    assert!(
-        find(out)
-            .err()
-            .unwrap()
-            .to_string()
-            .contains("1 is of another bench")
-    );
+    let error = find(out).err().unwrap().to_string();
+    assert!(error.contains("1 is of another bench"), "{error}");
+
     bench(&out.join("2"), "100", 1);
     // Without the results of earlier commands, the directory is a group of two benches.
     fs::remove_dir_all(out.join("3")).unwrap();
@@ -233,8 +234,10 @@ fn a_tuning_counts_only_its_own_candidates_and_leaves_all_other_results() {
     let directory = tempfile::tempdir().unwrap();
     let out = directory.path();
     bench(out, "100", 2);
+
     for intervals in [[10, 20], [20, 50]].map(|ms| ms.map(CommitInterval::Ms)) {
-        let (rate, max) = ("100".parse().unwrap(), Seconds::whole(1));
+        let rate = "100".parse().unwrap();
+        let max = Seconds::whole(1);
         run_command(
             CommandKind::Tune,
             vec![config_in(2030, out, "100")],
@@ -242,8 +245,10 @@ fn a_tuning_counts_only_its_own_candidates_and_leaves_all_other_results() {
         )
         .unwrap();
     }
+
     assert_eq!(counted(out), ["20ms", "50ms"]);
-    assert!(out.join("10ms/100.json").exists() && out.join("2/100.json").exists());
+    assert!(out.join("10ms/100.json").exists());
+    assert!(out.join("2/100.json").exists());
 }
 
 #[test]
@@ -258,7 +263,9 @@ fn a_transport_that_had_finished_no_rate_joins_the_resumed_bench() {
         let cluster = serde_json::json!({ "librdkafka_version": "", "brokers": 1, "partitions": 1,
             "replication_factor": 1, "settings": {}, "durability": "", "is_durable": false });
         kafka.info.kafka = serde_json::from_value(cluster).unwrap();
+
         let ran = bench_of(vec![delta, kafka], SweepOptions { resumes, repeat: 1 });
+
         assert_eq!(ran, Ok(()));
         assert_eq!(counted(out), ["delta", "kafka"]);
         fs::remove_dir_all(out.join("kafka")).unwrap();
@@ -273,12 +280,10 @@ fn the_histogram_log_of_another_tool_is_not_replaced() {
         "#[Logged with jHiccup]\n",
     )
     .unwrap();
-    assert!(
-        bench_in(2030, directory.path(), "100", 1)
-            .unwrap_err()
-            .message
-            .contains("100.hlog")
-    );
+
+    let refused = bench_in(2030, directory.path(), "100", 1).unwrap_err();
+
+    assert!(refused.message.contains("100.hlog"), "{refused:?}");
 }
 
 #[test]

@@ -16,27 +16,24 @@ const TWO: &str = "--subscription billing --subscription search";
 fn each_subscription_gets_each_message_once() {
     for kind in ["shared", "key_shared", "failover"] {
         let roles = "--producers 2 --tables 2 --consumers 2 --keys 50 --seconds-to-stream 3";
+
         let two = Bench::at(300, &format!("{TWO} --subscription-type {kind} {roles}")).run();
+
         two.is("sustained");
         two.received(1_800);
         for (index, name, consumers) in [(0, "billing", [1, 2, 3, 4]), (1, "search", [5, 6, 7, 8])]
         {
             let own = &two.result["subscriptions"][index];
-            let told = json!([
-                own["name"],
-                own["consumers"],
-                own["received"],
-                own["subscription"]["acknowledged"]
-            ]);
-            assert_eq!(told, json!([name, consumers, 900, 900]), "{kind}");
+            assert_eq!(own["name"], name, "{kind}");
+            assert_eq!(own["consumers"], json!(consumers), "{kind}: {name}");
+            assert_eq!(own["received"], 900, "{kind}: {name}");
+            assert_eq!(own["subscription"]["acknowledged"], 900, "{kind}: {name}");
             two.says(&format!("consumers ({name})"));
         }
         two.says("consumer 5 of 8 (search)");
         two.says("2 producers, 8 consumers");
-        assert_eq!(
-            json!([two.summary["consumers"], two.summary["subscriptions"]]),
-            json!([2, 2])
-        );
+        assert_eq!(two.summary["consumers"], 2, "{kind}");
+        assert_eq!(two.summary["subscriptions"], 2, "{kind}");
     }
 }
 
@@ -46,19 +43,19 @@ fn a_loss_in_one_subscription_is_not_masked_by_another() {
         unlucky: Some("search"),
         ..Memory::default()
     };
+
     let (steps, _) = s3mq_testkit::run(sweep(TWO, memory, Actor::play));
+
     let step = &steps[0];
-    let [billing, search] = [0, 1].map(|index| &step.subscriptions[index].summary);
+    let billing = &step.subscriptions[0].summary;
+    let search = &step.subscriptions[1].summary;
     let lost = 500 - search.received;
-    assert!(lost > 0 && billing.received == 500 && billing.is_whole());
-    assert_eq!(
-        (
-            search.lost(),
-            step.consumer.lost(),
-            step.consumer.integrity.duplicated()
-        ),
-        (lost, lost, 0)
-    );
+    assert!(lost > 0);
+    assert_eq!(billing.received, 500);
+    assert!(billing.is_whole());
+    assert_eq!(search.lost(), lost);
+    assert_eq!(step.consumer.lost(), lost);
+    assert_eq!(step.consumer.integrity.duplicated(), 0);
 
     let said = &step.verdict.reasons[0];
     assert!(
@@ -77,7 +74,8 @@ fn a_loss_in_one_subscription_is_not_masked_by_another() {
 #[test]
 fn the_backlog_is_that_of_the_slowest_subscription() {
     let directory = tempfile::tempdir().unwrap();
-    let (config, memory) = (config_of(TWO, directory.path()), Memory::default());
+    let config = config_of(TWO, directory.path());
+    let memory = Memory::default();
     let launcher = Fake(|actor: Actor| {
         let memory = memory.clone();
         async move {
@@ -88,12 +86,14 @@ fn the_backlog_is_that_of_the_slowest_subscription() {
             actor.play(memory).await;
         }
     });
+
     let SweepOutcome { error, .. } = s3mq_testkit::run(run_sweep(
         &config,
         &memory,
         &launcher,
         &CancellationToken::new(),
     ));
+
     assert_eq!(error, "");
     let mut intervals =
         csv::Reader::from_path(directory.path().join("1000.intervals.csv")).unwrap();
@@ -101,11 +101,8 @@ fn the_backlog_is_that_of_the_slowest_subscription() {
         .deserialize()
         .map(|row: Result<Interval, _>| row.unwrap().backlog)
         .collect();
-    assert_eq!(
-        (backlogs[2], backlogs.last()),
-        (500, Some(&0)),
-        "{backlogs:?}"
-    );
+    assert_eq!(backlogs[2], 500, "{backlogs:?}");
+    assert_eq!(backlogs.last(), Some(&0), "{backlogs:?}");
 }
 
 #[test]
@@ -131,6 +128,7 @@ fn no_consumer_takes_over_for_one_of_another_subscription() {
                 stood_still_seconds: 0.0,
                 cause,
             };
+
             actor.report(Event::Ready);
             actor.report(Event::LostLease { loss, consumed });
             actor.report(Event::Failed {
@@ -139,6 +137,7 @@ fn no_consumer_takes_over_for_one_of_another_subscription() {
                 requests: None,
             });
         }));
+
     assert_eq!(error, "");
     assert_eq!(steps[0].verdict.outcome, Outcome::Collapsed);
 }

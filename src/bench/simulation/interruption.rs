@@ -26,6 +26,7 @@ fn interrupt<Play: Future<Output = ()> + Send + 'static>(
     let memory = Memory::default();
     let stop = CancellationToken::new();
     let launcher = Fake(|actor| script(actor, memory.clone()));
+
     s3mq_testkit::run(async {
         let interrupting = async {
             sleep(Duration::from_secs_f64(seconds)).await;
@@ -34,13 +35,15 @@ fn interrupt<Play: Future<Output = ()> + Send + 'static>(
         };
         let (SweepOutcome { steps, error }, interrupted) =
             tokio::join!(run_sweep(&config, &memory, &launcher, &stop), interrupting);
-        assert_eq!((steps.len(), &*error), (0, "interrupted"));
+        assert_eq!(error, "interrupted");
+        assert_eq!(steps.len(), 0);
         assert!(
             interrupted.elapsed() < Duration::from_secs(7),
             "{:?}",
             interrupted.elapsed()
         );
     });
+
     assert!(memory.topics.lock().unwrap().is_empty(), "topics are left");
 }
 
@@ -48,35 +51,31 @@ fn interrupt<Play: Future<Output = ()> + Send + 'static>(
 fn the_figures_so_far_are_those_of_a_shorter_rate_and_stay_partial() {
     for (flags, copies) in [("", 1), ("--producers 3 --consumers 2", 2)] {
         let directory = tempfile::tempdir().unwrap();
+
         interrupt(directory.path(), flags, 20.1, Actor::play);
+
         let study = ResultSet::read(&[directory.path().to_owned()], upgrade).unwrap();
         let step = study.sweeps[0].first();
-        assert!(
-            study.conclusion.is_partial() && step.verdict.outcome == Outcome::Sustained,
+        assert!(study.conclusion.is_partial(), "{:?}", step.verdict);
+        assert_eq!(
+            step.verdict.outcome,
+            Outcome::Sustained,
             "{:?}",
             step.verdict
         );
+
         // Producers that commit together start up to an interval later.
         let sent = step.producer.committed;
-        assert!(
-            [20_000, 20_200].contains(&sent) && step.consumer.received == copies * sent,
-            "{sent}"
-        );
+        assert!([20_000, 20_200].contains(&sent), "{flags}: {sent}");
+        assert_eq!(step.consumer.received, copies * sent, "{flags}");
         // A consumer's warm-up counts from its first message, which may be any producer's.
-        assert!(
-            step.consumer
-                .latency
-                .as_ref()
-                .unwrap()
-                .count
-                .abs_diff(copies * (sent - 6_000))
-                < 10
-        );
+        let measured = step.consumer.latency.as_ref().unwrap().count;
+        let after_warmup = copies * (sent - 6_000);
+        assert!(measured.abs_diff(after_warmup) < 10, "{flags}: {measured}");
+
         crate::output::page::page(&study, &study.answer().unwrap()).unwrap();
-        assert!(
-            rates_in(directory.path()).is_empty()
-                && RunSet::below(&[directory.path().to_owned()], upgrade).is_err()
-        );
+        assert!(rates_in(directory.path()).is_empty());
+        assert!(RunSet::below(&[directory.path().to_owned()], upgrade).is_err());
     }
 }
 
@@ -95,7 +94,8 @@ fn a_process_without_a_final_report_does_not_delay_the_exit() {
 fn the_results_of_an_earlier_bench_stay_and_are_not_mixed_with_the_partial_ones() {
     for (seconds, has_figures) in [(3.0, false), (20.1, true)] {
         let directory = tempfile::tempdir().unwrap();
-        let (path, memory) = (directory.path().to_owned(), Memory::default());
+        let path = directory.path().to_owned();
+        let memory = Memory::default();
         let launcher = Fake(|actor: Actor| actor.play(memory.clone()));
         s3mq_testkit::run(run_sweep(
             &config_of("", &path),
@@ -108,7 +108,9 @@ fn the_results_of_an_earlier_bench_stay_and_are_not_mixed_with_the_partial_ones(
                 .map(|name| fs::read(path.join(name)).unwrap())
         };
         let before = read();
+
         interrupt(&path, "", seconds, Actor::play);
+
         assert!(read() == before);
         let shown = ResultSet::read(&[path], upgrade).unwrap();
         assert!(shown.conclusion.is_partial());

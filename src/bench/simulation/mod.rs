@@ -171,16 +171,21 @@ fn a_dropped_or_doubled_batch_makes_a_rate_lossy() {
             copies: Some(copies),
             ..Memory::default()
         };
+
         let (steps, _) = s3mq_testkit::run(sweep("", memory, Actor::play));
-        let (step, consumer) = (&steps[0], &steps[0].consumer);
+
+        let step = &steps[0];
+        let consumer = &steps[0].consumer;
         assert_eq!(step.verdict.outcome, Outcome::Lossy);
         assert_eq!(
             consumer.received + consumer.lost() - consumer.integrity.duplicated(),
             500
         );
+        assert_eq!(consumer.lost() > 0, copies == 0, "{copies} copies");
         assert_eq!(
-            (consumer.lost() > 0, consumer.integrity.duplicated() > 0),
-            (copies == 0, copies == 2)
+            consumer.integrity.duplicated() > 0,
+            copies == 2,
+            "{copies} copies"
         );
     }
 }
@@ -213,23 +218,35 @@ fn the_answer_names_duplicates_unless_another_rate_has_lost_messages() {
 
 #[s3mq_testkit::test]
 async fn a_silent_role_is_named_and_finished_rates_stay() {
-    for (silent, is_ready, problem) in [
-        (
-            Kind::Producer,
-            true,
-            "the producer has said nothing for 210 s; is it stopped (SIGSTOP) or frozen?",
-        ),
-        (
-            Kind::Consumer,
-            true,
-            "the consumer has said nothing for 210 s; is it stopped (SIGSTOP) or frozen?",
-        ),
-        (
-            Kind::Consumer,
-            false,
-            "the consumer was not ready within 150 s",
-        ),
-    ] {
+    struct Case {
+        silent: Kind,
+        is_ready: bool,
+        problem: &'static str,
+    }
+    let cases = [
+        Case {
+            silent: Kind::Producer,
+            is_ready: true,
+            problem: "the producer has said nothing for 210 s; is it stopped (SIGSTOP) or frozen?",
+        },
+        Case {
+            silent: Kind::Consumer,
+            is_ready: true,
+            problem: "the consumer has said nothing for 210 s; is it stopped (SIGSTOP) or frozen?",
+        },
+        Case {
+            silent: Kind::Consumer,
+            is_ready: false,
+            problem: "the consumer was not ready within 150 s",
+        },
+    ];
+
+    for Case {
+        silent,
+        is_ready,
+        problem,
+    } in cases
+    {
         let (steps, error) = sweep("", Memory::default(), |actor, memory| async move {
             if actor.role.rate.per_second() < 2e3 {
                 return actor.play(memory).await;
@@ -243,7 +260,9 @@ async fn a_silent_role_is_named_and_finished_rates_stay() {
             std::future::pending().await
         })
         .await;
-        assert_eq!((steps.len(), error), (1, format!("rate 2000: {problem}")));
+
+        assert_eq!(steps.len(), 1);
+        assert_eq!(error, format!("rate 2000: {problem}"));
     }
 }
 
@@ -256,7 +275,9 @@ async fn a_producer_that_reports_may_take_an_hour() {
         actor.starting_now().play(memory).await;
     })
     .await;
-    assert_eq!((steps[1].consumer.received, &*error), (1_000, ""));
+
+    assert_eq!(error, "");
+    assert_eq!(steps[1].consumer.received, 1_000);
     assert!(began.elapsed() >= Duration::from_secs(7_200));
 }
 
@@ -288,19 +309,17 @@ async fn a_consumer_that_misses_the_drain_deadline_collapses_its_rate_unless_the
             },
         )
         .await;
-        assert_eq!((steps.len(), &*error), (2, ""));
+
+        assert_eq!(error, "", "{seconds} s");
+        assert_eq!(steps.len(), 2, "{seconds} s");
         let verdict = &steps[0].verdict;
         assert_eq!(
             verdict.outcome == Outcome::Collapsed,
             collapses,
             "{seconds} s: {verdict:?}"
         );
-        assert_eq!(
-            verdict
-                .reasons
-                .concat()
-                .contains("consumer 2 of 2 had not caught up"),
-            collapses
-        );
+        let reasons = verdict.reasons.concat();
+        let names_consumer = reasons.contains("consumer 2 of 2 had not caught up");
+        assert_eq!(names_consumer, collapses, "{seconds} s: {verdict:?}");
     }
 }

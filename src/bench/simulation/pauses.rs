@@ -14,6 +14,7 @@ fn a_rate_is_sustained_though_a_consumer_paused_and_caught_up() {
         let finished = bench(&format!("--consumers {consumers}"))
             .delaying("GET", "*.parquet", 5)
             .run();
+
         finished.is("sustained");
         finished.received(600 * consumers);
         // The messages that are due in two seconds, and the batch at which the consumer stopped.
@@ -23,6 +24,7 @@ fn a_rate_is_sustained_though_a_consumer_paused_and_caught_up() {
         finished.has("/consumers/0/pause/messages_per_second", 700.0..=f64::MAX);
         // Nothing that waited for the consumer is in a latency.
         finished.has("/consumer/latency/max_us", 0.0..=200_000.0);
+
         for part in ["during_pause", "otherwise"] {
             let effect = &finished.result["pause_effect"][part];
             assert!(
@@ -35,6 +37,7 @@ fn a_rate_is_sustained_though_a_consumer_paused_and_caught_up() {
                 "{effect}"
             );
         }
+
         for words in [
             "a consumer paused for 2.0 s",
             "it caught up in",

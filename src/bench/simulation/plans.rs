@@ -107,27 +107,28 @@ fn a_plan_knows_what_each_type_of_subscription_reads() {
             format!("--subscription a,b --subscription-type {kind} --consumers 2 --keys 100");
         let flags = "--seconds-to-stream 9 --autocommit-duration-ms 500 --message-size 8KiB";
         let bench = Bench::at(50, &format!("{roles} {flags}"));
+
         let plan = plan_of(&bench.info, None, bench.rate);
-        let (finished, [least, most], bytes) = (
-            bench.run(),
-            plan.usd_per_month,
-            plan.per_second[0].bytes_received,
-        );
+        let finished = bench.run();
+
+        let [least, most] = plan.usd_per_month;
         let usd = finished.number("/cost/requests_usd_per_month")
             + finished.number("/cost/storage_usd_per_month");
         // Polls may never miss, and the measured rate of files is a little uncertain.
+        assert!(0.98 * least <= usd, "{kind}: ${usd}, {plan:?}");
         // A standby has no steady state, so a bench counts its start and end too.
-        assert!(
-            0.98 * least <= usd && (usd <= most || kind == "failover"),
-            "{kind}: ${usd}, {plan:?}"
-        );
+        if kind != "failover" {
+            assert!(usd <= most, "{kind}: ${usd}, {plan:?}");
+        }
+
         let consumers = finished.result["consumers"].as_array().unwrap().iter();
         let read: f64 = consumers
             .filter_map(|one| one["steady_load"]["bytes_received"].as_f64())
             .sum();
         // The plan has the data files alone.
+        let planned = plan.per_second[0].bytes_received;
         assert!(
-            (0.95..1.25).contains(&(read / bytes)),
+            (0.95..1.25).contains(&(read / planned)),
             "{kind}: {read} bytes a second, {plan:?}"
         );
     }

@@ -84,11 +84,11 @@ fn files_get_full_by_the_size_of_rows_and_not_of_their_json() {
 fn a_plan_knows_of_statistics() {
     // The producers race for the first and the last versions. In a minute, the PUTs that they lose
     // have little weight.
-    let (orders, flags) = (
-        Orders::new(100, 0),
-        "--producers 4 --group-commit --seconds-to-stream 60",
-    );
+    let orders = Orders::new(100, 0);
+    let flags = "--producers 4 --group-commit --seconds-to-stream 60";
+
     let (plan, finished) = check_bench(&orders.bench(100, flags), Some(&orders.records), flags);
+
     // The leader reads the statistics of three files for each commit.
     finished.has("/loads/uploads/gets", 2.9..=3.1);
     assert_near(
@@ -96,6 +96,7 @@ fn a_plan_knows_of_statistics() {
         finished.number("/bill/parts/data"),
         0.01,
     );
+
     let sent =
         finished.number("/loads/uploads/bytes_sent") + finished.number("/loads/commits/bytes_sent");
     // The rest of an entry is only estimated. Without the statistics, the plan would be a fifth

@@ -131,8 +131,9 @@ fn a_longer_interval_saves_what_is_said_and_meets_the_objective() {
 #[test]
 fn express_saves_what_is_said() {
     let mut before = bench(100, "--message-size 100");
-    (before.info.store_traits.kind, before.info.priced_store) =
-        (StoreKind::Aws, Some(StoreKind::Aws));
+    before.info.store_traits.kind = StoreKind::Aws;
+    before.info.priced_store = Some(StoreKind::Aws);
+
     let change = check(&before, None, "--prices", |options| {
         let mut after = bench(100, "--message-size 100");
         after.info.prices = Prices::named(options.trim_start_matches("--prices "))
@@ -140,15 +141,14 @@ fn express_saves_what_is_said() {
             .unwrap();
         after
     });
+
     assert_eq!(change, Change::Express);
 }
 
 #[test]
 fn compression_saves_what_is_said() {
-    let (file, format) = (
-        tempfile::NamedTempFile::new().unwrap(),
-        PayloadFormat::Lines,
-    );
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let format = PayloadFormat::Lines;
     let order = |number: u64| {
         let item = |index: u64| {
             format!(
@@ -160,21 +160,21 @@ fn compression_saves_what_is_said() {
     };
     std::fs::write(&file, String::from_iter((0..1_000).map(order))).unwrap();
     let records = Records::read(file.path(), format, 1 << 20).unwrap();
+
     let with = |options: &str| {
         let mut bench = Bench::at(200, &format!("--seconds-to-stream 8 {options}"));
-        let (count, mean_bytes) = (records.count(), records.mean_bytes());
         bench.info.payload_file = Some(PayloadFile {
             file: file.path().into(),
             format,
-            records: count,
-            mean_bytes,
+            records: records.count(),
+            mean_bytes: records.mean_bytes(),
         });
-        (bench.info.zstd_share, bench.payload_path) =
-            (records.zstd_share(None), Some(file.path().into()));
+        bench.info.zstd_share = records.zstd_share(None);
+        bench.payload_path = Some(file.path().into());
         bench
     };
-    assert_eq!(
-        check(&with(""), Some(&records), "--data-compression", with),
-        Change::Compression
-    );
+
+    let change = check(&with(""), Some(&records), "--data-compression", with);
+
+    assert_eq!(change, Change::Compression);
 }

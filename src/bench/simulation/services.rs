@@ -86,7 +86,10 @@ fn producers_that_start_together_stop_racing_for_versions() {
 
 #[test]
 fn producer_roles_that_start_together_stop_racing_too() {
-    let (bench, rate, stop) = (like_s3(""), "4".parse().unwrap(), CancellationToken::new());
+    let bench = like_s3("");
+    let rate = "4".parse().unwrap();
+    let stop = CancellationToken::new();
+
     let conflicts: u64 = s3mq_testkit::run(async {
         let settings = ProducerSettings {
             anchor: s3mq_clock::Anchor::now(),
@@ -110,6 +113,7 @@ fn producer_roles_that_start_together_stop_racing_too() {
             timeline_interval: Duration::from_secs(10),
             table: TableSettings::default(),
         };
+
         let (_server, config) = bench.serve().await;
         let (_, queue) = connect(&config).await;
         let open = |_| TableSender::open(&queue, Default::default(), settings.commit_interval);
@@ -128,6 +132,7 @@ fn producer_roles_that_start_together_stop_racing_too() {
             .map(|produced| produced.unwrap().summary.conflicts)
             .sum()
     });
+
     assert!(
         (1..25).contains(&conflicts),
         "{conflicts} lost races in 50 intervals"
@@ -145,15 +150,17 @@ fn quiet_services_cost_little_more_than_their_messages_need_and_what_a_bench_say
     );
     let mut bench = like_s3(&flags);
     bench.rate = "4.5".parse().unwrap();
+
     let load = s3mq_testkit::run(async {
         let (_server, config) = bench.serve().await;
-        let ((producers, written), (consumers, read)) =
-            (connect(&config).await, connect(&config).await);
+        let (producers, written) = connect(&config).await;
+        let (consumers, read) = connect(&config).await;
         start_producers(&written, 1.5).await;
         for name in ["a", "a", "b", "b"] {
             start_consumer(&read, name);
         }
         sleep(Duration::from_secs(30)).await;
+
         let stores = [producers, consumers].map(|store| (store.requests(), store));
         sleep(Duration::from_secs(SECONDS.into())).await;
         let load = |(settled, store): &(_, Store)| {
@@ -163,6 +170,7 @@ fn quiet_services_cost_little_more_than_their_messages_need_and_what_a_bench_say
     });
     let services = bench.info.prices.usd_per_second(load) * 730.0 * 3_600.0;
     let benched = bench.run().number("/cost/requests_usd_per_month");
+
     // The minimum cost is $86.
     assert!(services <= 160.0, "${services}: {load:?}");
     assert!(

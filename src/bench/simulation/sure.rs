@@ -32,14 +32,10 @@ fn four_commits_show_an_overload() {
 #[test]
 fn a_run_of_two_commits_is_tentative_and_bounds_no_tail() {
     let finished = Bench::at(2_000, "--seconds-to-stream 2").run();
+
     finished.is("sustained");
-    assert_eq!(
-        (
-            &finished.summary["tentative"],
-            finished.summary["p99_high"].is_null()
-        ),
-        (&true.into(), true)
-    );
+    assert_eq!(finished.summary["tentative"], true);
+    assert!(finished.summary["p99_high"].is_null());
     for words in [
         "Undecided: ",
         "to show whether the backlog grows",
@@ -66,7 +62,8 @@ fn auto_ends_all_producers_after_the_same_message_once_the_objective_is_decided(
         let mut info = info_of(&format!(
             "--seconds-to-stream 600 --warmup-seconds 1 --autocommit-duration-ms 100 {flags}"
         ));
-        (info.until_decided, info.objective) = (true, vec![objective.to_owned()]);
+        info.until_decided = true;
+        info.objective = vec![objective.to_owned()];
         let config = Config {
             rates: vec!["200".parse().unwrap()],
             info,
@@ -74,26 +71,23 @@ fn auto_ends_all_producers_after_the_same_message_once_the_objective_is_decided(
         };
         let memory = Memory::default();
         let launcher = Fake(|actor: Actor| actor.play(memory.clone()));
+
         let SweepOutcome { steps, error } = s3mq_testkit::run(run_sweep(
             &config,
             &memory,
             &launcher,
             &CancellationToken::new(),
         ));
+
         assert_eq!(error, "");
-        let (step, sent) = (&steps[0], steps[0].producer.sending_seconds);
-        assert!(
-            seconds.contains(&sent) && sent.fract() == 0.0,
-            "{objective}: {sent} s"
-        );
-        assert_eq!(
-            (step.producer.committed, step.unsent),
-            (200 * sent as u64, 0)
-        );
-        assert_eq!(
-            (step.consumer.received, step.verdict.outcome),
-            (step.to_receive(), Outcome::Sustained)
-        );
+        let step = &steps[0];
+        let sent = steps[0].producer.sending_seconds;
+        assert!(seconds.contains(&sent), "{objective}: {sent} s");
+        assert_eq!(sent.fract(), 0.0, "{objective}: {sent} s");
+        assert_eq!(step.producer.committed, 200 * sent as u64);
+        assert_eq!(step.unsent, 0);
+        assert_eq!(step.consumer.received, step.to_receive());
+        assert_eq!(step.verdict.outcome, Outcome::Sustained);
         let decided =
             crate::analysis::Assessment::new(&[objective.parse().unwrap()], step).decision();
         assert_ne!(decided, crate::analysis::Decision::Undecided, "{objective}");

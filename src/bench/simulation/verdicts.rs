@@ -183,7 +183,8 @@ impl Case {
 #[test]
 #[ignore = "slow"]
 fn an_overload_of_a_minute_is_decided() {
-    assert!(FULL_FILES.is_judged_rightly(1) && DOUBLED.is_judged_rightly(1));
+    assert!(FULL_FILES.is_judged_rightly(1));
+    assert!(DOUBLED.is_judged_rightly(1));
 }
 
 #[test]
@@ -254,10 +255,12 @@ fn the_rates_of_error_of_verdicts() {
             });
         }
     }
+
     let wrong = Vec::from_iter(
         cases
             .into_iter()
             .filter(|case| !case.is_judged_rightly(100)),
     );
+
     assert!(wrong.is_empty(), "{wrong:?}");
 }

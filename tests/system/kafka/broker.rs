@@ -48,7 +48,8 @@ pub(crate) fn at(bootstrap: &str, arguments: &str) -> S3mq {
 /// With TLS and SASL, from a file as kcat takes it.
 pub(crate) fn as_user(user: &str, arguments: &str) -> S3mq {
     let command = s3mq(arguments).args(["--transport", "kafka", "--kafka-properties", "kcat.conf"]);
-    let (bootstrap, ca) = (variable("KAFKA_SECURE_BOOTSTRAP"), file("ca.pem"));
+    let bootstrap = variable("KAFKA_SECURE_BOOTSTRAP");
+    let ca = file("ca.pem");
     let text = format!(
         "# Also for kcat\nmetadata.broker.list={bootstrap}\nsecurity.protocol=SASL_SSL\nssl.ca.location={ca}\n\n\
          sasl.mechanisms=PLAIN\nsasl.username={user}\nsasl.password={user}-secret\ntopic.auto.offset.reset=latest\n"

@@ -75,6 +75,7 @@ fn nothing_is_lost_in_any_shape_of_a_bench() {
             500,
         ),
     ];
+
     at_once(shapes, |(flags, received)| {
         let bench = kafka(&format!(
             "bench --rate 500 --seconds-to-stream 1 --warmup-seconds 0 {flags}"
@@ -82,11 +83,14 @@ fn nothing_is_lost_in_any_shape_of_a_bench() {
         std::fs::write(bench.path("events"), "{\"id\":1}\n{}\n").unwrap();
         let schema = r#"{"type":"struct","fields":[{"name":"id","type":"long","nullable":true,"metadata":{}}]}"#;
         std::fs::write(bench.path("schema"), schema).unwrap();
+
         let result = bench.run().exits(0).result(500);
+
         let consumer = &result["result"]["consumer"];
         assert_eq!(result["run"].get("rows"), None, "{flags}");
         assert_eq!(account(consumer), [received, 0, 0, 0], "{flags}");
         assert_eq!(consumer["latency"]["count"], received, "{flags}");
     });
+
     broker.has_only(&[]);
 }

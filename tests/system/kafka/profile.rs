@@ -54,10 +54,8 @@ fn has(profile: &Finished, options: &str) -> Table {
 fn a_week_becomes_a_file_that_runs_and_the_broker_stays_as_it_was() {
     let broker = Broker::take();
     let topic = broker.create_topic("orders", 4);
-    let (writer, begun_ms) = (
-        producer(&[("compression.type", "lz4"), ("enable.idempotence", "true")]),
-        s3mq_clock::wall_us() / 1000 - 7 * DAY_MS,
-    );
+    let writer = producer(&[("compression.type", "lz4"), ("enable.idempotence", "true")]);
+    let begun_ms = s3mq_clock::wall_us() / 1000 - 7 * DAY_MS;
     // Records that are sent before the partitions are known may be overtaken.
     writer
         .client()
@@ -68,7 +66,8 @@ fn a_week_becomes_a_file_that_runs_and_the_broker_stays_as_it_was() {
         .step_by(2500)
         .filter(|ms| ms % 10_000 == 0 || peak.contains(&(ms % DAY_MS)));
     for (number, ms) in times_ms.enumerate() {
-        let (key, value) = ((number % 500).to_string(), format!("{number:0100}"));
+        let key = (number % 500).to_string();
+        let value = format!("{number:0100}");
         let record = BaseRecord::to(&topic).key(&key).payload(&value);
         writer
             .send(record.partition(number as i32 % 4).timestamp(begun_ms + ms))
@@ -83,10 +82,8 @@ fn a_week_becomes_a_file_that_runs_and_the_broker_stays_as_it_was() {
             .set("enable.auto.commit", "false");
         config.set("heartbeat.interval.ms", "100").create().unwrap()
     };
-    let (members, absent) = (
-        [consumer("billing"), consumer("billing")],
-        consumer("audit"),
-    );
+    let members = [consumer("billing"), consumer("billing")];
+    let absent = consumer("audit");
     for member in &members {
         member.subscribe(&[&topic]).unwrap();
     }
@@ -99,7 +96,9 @@ fn a_week_becomes_a_file_that_runs_and_the_broker_stays_as_it_was() {
             .all(|member| member.assignment().unwrap().count() == 2)
             .then_some(())
     });
-    let (mut offsets, other) = (TopicPartitionList::new(), broker.create_topic("other", 1));
+
+    let mut offsets = TopicPartitionList::new();
+    let other = broker.create_topic("other", 1);
     offsets
         .add_partition_offset(&topic, 0, Offset::Offset(7))
         .unwrap();
@@ -110,6 +109,7 @@ fn a_week_becomes_a_file_that_runs_and_the_broker_stays_as_it_was() {
         .set_all_offsets(Offset::Offset(broker.end(&topic) - 7))
         .unwrap();
     absent.commit(&offsets, CommitMode::Sync).unwrap();
+
     let mut elsewhere = TopicPartitionList::new();
     elsewhere
         .add_partition_offset(&other, 0, Offset::Offset(0))
@@ -119,6 +119,7 @@ fn a_week_becomes_a_file_that_runs_and_the_broker_stays_as_it_was() {
             .commit(&elsewhere, CommitMode::Sync)
             .ok()
     });
+
     let state = || {
         let committed =
             |group: &BaseConsumer| group.committed_offsets(offsets.clone(), TIMEOUT).unwrap();
@@ -150,25 +151,23 @@ fn a_week_becomes_a_file_that_runs_and_the_broker_stays_as_it_was() {
         &plain,
         "data-compression = 'lz4'\nkafka-config = ['compression.type=lz4']",
     );
-    plain.check(
-        printed.contains_key("compression-ratio") && plain.files().is_empty(),
-        "no ratio, or a file",
-    );
+    plain.check(printed.contains_key("compression-ratio"), "no ratio");
+    plain.check(plain.files().is_empty(), "it wrote a file");
+
     let warnings = [
         "-abandoned",
         "-audit",
         "fill in `producers`",
         "fill in `slo`",
     ];
-    let is_expected = plain
-        .stderr
-        .lines()
-        .zip(warnings)
-        .all(|(line, words)| line.contains(words));
     plain.check(
-        is_expected && plain.stderr.lines().count() == warnings.len(),
+        plain.stderr.lines().count() == warnings.len(),
         "other warnings",
     );
+    for (line, words) in plain.stderr.lines().zip(warnings) {
+        plain.check(line.contains(words), words);
+    }
+
     let saved = profile(&topic, "--save-payloads orders.bin");
     has(
         &saved,
@@ -193,17 +192,17 @@ fn a_week_becomes_a_file_that_runs_and_the_broker_stays_as_it_was() {
                 .exits(0);
         }
     }
-    assert_eq!(state().1, before.1);
+    let (_, ends_before, _) = before;
+    let (_, ends_after, _) = state();
+    assert_eq!(ends_after, ends_before);
 }
 
 #[test]
 #[ignore = "needs Kafka"]
 fn a_compressed_topic_costs_about_the_same_without_its_payloads() {
     let broker = Broker::take();
-    let (topic, writer) = (
-        broker.create_topic("zipped", 1),
-        producer(&[("compression.type", "zstd")]),
-    );
+    let topic = broker.create_topic("zipped", 1);
+    let writer = producer(&[("compression.type", "zstd")]);
     let mut random = SmallRng::seed_from_u64(1);
     for _ in 0..10_000 {
         let (id, sku): (u128, u8) = random.random();
@@ -215,6 +214,7 @@ fn a_compressed_topic_costs_about_the_same_without_its_payloads() {
             .unwrap();
     }
     writer.flush(TIMEOUT).unwrap();
+
     let bytes = ["", "--save-payloads own.bin"].map(|flags| {
         let profile = profile(&topic, flags);
         fs::write(profile.path("topic.toml"), &profile.exits(0).stdout).unwrap();
@@ -228,10 +228,11 @@ fn a_compressed_topic_costs_about_the_same_without_its_payloads() {
         ]
         .map(|bytes| bytes.as_f64().unwrap())
     });
-    assert!(
-        (0..2).all(|side| (bytes[0][side] / bytes[1][side] - 1.0).abs() < 0.2),
-        "{bytes:?}"
-    );
+
+    let [without_payloads, with_payloads] = bytes;
+    for (estimated, measured) in without_payloads.into_iter().zip(with_payloads) {
+        assert!((estimated / measured - 1.0).abs() < 0.2, "{bytes:?}");
+    }
 }
 
 #[test]
@@ -241,10 +242,8 @@ fn warns_of_features_that_a_table_lacks() {
     let [empty, transactional] =
         ["empty", "transactional"].map(|name| broker.create_topic(name, 1));
     let compacted = broker.create_topic_with("compacted", 1, &[("cleanup.policy", "compact")]);
-    let (writer, begun_ms) = (
-        producer(&[("transactional.id", &transactional)]),
-        s3mq_clock::wall_us() / 1000 - DAY_MS,
-    );
+    let writer = producer(&[("transactional.id", &transactional)]);
+    let begun_ms = s3mq_clock::wall_us() / 1000 - DAY_MS;
     writer.init_transactions(TIMEOUT).unwrap();
     for _ in 0..4 {
         writer.begin_transaction().unwrap();
@@ -265,6 +264,7 @@ fn warns_of_features_that_a_table_lacks() {
     wait_for("the markers", || {
         (broker.end(&transactional) == 8).then_some(())
     });
+
     let writer = producer(&[]);
     writer
         .send(BaseRecord::<_, str>::to(&compacted).key("ann"))
@@ -283,10 +283,8 @@ fn warns_of_features_that_a_table_lacks() {
         );
         let text = profile.stdout.replace("\n# ", " ");
         for words in words {
-            profile.check(
-                text.contains(words) && profile.stderr.contains(words),
-                words,
-            );
+            profile.check(text.contains(words), words);
+            profile.check(profile.stderr.contains(words), words);
         }
     }
 }
@@ -295,16 +293,19 @@ fn warns_of_features_that_a_table_lacks() {
 #[ignore = "needs Kafka"]
 fn the_describe_acl_is_enough_for_the_rates() {
     let broker = Broker::take();
-    let (topic, writer) = (broker.create_topic("described", 1), producer(&[]));
+    let topic = broker.create_topic("described", 1);
+    let writer = producer(&[]);
     writer
         .send(BaseRecord::<str, _>::to(&topic).payload("secret"))
         .unwrap();
     writer.flush(TIMEOUT).unwrap();
+
     let as_guest = || {
         let command = s3mq(&format!(
             "profile --kafka-topic {topic} --kafka-properties guest --save-payloads saved"
         ));
-        let (bootstrap, ca) = (variable("KAFKA_SECURE_BOOTSTRAP"), file("ca.pem"));
+        let bootstrap = variable("KAFKA_SECURE_BOOTSTRAP");
+        let ca = file("ca.pem");
         let properties = format!(
             "bootstrap.servers={bootstrap}\nsecurity.protocol=SASL_SSL\nssl.ca.location={ca}\nsasl.mechanism=PLAIN\n\
              sasl.username=guest\nsasl.password=guest-secret\n"
@@ -312,6 +313,7 @@ fn the_describe_acl_is_enough_for_the_rates() {
         fs::write(command.path("guest"), properties).unwrap();
         command.run()
     };
+
     as_guest()
         .exits(1)
         .complains(&["Topic authorization failed"]);

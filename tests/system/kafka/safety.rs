@@ -21,6 +21,7 @@ fn one_topic_is_enough_and_the_messages_of_others_are_ignored() {
     let in_group = format!("{bench} --subscription workers");
     let denied = as_user("guest", &in_group).spawn();
     let mut benches = [as_user("guest", &bench).spawn(), kafka(&in_group).spawn()];
+
     let other: BaseProducer = config().create().unwrap();
     // SAFETY: rdkafka only passes the name's bytes on to C.
     #[allow(
@@ -51,12 +52,11 @@ fn one_topic_is_enough_and_the_messages_of_others_are_ignored() {
             .then_some(())
     });
     other.flush(TIMEOUT).unwrap();
+
     for bench in benches {
         let consumer = &bench.finish().exits(0).result(500)["result"]["consumer"];
-        assert_eq!(
-            (account(consumer), consumer["received"].as_u64()),
-            ([1000, 0, 0, 0], Some(1000))
-        );
+        assert_eq!(account(consumer), [1000, 0, 0, 0]);
+        assert_eq!(consumer["received"].as_u64(), Some(1000));
     }
     denied
         .finish()
@@ -80,6 +80,7 @@ fn the_transactions_and_settings_of_a_topics_owner_stop_no_run() {
     ))
     .run()
     .exits(0);
+
     let owner: ThreadedProducer<DefaultProducerContext> =
         config().set("transactional.id", &topic).create().unwrap();
     owner.init_transactions(TIMEOUT).unwrap();
@@ -148,6 +149,7 @@ fn results_have_the_settings_and_nothing_has_the_password() {
         "--kafka-config",
         "debug=conf,security",
     ]);
+
     let bench = bench.env("RUST_LOG", TRACE_EVERYTHING).spawn();
     broker.wait_for_messages();
     let mut texts: Vec<_> = children(bench.pid())
@@ -163,6 +165,7 @@ fn results_have_the_settings_and_nothing_has_the_password() {
             .filter(|name| *name != "kcat.conf")
             .map(|name| bench.read(name)),
     );
+
     for text in texts.iter().chain([&bench.stdout, &bench.stderr]) {
         assert!(!text.contains("admin-secret"), "{text}");
     }
@@ -170,6 +173,7 @@ fn results_have_the_settings_and_nothing_has_the_password() {
         bench.stderr.contains("librdkafka"),
         "the client logged nothing",
     );
+
     let kafka = &bench.exits(0).result(2000)["run"]["kafka"];
     let settings = ["acks", "enable.idempotence", "linger.ms", "sasl.mechanism"]
         .map(|key| &kafka["settings"][key]);

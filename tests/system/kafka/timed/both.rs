@@ -32,6 +32,7 @@ fn one_bench_gives_one_answer_and_the_oracle_agrees() {
         let report = s3mq("report --markdown benchmark-results")
             .in_directory_of(bench.exits(0))
             .run();
+
         for text in [
             &bench.said(),
             &report.exits(0).stdout,
@@ -42,6 +43,7 @@ fn one_bench_gives_one_answer_and_the_oracle_agrees() {
                 "the durability isn't compared",
             );
         }
+
         let mut oracle =
             Command::new(std::env::var("S3MQ_TEST_PYTHON").expect("set S3MQ_TEST_PYTHON"));
         oracle.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/oracle.py"));
@@ -51,6 +53,7 @@ fn one_bench_gives_one_answer_and_the_oracle_agrees() {
             .unwrap();
         assert!(said.status.success(), "{said:?}");
     }
+
     broker.has_only(&[]);
 }
 

@@ -17,7 +17,8 @@ fn each_cause_is_named_and_nothing_is_left() {
     let broker = Broker::take();
     let topic = broker.create_topic("payroll", 1);
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
-    let (nobody, secure) = (variable("KAFKA_PROXY"), variable("KAFKA_SECURE_BOOTSTRAP"));
+    let nobody = variable("KAFKA_PROXY");
+    let secure = variable("KAFKA_SECURE_BOOTSTRAP");
     let with = |flags: &str| format!("{BENCH} {flags}");
     let cases = [
         (
@@ -77,8 +78,10 @@ fn each_cause_is_named_and_nothing_is_left() {
             ["too large", "max.kbytes"],
         ),
     ];
+
     at_once(cases, |(command, words)| {
         let failed = command.spawn().finish_within(SOON);
+
         failed
             .exits(1)
             .complains(&words)
@@ -89,6 +92,7 @@ fn each_cause_is_named_and_nothing_is_left() {
             "the listeners aren't to blame",
         );
     });
+
     broker.has_only(&[&topic]);
 }
 
@@ -126,6 +130,7 @@ fn wrong_options_are_refused_without_showing_a_secret() {
         .run();
     help.exits(0)
         .check(!help.stdout.contains("hunter2"), "the password is shown");
+
     for (flags, words) in [
         ("", "--kafka-bootstrap"),
         ("--kafka-bootstrap http://127.0.0.1:1", "not a URL"),

@@ -22,14 +22,14 @@ fn a_broker_that_is_frozen_for_five_seconds_shows_in_full() {
     ))
     .spawn();
     broker.wait_for_messages();
+
     broker.while_frozen(|| std::thread::sleep(Duration::from_secs(5)));
+
     let result = &bench.finish().exits(0).result(1000)["result"];
     assert_eq!(account(&result["consumer"]), [9000, 0, 0, 0]);
+    assert!(ms(result, "max_us") >= 4990, "{result}");
     // Half of the messages were due in the first 4.5 s of the freeze.
-    assert!(
-        ms(result, "max_us") >= 4990 && ms(result, "p50_us") >= 490,
-        "{result}"
-    );
+    assert!(ms(result, "p50_us") >= 490, "{result}");
     assert!(result["producer"]["store_stalls"]["longest_seconds"].as_f64() > Some(4.9));
 }
 

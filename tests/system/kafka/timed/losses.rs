@@ -18,6 +18,7 @@ fn duplicates_after_a_rebalance_are_counted() {
     ))
     .spawn();
     broker.wait_for_messages();
+
     // Take two members at different times, since one may just have committed all that it had.
     let members: Vec<_> = children(bench.pid())
         .into_iter()
@@ -37,6 +38,7 @@ fn duplicates_after_a_rebalance_are_counted() {
         member.signal(Signal::CONT);
     }
     let bench = bench.finish();
+
     let rows = |member| {
         bench
             .read(&format!("benchmark-results/2000.consumer-{member}.raw.csv"))
@@ -59,14 +61,18 @@ fn records_that_are_deleted_under_a_paused_consumer_are_lost() {
     let pausing = "bench --rate 500 --seconds-to-stream 12 --warmup-seconds 0 --consumer-pause 4 --kafka-partitions 1";
     let bench = kafka(pausing).spawn();
     let topic = broker.wait_for_messages();
+
     // The pause lasts from message 2,000 to 4,000.
     wait_for("the middle of the pause", || {
         (broker.end(&topic) > 3000).then_some(())
     });
     broker.delete_records(&topic, Offset::Offset(3001));
+
     let consumer = &bench.finish().exits(3).result(500)["result"]["consumer"];
     let [received, lost, duplicated, out_of_order] = account(consumer);
-    assert_eq!((received + lost, duplicated, out_of_order), (6000, 0, 0));
+    assert_eq!(received + lost, 6000);
+    assert_eq!(duplicated, 0);
+    assert_eq!(out_of_order, 0);
     // The first record is a marker.
     assert_eq!(
         consumer["integrity"]["streams"][0]["first_lost"],
@@ -91,12 +97,11 @@ fn the_next_consumer_of_a_group_goes_on_and_notices_what_was_deleted() {
         .run()
     };
     let begin = |group| {
-        account(
-            &consume(group, "--expected-messages 100")
-                .exits(0)
-                .event("consumed"),
-        )[0]
+        let consumer = consume(group, "--expected-messages 100");
+        let [received, ..] = account(&consumer.exits(0).event("consumed"));
+        received
     };
+
     let [prompt, late, _] = ["prompt", "late", "latest"].map(begin);
     assert_eq!(
         account(&consume("prompt", "").exits(0).event("consumed")),
@@ -120,6 +125,7 @@ fn the_next_consumer_of_a_group_goes_on_and_notices_what_was_deleted() {
         latest.stderr.contains("deleted unread"),
         "the loss isn't named",
     );
+
     // An application may have a group of the very name.
     let [prompt, late, latest] =
         ["prompt", "late", "latest"].map(|group| format!("{topic}-{group}-s3mq"));
