@@ -92,8 +92,8 @@ fn three_producers_share_a_rate_and_two_consumers_each_receive_all_of_it() {
     let said = finished.said();
     texts.push(lines_with(&said, "2 consumers:"));
     finished.check(
-        !said.contains("P x C"),
-        "an estimate beside what was counted",
+        said.contains("processes at rate 600; each consumer receives all messages of its table:"),
+        "the table of the processes has no heading",
     );
     for name in [
         "producer 3 of 3",
