@@ -233,6 +233,8 @@ fn a_headline_does_not_call_a_missed_assertion_met() {
     let bench = s3mq(&format!("{BENCH} --vary seed=1,2 --assert max<1ms")).run();
 
     let verdict = bench.exits(4).verdict();
+    let missed = "max < 1 ms is missed for 2 of 2 workloads, first with seed=1 at 40/s";
+    assert!(verdict.contains(missed), "{verdict}");
     assert!(!verdict.contains("every workload meets"), "{verdict}");
 }
 
