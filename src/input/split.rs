@@ -30,7 +30,7 @@ const LENGTH_BYTES: usize = size_of::<u32>();
 #[derive(Clone, Copy, PartialEq)]
 enum FollowedBy {
     MoreInput,
-    EndOfStream,
+    Nothing,
 }
 
 /// Splits a stream that arrives in chunks of any size. It buffers at most one chunk and one record.
@@ -126,45 +126,68 @@ impl Splitter {
     pub(crate) fn feed(
         &mut self,
         chunk: &[u8],
-        mut take: impl FnMut(&[u8]) -> Result<(), String>,
+        take: impl FnMut(&[u8]) -> Result<(), String>,
+    ) -> io::Result<()> {
+        self.feed_borrowed(chunk, &mut Vec::new(), take)
+    }
+
+    /// Like [`Self::feed`], for a caller that keeps the records. They are parts of `chunk`, except
+    /// that a record which began in an earlier chunk is put into `joined`.
+    pub(crate) fn feed_borrowed<'a>(
+        &mut self,
+        chunk: &'a [u8],
+        joined: &'a mut Vec<u8>,
+        mut take: impl FnMut(&'a [u8]) -> Result<(), String>,
     ) -> io::Result<()> {
         self.recent_blanks.clear();
-        let followed_by = if chunk.is_empty() {
-            FollowedBy::EndOfStream
-        } else {
-            FollowedBy::MoreInput
-        };
+        let end = self.end_of_pending(chunk);
+        let (head, rest) = chunk.split_at(end.unwrap_or(chunk.len()));
+        let mut record = std::mem::take(&mut self.pending);
+        let searched_bytes = record.len();
+        record.extend_from_slice(head);
 
-        // Copy the head of the chunk to complete the pending record. The head is the chunk's first
-        // line. If the chunk has no line feed, or records are length-prefixed, it is the whole
-        // chunk.
-        let head_bytes = match (self.format, memchr(b'\n', chunk)) {
-            (PayloadFormat::Lines, Some(line_feed)) => line_feed + 1,
-            _ => chunk.len(),
-        };
-        let (head, rest) = chunk.split_at(head_bytes);
-        let mut buffer = std::mem::take(&mut self.pending);
-        let searched_bytes = buffer.len();
-        buffer.extend_from_slice(head);
-        let taken_bytes = self.take_records(&buffer, searched_bytes, followed_by, &mut take)?;
-        buffer.drain(..taken_bytes);
+        if end.is_none() {
+            // No record is complete, but this refuses one that has grown too long.
+            self.take_records(
+                &record,
+                record.len(),
+                FollowedBy::MoreInput,
+                &mut |_| Ok(()),
+            )?;
+            self.pending = record;
+            return Ok(());
+        }
 
-        // The remaining lines are passed on without copying. Only an unfinished last line is
-        // copied.
+        *joined = record;
+        self.take_records(joined, searched_bytes, FollowedBy::Nothing, &mut take)?;
         let taken_bytes = self.take_records(rest, 0, FollowedBy::MoreInput, &mut take)?;
-        buffer.extend_from_slice(&rest[taken_bytes..]);
-        self.pending = buffer;
+        self.pending = rest[taken_bytes..].to_vec();
         Ok(())
+    }
+
+    /// How many bytes of `chunk` belong to the pending record; `None` if it goes on after the chunk.
+    fn end_of_pending(&self, chunk: &[u8]) -> Option<usize> {
+        if self.pending.is_empty() || chunk.is_empty() {
+            return Some(0);
+        }
+        if self.format == PayloadFormat::Lines {
+            return Some(memchr(b'\n', chunk)? + 1);
+        }
+        let record = self.pending.iter().chain(chunk);
+        let prefix: Vec<u8> = record.copied().take(LENGTH_BYTES).collect();
+        let length = u32::from_be_bytes(prefix.try_into().ok()?) as usize;
+        let missing = LENGTH_BYTES + length - self.pending.len();
+        (missing <= chunk.len()).then_some(missing)
     }
 
     /// Passes each complete record of `buffer` to `take`, and returns the number of bytes consumed.
     /// An error includes the number of the record that caused it.
-    fn take_records(
+    fn take_records<'a>(
         &mut self,
-        buffer: &[u8],
+        buffer: &'a [u8],
         searched_bytes: usize,
         followed_by: FollowedBy,
-        take: &mut impl FnMut(&[u8]) -> Result<(), String>,
+        take: &mut impl FnMut(&'a [u8]) -> Result<(), String>,
     ) -> io::Result<usize> {
         let result = match self.format {
             PayloadFormat::Lines => self.take_lines(buffer, searched_bytes, followed_by, take),
@@ -178,12 +201,12 @@ impl Splitter {
 
     /// Passes each complete line of `buffer` to `take`, and returns the number of bytes consumed.
     /// The first `searched_bytes` are known to have no line feed.
-    fn take_lines(
+    fn take_lines<'a>(
         &mut self,
-        buffer: &[u8],
+        buffer: &'a [u8],
         searched_bytes: usize,
         followed_by: FollowedBy,
-        take: &mut impl FnMut(&[u8]) -> Result<(), String>,
+        take: &mut impl FnMut(&'a [u8]) -> Result<(), String>,
     ) -> Result<usize, String> {
         let mut start = 0;
         let mut end = searched_bytes;
@@ -271,11 +294,11 @@ impl Splitter {
 
     /// Passes each complete length-prefixed record of `buffer` to `take`, and returns the number of
     /// bytes consumed.
-    fn take_length_prefixed(
+    fn take_length_prefixed<'a>(
         &mut self,
-        buffer: &[u8],
+        buffer: &'a [u8],
         followed_by: FollowedBy,
-        take: &mut impl FnMut(&[u8]) -> Result<(), String>,
+        take: &mut impl FnMut(&'a [u8]) -> Result<(), String>,
     ) -> Result<usize, String> {
         const HINT: &str = "does each record begin with its length in four bytes, big-endian?";
         let mut rest = buffer;
@@ -295,7 +318,7 @@ impl Splitter {
             rest = after_record;
         }
 
-        if followed_by == FollowedBy::EndOfStream && !rest.is_empty() {
+        if followed_by == FollowedBy::Nothing && !rest.is_empty() {
             return Err(format!("is cut off; {HINT}"));
         }
         Ok(buffer.len() - rest.len())

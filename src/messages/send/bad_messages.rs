@@ -3,7 +3,13 @@
 use std::error::Error as _;
 
 use s3mq_queue::rows::{RowBuilder, RowError};
-use s3mq_queue::{Batch, Error, QueueProducer};
+use s3mq_queue::{Error, QueueProducer};
+
+/// A message in a chunk of input.
+pub(super) struct InputMessage<'a> {
+    pub(super) key: Option<&'a str>,
+    pub(super) data: &'a [u8],
+}
 
 /// A message that can't be sent. Lists of bad messages are sorted by index.
 pub(super) struct BadMessage {
@@ -19,10 +25,13 @@ pub(super) struct BadMessage {
 /// refused row, and may include rows before it.
 pub(super) async fn send_until_refused(
     producer: &QueueProducer,
-    messages: &Batch,
+    messages: &[InputMessage<'_>],
     unsent: &mut Vec<usize>,
 ) -> Result<Option<BadMessage>, Error> {
-    let nth_unsent = |n: usize| (messages.key(unsent[n]), messages.message(unsent[n]));
+    let nth_unsent = |n: usize| {
+        let message = &messages[unsent[n]];
+        (message.key, message.data)
+    };
 
     // Without a schema there are no rows to refuse, so one call sends everything.
     if producer.schema().is_none() {
@@ -64,7 +73,7 @@ fn refused_row(error: &Error, attempted: &[usize]) -> Option<BadMessage> {
 /// refuse.
 pub(super) async fn find_bad_rows(
     producer: &QueueProducer,
-    messages: &Batch,
+    messages: &[InputMessage<'_>],
     indexes: &[usize],
 ) -> Vec<BadMessage> {
     let Some(schema) = producer.current_schema() else {
@@ -75,7 +84,7 @@ pub(super) async fn find_bad_rows(
     for &index in indexes {
         // If a row is refused, the table may have gained columns since its schema was read. In that
         // case, retry with the newer schema.
-        while let Err(refusal) = check_row(&mut rows, messages.message(index)) {
+        while let Err(refusal) = check_row(&mut rows, messages[index].data) {
             let Some(newer_schema) = producer.newer_schema(rows.schema(), &refusal).await else {
                 let reason = refusal.to_string();
                 bad_rows.push(BadMessage { index, reason });

@@ -3,10 +3,11 @@
 use std::io;
 use std::time::Duration;
 
+use bytes::Bytes;
 use s3mq_system::Stream;
 use tokio_util::sync::CancellationToken;
 
-use super::bad_messages::{BadMessage, check_row, find_bad_rows, send_until_refused};
+use super::bad_messages::{BadMessage, InputMessage, check_row, find_bad_rows, send_until_refused};
 use super::rejected::{RejectedFile, Rejection};
 use super::stdin::{Chunks, read_chunks};
 use super::{SendOptions, SendSummary};
@@ -14,7 +15,7 @@ use crate::exit::{Failure, interrupted};
 use crate::input::{MAX_MESSAGE_BYTES, Splitter};
 use crate::output::console::eprint_warning;
 use s3mq_queue::rows::RowBuilder;
-use s3mq_queue::{Batch, Error, ProducerBuilder, Queue, QueueProducer, Schema};
+use s3mq_queue::{Error, ProducerBuilder, Queue, QueueProducer, Schema};
 
 /// How long to wait for a signal when a pipe ends in the middle of a line. The wait is split into
 /// several short sleeps, so that a process which gets no CPU time for a while still notices the
@@ -184,7 +185,7 @@ impl<'a> Sender<'a> {
     }
 
     /// Waits for the next chunk, which is empty at the end of the input.
-    async fn next_chunk(&self, chunks: &mut Chunks) -> Result<Vec<u8>, SendError> {
+    async fn next_chunk(&self, chunks: &mut Chunks) -> Result<Bytes, SendError> {
         loop {
             tokio::select! {
                 biased;
@@ -210,9 +211,10 @@ impl<'a> Sender<'a> {
     /// Sends the messages that end in `chunk`. If splitting fails, the messages before the error
     /// are still sent.
     async fn send_chunk(&mut self, chunk: &[u8]) -> Result<(), SendError> {
-        let mut messages = Batch::with_capacity(0, chunk.len());
+        let mut joined = Vec::new();
+        let mut messages = Vec::new();
         let mut bad_messages = Vec::new();
-        let split_result = self.split(chunk, &mut messages, &mut bad_messages);
+        let split_result = self.split(chunk, &mut joined, &mut messages, &mut bad_messages);
         if let Some(first_row) = self.check_first_row(&messages).await? {
             bad_messages.push(first_row);
         }
@@ -223,14 +225,17 @@ impl<'a> Sender<'a> {
     /// Validates the first row of the input against `--schema`, so that `send` can fail before it
     /// creates a table. Returns the row if it is invalid. The check is skipped with `--rejected`,
     /// where an invalid row isn't fatal.
-    async fn check_first_row(&mut self, messages: &Batch) -> Result<Option<BadMessage>, Error> {
+    async fn check_first_row(
+        &mut self,
+        messages: &[InputMessage<'_>],
+    ) -> Result<Option<BadMessage>, Error> {
         if messages.is_empty() || self.rejected.is_some() {
             return Ok(None);
         }
         let Some(schema) = self.schema.take() else {
             return Ok(None);
         };
-        let Err(problem) = check_row(&mut RowBuilder::new(&schema), messages.message(0)) else {
+        let Err(problem) = check_row(&mut RowBuilder::new(&schema), messages[0].data) else {
             return Ok(None);
         };
         // An existing table may have more columns, and its schema takes precedence.
@@ -247,7 +252,7 @@ impl<'a> Sender<'a> {
     /// a bad message can't be saved, sends only the messages before it, and then fails.
     async fn send_messages(
         &mut self,
-        messages: &Batch,
+        messages: &[InputMessage<'_>],
         mut bad_messages: Vec<BadMessage>,
     ) -> Result<(), SendError> {
         let saves_rejections = self.rejected.is_some();
@@ -287,7 +292,7 @@ impl<'a> Sender<'a> {
     /// the first bad message is an error.
     async fn reject(
         &mut self,
-        messages: &Batch,
+        messages: &[InputMessage<'_>],
         bad_messages: &[BadMessage],
     ) -> Result<(), Failure> {
         let Some(first) = bad_messages.first() else {
@@ -303,7 +308,7 @@ impl<'a> Sender<'a> {
         let mut rejections = Vec::with_capacity(bad_messages.len());
         for BadMessage { index, reason } in bad_messages {
             let line = self.splitter.number(records_after(*index));
-            rejections.push(Rejection::new(line, reason, messages.message(*index)));
+            rejections.push(Rejection::new(line, reason, messages[*index].data));
         }
 
         let is_first_rejection = file.lines == 0;
@@ -324,15 +329,19 @@ impl<'a> Sender<'a> {
 
     /// Splits `chunk` into records, and appends the complete ones to `messages`. With `--rejected`,
     /// a record without a valid key is appended unchanged, and is also listed in `keyless`.
-    fn split(
+    fn split<'c>(
         &mut self,
-        chunk: &[u8],
-        messages: &mut Batch,
+        chunk: &'c [u8],
+        joined: &'c mut Vec<u8>,
+        messages: &mut Vec<InputMessage<'c>>,
         keyless: &mut Vec<BadMessage>,
     ) -> io::Result<()> {
-        self.splitter.feed(chunk, |record| {
+        self.splitter.feed_borrowed(chunk, joined, |record| {
             let Some(delimiter) = &self.options.key_delimiter else {
-                messages.push(record);
+                messages.push(InputMessage {
+                    key: None,
+                    data: record,
+                });
                 return Ok(());
             };
             let (key, message) = match split_key(record, delimiter) {
@@ -348,8 +357,10 @@ impl<'a> Sender<'a> {
                     ("", record)
                 }
             };
-            messages.push(message);
-            messages.push_key(key);
+            messages.push(InputMessage {
+                key: Some(key),
+                data: message,
+            });
             Ok(())
         })
     }
