@@ -127,6 +127,7 @@ mod tests {
                     parquet_file::encode(batch, 0, 0, Default::default(), &Default::default())
                         .unwrap()
                         .body
+                        .into()
                 ),
                 Ok(messages)
             );

@@ -1,9 +1,13 @@
-//! A batch of messages to append. It is one buffer with offsets, so that its conversion to Arrow is
-//! zero-copy.
+//! A batch of messages to append. Messages of bytes lie in one buffer just as in a Parquet page, so
+//! that this buffer can be uploaded without a copy.
 
 use std::fmt::{Display, Write};
 
 use s3mq_rows::{RowBuilder, RowError, Schema};
+
+/// In a batch and in Parquet's plain encoding, each message follows its length. The length is
+/// little-endian, and takes this many bytes.
+pub(crate) const LENGTH_BYTES: usize = size_of::<u32>();
 
 /// Messages that are appended together; they become one data file.
 #[derive(Clone, Debug)]
@@ -23,6 +27,7 @@ pub struct Batch {
 #[derive(Clone, Debug)]
 pub(crate) enum Content {
     Bytes {
+        /// The messages, each after its length.
         values: Vec<u8>,
         /// The offset at which each message ends, after a leading 0.
         offsets: Vec<i32>,
@@ -57,8 +62,7 @@ impl Keys {
 }
 
 impl Batch {
-    /// The maximum payload of one batch, in bytes. It fits into a single PUT on every store, and
-    /// into Arrow's 32-bit offsets.
+    /// The maximum payload of one batch, in bytes. It fits into a single PUT on every store.
     pub const MAX_BYTES: usize = 512 << 20;
 
     /// An empty batch with capacity for `messages` messages of `bytes` bytes in total.
@@ -66,7 +70,7 @@ impl Batch {
         let mut offsets = Vec::with_capacity(messages + 1);
         offsets.push(0);
         Self::of(Content::Bytes {
-            values: Vec::with_capacity(bytes),
+            values: Vec::with_capacity(bytes + LENGTH_BYTES * messages),
             offsets,
         })
     }
@@ -125,12 +129,12 @@ impl Batch {
         }
     }
 
-    /// An empty batch of the same kind. A batch of bytes gets capacity for as many messages as this
-    /// one has, and for an eighth more bytes, up to `max_bytes`.
+    /// An empty batch of the same kind. A batch of bytes gets capacity for an eighth more messages
+    /// and bytes than this one has, up to `max_bytes`.
     pub(crate) fn successor(&self, max_bytes: usize) -> Self {
         match self.schema() {
             Some(schema) => Self::with_schema(schema),
-            None => Self::with_capacity(self.len(), (self.bytes() / 8 * 9).min(max_bytes)),
+            None => Self::with_capacity(self.len() * 9 / 8, (self.bytes() / 8 * 9).min(max_bytes)),
         }
     }
 
@@ -154,9 +158,12 @@ impl Batch {
     pub fn push_with(&mut self, write: impl FnOnce(&mut Vec<u8>)) {
         match &mut self.content {
             Content::Bytes { values, offsets } => {
+                let start = values.len();
+                values.extend_from_slice(&[0; LENGTH_BYTES]);
                 write(values);
-                // This overflows only beyond MAX_BYTES. Producers refuse such a batch before its
-                // offsets are used.
+                let (length, message) = values[start..].split_at_mut(LENGTH_BYTES);
+                length.copy_from_slice(&(message.len() as u32).to_le_bytes());
+                // If this overflows, encoding refuses the batch before it uses the offsets.
                 offsets.push(values.len() as i32);
             }
             Content::Rows { misplaced, .. } => *misplaced += 1,
@@ -218,7 +225,7 @@ impl Batch {
             Content::Bytes { values, offsets } => (values, offsets),
             Content::Rows { .. } => (&[], &[]),
         };
-        &values[offsets[index] as usize..offsets[index + 1] as usize]
+        &values[offsets[index] as usize + LENGTH_BYTES..offsets[index + 1] as usize]
     }
 
     /// The key of a message, if it has one.
@@ -256,7 +263,7 @@ impl Batch {
     #[inline]
     pub fn bytes(&self) -> usize {
         match &self.content {
-            Content::Bytes { values, .. } => values.len(),
+            Content::Bytes { values, offsets } => values.len() - LENGTH_BYTES * (offsets.len() - 1),
             Content::Rows { rows, .. } => rows.bytes(),
         }
     }

@@ -10,7 +10,7 @@ use deltalake::kernel::transaction::TransactionError;
 use deltalake::logstore::{CommitOrBytes, LogStoreRef};
 use futures::{StreamExt, TryStreamExt};
 use object_store::path::{Path, PathPart};
-use object_store::{GetOptions, ObjectMeta, ObjectStore, ObjectStoreExt};
+use object_store::{GetOptions, ObjectMeta, ObjectStore, ObjectStoreExt, PutPayload};
 use s3mq_clock::BootInstant;
 use uuid::Uuid;
 
@@ -426,7 +426,7 @@ impl Lake {
     }
 
     /// PUTs an object without a condition. `name` is relative to the table.
-    pub(crate) async fn write_file(&self, name: &str, body: Bytes) -> Result<(), CoreError> {
+    pub(crate) async fn write_file(&self, name: &str, body: PutPayload) -> Result<(), CoreError> {
         self.write_hashed_file(name, body, None).await
     }
 
@@ -434,7 +434,7 @@ impl Lake {
     pub(crate) async fn write_hashed_file(
         &self,
         name: &str,
-        body: Bytes,
+        body: PutPayload,
         hash: Option<PayloadHash>,
     ) -> Result<(), CoreError> {
         let key = self.prefix().join(name);
@@ -442,12 +442,7 @@ impl Lake {
         if let Some(hash) = hash {
             options.extensions.insert(hash);
         }
-        match self
-            .store()
-            .objects()
-            .put_opts(&key, body.into(), options)
-            .await
-        {
+        match self.store().objects().put_opts(&key, body, options).await {
             Ok(_) => Ok(()),
             Err(error) => Err(self.failed(format!("PUT of {name} to {}", self.describe()), &error)),
         }

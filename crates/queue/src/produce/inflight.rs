@@ -12,7 +12,7 @@ use tokio::sync::Semaphore;
 
 use super::cadence::Cadence;
 use super::options::ProducerOptions;
-use crate::data::batch::Batch;
+use crate::data::batch::{Batch, LENGTH_BYTES};
 use crate::log::MIN_DELETED_FILE_RETENTION;
 use crate::log::entry::StoredFile;
 use crate::storage::{Direction, SLOW_TRANSFER, Store, Window};
@@ -113,7 +113,7 @@ impl InFlightBatches {
         // still waiting or being encoded then need a part of the window's memory.
         let key_bytes = batch.keys.as_ref().map_or(0, |keys| 2 * keys.text.len());
         // A file has the length of each message too, which matters if messages are tiny.
-        let length_bytes = batch.len() * size_of::<u32>();
+        let length_bytes = batch.len() * LENGTH_BYTES;
         self.batches
             .push_back(batch.bytes() + key_bytes + length_bytes);
         self.uploads += 1;

@@ -85,7 +85,7 @@ pub(super) async fn encode_batch(
                 CoreError::Batch(format!("could not be encoded as Parquet: {error}"))
             })?;
         // The file is hashed here, so that this time doesn't count as the store's.
-        let hash = hasher.map(|hasher| hasher.hash(&file.body.clone().into()));
+        let hash = hasher.map(|hasher| hasher.hash(&file.body));
         Ok::<_, CoreError>((file, hash, thread_cpu_us() - begun_us))
     };
     let (file, hash, encoding_us) = offload(bytes, encode).await??;
@@ -126,7 +126,7 @@ pub(super) async fn store_file(
         data_bytes,
         mut stamps,
     } = encoded;
-    let size = body.len() as u64;
+    let size = body.content_length() as u64;
     let put = |copy: RequestCopy| {
         let is_hedge = copy.is_hedge();
         let path = match naming {

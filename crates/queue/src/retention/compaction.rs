@@ -364,7 +364,7 @@ async fn merge<'a>(
     match offload(bytes, move || parquet_file::merge(opened, &columns)).await? {
         Ok(Encoded { body, stats }) => {
             let path = name(random::id());
-            let size = body.len() as u64;
+            let size = body.content_length() as u64;
             lake.write_file(&path, body).await?;
             removed.extend(&files);
             Ok(vec![CompactedFile {

@@ -82,7 +82,7 @@ async fn errors(lake: &Lake) -> Vec<(&'static str, CoreError)> {
         ),
         (
             "PUT of a file",
-            lake.write_file("part", body).await.unwrap_err(),
+            lake.write_file("part", body.into()).await.unwrap_err(),
         ),
         (
             "creating",
@@ -144,7 +144,7 @@ async fn what_is_not_retryable_ends_at_once() {
                 .await
                 .map(drop)
                 .unwrap_err(),
-            lake.write_file("part", body).await.unwrap_err(),
+            lake.write_file("part", body.into()).await.unwrap_err(),
             create::create(&lake, create::NewTable::Bytes(&[]))
                 .await
                 .unwrap_err(),

@@ -7,9 +7,8 @@ use std::ops::Range;
 use bytes::Bytes;
 use parquet::arrow::ArrowWriter;
 use parquet::file::metadata::{FileMetaData, KeyValue};
-use parquet::file::writer::SerializedFileWriter;
 
-use super::FileError;
+use super::{FileError, without_spare_room};
 
 const KEY: &str = "s3mq.crc32";
 const DIGITS: usize = 8;
@@ -17,24 +16,23 @@ const DIGITS: usize = 8;
 /// Finishes a file, and stores its checksum in the footer. The writer's `created_by` must be
 /// [`super::CREATED_BY`].
 pub(crate) fn finish(writer: ArrowWriter<Vec<u8>>) -> parquet::errors::Result<Bytes> {
-    let (file_writer, _) = writer.into_serialized_writer()?;
-    finish_file(file_writer)
+    let (mut writer, _) = writer.into_serialized_writer()?;
+    writer.append_key_value_metadata(placeholder());
+    let mut file = writer.into_inner()?;
+    fill_in(&[], &mut file);
+    Ok(without_spare_room(file))
 }
 
-/// Like [`finish`], for the Parquet crate's low-level writer.
-pub(super) fn finish_file(
-    mut writer: SerializedFileWriter<Vec<u8>>,
-) -> parquet::errors::Result<Bytes> {
-    writer.append_key_value_metadata(KeyValue::new(KEY.to_owned(), "0".repeat(DIGITS)));
-    let mut file = writer.into_inner()?;
-    if let Some((place, checksum)) = calculate(&file) {
-        file[place].copy_from_slice(checksum.as_bytes());
+/// The footer's entry for the checksum, which must be its last one.
+pub(super) fn placeholder() -> KeyValue {
+    KeyValue::new(KEY.to_owned(), "0".repeat(DIGITS))
+}
+
+/// Replaces the [`placeholder`] in the `end` of a file, whose other bytes are `earlier`.
+pub(super) fn fill_in(earlier: &[&[u8]], end: &mut [u8]) {
+    if let Some((place, checksum)) = calculate(earlier, end) {
+        end[place].copy_from_slice(checksum.as_bytes());
     }
-    // A file stays in memory until its commit, and its buffer may be far larger than the file.
-    if file.capacity() - file.len() > file.len() / 8 {
-        file.shrink_to_fit();
-    }
-    Ok(file.into())
 }
 
 /// Fails if a file with this footer has a checksum that doesn't match.
@@ -50,23 +48,27 @@ pub(super) fn verify(file: &[u8], footer: &FileMetaData) -> Result<(), FileError
         return Ok(());
     }
 
-    match calculate(file) {
+    match calculate(&[], file) {
         Some((place, checksum)) if file[place.clone()] == *checksum.as_bytes() => Ok(()),
         _ => Err(FileError::WrongChecksum),
     }
 }
 
-/// Returns the byte range of the file's stored checksum, and the checksum of the other bytes.
-fn calculate(file: &[u8]) -> Option<(Range<usize>, String)> {
+/// Returns the byte range of the stored checksum in a file's `end`, and the checksum of all other
+/// bytes.
+fn calculate(earlier: &[&[u8]], end: &[u8]) -> Option<(Range<usize>, String)> {
     // Search from the end. User data may contain the same text, but never after the metadata.
-    let key_start = file
+    let key_start = end
         .windows(KEY.len())
         .rposition(|bytes| bytes == KEY.as_bytes())?;
     // Two bytes lie between the key and the value: the value's Thrift field header, and its length.
     let start = key_start + KEY.len() + 2;
 
     let mut crc = crc32fast::Hasher::new();
-    crc.update(file.get(..start)?);
-    crc.update(file.get(start + DIGITS..)?);
+    for part in earlier {
+        crc.update(part);
+    }
+    crc.update(end.get(..start)?);
+    crc.update(end.get(start + DIGITS..)?);
     Some((start..start + DIGITS, format!("{:08x}", crc.finalize())))
 }

@@ -3,8 +3,10 @@
 
 use std::sync::Arc;
 
-use arrow_array::{ArrayRef, BinaryArray, Int32Array, Int64Array, RecordBatch, StringArray};
+use arrow_array::builder::BinaryViewBuilder;
+use arrow_array::{ArrayRef, Int32Array, Int64Array, RecordBatch, StringArray};
 use arrow_buffer::{Buffer, OffsetBuffer, ScalarBuffer};
+use arrow_schema::{ArrowError, DataType, Field, Schema};
 use parquet::arrow::ArrowWriter;
 use parquet::arrow::arrow_writer::ArrowWriterOptions;
 use parquet::basic::{Compression, Encoding, ZstdLevel};
@@ -16,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use super::write_rows::RowWriter;
 use super::{CREATED_BY, DATA_BYTES, Encoded, HANDED_OVER, checksum, one_page};
-use crate::data::batch::{Batch, Content, Keys};
+use crate::data::batch::{Batch, Content, Keys, LENGTH_BYTES};
 use crate::data::columns::{DATA, DUE_US, KEY, PRODUCER, SEQ};
 use crate::data::stamps::write_runs;
 use crate::data::stats_columns::StatsColumns;
@@ -106,6 +108,14 @@ const MAX_ONE_PAGE_BYTES: usize = 16 << 20;
 const MIN_WRITE_ROWS: usize = 1024;
 
 impl Batch {
+    /// Whether the data file is made of this batch's own buffer, and not of a copy.
+    pub(crate) fn is_uploaded_in_place(&self, format: DataFormat) -> bool {
+        let Content::Bytes { values, .. } = &self.content else {
+            return false;
+        };
+        format == DataFormat::default() && (1..=MAX_ONE_PAGE_BYTES).contains(&values.len())
+    }
+
     /// The size of the data file for these messages, in bytes.
     ///
     /// # Errors
@@ -117,7 +127,7 @@ impl Batch {
             .unwrap_or_default();
         let stats_columns = StatsColumns::new(&schema, &Default::default());
         match encode(self, 0, 0, format, &stats_columns) {
-            Ok(file) => Ok(file.body.len() as u64),
+            Ok(file) => Ok(file.body.content_length() as u64),
             Err(error) => Err(error.to_string()),
         }
     }
@@ -140,6 +150,8 @@ pub(crate) fn encode(
         write_runs(&batch.handed_over, sealed_us, &mut runs);
         metadata.push(KeyValue::new(HANDED_OVER.to_owned(), runs));
     }
+    let is_in_place = batch.is_uploaded_in_place(format);
+    let payload_bytes = batch.bytes();
     let (values, offsets) = match batch.content {
         Content::Bytes { values, offsets } => (values, offsets),
         Content::Rows { mut rows, .. } => {
@@ -153,9 +165,8 @@ pub(crate) fn encode(
     };
 
     let rows = offsets.len() - 1;
-    let payload_bytes = values.len();
     let key_bytes = batch.keys.as_ref().map_or(0, |keys| keys.text.len());
-    let columns = required_columns(values, offsets, producer, first_seq);
+    let columns = number_columns(rows, producer, first_seq);
     let keys = batch.keys.map(|keys| (KEY, key_column(keys, rows)));
     let due_us = if batch.due_us.is_empty() {
         None
@@ -188,37 +199,45 @@ pub(crate) fn encode(
         .with_properties(properties.build())
         .with_skip_arrow_metadata(true);
 
-    // Length prefixes and the number columns take less than six bytes per row.
-    let file = Vec::with_capacity(payload_bytes + key_bytes + 6 * rows + 4096);
     // This declares columns without nulls as non-nullable.
-    let rows = RecordBatch::try_from_iter(columns.into_iter().chain(keys).chain(due_us))?;
-    let mut writer = ArrowWriter::try_new_with_options(file, rows.schema(), options)?;
-    let suits_one_page = (PAGE_BYTES..=MAX_ONE_PAGE_BYTES).contains(&payload_bytes);
-    if format == DataFormat::default() && suits_one_page {
-        return one_page::write(writer, &rows).map(Encoded::from);
+    let others = RecordBatch::try_from_iter(columns.into_iter().chain(keys).chain(due_us))?;
+    let mut fields = vec![Arc::new(Field::new(DATA, DataType::BinaryView, false))];
+    fields.extend_from_slice(others.schema_ref().fields());
+    let schema = Arc::new(Schema::new(fields));
+    if is_in_place {
+        let body = one_page::write(values, rows, others.columns(), &schema, options)?;
+        return Ok(Encoded { body, stats: None });
     }
-    writer.write(&rows)?;
+
+    // The number columns take less than two bytes per row.
+    let file = Vec::with_capacity(values.len() + key_bytes + 2 * rows + 4096);
+    let mut columns = vec![data_column(values, &offsets)?];
+    columns.extend_from_slice(others.columns());
+    let mut writer = ArrowWriter::try_new_with_options(file, schema.clone(), options)?;
+    writer.write(&RecordBatch::try_new(schema, columns)?)?;
     checksum::finish(writer).map(Encoded::from)
 }
 
-/// Builds the columns `data`, `producer` and `seq`. The column `data` is zero-copy.
-fn required_columns(
-    values: Vec<u8>,
-    offsets: Vec<i32>,
-    producer: i32,
-    first_seq: u64,
-) -> [(&'static str, ArrayRef); 3] {
-    let rows = offsets.len() - 1;
-    let offsets = OffsetBuffer::new(ScalarBuffer::from(offsets));
-    let data = BinaryArray::new(offsets, Buffer::from_vec(values), None);
+/// Builds the column `data` from views of a batch's buffer.
+fn data_column(values: Vec<u8>, offsets: &[i32]) -> Result<ArrayRef, ArrowError> {
+    if values.len() > i32::MAX as usize {
+        return Err(ArrowError::OffsetOverflowError(values.len()));
+    }
+    let mut views = BinaryViewBuilder::with_capacity(offsets.len());
+    let block = views.append_block(Buffer::from_vec(values));
+    for &[start, end] in offsets.array_windows() {
+        let start = start as u32 + LENGTH_BYTES as u32;
+        views.try_append_view(block, start, end as u32 - start)?;
+    }
+    Ok(Arc::new(views.finish()))
+}
+
+/// Builds the columns `producer` and `seq`.
+fn number_columns(rows: usize, producer: i32, first_seq: u64) -> [(&'static str, ArrayRef); 2] {
     let producers = Int32Array::from_value(producer, rows);
     let first_seq = first_seq as i64;
     let seqs = Int64Array::from_iter_values(first_seq..first_seq + rows as i64);
-    [
-        (DATA, Arc::new(data)),
-        (PRODUCER, Arc::new(producers)),
-        (SEQ, Arc::new(seqs)),
-    ]
+    [(PRODUCER, Arc::new(producers)), (SEQ, Arc::new(seqs))]
 }
 
 /// The keys of `rows` messages as a column. A message without a key has a null.

@@ -24,6 +24,7 @@ use std::panic::{self, AssertUnwindSafe};
 use arrow_array::{ArrayRef, RecordBatch};
 use arrow_schema::DataType;
 use bytes::Bytes;
+use object_store::PutPayload;
 use parquet::arrow::ProjectionMask;
 use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions};
 use parquet::basic::{Encoding, Type};
@@ -55,7 +56,7 @@ pub(crate) const CREATED_BY: &str = concat!("s3mq ", env!("CARGO_PKG_VERSION"));
 /// A data file that s3mq has made.
 #[derive(Debug)]
 pub(crate) struct Encoded {
-    pub body: Bytes,
+    pub body: PutPayload,
     /// The statistics for the file's `add` action; `None` for a file of bytes, whose `add` has only
     /// the number of rows.
     pub stats: Option<String>,
@@ -63,8 +64,20 @@ pub(crate) struct Encoded {
 
 impl From<Bytes> for Encoded {
     fn from(body: Bytes) -> Self {
-        Self { body, stats: None }
+        Self {
+            body: body.into(),
+            stats: None,
+        }
     }
+}
+
+/// Frees the unused part of a file's buffer if that is large, since the file stays in memory until
+/// its commit.
+fn without_spare_room(mut buffer: Vec<u8>) -> Bytes {
+    if buffer.capacity() - buffer.len() > buffer.len() / 8 {
+        buffer.shrink_to_fit();
+    }
+    buffer.into()
 }
 
 /// A data file of any writer, with its footer read.

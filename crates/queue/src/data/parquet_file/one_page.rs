@@ -1,96 +1,114 @@
-//! A fast path that writes the messages of a large, uncompressed file as a single page. The Parquet
-//! crate's writer would copy the messages four times, and its reader would reallocate whenever a
-//! further page outgrows its buffer.
+//! Writes an uncompressed file whose messages are a single page, without copying them.
+//!
+//! The file is three buffers: its start up to the page's header, the batch's own buffer, and the
+//! other columns with the footer. The Parquet crate writes the last one. It has to count the page
+//! in its offsets, so it is given a blank of that size, which its output then drops.
 
-use std::io::{self, Read};
+use std::io::{self, Read, Write};
 
-use arrow_array::cast::AsArray;
-use arrow_array::{Array, BinaryArray, RecordBatch};
+use arrow_array::ArrayRef;
+use arrow_schema::SchemaRef;
 use bytes::Bytes;
+use object_store::PutPayload;
 use parquet::arrow::ArrowWriter;
-use parquet::arrow::arrow_writer::compute_leaves;
-use parquet::basic::Encoding;
+use parquet::arrow::arrow_writer::{ArrowWriterOptions, compute_leaves};
+use parquet::basic::{Encoding, PageType};
 use parquet::column::writer::ColumnCloseResult;
 use parquet::errors::Result;
-use parquet::file::metadata::ColumnChunkMetaData;
+use parquet::file::metadata::{ColumnChunkMetaData, PageEncodingStats};
 use parquet::file::reader::{ChunkReader, Length};
+use parquet::schema::types::ColumnDescPtr;
 
-use super::checksum;
+use super::{checksum, without_spare_room};
 
-/// Writes and ends a file. The first column of `rows` has the messages, without nulls.
-pub(super) fn write(writer: ArrowWriter<Vec<u8>>, rows: &RecordBatch) -> Result<Bytes> {
-    let (mut file, factory) = writer.into_serialized_writer()?;
-    let page = Page::new(rows.column(0).as_binary().clone());
-    let metadata = ColumnChunkMetaData::builder(file.schema_descr().column(0))
-        .set_encodings(vec![Encoding::PLAIN, Encoding::RLE])
-        .set_num_values(rows.num_rows() as i64)
-        .set_total_compressed_size(page.len() as i64)
-        .set_total_uncompressed_size(page.len() as i64)
-        .build()?;
-    let written = ColumnCloseResult {
-        bytes_written: page.len(),
-        rows_written: rows.num_rows() as u64,
-        metadata,
-        bloom_filter: None,
-        column_index: None,
-        offset_index: None,
+const MAGIC: &[u8] = b"PAR1";
+
+/// Writes a file of `rows` rows. `page` has the first column of `schema` in the plain encoding.
+pub(super) fn write(
+    page: Vec<u8>,
+    rows: usize,
+    other_columns: &[ArrayRef],
+    schema: &SchemaRef,
+    options: ArrowWriterOptions,
+) -> Result<PutPayload> {
+    let header = page_header(rows, page.len());
+    let blank = Blank {
+        bytes: header.len() + page.len(),
     };
-    let mut group = file.next_row_group()?;
-    group.append_column(&page, written)?;
+    let output = FileEnd {
+        to_skip: MAGIC.len() + blank.bytes,
+        kept: Vec::new(),
+    };
+    let writer = ArrowWriter::try_new_with_options(output, schema.clone(), options)?;
+    let (mut file, factory) = writer.into_serialized_writer()?;
 
-    // The Parquet crate encodes the other columns.
+    let described = describe_column(file.schema_descr().column(0), rows, blank.bytes)?;
+    let mut group = file.next_row_group()?;
+    group.append_column(&blank, described)?;
     let column_writers = factory.create_column_writers(0)?;
     for (index, mut column) in column_writers.into_iter().enumerate().skip(1) {
-        for leaf in &compute_leaves(rows.schema().field(index), rows.column(index))? {
+        for leaf in &compute_leaves(schema.field(index), &other_columns[index - 1])? {
             column.write(leaf)?;
         }
         column.close()?.append_to_row_group(&mut group)?;
     }
     group.close()?;
-    checksum::finish_file(file)
+    file.append_key_value_metadata(checksum::placeholder());
+
+    let start = [MAGIC, &header].concat();
+    let mut end = file.into_inner()?.kept;
+    checksum::fill_in(&[&start, &page], &mut end);
+    Ok(PutPayload::from_iter(
+        [start, page, end].map(without_spare_room),
+    ))
 }
 
-/// A data page in the PLAIN encoding: a header, followed by the length-prefixed messages.
-#[derive(Clone)]
-struct Page {
-    header: Vec<u8>,
-    messages: BinaryArray,
-    /// The index of the next message to read.
-    next: usize,
-    /// How many bytes of the message at `next` were read, including its four-byte length prefix.
-    offset: usize,
+/// The metadata of a column that is one plain page of `bytes`, including its header.
+fn describe_column(column: ColumnDescPtr, rows: usize, bytes: usize) -> Result<ColumnCloseResult> {
+    let pages = PageEncodingStats {
+        page_type: PageType::DATA_PAGE,
+        encoding: Encoding::PLAIN,
+        count: 1,
+    };
+    let metadata = ColumnChunkMetaData::builder(column)
+        .set_encodings(vec![Encoding::PLAIN, Encoding::RLE])
+        .set_page_encoding_stats(vec![pages])
+        .set_num_values(rows as i64)
+        .set_total_compressed_size(bytes as i64)
+        .set_total_uncompressed_size(bytes as i64)
+        .build()?;
+    Ok(ColumnCloseResult {
+        bytes_written: bytes as u64,
+        rows_written: rows as u64,
+        metadata,
+        bloom_filter: None,
+        column_index: None,
+        offset_index: None,
+    })
 }
 
-impl Page {
-    fn new(messages: BinaryArray) -> Self {
-        // In Thrift's compact protocol, this byte begins a struct whose field id is the previous id
-        // plus two.
-        const DATA_PAGE_HEADER: u8 = 0x2c;
-        const DATA_PAGE: usize = 0;
-        const PLAIN: usize = 0;
-        const RLE: usize = 3;
+fn page_header(rows: usize, bytes: usize) -> Vec<u8> {
+    // In Thrift's compact protocol, this byte begins a struct whose field id is the previous id
+    // plus two.
+    const DATA_PAGE_HEADER: u8 = 0x2c;
+    const DATA_PAGE: usize = 0;
+    const PLAIN: usize = 0;
+    const RLE: usize = 3;
 
-        let bytes = body_bytes(&messages);
-        let mut header = Vec::new();
-        // The type of the page, and its size before and after compression.
-        for value in [DATA_PAGE, bytes, bytes] {
-            push_i32_field(&mut header, value);
-        }
-        header.push(DATA_PAGE_HEADER);
-        // The number of values, their encoding, and the encodings of the definition and repetition
-        // levels.
-        for value in [messages.len(), PLAIN, RLE, RLE] {
-            push_i32_field(&mut header, value);
-        }
-        // A stop byte for each of the two nested structs.
-        header.extend([0, 0]);
-        Self {
-            header,
-            messages,
-            next: 0,
-            offset: 0,
-        }
+    let mut header = Vec::new();
+    // The type of the page, and its size before and after compression.
+    for value in [DATA_PAGE, bytes, bytes] {
+        push_i32_field(&mut header, value);
     }
+    header.push(DATA_PAGE_HEADER);
+    // The number of values, their encoding, and the encodings of the definition and repetition
+    // levels.
+    for value in [rows, PLAIN, RLE, RLE] {
+        push_i32_field(&mut header, value);
+    }
+    // A stop byte for each of the two nested structs.
+    header.extend([0, 0]);
+    header
 }
 
 /// Appends a struct's next field in Thrift's compact protocol, as a zigzag varint.
@@ -105,57 +123,54 @@ fn push_i32_field(header: &mut Vec<u8>, value: usize) {
     header.push(rest as u8);
 }
 
-fn body_bytes(messages: &BinaryArray) -> usize {
-    messages.values().len() + size_of::<u32>() * messages.len()
+/// Bytes whose content doesn't matter. Reading them leaves the buffer as it is.
+#[derive(Clone, Copy)]
+struct Blank {
+    bytes: usize,
 }
 
-/// Reads the page's body, without the header.
-impl Read for Page {
+impl Read for Blank {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let mut filled = 0;
-        while filled < buffer.len() && self.next < self.messages.len() {
-            let message = self.messages.value(self.next);
-            let room = &mut buffer[filled..];
-            let length = (message.len() as u32).to_le_bytes();
-            let whole = length.len() + message.len();
-            let count = match self.offset {
-                0 if whole <= room.len() => {
-                    room[..4].copy_from_slice(&length);
-                    room[4..whole].copy_from_slice(message);
-                    whole
-                }
-                ..4 => (&length[self.offset..]).read(room)?,
-                _ => (&message[self.offset - 4..]).read(room)?,
-            };
-            filled += count;
-            self.offset += count;
-            if self.offset == whole {
-                self.next += 1;
-                self.offset = 0;
-            }
-        }
-        Ok(filled)
+        let count = buffer.len().min(self.bytes);
+        self.bytes -= count;
+        Ok(count)
     }
 }
 
-impl Length for Page {
+impl Length for Blank {
     fn len(&self) -> u64 {
-        (self.header.len() + body_bytes(&self.messages)) as u64
+        self.bytes as u64
     }
 }
 
-impl ChunkReader for Page {
-    type T = io::Chain<io::Cursor<Vec<u8>>, Self>;
+impl ChunkReader for Blank {
+    type T = Self;
 
-    fn get_read(&self, start: u64) -> Result<Self::T> {
-        let mut bytes = io::Cursor::new(self.header.clone()).chain(self.clone());
-        io::copy(&mut bytes.by_ref().take(start), &mut io::sink())?;
-        Ok(bytes)
+    fn get_read(&self, start: u64) -> Result<Self> {
+        let bytes = self.bytes.saturating_sub(start as usize);
+        Ok(Self { bytes })
     }
 
-    fn get_bytes(&self, start: u64, length: usize) -> Result<Bytes> {
-        let mut bytes = vec![0; length];
-        self.get_read(start)?.read_exact(&mut bytes)?;
-        Ok(bytes.into())
+    fn get_bytes(&self, _start: u64, length: usize) -> Result<Bytes> {
+        Ok(vec![0; length].into())
+    }
+}
+
+/// An output that keeps only what follows the page.
+struct FileEnd {
+    to_skip: usize,
+    kept: Vec<u8>,
+}
+
+impl Write for FileEnd {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let skipped = bytes.len().min(self.to_skip);
+        self.to_skip -= skipped;
+        self.kept.extend_from_slice(&bytes[skipped..]);
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
     }
 }

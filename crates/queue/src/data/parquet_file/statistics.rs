@@ -58,6 +58,7 @@ mod tests {
         batch.try_push(br#"{"id":7}"#).unwrap();
         let columns = StatsColumns::new(&schema.to_json(), &Default::default());
         let Encoded { body, stats } = encode(batch, 0, 0, Default::default(), &columns).unwrap();
+        let body = bytes::Bytes::from(body);
         assert!(stats.as_ref().unwrap().contains(r#""maxValues":{"id":7}"#));
         assert_eq!(statistics_in(&body[4..]), stats);
         for place in 0..body.len() {

@@ -19,7 +19,8 @@ fn encode(
     first_seq: u64,
     format: DataFormat,
 ) -> parquet::errors::Result<Bytes> {
-    super::encode(batch, producer, first_seq, format, &Default::default()).map(|file| file.body)
+    super::encode(batch, producer, first_seq, format, &Default::default())
+        .map(|file| file.body.into())
 }
 
 fn open(file: Bytes, rows: Option<u64>) -> Result<Opened, FileError> {
@@ -484,6 +485,7 @@ fn a_merged_file_has_every_column_of_any_file_and_a_checksum() {
     )
     .unwrap()
     .body;
+    let merged = Bytes::from(merged);
     assert_eq!(
         messages(&decode(merged.clone(), Some(2)).unwrap()),
         [b"a", b"b"]
@@ -535,4 +537,16 @@ fn a_file_of_one_large_page_decodes_to_the_same() {
         let file = encode(batch, 1, 0, DataFormat::default()).unwrap();
         assert!(messages(&decode(file, Some(count as u64)).unwrap()) == sent);
     }
+}
+
+#[test]
+fn a_plain_file_is_uploaded_from_the_buffer_of_its_batch() {
+    let mut batch = Batch::with_capacity(1, 1_000);
+    batch.push(&[7; 1_000]);
+    let message = batch.message(0).as_ptr();
+
+    let file = super::encode(batch, 0, 0, DataFormat::default(), &Default::default()).unwrap();
+
+    let mut buffers = file.body.iter();
+    assert!(buffers.any(|buffer| buffer.as_ptr_range().contains(&message)));
 }

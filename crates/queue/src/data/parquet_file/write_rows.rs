@@ -99,7 +99,7 @@ impl RowWriter {
         self.writer
             .append_key_value_metadata(statistics::entry(&stats));
         Ok(Encoded {
-            body: checksum::finish(self.writer)?,
+            body: checksum::finish(self.writer)?.into(),
             stats: Some(stats),
         })
     }

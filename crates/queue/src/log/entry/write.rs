@@ -1,6 +1,7 @@
 //! Builds the log entries that s3mq commits. Each begins with its `commitInfo`.
 
 use bytes::Bytes;
+use object_store::PutPayload;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
@@ -36,7 +37,7 @@ pub(crate) struct StoredFile {
 /// What a producer keeps of its own data file, so that it can store the file again.
 #[derive(Clone, Debug)]
 pub(crate) struct Upload {
-    pub body: Bytes,
+    pub body: PutPayload,
     /// When the PUT was sent, on the boot-time clock.
     pub sent_ns: u64,
 }

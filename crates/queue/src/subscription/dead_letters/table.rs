@@ -336,7 +336,7 @@ impl DeadLetterTable {
         })?;
         let path = format!("part-{}.parquet", random::id());
         let size = file.len() as u64;
-        self.lake.write_file(&path, file).await?;
+        self.lake.write_file(&path, file.into()).await?;
 
         let mut transactions = Vec::new();
         for run in &missing {

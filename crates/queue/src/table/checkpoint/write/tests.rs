@@ -1,6 +1,5 @@
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
 use delta_kernel::checkpoint::{CheckpointSpec, V2CheckpointConfig};
 use object_store::ObjectStoreExt;
 use object_store::path::Path;
@@ -152,7 +151,7 @@ fn entry(version: u64) -> String {
 }
 
 async fn put(lake: &Lake, key: &str, body: String) {
-    lake.write_file(key, Bytes::from(body)).await.unwrap();
+    lake.write_file(key, body.into()).await.unwrap();
 }
 
 async fn log_of(lake: &Lake) -> Vec<(Path, Option<String>)> {
