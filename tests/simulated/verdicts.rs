@@ -40,10 +40,11 @@ fn a_consumer_that_does_not_catch_up_makes_a_rate_collapse() {
 #[test]
 #[ignore = "slow"]
 fn a_window_that_cannot_widen_further_is_named_instead_of_the_store() {
+    // The rate needs 700 MB in flight, and the largest window has 384 MiB.
     let bench = s3mq(
         "bench --s3-backend embedded --rate 200 --duration 10s --message-size 1000000 --quiet",
     )
-    .delaying("method = 'PUT'\nkey = '*.parquet'\ndelay_ms = 2_000")
+    .delaying("method = 'PUT'\nkey = '*.parquet'\ndelay_ms = 3_500")
     .run();
 
     let verdict = verdict_of(bench.exits(0), "200");

@@ -13,6 +13,7 @@ use tokio::sync::Semaphore;
 use super::cadence::Cadence;
 use super::options::ProducerOptions;
 use crate::data::batch::{Batch, LENGTH_BYTES};
+use crate::data::parquet_file::DataFormat;
 use crate::log::MIN_DELETED_FILE_RETENTION;
 use crate::log::entry::StoredFile;
 use crate::storage::{Direction, SLOW_TRANSFER, Store, Window};
@@ -33,6 +34,7 @@ pub(super) struct InFlightBatches {
     /// A permit for each batch that may be encoded at a time. Their number doesn't grow with the
     /// window, because a batch takes several times its size while it is encoded.
     pub(super) encoders: Arc<Semaphore>,
+    format: DataFormat,
     uploads: usize,
     /// The limit on concurrent uploads. With little bandwidth, uploads only delay each other, and a
     /// file that waits minutes for its commit has to be stored again.
@@ -61,6 +63,7 @@ impl InFlightBatches {
             usual_batches,
             window,
             encoders: Arc::new(Semaphore::new(usual_batches)),
+            format: options.data_format,
             uploads: 0,
             max_uploads: usual_batches,
             halved_us: i64::MIN,
@@ -109,6 +112,8 @@ impl InFlightBatches {
     }
 
     pub(super) fn began(&mut self, batch: &Batch) {
+        self.window
+            .set_uploads_in_place(batch.is_uploaded_in_place(self.format));
         // Keys count twice. They can make a batch five times as large, and the batches that are
         // still waiting or being encoded then need a part of the window's memory.
         let key_bytes = batch.keys.as_ref().map_or(0, |keys| 2 * keys.text.len());

@@ -25,11 +25,11 @@ use super::flow::bandwidth::Direction;
 /// do the files that a narrowed window still holds.
 const MAX_EXTRA_BYTES: u64 = 160 << 20;
 /// The same limit after [`allow_wide_windows`].
-const MAX_WIDE_EXTRA_BYTES: u64 = 320 << 20;
-/// No window widens beyond this size, which keeps a producer or a consumer within 512 MiB.
+const MAX_WIDE_EXTRA_BYTES: u64 = 352 << 20;
+/// A window widens up to this size, which keeps a producer or a consumer within 512 MiB.
 const MAX_BYTES: usize = 320 << 20;
-/// A window of this size doubles only once in a round, which leaves some budget to other windows.
-const MAX_LEAP_BYTES: usize = 256 << 20;
+/// The same limit for an owner that needs no memory to encode its files.
+const MAX_UNCOPIED_BYTES: usize = 384 << 20;
 /// The widenings together take at most the process's memory limit divided by this number.
 const PARTS_OF_THE_MEMORY: u64 = 8;
 /// A window may be too narrow if more than this share of it is in transfer, on average.
@@ -55,7 +55,7 @@ const QUICK_TRANSFER: Duration = Duration::from_millis(2_500);
 /// The bytes by which the windows of this process may still widen, with a permit for each byte.
 static BUDGET: OnceLock<Arc<Semaphore>> = OnceLock::new();
 
-/// Doubles the budget of this process's windows; call it before a queue is opened.
+/// Raises the budget of this process's windows; call it before a queue is opened.
 ///
 /// The process then stays within 512 MiB only if it has a single producer or consumer, and a single
 /// malloc arena. A library can't know either, so it keeps the smaller budget.
@@ -83,6 +83,7 @@ pub(crate) struct Window {
     connection: Arc<ConnectionState>,
     direction: Direction,
     min_bytes: usize,
+    max_bytes: usize,
     /// A permit for each byte that widenings may take; `None` if the user has set the size.
     budget: Option<Arc<Semaphore>>,
     /// How many times the owner keeps each byte of the window in memory.
@@ -146,6 +147,7 @@ impl Window {
             connection,
             direction,
             min_bytes,
+            max_bytes: MAX_BYTES,
             budget: None,
             copies: 1,
             widenings: Vec::new(),
@@ -160,6 +162,19 @@ impl Window {
     /// Lets the window grow beyond its first size, within the budget of the process.
     pub(crate) fn allow_widening(&mut self) {
         self.budget = Some(budget());
+    }
+
+    /// Notes whether the owner's latest batch is uploaded without a copy, which leaves more memory to
+    /// the window.
+    pub(crate) fn set_uploads_in_place(&mut self, is_in_place: bool) {
+        self.max_bytes = if is_in_place {
+            MAX_UNCOPIED_BYTES
+        } else {
+            MAX_BYTES
+        };
+        while self.is_widened() && self.bytes() * self.copies > self.max_bytes {
+            self.widenings.pop();
+        }
     }
 
     /// Notes that the owner keeps a second copy of each file, so the window widens half as far.
@@ -299,7 +314,7 @@ impl Window {
     /// even on a saturated network. There, each doubling makes a transfer take twice as long.
     fn leap(&mut self, speed: f64, mean_transfer: Duration) {
         let mut longest_transfer = 2 * mean_transfer;
-        while longest_transfer < QUICK_TRANSFER && self.bytes() < MAX_LEAP_BYTES {
+        while longest_transfer < QUICK_TRANSFER {
             let has_widened = self.widen(speed);
             if !has_widened {
                 return;
@@ -324,7 +339,7 @@ impl Window {
         let extra_bytes = self
             .bytes()
             .min(budget.available_permits() / self.copies)
-            .min((MAX_BYTES / self.copies).saturating_sub(self.bytes()));
+            .min((self.max_bytes / self.copies).saturating_sub(self.bytes()));
         if extra_bytes == 0 {
             return false;
         }
@@ -414,7 +429,7 @@ mod tests {
     #[s3mq_testkit::test]
     async fn the_first_round_widens_as_far_as_is_safe_on_a_saturated_line() {
         for (millis, size) in [
-            (250, 256),
+            (250, 320),
             (1_000, 128),
             (2_000, 64),
             (3_000, 64),
@@ -440,7 +455,17 @@ mod tests {
             let millis = 60 * (window.bytes() / FILE) as u64;
             sizes.push(after_a_round(&mut window, millis).await);
         }
-        assert_eq!(sizes, [256, 320, 32, 32, 32, 32, 64, 32]);
+        assert_eq!(sizes, [320, 320, 32, 32, 32, 32, 64, 32]);
+    }
+
+    #[s3mq_testkit::test]
+    async fn uploads_in_place_get_the_memory_that_encoding_would_take() {
+        let mut window = window(Some(budget()));
+        window.set_uploads_in_place(true);
+        assert_eq!(settle(&mut window, ANY, ANY).await, [384, 384]);
+
+        window.set_uploads_in_place(false);
+        assert_eq!(settle(&mut window, ANY, ANY).await, [320, 320]);
     }
 
     #[s3mq_testkit::test]
