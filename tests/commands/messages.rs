@@ -50,7 +50,8 @@ fn lines_come_back_in_order_across_data_files() {
 
     // The two files may share a commit.
     let beyond = receive(&store, "--start 999").run().exits(2).errors();
-    snapshot!([sent.errors(), masked(&beyond, r"\b[3-4]\b", "[LATEST]")]);
+    let beyond = masked(&beyond, r" [2-4];", " [LATEST];");
+    snapshot!([sent.errors(), beyond]);
 }
 
 #[test]

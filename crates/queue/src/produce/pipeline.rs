@@ -12,6 +12,7 @@ use futures::future::{BoxFuture, OptionFuture, try_join};
 use futures::stream::FuturesOrdered;
 use futures::{FutureExt, StreamExt};
 use s3mq_clock::{Anchor, BootInstant};
+use s3mq_rows::Schema;
 use s3mq_seam::random;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use uuid::Uuid;
@@ -57,6 +58,17 @@ pub(super) struct Pipeline {
 /// owns the [`FileCommitter`], and hands them back when it ends.
 type RunningCommit = BoxFuture<'static, (FileCommitter, Result<Option<CommittedBy>, CoreError>)>;
 
+/// The files between their batch and the end of their commit. Each moves from `uploads` to `stored`,
+/// and then to `committing`.
+struct PendingFiles {
+    limits: InFlightBatches,
+    uploads: FuturesOrdered<BoxFuture<'static, Result<StoredFile, CoreError>>>,
+    stored: Vec<StoredFile>,
+    committing: Vec<StoredFile>,
+    /// A batch's changed schema waits here until the next commit passes it to the committer.
+    new_schema: Option<Schema>,
+}
+
 /// Commits the files of a producer.
 pub(super) struct FileCommitter {
     pub committer: Committer,
@@ -101,44 +113,31 @@ impl Pipeline {
         commits: FileCommitter,
         mut incoming: mpsc::Receiver<NumberedBatch>,
     ) -> Result<Appended, CoreError> {
-        let mut in_flight = InFlightBatches::new(self.lake.store(), &self.options);
-        let encoders = in_flight.encoders.clone();
+        let mut files = PendingFiles {
+            limits: InFlightBatches::new(self.lake.store(), &self.options),
+            uploads: FuturesOrdered::new(),
+            stored: Vec::new(),
+            committing: Vec::new(),
+            new_schema: None,
+        };
+        let encoders = files.limits.encoders.clone();
         // `FileCommitter` is either in `idle` or owned by `commit`, so one commit runs at a time.
         let mut idle = Some(commits);
         let mut commit: Option<RunningCommit> = None;
-        // A file moves from `uploads` to `stored`, and then to `committing`.
-        let mut committing: Vec<StoredFile> = Vec::new();
-        let mut stored: Vec<StoredFile> = Vec::new();
-        // A batch's changed schema waits here until the next commit passes it to the committer.
-        let mut new_schema = None;
-        let mut uploads = FuturesOrdered::new();
         let mut is_open = true;
         let mut has_read_ahead = false;
 
         loop {
-            if !stored.is_empty()
-                && let Some(mut commits) = idle.take()
+            if !files.stored.is_empty()
+                && let Some(commits) = idle.take()
             {
-                if let Some(schema) = new_schema.take() {
-                    commits.committer.set_schema(schema)?;
-                }
-                committing = std::mem::take(&mut stored);
-                if self.announced_after.is_none() {
-                    self.committing
-                        .send_modify(|batches| *batches += committing.len() as u64);
-                }
-                let files = committing.clone();
-                let anchor = self.options.anchor.clone();
-                commit = Some(Box::pin(async move {
-                    let landed = commits.commit(files, &anchor).await;
-                    (commits, landed.map(Some))
-                }));
+                commit = Some(self.begin_commit(commits, &mut files)?);
                 has_read_ahead = false;
             }
             // Read the log while a file is being uploaded, so that the version for its commit is
             // known once it is stored.
             if !has_read_ahead
-                && !uploads.is_empty()
+                && !files.uploads.is_empty()
                 && let Some(commits) = idle
                     .take_if(|commits| commits.group.is_none() && commits.committer.is_contended())
             {
@@ -146,7 +145,7 @@ impl Pipeline {
                 commit = Some(catch_up(commits));
             }
 
-            let takes_batch = is_open && in_flight.has_room();
+            let takes_batch = is_open && files.limits.has_room();
             tokio::select! {
                 biased;
                 Some(ended) = OptionFuture::from(commit.as_mut()), if commit.is_some() => {
@@ -155,36 +154,61 @@ impl Pipeline {
                     self.report_commits_by_others(&mut commits);
                     idle = Some(commits);
                     if let Some(landed) = committed? {
-                        self.count(landed, &committing);
-                        in_flight.committed(committing.len());
-                        committing.clear();
+                        self.count(landed, &files.committing);
+                        files.limits.committed(files.committing.len());
+                        files.committing.clear();
                     }
                 }
-                Some(file) = uploads.next(), if !uploads.is_empty() => {
-                    let file = file?;
-                    in_flight.stored(&file);
-                    stored.push(file);
-                    // With group commit, any producer may commit the file from now on.
-                    if self.announced_after.is_some() {
-                        self.committing.send_modify(|batches| *batches += 1);
+                Some(file) = files.uploads.next(), if !files.uploads.is_empty() => {
+                    self.note_stored(file?, &mut files);
+                    // The files that have waited behind this one share its commit.
+                    while let Some(Some(file)) = files.uploads.next().now_or_never() {
+                        self.note_stored(file?, &mut files);
                     }
                 }
                 next = next_to_encode(&mut incoming, &encoders), if takes_batch => match next {
-                    Some((NumberedBatch { first_seq, batch }, encoder)) => {
-                        if batch.schema() != self.options.schema.as_ref() {
-                            new_schema = batch.schema().cloned();
-                            self.options.schema.clone_from(&new_schema);
-                        }
-                        in_flight.began(&batch);
-                        uploads.push_back(self.upload(first_seq, batch, encoder));
-                    }
+                    Some((batch, encoder)) => self.begin_upload(batch, encoder, &mut files),
                     None => is_open = false,
                 },
-                () = in_flight.window.narrow_when_idle(), if is_open => {}
-                else => break,
+                () = files.limits.window.narrow_when_idle(), if is_open => {}
+                else => return self.finish(idle).await,
             }
         }
+    }
 
+    /// Starts the commit of all stored files.
+    fn begin_commit(
+        &self,
+        mut commits: FileCommitter,
+        files: &mut PendingFiles,
+    ) -> Result<RunningCommit, CoreError> {
+        if let Some(schema) = files.new_schema.take() {
+            commits.committer.set_schema(schema)?;
+        }
+        let stored = std::mem::take(&mut files.stored);
+        if self.announced_after.is_none() {
+            self.committing
+                .send_modify(|batches| *batches += stored.len() as u64);
+        }
+        files.committing = stored.clone();
+        let anchor = self.options.anchor.clone();
+        Ok(Box::pin(async move {
+            let landed = commits.commit(stored, &anchor).await;
+            (commits, landed.map(Some))
+        }))
+    }
+
+    fn note_stored(&self, file: StoredFile, files: &mut PendingFiles) {
+        files.limits.stored(&file);
+        files.stored.push(file);
+        // With group commit, any producer may commit the file from now on.
+        if self.announced_after.is_some() {
+            self.committing.send_modify(|batches| *batches += 1);
+        }
+    }
+
+    /// Commits the end of the stream, and checks that the log still has the first commit.
+    async fn finish(mut self, idle: Option<FileCommitter>) -> Result<Appended, CoreError> {
         // All messages are committed, so the check of the log needn't wait for the last entry.
         let mut is_intact = false;
         if let Some(mut commits) = idle {
@@ -207,13 +231,19 @@ impl Pipeline {
         Ok(self.appended)
     }
 
-    /// Returns the future that encodes and stores a batch.
-    fn upload(
-        &self,
-        first_seq: u64,
-        batch: Batch,
+    /// Starts to encode and store a batch.
+    fn begin_upload(
+        &mut self,
+        NumberedBatch { first_seq, batch }: NumberedBatch,
         encoder: OwnedSemaphorePermit,
-    ) -> impl Future<Output = Result<StoredFile, CoreError>> + use<> {
+        files: &mut PendingFiles,
+    ) {
+        if batch.schema() != self.options.schema.as_ref() {
+            files.new_schema = batch.schema().cloned();
+            self.options.schema.clone_from(&files.new_schema);
+        }
+        files.limits.began(&batch);
+
         let lake = self.lake.clone();
         let by = self.by;
         let format = self.options.data_format;
@@ -222,12 +252,12 @@ impl Pipeline {
             Some(tip) => FileNaming::Announced(tip.get()),
             None => FileNaming::Predictable,
         };
-        async move {
+        files.uploads.push_back(Box::pin(async move {
             let encoded =
                 encode_batch(&lake, by, format, &anchor, first_seq, batch, naming).await?;
             drop(encoder);
             store_file(&lake, &anchor, encoded).await
-        }
+        }));
     }
 
     /// Reports the versions in which a group's leader has committed our files.

@@ -183,3 +183,23 @@ async fn slow_connections_get_more_uploads() {
         assert!(speed > 1.5 * 32.0 / f64::from(seconds), "{speed} MB/s");
     }
 }
+
+#[s3mq_testkit::test]
+async fn the_files_behind_a_slow_upload_share_its_commit() {
+    let slow = "method = 'PUT'\nkey = '*.parquet'\nnth = [1]\naction = 'delay'\ndelay_ms = 900";
+    let store = TestStore::of_server(S3::default().rule(slow).start().await).await;
+    let queue = unhedged(&queue_at(&store.store, "heavy"));
+    let producer = queue.producer().max_batch_bytes(1).open().await.unwrap();
+
+    for text in ["a", "b", "c"] {
+        producer.send(text).await.unwrap();
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    producer.close().await.unwrap();
+
+    let mut consumer = queue.consumer().open().await.unwrap();
+    for _ in 0..3 {
+        let message = consumer.receive().await.unwrap();
+        assert_eq!(message.position().version, 1);
+    }
+}
