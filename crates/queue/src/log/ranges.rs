@@ -3,24 +3,20 @@
 
 use std::ops::Range;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use futures::{StreamExt, stream};
 use object_store::path::Path;
 use object_store::{GetOptions, ObjectMeta, ObjectStore, Result};
 
-use crate::storage::RequestFailed;
+use crate::storage::{BodyBuffer, RequestFailed};
 
-/// The size of a range that messages wait for. Each range is billed as a GET, and smaller ones gain
-/// little more.
-pub const RANGE_BYTES: u64 = 4 << 20;
-/// The size of a range in a backlog. It is larger, because a backlog fetches several files at once
-/// anyway, unless they are so large that few fit the window.
-pub(super) const BACKLOG_RANGE_BYTES: u64 = 8 << 20;
+/// The size of a range. Each range is billed as a GET, and smaller ones gain little more.
+const RANGE_BYTES: u64 = 4 << 20;
 const AT_ONCE: usize = 8;
 
 /// How many GETs fetch a file of this size.
-pub fn ranges_of(size: u64, range_bytes: u64) -> u64 {
-    (size.saturating_add(range_bytes / 2) / range_bytes).max(1)
+pub fn ranges_of(size: u64) -> u64 {
+    (size.saturating_add(RANGE_BYTES / 2) / RANGE_BYTES).max(1)
 }
 
 /// Fetches an object of `size` bytes in `count` ranges.
@@ -33,16 +29,20 @@ pub(super) async fn read_ranges(
     size: u64,
     count: u64,
 ) -> Result<Option<Bytes>> {
+    let Some(mut room) = try_allocate(size) else {
+        return Ok(None);
+    };
     let length = size.div_ceil(count);
     let ranges = (0..count).map(|number| number * length..size.min((number + 1) * length));
     let mut parts = stream::iter(ranges)
-        .map(|range| read_range(objects, key, range))
+        .map(|range| {
+            let rest = room.split_off(room.capacity().min(length as usize));
+            let buffer = std::mem::replace(&mut room, rest);
+            read_range(objects, key, range, buffer)
+        })
         .buffered(AT_ONCE);
 
-    let mut file = Vec::new();
-    // Parts are joined as late as possible. The file's buffer would otherwise take memory beside
-    // the buffers of the parts that are still arriving.
-    let mut arrived = Vec::new();
+    let mut file = BytesMut::new();
     let mut first_e_tag = None;
     while let Some(part) = parts.next().await {
         let (object, bytes) = match part {
@@ -54,31 +54,30 @@ pub(super) async fn read_ranges(
         if object.size != size || object.e_tag != *expected_e_tag {
             return Ok(None);
         }
-        arrived.push(bytes);
-        if arrived.len() == AT_ONCE {
-            append_parts(&mut file, &mut arrived, size);
-        }
+        // The parts are adjacent in one allocation, so this copies nothing.
+        file.unsplit(bytes);
     }
-    append_parts(&mut file, &mut arrived, size);
-    Ok(Some(file.into()))
+    Ok(Some(file.freeze()))
 }
 
-/// Moves `parts` to the end of a file that will have `size` bytes.
-fn append_parts(file: &mut Vec<u8>, parts: &mut Vec<Bytes>, size: u64) {
-    file.reserve_exact((size as usize).saturating_sub(file.len()));
-    for part in parts.drain(..) {
-        file.extend_from_slice(&part);
-    }
+/// An empty buffer for `size` bytes; `None` if the log claims a size that no memory holds.
+fn try_allocate(size: u64) -> Option<BytesMut> {
+    let mut buffer = Vec::new();
+    buffer.try_reserve_exact(size.try_into().ok()?).ok()?;
+    Some(Bytes::from(buffer).into())
 }
 
 async fn read_range(
     objects: &dyn ObjectStore,
     key: &Path,
     range: Range<u64>,
-) -> Result<(ObjectMeta, Bytes)> {
-    let options = GetOptions::new().with_range(Some(range));
+    buffer: BytesMut,
+) -> Result<(ObjectMeta, BytesMut)> {
+    let body = BodyBuffer::new(buffer);
+    let mut options = GetOptions::new().with_range(Some(range));
+    options.extensions.insert(body.clone());
     let answer = objects.get_opts(key, options).await?;
-    Ok((answer.meta.clone(), answer.bytes().await?))
+    Ok((answer.meta, body.take()))
 }
 
 fn is_outage(error: &object_store::Error) -> bool {
@@ -92,11 +91,18 @@ mod tests {
     use super::*;
     use crate::storage::{Config, Store};
 
+    #[test]
+    fn the_buffer_of_a_file_has_room_for_all_of_it() {
+        assert_eq!(try_allocate(1_000).unwrap().capacity(), 1_000);
+    }
+
     #[s3mq_testkit::test]
     async fn ranges_give_the_whole_object_or_nothing() {
         use s3mq_testkit::{ACCESS_KEY, BUCKET, S3, SECRET_KEY};
 
-        let server = S3::default().start().await;
+        // Some ranges break off, and are fetched again.
+        let cut = "method = 'GET'\nevery = 7\naction = 'truncate'\nbytes = 5";
+        let server = S3::default().rule(cut).start().await;
         let config = Config::of_server(&server.endpoint(), BUCKET, ACCESS_KEY, SECRET_KEY).unwrap();
         let store = Store::connect(config).await.unwrap();
         let body = Bytes::from_iter(0..=250);

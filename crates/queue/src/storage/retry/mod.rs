@@ -12,6 +12,7 @@
 mod absence;
 mod attempts;
 mod backoff;
+mod body;
 mod failure;
 mod listing;
 pub(super) mod observed_reads;
@@ -34,8 +35,10 @@ pub(crate) use self::absence::poll_options;
 pub(crate) use self::attempts::counting_attempts;
 pub(super) use self::attempts::wait_for_stall;
 pub(crate) use self::backoff::{Backoff, MAX_BACKOFF};
+pub(crate) use self::body::BodyBuffer;
+use self::body::read_body;
 use self::listing::listing;
-use self::observed_reads::{CachedObject, ObservedReads};
+use self::observed_reads::ObservedReads;
 use super::answers::outcome::{OUTCOME, note, with_outcome};
 use super::client::payload_hash::{PayloadHash, PayloadHasher};
 use super::config::Settings;
@@ -110,11 +113,12 @@ impl RetryingStore {
 
         let inner = self.inner.clone();
         let get = async move {
+            let buffer = options.extensions.get().cloned();
             let result = inner.get_opts(&location, options).await?;
             if is_head {
                 return Ok(result);
             }
-            let read = read_body(result).await?;
+            let read = read_body(result, buffer).await?;
             if let Some(reads) = reads {
                 reads.note(location, &read);
             }
@@ -156,22 +160,6 @@ impl RetryingStore {
         // exist as an error, and returns only the first error.
         OUTCOME.with(|noted| noted.borrow().deletion_result(error))
     }
-}
-
-/// Reads the body of a GET. If it breaks off, notes that in the attempt's outcome.
-async fn read_body(result: GetResult) -> Result<CachedObject> {
-    let meta = result.meta.clone();
-    let range = result.range.clone();
-    let attributes = result.attributes.clone();
-    let body = result.bytes().await.inspect_err(|_| {
-        let _ = OUTCOME.try_with(|noted| noted.borrow_mut().is_cut_off = true);
-    })?;
-    Ok(CachedObject {
-        meta,
-        range,
-        attributes,
-        body,
-    })
 }
 
 impl fmt::Display for RetryingStore {
