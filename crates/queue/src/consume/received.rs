@@ -155,7 +155,7 @@ impl ReceivedBatch {
             Some(keys) if keys.is_valid(row) => Some(keys.value(row)),
             _ => None,
         };
-        let bytes = chunk.bytes().map(|data| data.value(row));
+        let bytes = chunk.bytes().map(|data| data.get(row));
         (bytes.unwrap_or_default(), key)
     }
 
@@ -197,13 +197,7 @@ impl<'a> BatchPart<'a> {
     pub fn messages(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
         self.chunks()
             .filter_map(|(chunk, rows)| Some((chunk.bytes()?, rows)))
-            .flat_map(|(data, rows)| {
-                let offsets = &data.value_offsets()[rows.start..=rows.end];
-                let bytes = data.value_data();
-                offsets
-                    .windows(2)
-                    .map(|ends| &bytes[ends[0] as usize..ends[1] as usize])
-            })
+            .flat_map(|(data, rows)| data.iter(rows))
     }
 
     /// All rows of the batch, and the range that this part covers; `None` if the messages are

@@ -4,12 +4,13 @@ use std::ops::Range;
 
 use arrow_array::cast::AsArray;
 use arrow_array::{
-    Array, ArrayRef, BinaryArray, BooleanArray, Int64Array, RecordBatch, StringArray, UInt32Array,
+    Array, ArrayRef, BooleanArray, Int64Array, RecordBatch, StringArray, UInt32Array,
 };
 use arrow_schema::ArrowError;
 use arrow_select::filter::filter;
 use arrow_select::take::take;
 
+use super::byte_messages::ByteMessages;
 use crate::data::rows::Rows;
 
 /// Some messages of a data file. They have sequence numbers and due times if the file has those
@@ -27,7 +28,7 @@ pub(crate) struct Chunk {
 /// The contents of some messages.
 #[derive(Clone, Debug)]
 pub(crate) enum Data {
-    Bytes(BinaryArray),
+    Bytes(ByteMessages),
     Rows(Rows),
 }
 
@@ -44,13 +45,13 @@ impl Chunk {
 
     pub(crate) fn len(&self) -> usize {
         match &self.data {
-            Data::Bytes(data) => data.len(),
+            Data::Bytes(data) => data.values.len(),
             Data::Rows(rows) => rows.0.num_rows(),
         }
     }
 
     /// The messages, unless they are rows.
-    pub(crate) fn bytes(&self) -> Option<&BinaryArray> {
+    pub(crate) fn bytes(&self) -> Option<&ByteMessages> {
         match &self.data {
             Data::Bytes(data) => Some(data),
             Data::Rows(_) => None,
@@ -60,10 +61,7 @@ impl Chunk {
     /// The size of some of the messages in bytes, without their keys.
     pub(crate) fn size(&self, messages: Range<usize>) -> usize {
         match &self.data {
-            Data::Bytes(data) => {
-                let offsets = data.value_offsets();
-                (offsets[messages.end] - offsets[messages.start]) as usize
-            }
+            Data::Bytes(data) => data.size(messages),
             Data::Rows(rows) => s3mq_rows::bytes(&rows.0, messages),
         }
     }
@@ -88,7 +86,10 @@ impl Chunk {
         select: impl Fn(&dyn Array) -> Result<ArrayRef, ArrowError>,
     ) -> Result<Self, ArrowError> {
         let data = match &self.data {
-            Data::Bytes(data) => Data::Bytes(select(data)?.as_binary().clone()),
+            Data::Bytes(data) => Data::Bytes(ByteMessages {
+                values: select(&data.values)?.as_binary().clone(),
+                prefix_bytes: data.prefix_bytes,
+            }),
             Data::Rows(Rows(rows)) => {
                 let mut columns = Vec::with_capacity(rows.num_columns());
                 for column in rows.columns() {

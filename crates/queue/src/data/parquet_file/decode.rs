@@ -17,11 +17,13 @@ use parquet::arrow::arrow_reader::{
     ArrowReaderMetadata, ParquetRecordBatchReader, ParquetRecordBatchReaderBuilder,
 };
 
+use super::byte_messages::{ByteMessages, first_column_in_place};
 use super::{
     Chunk, Data, FileError, FoundColumns, Opened, RowReader, SchemaMismatch, catch_panic,
     expect_rows, guard,
 };
-use crate::data::columns::DEAD_LETTER;
+use crate::data::batch::LENGTH_BYTES;
+use crate::data::columns::{DATA, DEAD_LETTER};
 
 /// Consecutive rows of a data file: all of them, or as many as the memory bound allows.
 #[derive(Debug, Default)]
@@ -88,6 +90,7 @@ impl Opened {
             found: self.found,
             row_reader: self.row_reader,
             columns: self.columns,
+            data_in_place: None,
             are_pages_checked: false,
             fits_one_part,
             file_rows: self.rows,
@@ -153,6 +156,8 @@ pub(crate) struct Decoder {
     row_reader: Option<RowReader>,
     /// The columns to read.
     columns: ProjectionMask,
+    /// The column `data` with its lengths, if it is used where it lies instead of being read.
+    data_in_place: Option<BinaryArray>,
     are_pages_checked: bool,
     /// Whether the whole file is known to decode to at most `part_bytes`.
     fits_one_part: bool,
@@ -210,7 +215,12 @@ impl Decoder {
                 chunk_bytes = typed_rows.get_array_memory_size();
                 typed_chunks.push(typed_rows);
             } else {
-                part.push_bytes(&live_rows, self.found)?;
+                let prefix_bytes = if self.data_in_place.is_some() {
+                    LENGTH_BYTES
+                } else {
+                    0
+                };
+                part.push_bytes(&live_rows, self.found, prefix_bytes)?;
                 chunk_bytes = live_rows.get_array_memory_size();
             }
             bytes_so_far += chunk_bytes;
@@ -257,7 +267,36 @@ impl Decoder {
         if self.next_row > self.file_rows {
             expect_rows(self.next_row, self.file_rows)?;
         }
-        Ok(Some(rows))
+        self.with_data_in_place(rows).map(Some)
+    }
+
+    /// Puts the column `data` in front of the rows that were read last, unless they have it.
+    fn with_data_in_place(&self, rows: RecordBatch) -> Result<RecordBatch, FileError> {
+        let Some(data) = &self.data_in_place else {
+            return Ok(rows);
+        };
+        let first_row = self.next_row as usize - rows.num_rows();
+        let data: ArrayRef = Arc::new(data.slice(first_row, rows.num_rows()));
+        let mut columns = vec![(DATA, data)];
+        for (field, column) in rows.schema_ref().fields().iter().zip(rows.columns()) {
+            columns.push((field.name(), column.clone()));
+        }
+        Ok(RecordBatch::try_from_iter(columns)?)
+    }
+
+    /// Leaves the messages in the file if it allows that, and if they are decoded as one chunk.
+    fn try_data_in_place(&mut self) {
+        let is_one_chunk = self.fits_one_part && self.file_rows <= self.chunk_rows as u64;
+        let begins_with_bytes = self.found.data == Some(0)
+            && *self.footer.schema().field(0).data_type() == DataType::Binary;
+        if !is_one_chunk || !begins_with_bytes {
+            return;
+        }
+        self.data_in_place = first_column_in_place(&self.file, self.footer.metadata());
+        if self.data_in_place.is_some() {
+            let others = self.found.all().filter(|column| *column != 0);
+            self.columns = ProjectionMask::roots(self.footer.parquet_schema(), others);
+        }
     }
 
     /// Drops the deleted rows from `rows`, which must be the rows that were read last.
@@ -322,6 +361,7 @@ impl Decoder {
                 guard::check_pages(&self.file, self.footer.metadata(), is_read)?;
             self.are_pages_checked = true;
             self.fit_chunks_to(largest_row_bytes);
+            self.try_data_in_place();
         }
         ParquetRecordBatchReaderBuilder::new_with_metadata(self.file.clone(), self.footer.clone())
             .with_projection(self.columns.clone())
@@ -353,14 +393,19 @@ impl Decoded {
     }
 
     /// Adds a chunk of messages of bytes. Retractions and nulls are counted and left out.
-    fn push_bytes(&mut self, rows: &RecordBatch, found: FoundColumns) -> Result<(), FileError> {
-        let mut chunk = chunk_of_bytes(rows, found)?;
+    fn push_bytes(
+        &mut self,
+        rows: &RecordBatch,
+        found: FoundColumns,
+        prefix_bytes: usize,
+    ) -> Result<(), FileError> {
+        let mut chunk = chunk_of_bytes(rows, found, prefix_bytes)?;
         if let Some(diff) = found.column(rows, found.diff) {
             let additions = is_addition(diff)?;
             self.retractions += additions.false_count() as u64;
             chunk = chunk.keep(&additions)?;
         }
-        if let Some(data) = chunk.bytes()
+        if let Some(ByteMessages { values: data, .. }) = chunk.bytes()
             && data.null_count() > 0
         {
             self.nulls += data.null_count() as u64;
@@ -375,7 +420,11 @@ impl Decoded {
 }
 
 /// Picks the columns of messages of bytes from decoded rows.
-fn chunk_of_bytes(rows: &RecordBatch, found: FoundColumns) -> Result<Chunk, FileError> {
+fn chunk_of_bytes(
+    rows: &RecordBatch,
+    found: FoundColumns,
+    prefix_bytes: usize,
+) -> Result<Chunk, FileError> {
     let Some(data) = found.column(rows, found.data) else {
         return Err(FileError::NoDataColumn);
     };
@@ -383,7 +432,10 @@ fn chunk_of_bytes(rows: &RecordBatch, found: FoundColumns) -> Result<Chunk, File
     let seq = found.column(rows, found.seq);
     let due_us = found.column(rows, found.due_us);
     Ok(Chunk {
-        data: Data::Bytes(as_binary(data)?),
+        data: Data::Bytes(ByteMessages {
+            values: as_binary(data)?,
+            prefix_bytes,
+        }),
         key: key.and_then(|column| column.as_string_opt().cloned()),
         seq: seq.and_then(|column| column.as_primitive_opt().cloned()),
         due_us: due_us.and_then(|column| column.as_primitive_opt().cloned()),

@@ -5,6 +5,7 @@
 //! becomes an error. [`open`] reads the footer, and a [`Decoder`] then decodes the rows in parts of
 //! bounded size. Fetching a damaged file again, or reporting it as lost, is left to the caller.
 
+mod byte_messages;
 pub(crate) mod checksum;
 mod chunk;
 mod decode;

@@ -46,7 +46,8 @@ fn messages(decoded: &Decoded) -> Vec<Vec<u8>> {
     decoded
         .chunks
         .iter()
-        .flat_map(|chunk| chunk.bytes().unwrap().iter().flatten().map(<[u8]>::to_vec))
+        .flat_map(|chunk| chunk.bytes().unwrap().iter(0..chunk.len()))
+        .map(<[u8]>::to_vec)
         .collect()
 }
 
@@ -435,7 +436,7 @@ fn a_file_of_rows_of_all_sizes_comes_in_parts() {
         bytes += part
             .chunks
             .iter()
-            .map(|chunk| chunk.bytes().unwrap().value_data().len())
+            .map(|chunk| chunk.size(0..chunk.len()))
             .sum::<usize>();
         if part.is_last {
             break;
@@ -549,4 +550,48 @@ fn a_plain_file_is_uploaded_from_the_buffer_of_its_batch() {
 
     let mut buffers = file.body.iter();
     assert!(buffers.any(|buffer| buffer.as_ptr_range().contains(&message)));
+}
+
+/// A file of 2 MB, in which each message repeats the lowest byte of its number.
+fn file_with_messages_of(bytes: usize) -> Bytes {
+    let batch = (0..2_000_000 / bytes)
+        .map(|number| vec![number as u8; bytes])
+        .collect();
+    encode(batch, 1, 0, DataFormat::default()).unwrap()
+}
+
+#[test]
+fn messages_keep_their_file_in_memory_only_if_they_are_nearly_all_of_it() {
+    for (message_bytes, is_kept) in [(1_000, true), (100, false)] {
+        let file = file_with_messages_of(message_bytes);
+
+        let decoded = decode(file.clone(), None).unwrap();
+
+        assert_eq!(!file.is_unique(), is_kept, "{message_bytes} bytes");
+        assert_eq!(decoded.chunks[0].size(3..5), 2 * message_bytes);
+    }
+}
+
+#[test]
+fn a_copy_of_a_message_frees_its_file() {
+    let file = file_with_messages_of(1_000);
+    let decoded = decode(file.clone(), None).unwrap();
+
+    let copy = decoded.chunks[0].copy(7..8).unwrap();
+    drop(decoded);
+
+    assert!(file.is_unique());
+    assert_eq!(copy.bytes().unwrap().get(0), [7; 1_000]);
+}
+
+#[test]
+fn messages_that_stay_in_their_file_can_be_skipped_and_deleted() {
+    let opened = open(file_with_messages_of(1_000), None).unwrap();
+    let is_deleted: IsDeleted = Arc::new(|row| row == 6);
+    let mut decoder = opened.decoder(5, usize::MAX).without(Some(is_deleted));
+
+    let received = messages(&decoder.next_part().unwrap());
+
+    assert_eq!(received.len(), 1_994);
+    assert_eq!(received[..2], [[5; 1_000], [7; 1_000]]);
 }

@@ -226,7 +226,7 @@ mod tests {
     fn a_refusal_does_not_park_all_of_its_key_again() {
         let data = BinaryArray::from_vec(vec![b""; 100]);
         let key = StringArray::from(vec!["ann"; 100]);
-        let chunk = Chunk::new(Data::Bytes(data), Some(key));
+        let chunk = Chunk::new(Data::Bytes(data.into()), Some(key));
         let all = Messages::of_slot(
             ReceivedBatch::of_chunks(Position::of_version(1), vec![chunk]),
             0,

@@ -24,7 +24,7 @@ const OTHER: Uuid = Uuid::from_u128(2);
 /// The messages of a version, each of which says the slot that it is in.
 fn messages(version: u64, slots: &[Slot]) -> Messages {
     let data: BinaryArray = slots.iter().map(|slot| Some([*slot])).collect();
-    let chunk = Chunk::new(Data::Bytes(data), None);
+    let chunk = Chunk::new(Data::Bytes(data.into()), None);
     Messages::of_slots(
         ReceivedBatch::of_chunks(Position::of_version(version), vec![chunk]),
         slots,
