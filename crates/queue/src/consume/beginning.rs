@@ -12,40 +12,18 @@ use crate::log::lake::Lake;
 use crate::table::access::Access;
 use crate::table::commit::{TIP_MAY_BE_STALE, skip_if_late};
 use crate::table::live_files::{Order, timed_live_files};
-use crate::table::open::{OpenedTable, open};
+use crate::table::open::{KnownTable, OpenedTable, open};
 
-/// A table that the caller has opened, so that its consumer needn't read the log again.
-#[derive(Debug)]
-pub(crate) struct KnownTable {
-    /// The handle that has opened the table, with its cache of log entries.
-    pub keeping: Lake,
-    pub opened: OpenedTable,
-    /// The log's oldest version just before the table was opened.
-    oldest: u64,
-}
-
-impl KnownTable {
-    /// Opens the table; `None` if there is none yet.
-    pub(crate) async fn open(lake: &Lake) -> Result<Option<Self>, CoreError> {
-        let Some(oldest) = lake.oldest_version().await? else {
-            return Ok(None);
-        };
-        let keeping = lake.keeping_log();
-        let opened = open(&keeping).await?;
-        Ok(Some(Self {
-            keeping,
-            opened,
-            oldest,
-        }))
-    }
-
-    /// Whether the table was opened a moment ago, and the consumer's start isn't beyond it.
-    fn is_current(&self, options: &ConsumerOptions) -> bool {
-        let latest = self.opened.version;
-        // The time that opening took doesn't count, since a second opening would take as long.
-        let age = self.opened.asked.elapsed().saturating_sub(self.opened.took);
-        age < TIP_MAY_BE_STALE && !starts_beyond(options, latest)
-    }
+/// Whether the table was opened a moment ago, and the consumer's start isn't beyond it.
+fn is_current(table: &KnownTable, options: &ConsumerOptions) -> bool {
+    let latest = table.opened.version;
+    // The time that opening took doesn't count, since a second opening would take as long.
+    let age = table
+        .opened
+        .asked
+        .elapsed()
+        .saturating_sub(table.opened.took);
+    age < TIP_MAY_BE_STALE && !starts_beyond(options, latest)
 }
 
 /// Whether the consumer's start needs a later version of the table than `latest`. A replay may
@@ -78,13 +56,15 @@ impl StartingPoint {
         options: &ConsumerOptions,
         known: Option<KnownTable>,
     ) -> Result<Self, CoreError> {
-        let mut known = known.filter(|table| table.is_current(options));
+        let mut known = known.filter(|table| is_current(table, options));
+        let mut keeping = lake.keeping_log();
         let mut oldest = match &known {
             Some(table) => Some(table.oldest),
-            None => oldest_version(lake).await?,
+            None => oldest_version(&keeping).await?,
         };
         loop {
-            let error = match Self::find_in_log(lake, options, oldest, known.take()).await {
+            let error = match Self::find_in_log(lake, keeping, options, oldest, known.take()).await
+            {
                 Ok(beginning) => return Ok(beginning),
                 Err(error) => error,
             };
@@ -98,6 +78,7 @@ impl StartingPoint {
                 Ok(now_oldest) if now_oldest > oldest => oldest = now_oldest,
                 _ => return Err(error),
             }
+            keeping = lake.keeping_log();
         }
     }
 
@@ -108,12 +89,13 @@ impl StartingPoint {
 
     async fn find_in_log(
         lake: &Lake,
+        keeping: Lake,
         options: &ConsumerOptions,
         mut oldest: Option<u64>,
         known: Option<KnownTable>,
     ) -> Result<Self, CoreError> {
         let mut beginning = Self {
-            keeping: lake.keeping_log(),
+            keeping,
             opened: None,
             first: Position::default(),
             snapshot: None,
@@ -251,7 +233,7 @@ impl StartingPoint {
 /// The oldest version in the log; `None` if there has never been a table.
 async fn oldest_version(lake: &Lake) -> Result<Option<u64>, CoreError> {
     let has_existed = lake.table_id().is_some();
-    let oldest = lake.oldest_version().await?;
+    let oldest = lake.oldest_version_for_opening().await?;
     if oldest.is_some() || !has_existed {
         return Ok(oldest);
     }

@@ -17,7 +17,7 @@ use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::beginning::{KnownTable, StartingPoint};
+use super::beginning::StartingPoint;
 use super::fetch::FetchedPart;
 use super::follower::{FetchTask, FileSelection, LogEvent, LogFollower, PendingEvent};
 use super::inflight::{InFlightLimits, ReadAhead};
@@ -30,6 +30,7 @@ use super::tail::LogTail;
 use crate::error::CoreError;
 use crate::log::lake::Lake;
 use crate::storage::Direction;
+use crate::table::open::KnownTable;
 use crate::table::replay::Replay;
 
 /// Receives the messages of a queue.

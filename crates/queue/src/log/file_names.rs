@@ -1,5 +1,8 @@
 //! The names of the files in `_delta_log`.
 
+/// The file's name (Delta protocol, "Last Checkpoint File").
+pub(crate) const LAST_CHECKPOINT: &str = "_last_checkpoint";
+
 pub(super) fn entry_name(version: u64) -> String {
     format!("{version:020}.json")
 }
@@ -7,7 +10,7 @@ pub(super) fn entry_name(version: u64) -> String {
 /// Whether a file in `_delta_log` belongs to the log: entries, checkpoints, log compactions, `.crc`
 /// files and `_last_checkpoint`.
 pub(crate) fn is_log_file(name: &str) -> bool {
-    name == "_last_checkpoint"
+    name == LAST_CHECKPOINT
         || version_of_entry(name).is_some()
         || version_of_checkpoint(name).is_some()
         || versions_of_compaction(name).is_some()

@@ -18,7 +18,7 @@ use s3mq_clock::BootInstant;
 use tokio::sync::OnceCell;
 
 use super::entries::ReadEntry;
-use super::file_names::{version_of_checkpoint, version_of_entry};
+use super::file_names::{LAST_CHECKPOINT, version_of_checkpoint, version_of_entry};
 
 /// The limit on the total size of the cached entries. Entries that don't fit are fetched again.
 const MAX_BYTES: usize = 16 << 20;
@@ -27,11 +27,13 @@ const MAX_BYTES: usize = 16 << 20;
 /// whole checkpoint of a few thousand data files.
 const CHECKPOINT_END_BYTES: u64 = 1 << 20;
 
-/// Caches the entries of one log and the end of one checkpoint.
+/// Caches the entries of one log, its hint, and the end of one checkpoint.
 pub(super) struct KeptLog {
     inner: Arc<dyn ObjectStore>,
     kept: Mutex<KeptEntries>,
     checkpoint: OnceCell<Part>,
+    /// The answer for `_last_checkpoint`. It serves a single read, since that file changes.
+    hint: Mutex<Option<Result<GetResult>>>,
 }
 
 #[derive(Default)]
@@ -80,6 +82,7 @@ impl KeptLog {
             inner,
             kept: Mutex::default(),
             checkpoint: OnceCell::new(),
+            hint: Mutex::default(),
         }
     }
 
@@ -87,9 +90,19 @@ impl KeptLog {
         self.kept.lock().by_version.get(&version).cloned()
     }
 
+    pub(super) async fn prefetch_hint(&self, key: &Path) {
+        let answer = self.inner.get_opts(key, GetOptions::default()).await;
+        *self.hint.lock() = Some(answer);
+    }
+
     /// GETs a file of the log, from the cache if possible.
     pub(super) async fn get(&self, location: &Path, options: GetOptions) -> Result<GetResult> {
         let name = location.filename().unwrap_or_default();
+        if name == LAST_CHECKPOINT
+            && let Some(answer) = self.hint.lock().take()
+        {
+            return answer;
+        }
         if let Some(GetRange::Bounded(range)) = options.range.clone()
             && version_of_checkpoint(name).is_some()
         {

@@ -10,7 +10,6 @@ use super::SubscriptionType;
 use super::directory::{cursor_object, take_from_members};
 use super::log_fit::LogFit;
 use super::state::SubscriptionState;
-use crate::consume::beginning::KnownTable;
 use crate::consume::options::Start;
 use crate::consume::position::Position;
 use crate::error::CoreError;
@@ -19,7 +18,7 @@ use crate::log::lake::Lake;
 use crate::log::subscription_keys::{CURSOR, SubscriptionName};
 use crate::storage::MAX_SKEW_MS;
 use crate::table::earlier_ids::{HadId, had_id};
-use crate::table::open::OpenedTable;
+use crate::table::open::{KnownTable, OpenedTable};
 
 /// A subscription and its table, as they are in the store.
 pub(crate) struct StoredSubscription {

@@ -4,10 +4,8 @@ use parquet::file::metadata::ParquetMetaDataReader;
 use serde_json::{Value, json};
 
 use crate::error::CoreError;
+use crate::log::file_names::LAST_CHECKPOINT;
 use crate::log::lake::Lake;
-
-/// The file's name (Delta protocol, "Last Checkpoint File").
-pub(crate) const LAST_CHECKPOINT: &str = "_last_checkpoint";
 
 /// The version that `_last_checkpoint` names.
 pub(crate) async fn last_checkpoint(lake: &Lake) -> Result<Option<u64>, CoreError> {

@@ -14,6 +14,7 @@ use super::marker::refuse_while_deleting;
 use super::snapshot::{is_store_error, with_snapshot};
 use super::unsupported::Unsupported;
 use crate::error::CoreError;
+use crate::log::appends::cached_appends_since;
 use crate::log::entries::Entries;
 use crate::log::entry::{Entry, Metadata, Protocol, convert_via_json};
 use crate::log::lake::Lake;
@@ -49,13 +50,39 @@ impl OpenedTable {
     }
 }
 
-/// Opens the table, which binds `lake` to it; `None` if there is none yet.
-pub(crate) async fn open_if_there(lake: &Lake) -> Result<Option<OpenedTable>, CoreError> {
-    if lake.oldest_version().await?.is_none() {
-        Ok(None)
-    } else {
-        open(lake).await.map(Some)
+/// A table that was just opened, with what was read for that.
+#[derive(Debug)]
+pub(crate) struct KnownTable {
+    /// The handle that has opened the table, with its cache of log entries.
+    pub keeping: Lake,
+    pub opened: OpenedTable,
+    /// The log's oldest version just before the table was opened.
+    pub oldest: u64,
+}
+
+impl KnownTable {
+    /// Opens the table, which binds `lake` to it; `None` if there is none yet.
+    pub(crate) async fn open(lake: &Lake) -> Result<Option<Self>, CoreError> {
+        let keeping = lake.keeping_log();
+        let Some(oldest) = keeping.oldest_version_for_opening().await? else {
+            return Ok(None);
+        };
+        let opened = open(&keeping).await?;
+        Ok(Some(Self {
+            keeping,
+            opened,
+            oldest,
+        }))
     }
+}
+
+/// Like [`KnownTable::open`], for a caller that reads no more of the log.
+pub(crate) async fn open_if_there(lake: &Lake) -> Result<Option<OpenedTable>, CoreError> {
+    let Some(mut table) = KnownTable::open(lake).await? else {
+        return Ok(None);
+    };
+    table.opened.appends_since = cached_appends_since(&table.keeping, table.opened.appends_since);
+    Ok(Some(table.opened))
 }
 
 /// Opens an existing table. Doesn't load the list of its data files, which is long and not needed

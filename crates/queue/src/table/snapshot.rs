@@ -6,10 +6,9 @@ use std::error::Error;
 use delta_kernel::{DeltaResult, Engine, Snapshot, SnapshotRef};
 use s3mq_seam::block_on;
 
-use super::last_checkpoint::LAST_CHECKPOINT;
 use crate::error::CoreError;
 use crate::log::damage::newest_damaged_checkpoints;
-use crate::log::file_names::checkpoint_name;
+use crate::log::file_names::{LAST_CHECKPOINT, checkpoint_name};
 use crate::log::kernel::engine;
 use crate::log::lake::Lake;
 use crate::log::segment_engine::SegmentEngine;

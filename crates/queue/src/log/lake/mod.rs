@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use deltalake::logstore::{LogStoreRef, StorageConfig, default_logstore};
+use futures::future::try_join;
 use object_store::ObjectStore;
 use object_store::path::Path;
 use object_store::prefix::PrefixStore;
@@ -16,7 +17,7 @@ use url::Url;
 
 use super::entries::ReadEntry;
 use super::entry::{Metadata, split_uri};
-use super::file_names::{checkpoint_name, entry_name};
+use super::file_names::{LAST_CHECKPOINT, checkpoint_name, entry_name};
 use super::kept_log::KeptLog;
 use super::kernel_store::KernelStore;
 use crate::data::stats_columns::StatsColumns;
@@ -321,6 +322,20 @@ impl Lake {
     /// Returns the entry of `version` from the cache of [`Self::keeping_log`], if it is there.
     pub(super) fn kept_entry(&self, version: u64) -> Option<ReadEntry> {
         self.kept.as_ref()?.entry(version)
+    }
+
+    /// Like [`Self::oldest_version`], for a caller that opens the table next. It also fetches
+    /// `_last_checkpoint` into the cache of [`Self::keeping_log`].
+    pub(crate) async fn oldest_version_for_opening(&self) -> Result<Option<u64>, CoreError> {
+        let prefetch = async {
+            if let Some(cache) = &self.kept {
+                let key = self.prefix.child("_delta_log").join(LAST_CHECKPOINT);
+                cache.prefetch_hint(&key).await;
+            }
+            Ok(())
+        };
+        let (oldest, ()) = try_join(self.oldest_version(), prefetch).await?;
+        Ok(oldest)
     }
 
     /// The key of a version's entry in the bucket.

@@ -1,13 +1,13 @@
 //! The table of a producer: it is created if there is none, and checked against the producer's
 //! options.
 
+use futures::TryFutureExt;
 use futures::future::BoxFuture;
 use s3mq_clock::BootInstant;
 use s3mq_rows::Schema;
 
 use super::{ProducerBuilder, check_expirable};
 use crate::data::columns::OptionalColumn;
-use crate::log::appends::cached_appends_since;
 use crate::log::entry::Metadata;
 use crate::log::lake::Lake;
 use crate::queue::Error;
@@ -17,7 +17,7 @@ use crate::table::access::Access;
 use crate::table::add_columns::{try_commit_schema, with_columns};
 use crate::table::commit::TIP_MAY_BE_STALE;
 use crate::table::create::{NewTable, create_if_absent};
-use crate::table::open::{OpenedTable, open};
+use crate::table::open::{OpenedTable, open, open_if_there};
 use crate::table::ownership::{IfForeign, check_writable};
 use crate::table::schema::has_rows;
 use crate::table::unsupported::Unsupported;
@@ -42,7 +42,7 @@ impl ProducerBuilder {
                 return Ok(found.clone());
             }
             let lake = self.queue.lake.bound();
-            let reading = Box::pin(open_existing(&lake));
+            let reading = Box::pin(open_if_there(&lake).err_into());
             let existing = self.queue.beside_preflight(Needs::Write, reading).await?;
             Ok(FoundTable {
                 lake,
@@ -183,16 +183,4 @@ impl ProducerBuilder {
         check_key(metadata, self.key.as_deref())?;
         Ok(Some(schema))
     }
-}
-
-/// Opens the table; `None` if there is none.
-async fn open_existing(lake: &Lake) -> Result<Option<OpenedTable>, Error> {
-    if !lake.has_entries().await? {
-        return Ok(None);
-    }
-    // The cache fetches a small checkpoint with one GET.
-    let keeping = lake.keeping_log();
-    let mut opened = open(&keeping).await?;
-    opened.appends_since = cached_appends_since(&keeping, opened.appends_since);
-    Ok(Some(opened))
 }

@@ -14,7 +14,6 @@ use super::handle::SubscriptionHandle;
 use super::progress::ConsumerProgress;
 use super::run::Subscription;
 use super::table_reader::TableEvent;
-use crate::consume::beginning::KnownTable;
 use crate::error::CoreError;
 use crate::lease::{Lease, POLL, RENEWALS, ReleaseGuard, Taken, Watch};
 use crate::log::lake::Lake;
@@ -27,6 +26,7 @@ use crate::subscription::known_commit::{KnownCommit, ReadCommits};
 use crate::subscription::ownership::{Membership, SlotOwner};
 use crate::subscription::state::SubscriptionState;
 use crate::subscription::{SubscriptionOptions, SubscriptionType};
+use crate::table::open::KnownTable;
 use crate::table::reading::Reading;
 
 impl Subscription {

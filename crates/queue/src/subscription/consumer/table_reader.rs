@@ -7,7 +7,6 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
-use crate::consume::beginning::KnownTable;
 use crate::consume::consumer::Consumer;
 use crate::consume::follower::{FileSelection, LogEvent};
 use crate::consume::options::{ConsumerOptions, Start};
@@ -17,6 +16,7 @@ use crate::log::lake::Lake;
 use crate::subscription::delivery::DeliverySchedule;
 use crate::subscription::known_commit::KnownCommit;
 use crate::subscription::{SubscriptionOptions, SubscriptionType};
+use crate::table::open::KnownTable;
 use crate::table::reading::Content;
 
 /// Opens the table at a position, and follows it from there.

@@ -8,8 +8,8 @@ use object_store::ObjectStoreExt;
 use s3mq_seam::scaled;
 use serde::Deserialize;
 
+use crate::log::file_names::LAST_CHECKPOINT;
 use crate::log::lake::Lake;
-use crate::table::last_checkpoint::LAST_CHECKPOINT;
 use crate::table::last_round::LastRound;
 
 /// Only the multiples of this number get an extra checkpoint. So one producer decides, with two
