@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use object_store::{PutMode, UpdateVersion};
+use object_store::{Error, PutMode, UpdateVersion};
 use s3mq_clock::boottime_ns;
 use s3mq_seam::random;
 use serde_json::Value;
@@ -184,7 +184,7 @@ impl<T: LeaseState> Taken<T> {
     }
 
     /// Checks that the store enforces conditional PUTs. This renews the lease once, and expects the
-    /// store to refuse a further PUT with the outdated ETag.
+    /// store to answer 412 to a further PUT with the outdated ETag.
     pub(crate) async fn with_conditions(mut self) -> Result<Self, CoreError> {
         let Self {
             object,
@@ -209,9 +209,10 @@ impl<T: LeaseState> Taken<T> {
         };
         *record = renewed;
         match object.put(record, PutMode::Update(before)).await {
-            // The store accepted a PUT with an outdated ETag.
+            Err(Error::Precondition { .. }) => Ok(self),
+            // Any other error, such as a 409, says nothing about the ETag.
+            Err(error) => Err(object.failed(&error)),
             Ok(_) => Err(CoreError::NoConditions(object.key.clone())),
-            Err(_) => Ok(self),
         }
     }
 }

@@ -13,10 +13,10 @@ use super::file_names::version_of_entry;
 use super::lake::Lake;
 use crate::blocking::offload;
 use crate::error::CoreError;
-use crate::storage::MaxFailedReads;
+use crate::storage::GiveUp;
 
 /// An older checkpoint can replace one that is corrupt in the store, so its GET gives up early.
-pub(super) const CHECKPOINT_READS: MaxFailedReads = MaxFailedReads(5);
+pub(super) const CHECKPOINT_READS: GiveUp = GiveUp::AfterFailedReads(5);
 
 /// The result of downloading a checkpoint that is a single file.
 pub(crate) enum CheckpointFile {

@@ -1,11 +1,12 @@
 //! The longest chain of requests in a job that sends or receives one message
 //! (`docs/decisions/0019`).
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use futures::TryStreamExt;
 use s3mq_queue::storage::Purpose;
-use s3mq_queue::{ErrorKind, Queue};
+use s3mq_queue::{ErrorKind, Queue, SubscriptionType};
 use s3mq_server::Server;
 use s3mq_testkit::{S3, elapsed, set_round_trip};
 
@@ -98,4 +99,42 @@ async fn a_preflight_that_fails_after_the_table_was_read_leaves_nothing_behind()
         }
         assert_eq!(keys(&queue).await, before);
     }
+}
+
+/// A rule that answers 409 to these PUTs of the keys that match.
+fn conflicts(key: &str, puts: RangeInclusive<u32>) -> String {
+    let nth: Vec<_> = puts.collect();
+    format!("method = 'PUT'\nkey = '{key}'\nnth = {nth:?}\naction = 'status'\nstatus = 409")
+}
+
+#[s3mq_testkit::test]
+async fn the_losers_of_a_race_are_not_sent_again() {
+    // Three PUTs race to create the object, and the fourth wins the race to replace it.
+    let losers = conflicts("*/race-first-0", 5..=6);
+    let contended = S3::default().rule(&losers).start().await;
+    let usual = S3::default().start().await;
+
+    let with_conflicts = round_trips(send(&contended)).await;
+    let without = round_trips(send(&usual)).await;
+
+    assert_eq!(contended.fault_counts()[0].fired, 2);
+    assert_eq!(with_conflicts, without);
+}
+
+#[s3mq_testkit::test]
+async fn a_subscription_does_not_take_a_conflict_for_the_refusal_of_a_stale_etag() {
+    // The first two PUTs take and renew the lease.
+    let stale = conflicts("*/members/*", 3..=500);
+    let server = S3::default().rule(&stale).start().await;
+    send(&server).await;
+
+    let queue = queue(&server).await;
+    let builder = queue
+        .subscription("s")
+        .subscription_type(SubscriptionType::Shared);
+    let opened = builder.open().await;
+
+    assert!(opened.unwrap_err().to_string().contains("409"));
+    let keys = keys(&queue).await;
+    assert!(!keys.concat().contains("cursor.json"), "{keys:?}");
 }

@@ -511,8 +511,13 @@ fn the_preflight_finds_conditions_that_are_not_atomic() {
             world.bucket.lock().is_racy = is_racy;
             let key = format!("race-{is_racy}").into();
             assert_eq!(
-                storage::races_on(world.lake.store().objects().as_ref(), &key, IfMatch::Works)
-                    .await,
+                storage::races_on(
+                    world.lake.store().objects().as_ref(),
+                    &key,
+                    IfMatch::Works,
+                    None
+                )
+                .await,
                 expected
             );
         }

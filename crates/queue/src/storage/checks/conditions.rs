@@ -53,7 +53,7 @@ pub(crate) async fn check_conditions(
     // after the cleanup.
     let races = stream::iter(keys.clone())
         .take_until(stop)
-        .map(|key| async move { races_on(objects, &key, if_match).await });
+        .map(|key| async move { races_on(objects, &key, if_match, None).await });
     let races: Vec<_> = races.buffer_unordered(RACES_AT_ONCE).collect().await;
 
     keys.push(if_match_key);

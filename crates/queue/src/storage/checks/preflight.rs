@@ -18,7 +18,7 @@ use super::scratch::{
 };
 use crate::storage::config::lake_path::Prefix;
 use crate::storage::error::{Cause, StoreError};
-use crate::storage::{RequestFailed, Store, one_line};
+use crate::storage::{GiveUp, RequestFailed, Store, one_line};
 
 /// How many objects are written: enough to see in which order the store lists them.
 const KEYS: usize = 4;
@@ -32,8 +32,6 @@ const BODY_BYTES: usize = 4 << 10;
 const FILLER: &str = "first ";
 /// Pause between two attempts to reach the store.
 const PAUSE: Duration = Duration::from_millis(100);
-
-const IF_MATCH_WORKS: &str = "PUT with If-Match replaces that object, and no other";
 
 /// The permissions that a process needs below its prefix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -142,7 +140,9 @@ impl ObjectChecks<'_> {
             // the race apart.
             let gets = (0..RACERS).map(|_| check_absent(store, &absent_key));
             let absence = future::try_join_all(gets).await;
-            let race = races_on(store.objects().as_ref(), &race_keys[0], IfMatch::Works).await;
+            let objects = store.objects().as_ref();
+            let give_up = Some(GiveUp::OnConflict);
+            let race = races_on(objects, &race_keys[0], IfMatch::Works, give_up).await;
             (absence, race)
         };
         // All checks run to their end, so that no object appears after the deletion.
@@ -175,8 +175,9 @@ impl ObjectChecks<'_> {
 
     /// Fails if a race of conditional PUTs has several winners. The object at `key` has `version`.
     ///
-    /// If `first_race` had one winner, the store has accepted a current ETag and no stale one. That
-    /// is enough for producers and subscriptions, which start often. Otherwise, and for a bench,
+    /// One winner of `first_race` is enough for producers and subscriptions, which start often. Its
+    /// losers may have got 409, which says nothing about a stale ETag. But commits don't need
+    /// `If-Match`, and a subscription tests it on its lease. Without one winner, and for a bench,
     /// `If-Match` is tested step by step, and further races follow.
     async fn check_conditions(
         &mut self,
@@ -185,9 +186,7 @@ impl ObjectChecks<'_> {
         version: UpdateVersion,
     ) -> Result<(), StoreError> {
         let mut outcomes = vec![first_race];
-        if first_race == RaceOutcome::OneWinner && self.needs != Needs::Delete {
-            (self.report)(IF_MATCH_WORKS);
-        } else {
+        if first_race != RaceOutcome::OneWinner || self.needs == Needs::Delete {
             let if_match = check_replacing(self.store, key, version, &mut self.report).await;
             if if_match == IfMatch::Unusable {
                 // A store that ignores `If-Match` lets all racers win, but commits don't need it.
@@ -217,7 +216,9 @@ impl ObjectChecks<'_> {
         let mut outcomes = Vec::new();
         // Two races at a time find their connections open.
         for round in self.new_keys("race", count).chunks(2) {
-            let races = round.iter().map(|key| races_on(objects, key, if_match));
+            let races = round
+                .iter()
+                .map(|key| races_on(objects, key, if_match, None));
             outcomes.extend(future::join_all(races).await);
         }
         outcomes
@@ -377,7 +378,7 @@ async fn replace_twice(
             Ok(IfMatch::Unusable)
         }
         Err(Error::Precondition { .. }) => {
-            report(IF_MATCH_WORKS);
+            report("PUT with If-Match replaces that object, and no other");
             Ok(IfMatch::Works)
         }
         Err(error) => Err(error),

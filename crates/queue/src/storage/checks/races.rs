@@ -2,10 +2,10 @@
 
 use futures::future;
 use object_store::path::Path;
-use object_store::{ObjectStore, PutMode, UpdateVersion};
+use object_store::{ObjectStore, PutMode, PutOptions, UpdateVersion};
 use s3mq_seam::random;
 
-use crate::storage::{RequestFailed, Store, StoreError};
+use crate::storage::{GiveUp, RequestFailed, Store, StoreError};
 
 /// How many PUTs race on a key. Each PUT uses a separate connection.
 pub(super) const RACERS: usize = 3;
@@ -53,15 +53,21 @@ pub(crate) async fn races_on(
     objects: &dyn ObjectStore,
     key: &Path,
     if_match: IfMatch,
+    give_up: Option<GiveUp>,
 ) -> RaceOutcome {
-    let version = match race(objects, key, PutMode::Create, "If-None-Match: *").await {
+    let mut options = PutOptions::from(PutMode::Create);
+    if let Some(give_up) = give_up {
+        options.extensions.insert(give_up);
+    }
+    let version = match race(objects, key, &options, "If-None-Match: *").await {
         Ok(version) => version,
         Err(outcome) => return outcome,
     };
     if if_match == IfMatch::Unusable {
         return RaceOutcome::OneWinner;
     }
-    match race(objects, key, PutMode::Update(version), IF_MATCH).await {
+    options.mode = PutMode::Update(version);
+    match race(objects, key, &options, IF_MATCH).await {
         Ok(_) => RaceOutcome::OneWinner,
         Err(outcome) => outcome,
     }
@@ -73,11 +79,11 @@ pub(crate) async fn races_on(
 async fn race(
     objects: &dyn ObjectStore,
     key: &Path,
-    mode: PutMode,
+    options: &PutOptions,
     condition: &'static str,
 ) -> Result<UpdateVersion, RaceOutcome> {
     // Each body is unique. An ETag may be the body's hash, and has to change with each PUT.
-    let put = |_| objects.put_opts(key, random::id().to_string().into(), mode.clone().into());
+    let put = |_| objects.put_opts(key, random::id().to_string().into(), options.clone());
     let mut winners = Vec::new();
     let mut is_denied = false;
     for answer in future::join_all((0..RACERS).map(put)).await {

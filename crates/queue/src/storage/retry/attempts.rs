@@ -10,7 +10,7 @@ use s3mq_clock::monotonic_ns;
 use tokio::time::Instant;
 
 use super::backoff::{Backoff, MAX_BACKOFF};
-use super::{RetryingStore, failure};
+use super::{GiveUp, RetryingStore, failure};
 use crate::storage::answers::outcome::{Outcome, RequestFailed, with_outcome};
 use crate::storage::connection::availability::{
     Availability, AvailableTime, MIN_PAUSE, OutageText, WARN_AFTER,
@@ -49,15 +49,15 @@ impl RetryingStore {
     where
         F: Future<Output = Result<T>>,
     {
-        self.retry_read(method, key, u32::MAX, attempt).await
+        self.retry_unless(None, method, key, attempt).await
     }
 
-    /// Like [`Self::retry`], but also gives up after `max_failed_reads` failed reads in a row.
-    pub(super) async fn retry_read<T, F>(
+    /// Like [`Self::retry`], but `give_up` may end the retries early.
+    pub(super) async fn retry_unless<T, F>(
         &self,
+        give_up: Option<GiveUp>,
         method: &str,
         key: &str,
-        max_failed_reads: u32,
         mut attempt: impl FnMut() -> F,
     ) -> Result<T>
     where
@@ -65,7 +65,7 @@ impl RetryingStore {
     {
         let availability = &self.state.availability;
         let _waiting = availability.begin_request();
-        let mut request = Request::begin(self, method, key, max_failed_reads);
+        let mut request = Request::begin(self, method, key, give_up);
         let describe = || format!("{method} {key}");
         let stall_timeout = self.config.stall_timeout;
         let mut stall = pin!(wait_for_stall(availability, stall_timeout, describe));
@@ -98,7 +98,7 @@ struct Request<'a> {
     attempts: u32,
     /// How many attempts in a row were [failed reads](Outcome::is_failed_read).
     failed_reads: u32,
-    max_failed_reads: u32,
+    give_up: Option<GiveUp>,
     /// The outcome of the last attempt that failed.
     last_outcome: Outcome,
 }
@@ -108,7 +108,7 @@ impl<'a> Request<'a> {
         store: &'a RetryingStore,
         method: &'a str,
         key: &'a str,
-        max_failed_reads: u32,
+        give_up: Option<GiveUp>,
     ) -> Self {
         Self {
             store,
@@ -120,7 +120,7 @@ impl<'a> Request<'a> {
             backoff: Backoff(FIRST_BACKOFF),
             attempts: 0,
             failed_reads: 0,
-            max_failed_reads,
+            give_up,
             last_outcome: Outcome::default(),
         }
     }
@@ -179,10 +179,7 @@ impl<'a> Request<'a> {
         } else {
             0
         };
-        if is_retryable
-            && self.failed_reads < self.max_failed_reads
-            && self.timer.elapsed() < self.retry_timeout
-        {
+        if is_retryable && !self.gives_up_early() && self.timer.elapsed() < self.retry_timeout {
             self.log_retry(&error, took);
             return Ok(());
         }
@@ -202,6 +199,14 @@ impl<'a> Request<'a> {
             Err(failure::generic_error(&error, failed(&error)))
         } else {
             Err(failure::with_source(error, failed))
+        }
+    }
+
+    fn gives_up_early(&self) -> bool {
+        match self.give_up {
+            Some(GiveUp::AfterFailedReads(limit)) => self.failed_reads >= limit,
+            Some(GiveUp::OnConflict) => self.last_outcome.status == Some(409),
+            None => false,
         }
     }
 

@@ -48,10 +48,14 @@ use crate::blocking::offload;
 /// The most keys of one DeleteObjects request.
 const MAX_KEYS_PER_DELETE: usize = 1_000;
 
-/// An extension of a GET whose caller can do without the object. The GET gives up after this many
-/// failed reads in a row.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct MaxFailedReads(pub u32);
+/// An extension of a request whose caller can do without some retries.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum GiveUp {
+    /// After this many failed reads in a row.
+    AfterFailedReads(u32),
+    /// At a 409, with which S3 answers a conditional PUT that has met another.
+    OnConflict,
+}
 
 /// A store whose requests are retried.
 ///
@@ -174,11 +178,8 @@ impl ObjectStore for RetryingStore {
         let is_parquet = location.as_ref().ends_with(".parquet");
         let _download = is_parquet.then(|| self.state.downloads.clone());
         let get = || self.get_or_confirm_absence(location, options.clone());
-        let max_failed_reads = match options.extensions.get() {
-            Some(&MaxFailedReads(reads)) => reads,
-            None => u32::MAX,
-        };
-        self.retry_read("GET", location.as_ref(), max_failed_reads, get)
+        let give_up = options.extensions.get().copied();
+        self.retry_unless(give_up, "GET", location.as_ref(), get)
             .await
     }
 
@@ -200,7 +201,8 @@ impl ObjectStore for RetryingStore {
             let hash = offload(body.content_length(), move || hasher.hash(&body)).await?;
             options.extensions.insert(hash);
         }
-        self.retry("PUT", location.as_ref(), || {
+        let give_up = options.extensions.get().copied();
+        self.retry_unless(give_up, "PUT", location.as_ref(), || {
             self.inner
                 .put_opts(location, payload.clone(), options.clone())
         })
