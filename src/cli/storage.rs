@@ -5,17 +5,18 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use futures::FutureExt;
+use futures::future::try_join;
+use futures::{FutureExt, TryFutureExt};
+use tokio_util::sync::CancellationToken;
 
 use super::failure::Failure;
 use super::given_file::{self, cannot_use};
+use crate::messages::run_with_grace;
 use crate::model::config::{DeadlineArgs, value_name};
 use crate::output::advice::quoted;
 use crate::output::console::eprint_warning;
 use crate::transport::delta::{connect_offering_creation, connect_store};
-use s3mq_queue::command::{
-    SharedPreflight, check_bucket, check_objects, check_store, ensure_bucket,
-};
+use s3mq_queue::command::{SharedPreflight, check_before_cleanup, check_store, ensure_bucket};
 use s3mq_queue::storage::{
     Addressing, Backend, Config, ConfigError, LakePath, Needs, Overrides, Prefix, Store, Trust,
     UploadSettings,
@@ -90,6 +91,8 @@ pub struct StorageArgs {
 /// is reported quickly. No run has started yet, so there is no reason to wait out a stall.
 const PREFLIGHT_REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
 const PREFLIGHT_RETRY_TIMEOUT: Duration = Duration::from_secs(12);
+/// How long the preflight may go on after a signal, so that it deletes its test objects.
+const CLEANUP_GRACE: Duration = Duration::from_millis(500);
 
 impl StorageArgs {
     /// The backend from `--s3-backend`, or else the one inferred from other flags and variables.
@@ -290,11 +293,13 @@ pub async fn connect_for(
     Ok(store)
 }
 
-/// A connection to a store that has answered, but hasn't passed the rest of its preflight yet.
+/// A connection to a store that hasn't passed its preflight yet.
 pub(crate) struct UncheckedStore {
     pub store: Store,
-    /// The remaining checks, which run once they are awaited.
+    /// The checks, which run once they are awaited.
     pub preflight: SharedPreflight,
+    /// The same checks, followed by the deletion of their test objects.
+    with_cleanup: SharedPreflight,
 }
 
 impl UncheckedStore {
@@ -306,22 +311,41 @@ impl UncheckedStore {
         args: &StorageArgs,
     ) -> Result<Self, s3mq_queue::Error> {
         let preflight_store = connect_for_preflight(&config, args.create_bucket).await?;
-        check_bucket(&preflight_store, &prefix).await?;
-
         let store = connect_store(config).await?.with_hedging(!args.no_hedging);
         let learner = store.clone();
-        let preflight = async move {
-            let is_versioned = check_objects(needs, &preflight_store, &prefix).await?;
-            if is_versioned {
+        let checks = async move {
+            let checked = check_before_cleanup(needs, &preflight_store, &prefix).await?;
+            if checked.is_versioned {
                 eprint_warning(&lifecycle_advice(&preflight_store, &prefix).await);
             }
             learner.learn_from(&preflight_store);
-            Ok(())
+            Ok(checked)
         };
+        let checks = checks.boxed().shared();
+        let with_cleanup = checks.clone().and_then(|checked| async {
+            // Messages may be committed by now, and a failed command would be run again.
+            if let Err(error) = checked.cleanup.await {
+                eprint_warning(&format!("the preflight's test objects stay: {error}"));
+            }
+            Ok(())
+        });
         Ok(Self {
             store,
-            preflight: preflight.boxed().shared(),
+            preflight: checks.map_ok(drop).boxed().shared(),
+            with_cleanup: with_cleanup.boxed().shared(),
         })
+    }
+
+    /// Runs a command's `work` beside the preflight and its cleanup. If both fail, the preflight's
+    /// error is returned, since it names the cause.
+    pub(crate) async fn run<T>(
+        &self,
+        stop: &CancellationToken,
+        work: impl Future<Output = Result<T, Failure>>,
+    ) -> Result<T, Failure> {
+        let checks = run_with_grace(CLEANUP_GRACE, stop, self.with_cleanup.clone());
+        let (_, outcome) = try_join(checks.map(Option::transpose), work.map(Ok)).await?;
+        outcome
     }
 }
 

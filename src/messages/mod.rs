@@ -17,7 +17,7 @@ pub(crate) use send::{SendOptions, send};
 const STOP_GRACE: Duration = Duration::from_secs(3);
 
 /// Runs `work`. Returns `None` if it is still running `grace` after `stop` was cancelled.
-async fn run_with_grace<T>(
+pub(crate) async fn run_with_grace<T>(
     grace: Duration,
     stop: &CancellationToken,
     work: impl Future<Output = T>,

@@ -441,3 +441,16 @@ fn a_producer_warns_before_it_adds_test_messages_to_a_real_queue() {
         );
     }
 }
+
+#[test]
+fn a_failed_cleanup_of_the_preflight_does_not_fail_a_committed_send() {
+    let faults = tempfile::NamedTempFile::new().unwrap();
+    let rule = "[[rule]]\nmethod = 'POST'\naction = 'status'\nstatus = 501";
+    fs::write(&faults, rule).unwrap();
+    let store = Store::with(&format!("--faults {}", faults.path().display()));
+
+    let warning = send(&store, "", "paid\n").exits(0).errors();
+
+    assert!(warning.contains("test objects stay"), "{warning}");
+    assert_eq!(received(&store, ""), "paid\n");
+}

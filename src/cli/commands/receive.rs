@@ -50,6 +50,7 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
         // Only a subscription awaits the preflight by itself.
         unless_interrupted(&stop, unchecked.preflight.clone()).await?;
     }
-    let queue = Queue::at(&unchecked.store, prefix)?.with_preflight(unchecked.preflight);
-    receive(&queue, args.start, &args.options, &stop).await
+    let queue = Queue::at(&unchecked.store, prefix)?.with_preflight(unchecked.preflight.clone());
+    let receiving = receive(&queue, args.start, &args.options, &stop);
+    unchecked.run(&stop, Box::pin(receiving)).await
 }

@@ -59,9 +59,10 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     let connecting = UncheckedStore::open(Needs::Write, config, lake_path.prefix.clone(), &storage);
     let unchecked = unless_interrupted(&stop, connecting).await?;
     let table = Table::new(&unchecked.store, &lake_path, storage.flags())?;
-    let queue = table.queue.with_preflight(unchecked.preflight);
+    let queue = table.queue.with_preflight(unchecked.preflight.clone());
 
-    let sent = send(&queue, &options, schema, table.checkpoints(), &stop).await?;
+    let sending = send(&queue, &options, schema, table.checkpoints(), &stop);
+    let sent = unchecked.run(&stop, Box::pin(sending)).await?;
     if !quiet {
         let skipped = match sent.blank_lines {
             0 => String::new(),

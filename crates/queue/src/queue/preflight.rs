@@ -1,13 +1,13 @@
 //! Keeps producers and subscriptions from writing before their store has passed the preflight. They
 //! would overwrite each other on a store that ignores the conditions of PUTs. Reads needn't wait.
 
-use futures::FutureExt;
 use futures::future::{BoxFuture, Shared, try_join};
+use futures::{FutureExt, TryFutureExt};
 use tokio::sync::OnceCell;
 
 use super::{Error, Queue};
 use crate::error::CoreError;
-use crate::storage::{Needs, check_bucket, check_objects};
+use crate::storage::{Losers, Needs, check_bucket, check_objects};
 
 /// The preflight of the `s3mq` command, which has timeouts of its own.
 pub type SharedPreflight = Shared<BoxFuture<'static, Result<(), Error>>>;
@@ -67,12 +67,19 @@ impl Queue {
 
         let check = || async {
             let lake = &self.lake;
-            of_bucket
-                .get_or_try_init(|| check_bucket(lake.store(), lake.prefix()))
-                .await?;
-            check_objects(needs, lake.store(), lake.prefix(), Box::new(|_| {}))
-                .await
-                .map(drop)
+            let bucket = of_bucket.get_or_try_init(|| check_bucket(lake.store(), lake.prefix()));
+            let bucket = bucket.map_ok(|&()| ()).boxed();
+            let report = Box::new(|_| {});
+            let passed = check_objects(
+                needs,
+                Losers::GiveUp,
+                lake.store(),
+                lake.prefix(),
+                bucket,
+                report,
+            )
+            .await?;
+            passed.cleanup.await
         };
         if let Err(error) = passed.get_or_try_init(check).await {
             let kind = CoreError::from(error.clone()).kind();

@@ -43,6 +43,7 @@ pub use checks::conditions::Conditions;
 pub(crate) use checks::conditions::{check_conditions, if_match_creates_objects};
 pub use checks::preflight::Needs;
 pub(crate) use checks::preflight::{check_bucket, check_objects};
+pub(crate) use checks::races::Losers;
 #[cfg(test)]
 pub(crate) use checks::races::{IfMatch, RaceOutcome, races_on};
 pub(crate) use checks::round_trips::measure_round_trips;

@@ -12,7 +12,7 @@ pub use self::errors::Problem;
 pub use self::roles::MakeCheckpoint;
 pub(crate) use self::stores::check_reporting;
 pub use self::stores::{
-    check_bucket, check_conditions, check_if_match, check_objects, check_store, connect,
+    CheckedStore, check_before_cleanup, check_conditions, check_if_match, check_store, connect,
     ensure_bucket, measure_round_trips,
 };
 pub use self::subscriptions::{Dispatch, Inbox, Monitor, OpenSubscription};

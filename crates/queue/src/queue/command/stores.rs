@@ -3,12 +3,16 @@
 
 use std::sync::Arc;
 
+use futures::future::{BoxFuture, Shared};
+use futures::{FutureExt, TryFutureExt, future};
 use tokio::sync::mpsc;
 
 use crate::error::CoreError;
 use crate::queue::Error;
 use crate::storage::remedy::Wording;
-use crate::storage::{self, Config, Needs, Prefix, RoundTrip, Settings, Store, StoreError, Trip};
+use crate::storage::{
+    self, Config, Losers, Needs, Prefix, RoundTrip, Settings, Store, StoreError, Trip,
+};
 
 fn store_error(error: StoreError) -> Error {
     CoreError::from(error).into()
@@ -40,18 +44,35 @@ pub async fn check_store(
         .map_err(store_error)
 }
 
-/// The first step of [`check_store`], which fails if the bucket can't be reached.
-pub async fn check_bucket(store: &Store, prefix: &Prefix) -> Result<(), Error> {
-    storage::check_bucket(store, prefix)
-        .await
-        .map_err(store_error)
+/// A store that has passed the preflight, and still has its test objects.
+#[derive(Clone, Debug)]
+pub struct CheckedStore {
+    /// Whether the bucket was seen to be versioned.
+    pub is_versioned: bool,
+    /// Deletes the test objects.
+    pub cleanup: Shared<BoxFuture<'static, Result<(), Error>>>,
 }
 
-/// The second step of [`check_store`], which writes test objects.
-pub async fn check_objects(needs: Needs, store: &Store, prefix: &Prefix) -> Result<bool, Error> {
-    storage::check_objects(needs, store, prefix, Box::new(|_| {}))
-        .await
-        .map_err(store_error)
+/// Like [`check_store`], for a short job that does its work during the cleanup.
+pub async fn check_before_cleanup(
+    needs: Needs,
+    store: &Store,
+    prefix: &Prefix,
+) -> Result<CheckedStore, Error> {
+    let bucket = storage::check_bucket(store, prefix).boxed();
+    let checks = storage::check_objects(
+        needs,
+        Losers::GiveUp,
+        store,
+        prefix,
+        bucket,
+        Box::new(|_| {}),
+    );
+    let passed = checks.await.map_err(store_error)?;
+    Ok(CheckedStore {
+        is_versioned: passed.is_versioned,
+        cleanup: passed.cleanup.map_err(store_error).boxed().shared(),
+    })
 }
 
 pub(crate) async fn check_reporting(
@@ -65,18 +86,20 @@ pub(crate) async fn check_reporting(
 
     // The passed checks reach `report` through a channel, since `report` need not be `Send`.
     let (sender, mut passed) = mpsc::unbounded_channel();
-    let checks = storage::check_objects(
-        needs,
-        store,
-        prefix,
-        Box::new(move |check| _ = sender.send(check)),
-    );
+    let checks = async {
+        let bucket = future::ok(()).boxed();
+        let report = Box::new(move |check| _ = sender.send(check));
+        let preflight =
+            storage::check_objects(needs, Losers::Retry, store, prefix, bucket, report).await?;
+        preflight.cleanup.await?;
+        Ok(preflight.is_versioned)
+    };
     let reports = async {
         while let Some(check) = passed.recv().await {
             report(check);
         }
     };
-    let (is_versioned, ()) = futures::future::join(checks, reports).await;
+    let (is_versioned, ()) = future::join(checks, reports).await;
     is_versioned
 }
 

@@ -515,7 +515,7 @@ fn the_preflight_finds_conditions_that_are_not_atomic() {
                     world.lake.store().objects().as_ref(),
                     &key,
                     IfMatch::Works,
-                    None
+                    storage::Losers::Retry
                 )
                 .await,
                 expected

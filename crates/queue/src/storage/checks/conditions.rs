@@ -7,7 +7,7 @@ use object_store::path::Path;
 use object_store::{Error, ObjectStore, ObjectStoreExt, PutMode, PutPayload, UpdateVersion};
 use s3mq_seam::random;
 
-use super::races::{IfMatch, RaceOutcome, check_atomic, races_on};
+use super::races::{IfMatch, Losers, RaceOutcome, check_atomic, races_on};
 use super::scratch::{check_cleanup, delete_all, numbered_keys, scratch_directory};
 use crate::storage::{Prefix, RequestFailed, Store, StoreError};
 
@@ -53,7 +53,7 @@ pub(crate) async fn check_conditions(
     // after the cleanup.
     let races = stream::iter(keys.clone())
         .take_until(stop)
-        .map(|key| async move { races_on(objects, &key, if_match, None).await });
+        .map(|key| async move { races_on(objects, &key, if_match, Losers::Retry).await });
     let races: Vec<_> = races.buffer_unordered(RACES_AT_ONCE).collect().await;
 
     keys.push(if_match_key);

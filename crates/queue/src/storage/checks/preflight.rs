@@ -6,19 +6,19 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use futures::{TryStreamExt, future};
+use futures::{FutureExt, TryStreamExt, future};
 use object_store::path::Path;
 use object_store::{Error, ObjectStoreExt, PutMode, PutPayload, UpdateVersion};
 use s3mq_clock::monotonic_ns;
 
 use super::conditions::{is_temporary, is_unrelated_to_condition};
-use super::races::{IF_MATCH, IfMatch, RACERS, RaceOutcome, check_atomic, races_on};
+use super::races::{IF_MATCH, IfMatch, Losers, RACERS, RaceOutcome, check_atomic, races_on};
 use super::scratch::{
     check_cleanup, create, create_own, delete_all, numbered_keys, scratch_directory,
 };
 use crate::storage::config::lake_path::Prefix;
 use crate::storage::error::{Cause, StoreError};
-use crate::storage::{GiveUp, RequestFailed, Store, one_line};
+use crate::storage::{RequestFailed, Store, one_line};
 
 /// How many objects are written: enough to see in which order the store lists them.
 const KEYS: usize = 4;
@@ -32,6 +32,8 @@ const BODY_BYTES: usize = 4 << 10;
 const FILLER: &str = "first ";
 /// Pause between two attempts to reach the store.
 const PAUSE: Duration = Duration::from_millis(100);
+
+const IF_MATCH_WORKS: &str = "PUT with If-Match replaces that object, and no other";
 
 /// The permissions that a process needs below its prefix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,60 +61,86 @@ pub(crate) async fn check_bucket(store: &Store, prefix: &Prefix) -> Result<(), S
     Ok(())
 }
 
-/// The second step of the preflight. Calls `report` for each check that passes. The store may deny
-/// requests that `needs` doesn't include.
-///
-/// Returns whether the bucket was seen to be versioned. That takes a write, so the result is false
-/// for a reader that may not write.
+/// The second step of the preflight. It writes nothing before the first step, `bucket`, has passed.
+/// Calls `report` for each check that passes. The store may deny requests that `needs` doesn't
+/// include.
 pub(crate) fn check_objects<'a>(
     needs: Needs,
+    losers: Losers,
     store: &'a Store,
     prefix: &'a Prefix,
+    bucket: BoxFuture<'a, Result<(), StoreError>>,
     report: Box<dyn FnMut(&'static str) + Send>,
-) -> BoxFuture<'a, Result<bool, StoreError>> {
+) -> BoxFuture<'a, Result<PassedPreflight, StoreError>> {
     Box::pin(async move {
+        let directory = scratch_directory(prefix);
+        // These GETs write nothing, so they begin beside the first step. `run` awaits their result.
+        let absence = check_absence(store, directory.join("absent"))
+            .boxed()
+            .shared();
+        let reading = absence.clone().then(|_| future::pending());
+        tokio::select! {
+            biased;
+            passed = bucket => passed?,
+            () = reading => {}
+        }
+
         let mut checks = ObjectChecks {
             needs,
-            store,
-            prefix,
-            directory: scratch_directory(prefix),
+            losers,
+            store: store.clone(),
+            prefix: prefix.clone(),
+            directory,
             keys: Vec::new(),
             report,
         };
         let result = match checks.try_writing_as_reader().await {
-            Ok(()) => checks.run().await,
+            Ok(()) => checks.run(absence).await,
             // A reader needn't write, so the reason for the refusal (a policy, a quota or a missing
             // header) doesn't matter.
-            Err(error) if is_refusal(&error) => return Ok(false),
+            Err(error) if is_refusal(&error) => {
+                checks.keys.clear();
+                Ok(false)
+            }
             Err(error) => Err(creation_error(store, prefix, &error)),
         };
-
-        // Clean up after a failed check too. If both steps fail, report the check's error.
-        let cleanup = clean_up(store, &checks.directory, checks.keys).await;
-        let is_versioned = result?;
-        match cleanup {
-            Cleanup::Done => (checks.report)("DELETE works"),
-            Cleanup::Denied(error) if needs != Needs::Delete => {
-                tracing::warn!("the preflight's test objects stay: {error}");
+        match result {
+            Ok(is_versioned) => Ok(PassedPreflight {
+                is_versioned,
+                cleanup: checks.clean_up().boxed(),
+            }),
+            Err(error) => {
+                // If the cleanup fails too, the check's error matters more.
+                let _ = delete_all(store, checks.keys).await;
+                Err(error)
             }
-            Cleanup::Denied(error) | Cleanup::Failed(error) => return Err(error),
         }
-        Ok(is_versioned)
     })
 }
 
+/// A preflight that has shown the store to be safe for writing.
+#[must_use]
+pub(crate) struct PassedPreflight {
+    /// Whether the bucket was seen to be versioned. That takes a write, so it is false for a reader
+    /// that may not write.
+    pub is_versioned: bool,
+    /// Deletes the test objects.
+    pub cleanup: BoxFuture<'static, Result<(), StoreError>>,
+}
+
 /// One run of the checks that write objects.
-struct ObjectChecks<'a> {
+struct ObjectChecks {
     needs: Needs,
-    store: &'a Store,
-    prefix: &'a Prefix,
+    losers: Losers,
+    store: Store,
+    prefix: Prefix,
     directory: Prefix,
     /// The keys that may have been written.
     keys: Vec<Path>,
     report: Box<dyn FnMut(&'static str) + Send>,
 }
 
-impl ObjectChecks<'_> {
+impl ObjectChecks {
     /// Returns the keys for some test objects, and notes them for the cleanup.
     fn new_keys(&mut self, name: &str, count: usize) -> Vec<Path> {
         let keys = numbered_keys(&self.directory, name, count);
@@ -130,24 +158,23 @@ impl ObjectChecks<'_> {
     }
 
     /// Runs the checks, and returns whether the bucket is versioned.
-    async fn run(&mut self) -> Result<bool, StoreError> {
-        let store = self.store;
+    async fn run(
+        &mut self,
+        absence: impl Future<Output = Result<(), StoreError>>,
+    ) -> Result<bool, StoreError> {
+        let store = &self.store.clone();
         let keys = self.new_keys("object", KEYS);
         let race_keys = self.new_keys("race-first", 1);
-        let absent_key = self.directory.join("absent");
+        let losers = self.losers;
         let absence_then_race = async {
-            // These GETs also open a connection for each racer. Handshakes would spread the PUTs of
-            // the race apart.
-            let gets = (0..RACERS).map(|_| check_absent(store, &absent_key));
-            let absence = future::try_join_all(gets).await;
+            let absence = absence.await;
             let objects = store.objects().as_ref();
-            let give_up = Some(GiveUp::OnConflict);
-            let race = races_on(objects, &race_keys[0], IfMatch::Works, give_up).await;
+            let race = races_on(objects, &race_keys[0], IfMatch::Works, losers).await;
             (absence, race)
         };
         // All checks run to their end, so that no object appears after the deletion.
         let (stored, listing, (absence, first_race)) = future::join3(
-            check_creating(store, self.prefix, &keys[0], &mut self.report),
+            check_creating(store, &self.prefix, &keys[0], &mut self.report),
             check_listing(store, &self.directory, &keys[1..]),
             absence_then_race,
         )
@@ -187,15 +214,17 @@ impl ObjectChecks<'_> {
     ) -> Result<(), StoreError> {
         let mut outcomes = vec![first_race];
         if first_race != RaceOutcome::OneWinner || self.needs == Needs::Delete {
-            let if_match = check_replacing(self.store, key, version, &mut self.report).await;
+            let if_match = check_replacing(&self.store, key, version, &mut self.report).await;
             if if_match == IfMatch::Unusable {
                 // A store that ignores `If-Match` lets all racers win, but commits don't need it.
                 outcomes.retain(|outcome| *outcome != RaceOutcome::SeveralWinners(IF_MATCH));
             }
             outcomes.extend(self.further_races(if_match).await);
+        } else if self.losers == Losers::Retry {
+            (self.report)(IF_MATCH_WORKS);
         }
 
-        check_atomic(self.store, &outcomes)?;
+        check_atomic(&self.store, &outcomes)?;
         if outcomes.contains(&RaceOutcome::OneWinner) {
             (self.report)("in a few races of conditional PUTs, only one wins");
         } else {
@@ -212,35 +241,34 @@ impl ObjectChecks<'_> {
         } else {
             1
         };
+        let keys = self.new_keys("race", count);
         let objects = self.store.objects().as_ref();
         let mut outcomes = Vec::new();
         // Two races at a time find their connections open.
-        for round in self.new_keys("race", count).chunks(2) {
+        for round in keys.chunks(2) {
             let races = round
                 .iter()
-                .map(|key| races_on(objects, key, if_match, None));
+                .map(|key| races_on(objects, key, if_match, Losers::Retry));
             outcomes.extend(future::join_all(races).await);
         }
         outcomes
     }
-}
 
-/// The outcome of deleting the test objects.
-enum Cleanup {
-    Done,
-    /// The credentials lack the permission to delete.
-    Denied(StoreError),
-    Failed(StoreError),
-}
-
-/// Deletes the test objects `keys`, which are in `directory`.
-async fn clean_up(store: &Store, directory: &Prefix, keys: Vec<Path>) -> Cleanup {
-    let deleted = delete_all(store, keys).await;
-    let is_denied = matches!(deleted, Err(Error::PermissionDenied { .. }));
-    match check_cleanup(store, directory, deleted).await {
-        Ok(()) => Cleanup::Done,
-        Err(error) if is_denied => Cleanup::Denied(error),
-        Err(error) => Cleanup::Failed(error),
+    /// Deletes the test objects. They may stay if this process needs no permission to delete.
+    async fn clean_up(mut self) -> Result<(), StoreError> {
+        if self.keys.is_empty() {
+            return Ok(());
+        }
+        let deleted = delete_all(&self.store, self.keys).await;
+        let is_denied = matches!(deleted, Err(Error::PermissionDenied { .. }));
+        match check_cleanup(&self.store, &self.directory, deleted).await {
+            Ok(()) => (self.report)("DELETE works"),
+            Err(error) if is_denied && self.needs != Needs::Delete => {
+                tracing::warn!("the preflight's test objects stay: {error}");
+            }
+            Err(error) => return Err(error),
+        }
+        Ok(())
     }
 }
 
@@ -301,6 +329,13 @@ async fn check_second_create(
         )),
         Err(error) => Err(store.request_error("a second PUT with If-None-Match: *", &error)),
     }
+}
+
+/// Sends several GETs for a key that doesn't exist. They also open a connection for each racer, since
+/// handshakes would spread the PUTs of a race apart.
+async fn check_absence(store: &Store, key: Path) -> Result<(), StoreError> {
+    let gets = (0..RACERS).map(|_| check_absent(store, &key));
+    future::try_join_all(gets).await.map(drop)
 }
 
 /// Fails unless the store says that `key` doesn't exist.
@@ -378,7 +413,7 @@ async fn replace_twice(
             Ok(IfMatch::Unusable)
         }
         Err(Error::Precondition { .. }) => {
-            report("PUT with If-Match replaces that object, and no other");
+            report(IF_MATCH_WORKS);
             Ok(IfMatch::Works)
         }
         Err(error) => Err(error),

@@ -21,6 +21,15 @@ pub(crate) enum IfMatch {
     Unusable,
 }
 
+/// What the losers of a race do after a 409.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Losers {
+    /// They are sent again, until the store has judged their condition.
+    Retry,
+    /// That saves a round trip, but the race then says nothing about a stale ETag.
+    GiveUp,
+}
+
 /// How the races on one key have ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RaceOutcome {
@@ -53,11 +62,11 @@ pub(crate) async fn races_on(
     objects: &dyn ObjectStore,
     key: &Path,
     if_match: IfMatch,
-    give_up: Option<GiveUp>,
+    losers: Losers,
 ) -> RaceOutcome {
     let mut options = PutOptions::from(PutMode::Create);
-    if let Some(give_up) = give_up {
-        options.extensions.insert(give_up);
+    if losers == Losers::GiveUp {
+        options.extensions.insert(GiveUp::OnConflict);
     }
     let version = match race(objects, key, &options, "If-None-Match: *").await {
         Ok(version) => version,
