@@ -12,7 +12,7 @@ use uuid::Uuid;
 
 use super::cancelled::ReleaseGuard;
 use super::watch::Watch;
-use super::{LeaseObject, LeaseState, MAX_TRIES, POLL, Record, WriteOutcome, is_refused};
+use super::{LeaseObject, LeaseState, MAX_TRIES, POLL, Record, Version, WriteOutcome, is_refused};
 use crate::error::CoreError;
 
 /// How many times a waiting process polls a lease in each lease duration.
@@ -29,6 +29,20 @@ impl<T: LeaseState> LeaseObject<T> {
         duration: Duration,
         next: impl Fn(Option<&Record<T>>) -> Result<T, CoreError>,
     ) -> Result<Taken<T>, CoreError> {
+        let found = self.read().await?;
+        self.take_as_found(found, watch, holder, duration, next)
+            .await
+    }
+
+    /// Like [`Self::take`], for an object that was just read, or whose key is new.
+    pub(crate) async fn take_as_found(
+        self,
+        mut found: Option<(Record<T>, Version)>,
+        watch: &mut Watch,
+        holder: &str,
+        duration: Duration,
+        next: impl Fn(Option<&Record<T>>) -> Result<T, CoreError>,
+    ) -> Result<Taken<T>, CoreError> {
         let id = random::id();
         let mut guard = ReleaseGuard {
             held: None,
@@ -40,7 +54,7 @@ impl<T: LeaseState> LeaseObject<T> {
         let mut was_left = false;
         let mut sent_ns = 0;
         let (record, version) = loop {
-            let (before, mode) = match self.read().await? {
+            let (before, mode) = match found {
                 None => (None, PutMode::Create),
                 // Our earlier PUT has taken the lease, although its response was lost.
                 Some((record, version)) if record.id == id => break (record, version.tag),
@@ -55,6 +69,7 @@ impl<T: LeaseState> LeaseObject<T> {
                         };
                         if !left.is_zero() {
                             self.pause_for_holder(&record, left, &mut has_warned).await;
+                            found = self.read().await?;
                             continue;
                         }
                         if refused == 0 {
@@ -103,6 +118,7 @@ impl<T: LeaseState> LeaseObject<T> {
                 Err(error) if is_refused(&error) && refused < MAX_TRIES => {
                     refused += 1;
                     tracing::debug!(key = %self.key, refused, "a PUT to take a lease was refused");
+                    found = self.read().await?;
                 }
                 Err(error) if is_refused(&error) => return Err(CoreError::NoConditions(self.key)),
                 Err(error) => return Err(self.failed(&error)),

@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use futures::TryStreamExt;
+use s3mq_queue::SubscriptionType::{Exclusive, Shared};
 use s3mq_queue::storage::Purpose;
 use s3mq_queue::{ErrorKind, Queue, SubscriptionType};
 use s3mq_server::Server;
@@ -34,8 +35,9 @@ async fn receive(server: &Server) {
     consumer.receive().await.unwrap();
 }
 
-async fn acknowledge(server: &Server) {
-    let mut subscription = queue(server).await.subscription("s").open().await.unwrap();
+async fn acknowledge(server: &Server, kind: SubscriptionType) {
+    let builder = queue(server).await.subscription(&kind.to_string());
+    let mut subscription = builder.subscription_type(kind).open().await.unwrap();
     subscription.receive().await.unwrap().ack();
     subscription.close().await.unwrap();
 }
@@ -44,14 +46,27 @@ async fn acknowledge(server: &Server) {
 async fn a_short_job_waits_only_for_requests_that_depend_on_each_other() {
     let server = S3::default().start().await;
     send(&server).await;
-    acknowledge(&server).await;
+    acknowledge(&server, Exclusive).await;
+    acknowledge(&server, Shared).await;
 
     let chains = [
         ("send", round_trips(send(&server)).await),
         ("receive", round_trips(receive(&server)).await),
-        ("acknowledge", round_trips(acknowledge(&server)).await),
+        (
+            "exclusive",
+            round_trips(acknowledge(&server, Exclusive)).await,
+        ),
+        ("shared", round_trips(acknowledge(&server, Shared)).await),
     ];
-    assert_eq!(chains, [("send", 8), ("receive", 7), ("acknowledge", 12)]);
+    assert_eq!(
+        chains,
+        [
+            ("send", 8),
+            ("receive", 6),
+            ("exclusive", 12),
+            ("shared", 22)
+        ]
+    );
 }
 
 #[s3mq_testkit::test]
@@ -59,7 +74,7 @@ async fn a_small_checkpoint_takes_a_producer_one_round_trip() {
     let server = S3::default().start().await;
     fill(&queue(&server).await, 100, 100).await;
     send(&server).await;
-    assert_eq!(round_trips(send(&server)).await, 9);
+    assert_eq!(round_trips(send(&server)).await, 8);
 }
 
 #[s3mq_testkit::test]
@@ -129,9 +144,7 @@ async fn a_subscription_does_not_take_a_conflict_for_the_refusal_of_a_stale_etag
     send(&server).await;
 
     let queue = queue(&server).await;
-    let builder = queue
-        .subscription("s")
-        .subscription_type(SubscriptionType::Shared);
+    let builder = queue.subscription("s").subscription_type(Shared);
     let opened = builder.open().await;
 
     assert!(opened.unwrap_err().to_string().contains("409"));

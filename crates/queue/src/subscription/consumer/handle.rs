@@ -155,8 +155,17 @@ impl SubscriptionHandle {
     /// Whether everything up to `version` is acknowledged. Other members' messages count too, since
     /// this consumer gets them if those members crash.
     pub(crate) async fn is_acknowledged_through(&self, version: u64) -> Result<bool, CoreError> {
-        let is_own_done = self.mark_delete_position().version > version;
-        if !self.owner.options.subscription_type.has_members() {
+        let is_own_done;
+        let has_all_slots;
+        {
+            let schedule = self.owner.schedule.lock();
+            let mark = schedule.mark_delete().unwrap_or_default();
+            is_own_done = mark.version > version;
+            let mut slots = 0..self.owner.options.subscription_type.slots();
+            has_all_slots = slots.all(|slot| schedule.has(slot));
+        }
+
+        if has_all_slots {
             return Ok(is_own_done);
         }
         if !is_own_done && !self.is_standby() {

@@ -97,9 +97,9 @@ impl Subscription {
                 .reading
                 .layout(lake, &opened.protocol, &opened.metadata)?;
         }
-        // A member or a standby may wait long before it reads, so it drops the cached log.
+        // A standby may wait long before it reads, so it drops the cached log.
         let is_held = saved.is_some_and(|saved| saved.holder.is_some());
-        if subscription_type.has_members() || is_held {
+        if is_held && !subscription_type.has_members() {
             table = None;
         }
 
@@ -157,11 +157,7 @@ impl Subscription {
             permits: AtomicUsize::new(0),
             latest_version,
         });
-        // After a crash, the table is opened again, because every message that the crashed consumer
-        // may have had is suspected.
-        if !was_left {
-            subscription.table.known = table;
-        }
+        subscription.table.known = table;
 
         let mut guard = ReleaseGuard::<Self> {
             held: None,
@@ -199,6 +195,10 @@ impl Subscription {
         if shared.options.subscription_type.has_members() {
             let membership = Membership::join(&shared, id).await?;
             self.membership.insert(membership).settle().await;
+            // A member without slots may wait long before it reads, so it drops the cached log.
+            if self.is_standby() {
+                self.table.known = None;
+            }
             return Ok(());
         }
         let is_new = before.slots.is_empty();
@@ -328,6 +328,6 @@ async fn join_as_member(
 ) -> Result<Taken<SubscriptionState>, CoreError> {
     let own = member_object(lake, name, id);
     let new = |_: Option<&_>| SubscriptionState::of_type(None, lake, name, options);
-    own.take(&mut Watch::default(), &holder(id), options.lease, new)
+    own.take_as_found(None, &mut Watch::default(), &holder(id), options.lease, new)
         .await
 }

@@ -110,7 +110,7 @@ impl TableReader {
             || self.options.max_redeliveries.is_some()
             || self.schedule.lock().has_backoffs();
         let selection = self.selection();
-        let known = self.known.take();
+        let mut known = self.known.take();
         let lake = self.lake.clone();
         let mut options = ConsumerOptions {
             start,
@@ -126,6 +126,11 @@ impl TableReader {
             // Lock the schedule only inside the task, since the caller may hold this lock.
             if schedule.lock().has_rows {
                 options.reading.content = Content::Rows;
+            }
+            // Every message that a crashed consumer may have had is suspected, so the table's latest
+            // version must be read after the takeover.
+            if schedule.lock().needs_latest_version() {
+                known = None;
             }
             Consumer::open_for(&lake, options, selection, known).await
         });

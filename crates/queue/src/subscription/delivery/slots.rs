@@ -204,6 +204,13 @@ impl OwnedSlots {
         self.held.get(slot).is_some()
     }
 
+    /// Whether a slot of a crashed consumer was taken since the table was last [opened](Self::opened).
+    pub(crate) fn needs_latest_version(&self) -> bool {
+        self.held
+            .values()
+            .any(|held| held.suspected_until == Some(UNTIL_OPENED))
+    }
+
     /// Records the table's latest version at opening. Messages after that version can't have
     /// crashed an earlier owner.
     pub(super) fn opened(&mut self, latest: Option<u64>) {

@@ -40,7 +40,8 @@ pub(in crate::subscription) struct ChangeWatcher {
     listed_at: Instant,
     listings_due: u32,
     /// Whether the last write of the marker failed.
-    is_unannounced: bool,
+    has_failed_write: bool,
+    has_announced: bool,
 }
 
 impl ChangeWatcher {
@@ -54,7 +55,8 @@ impl ChangeWatcher {
             changed_at: now,
             listed_at: now,
             listings_due: 0,
-            is_unannounced: false,
+            has_failed_write: false,
+            has_announced: false,
         }
     }
 
@@ -63,17 +65,25 @@ impl ChangeWatcher {
     /// repeats a write that has failed.
     pub(crate) async fn announce(&mut self) {
         self.touch().await;
+        self.has_announced = true;
         // Assume that other members have changed too, since this write may have overwritten an
         // announcement that this member hadn't read yet.
         self.members_changed();
     }
 
+    /// Like [`Self::announce`], unless this member has written the marker already.
+    pub(super) async fn announce_once(&mut self) {
+        if !self.has_announced {
+            self.announce().await;
+        }
+    }
+
     async fn touch(&mut self) {
         if let Ok(Ok(version)) = timeout(POLL, self.marker.touch()).await {
             self.version = Some(version);
-            self.is_unannounced = false;
+            self.has_failed_write = false;
         } else {
-            self.is_unannounced = true;
+            self.has_failed_write = true;
         }
     }
 
@@ -91,9 +101,9 @@ impl ChangeWatcher {
     /// Waits until the assignment should be read again. `is_urgent` keeps the wait short, for a
     /// member that waits for slots to move.
     pub(super) async fn wait(&mut self, is_urgent: bool) {
-        if self.is_unannounced {
+        if self.has_failed_write {
             self.touch().await;
-            if !self.is_unannounced {
+            if !self.has_failed_write {
                 self.members_changed();
             }
         }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::join;
 use object_store::ObjectStoreExt;
 use parking_lot::Mutex;
 use uuid::Uuid;
@@ -95,16 +96,20 @@ impl Coordinator {
         watches.retain(|id, _| members.contains_key(id));
 
         let assignment = next_assignment(owner, &before, &members).await?;
+        let mut has_lost_member = false;
         if assignment != before || !self.is_saved {
             self.save(&assignment).await?;
-            // If a member is gone, notify the others. A killed member can't do so itself.
             let is_gone = |id| members.get(&id).is_some_and(|member| member.is_gone);
-            if before.members().any(is_gone) {
-                changes.announce().await;
-            }
+            has_lost_member = before.members().any(is_gone);
         }
 
-        self.delete_gone_members(owner, &assignment, &members).await;
+        let deleting = self.delete_gone_members(owner, &assignment, &members);
+        if has_lost_member {
+            // Notify the others, since a killed member can't do so itself.
+            join(changes.announce(), deleting).await;
+        } else {
+            deleting.await;
+        }
         Ok(assignment)
     }
 

@@ -103,7 +103,7 @@ impl Membership {
             }
             member.changes.wait(false).await;
         };
-        member.changes.announce().await;
+        member.changes.announce_once().await;
         shared.schedule.lock().ended = assignment.ended.for_new_consumer();
         member.has_joined = true;
         Ok(Self {
