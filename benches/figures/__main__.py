@@ -30,6 +30,7 @@ from . import (
     checkpoints,
     code_cost,
     confidence,
+    copies,
     fleet,
     floor,
     gaps,
@@ -130,8 +131,14 @@ PARTS = {
     "heavy": Part(
         heavy.measure,
         {MEASUREMENTS: heavy.render},
-        {"megabytes": 3_000, "minio_megabytes": 500, "message_bytes": 1_000, "runs": 3},
+        {"megabytes": 2_000, "minio_megabytes": 500, "message_bytes": 1_000, "runs": 3, "beside": ""},
         {"megabytes": 100, "minio_megabytes": 100},
+    ),
+    "copies": Part(
+        copies.measure,
+        {NO_PAGE: copies.render},
+        {"megabytes": 400, "message_bytes": 1_000, "beside": ""},
+        {"megabytes": 20},
     ),
     "schemes": Part(
         schemes.measure,
@@ -301,7 +308,7 @@ def parse() -> argparse.Namespace:
     add("--check", action="store_true", help="measure nothing: fail if a page differs from benches/results")
     add("--minutes", type=float, default=float("inf"), help="begin no part after this time")
     add("--beside", type=lambda path: os.path.abspath(program(path)), default=argparse.SUPPRESS, metavar="BINARY",
-        help="for floor, schemes, short and tip: another s3mq that takes turns with the first; changes no file")  # fmt: skip
+        help="for copies, floor, heavy, schemes, short and tip: another s3mq that takes turns with the first; changes no file")  # fmt: skip
     settings = {key: value for part in PARTS.values() for key, value in part.settings.items()}
     for key, value in settings.items():
         one = value[0] if isinstance(value, list) else value

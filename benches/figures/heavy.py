@@ -77,13 +77,17 @@ def bench(run: Run, offered: float) -> Json:
 def one_round(run: Run) -> Json:
     # The plain requests get a process of their own, because this process's peak memory counts as its children's too.
     plain = within([], plain_requests, run["megabytes"])
-    # The input must come from memory, and not from the disk.
-    subprocess.run(["cat", run.scratch / "lines"], stdout=subprocess.DEVNULL, check=True)
-    ours = {command: piped(run, command) for command in COMMANDS if command != "bench"}
-    run.s3mq("clean --lake-path heavy --yes")
-    ours["bench"] = bench(run, plain["both"])
-    print(plain, ours, file=sys.stderr)
-    return {command: figures | {"plain": plain[COMMANDS[command]]} for command, figures in ours.items()}
+    ours = {}
+    for mark, turn in run.turns():
+        # The input must come from memory, and not from the disk.
+        subprocess.run(["cat", run.scratch / "lines"], stdout=subprocess.DEVNULL, check=True)
+        figures = {command: piped(turn, command) for command in COMMANDS if command != "bench"}
+        run.s3mq("clean --lake-path heavy --yes")
+        figures["bench"] = bench(turn, plain["both"])
+        for command, requests in COMMANDS.items():
+            ours[command + mark] = figures[command] | {"plain": plain[requests]}
+    print(ours, file=sys.stderr)
+    return ours
 
 
 def write_lines(run: Run) -> None:
@@ -116,12 +120,13 @@ def measure(run: Run) -> Json:
 def render(document: Json) -> list[str]:
     def row(store: str, command: str) -> list[str]:
         speed, plain, peak_mb = (document[store][command][name] for name in ("speed", "plain", "peak_mb"))
-        return [STORES[store], f"`{command}`", f"{speed:,.0f}", f"{plain:,.0f}", f"{peak_mb:.0f} MB"]
+        cpu = f"{document[store][command]['cpu_seconds_per_gb']:.2f} s"
+        return [STORES[store], f"`{command}`", f"{speed:,.0f}", f"{plain:,.0f}", cpu, f"{peak_mb:.0f} MB"]
 
-    columns = ["store", "command", "s3mq, MB/s", "plain requests, MB/s", "peak memory"]
+    columns = ["store", "command", "s3mq, MB/s", "plain requests, MB/s", "processor time per GB", "peak memory"]
     size = document["message_bytes"]
     sizes = f"{document['megabytes']:,} MB on modelled S3 and {document['minio_megabytes']:,} MB on MinIO"
     return [
-        table(columns, (row(store, command) for store in STORES for command in COMMANDS)),
+        table(columns, (row(store, command) for store in STORES for command in document[store])),
         origin(document, f". Each speed is {runs_of(document['runs'])} with {sizes}, in messages of {size:,} bytes"),
     ]

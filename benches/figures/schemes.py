@@ -31,10 +31,10 @@ def sweep(run: Run, scheme: str) -> Json:
 
 
 def send_speeds(run: Run) -> dict[str, float]:
-    """The MB/s of `send`. The embedded store checks a signed hash, but not a checksum."""
+    """The MB/s of `send` on modelled S3, which checks a signed hash, but not a checksum."""
     write_lines(run)
     speeds: dict[str, list[float]] = {}
-    with run.serve():
+    with run.serve("--store-model s3-standard"):
         ways = {"no hash": {}, "checksum": {"AWS_CHECKSUM_ALGORITHM": "SHA256"}, "signed": signing_endpoint()}
         for _ in range(run["runs"]):
             for way, variables in ways.items():

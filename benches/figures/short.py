@@ -3,6 +3,7 @@
 import subprocess
 import time
 from collections import defaultdict
+from importlib.metadata import version
 from statistics import median
 
 from .markdown import origin, runs_of, table
@@ -10,18 +11,18 @@ from .python import interpreter
 from .run import BESIDE, ROOT, Json, Run, check
 
 MESSAGE = b"hello\n"
+SUBSCRIPTION_TYPES = ("exclusive", "shared", "key_shared")
 LABELS = {
     "send": "`s3mq send`",
     "python": "Python: opening a producer, sending and closing",
     "deltalake": "for comparison, one append with `write_deltalake`",
-    "subscription": "`s3mq receive --subscription`",
-}
+} | {kind: f"`s3mq receive --subscription`, `{kind}`" for kind in SUBSCRIPTION_TYPES}
 
 
 def time_command(run: Run, arguments: str, expected: bytes) -> float:
     command = run.command(arguments)
     began = time.monotonic()
-    printed = subprocess.check_output(command, input=MESSAGE)
+    printed = subprocess.check_output(command, input=b"key:" + MESSAGE)
     seconds = time.monotonic() - began
     check(printed == expected, f"`{arguments}` has printed {printed!r}")
     return seconds
@@ -34,7 +35,7 @@ def time_python(process: subprocess.Popen[str], job: str) -> float:
 
 
 def measure(run: Run) -> Json:
-    python = interpreter(run["wheel"], run.scratch, ("deltalake", "pyarrow"))
+    python = interpreter(run["wheel"], run.scratch, (f"deltalake=={version('deltalake')}", "pyarrow"))
     roles = [str(python), "-m", "benches.figures.short_roles"]
     seconds: dict[str, list[float]] = defaultdict(list)
     with (
@@ -46,9 +47,11 @@ def measure(run: Run) -> Json:
                 seconds[job].append(time_python(process, job))
             for number, (mark, turn) in enumerate(run.turns()):
                 path = f"--lake-path queue{number}"
-                seconds[f"send{mark}"].append(time_command(turn, f"send --quiet {path}", b""))
-                seconds[f"subscription{mark}"].append(time_command(turn, f"receive --subscription s {path}", MESSAGE))
-    # The first run has created the tables and the subscription.
+                seconds[f"send{mark}"].append(time_command(turn, f"send --quiet -K : {path}", b""))
+                for kind in SUBSCRIPTION_TYPES:
+                    receive = f"receive --subscription {kind} --subscription-type {kind} {path}"
+                    seconds[kind + mark].append(time_command(turn, receive, MESSAGE))
+    # The first run has created the tables and the subscriptions.
     return {"jobs": {job: median(times[1:]) for job, times in seconds.items()}}
 
 
