@@ -193,21 +193,21 @@ impl Session<'_> {
         loop {
             let start = OptionFuture::from(self.starts_at.map(sleep_until));
             tokio::select! {
-                            biased;
-                            Some(()) = start => {
-                                self.starts_at = None;
-                                self.launcher.begin_rate(&self.clock).await?;
-                            }
-                            Some(_) = self.roles.join_next() => {
-                                self.command_senders.retain(|_, sender| !sender.is_closed());
-                                if self.roles.is_empty() {
-            self.starts_at = None;
-                                    let this_host = self.launcher.end_rate().await?.hosts.pop();
-                                    self.cpu = this_host.and_then(|host| host.cpu);
-                                }
-                            }
-                            order = inbox.next() => return order,
-                        }
+                biased;
+                Some(()) = start => {
+                    self.starts_at = None;
+                    self.launcher.begin_rate(&self.clock).await?;
+                }
+                Some(_) = self.roles.join_next() => {
+                    self.command_senders.retain(|_, sender| !sender.is_closed());
+                    if self.roles.is_empty() {
+                        self.starts_at = None;
+                        let this_host = self.launcher.end_rate().await?.hosts.pop();
+                        self.cpu = this_host.and_then(|host| host.cpu);
+                    }
+                }
+                order = inbox.next() => return order,
+            }
         }
     }
 

@@ -164,7 +164,8 @@ impl Comparison {
                 self.failures.push(format!(
                     "{point}: the hosts' clocks leave '{limit}' open, since they make the change of {} \
                      uncertain by ± {:.0} %; the smallest limit that they can resolve is '{smallest}'",
- percent(ratio), 100.0 * clock_share
+                    percent(ratio),
+                    100.0 * clock_share
                 ));
                 return;
             }
