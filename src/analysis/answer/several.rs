@@ -183,12 +183,62 @@ fn ranking(sweeps: &[Sweep], rate: Rate) -> String {
 fn ranking_by_p99(passing: &[&Sweep], rate: Rate) -> Option<String> {
     let difference = Difference::of_best_two(Figure::Percentile(99.0), passing, rate)?;
     let both = both_names(&difference.lowest.name, &difference.highest.name);
-    let clause = if difference.is_beyond_noise() {
-        format!("{} has the lowest p99", difference.lowest.full_name())
-    } else if difference.is_large() {
-        format!("these runs are too short to tell {both} apart in p99")
-    } else {
+    let best = difference.lowest.full_name();
+    let steps = [
+        difference.lowest.step(rate)?,
+        difference.highest.step(rate)?,
+    ];
+    let clause = if !difference.is_large() {
         format!("{both} have about the same p99")
+    } else if difference.is_beyond_noise() {
+        format!("{best} has the lowest p99")
+    } else if steps.iter().any(|step| step.fleet.is_some()) {
+        format!("noise or the hosts' clocks may explain why {both} differ in p99")
+    } else if steps
+        .iter()
+        .any(|step| step.confidence_intervals.is_empty())
+    {
+        // Early releases stored no intervals.
+        format!("{best} has the lowest p99, but the noise is unknown")
+    } else {
+        format!("these runs are too short to tell {both} apart in p99")
     };
     Some(clause)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixtures::{sweep_of, uncertain_fleet, with_p99};
+    use crate::model::result::StepReport;
+
+    /// The ranking of a run whose p99 is 250 ms, and one of about 500 ms.
+    fn ranking_against(slow: &StepReport) -> String {
+        let context = Default::default();
+        let a = sweep_of("a", [&with_p99(240, 250, Some(260))], &context);
+        let b = sweep_of("b", [slow], &context);
+        ranking_by_p99(&[&a, &b], slow.rate).unwrap()
+    }
+
+    #[test]
+    fn a_difference_that_the_clocks_may_explain_has_no_winner() {
+        let mut slow = with_p99(490, 500, Some(510));
+
+        slow.fleet = Some(uncertain_fleet(10));
+        assert_eq!(ranking_against(&slow), "a has the lowest p99");
+
+        slow.fleet = Some(uncertain_fleet(300));
+        assert!(ranking_against(&slow).starts_with("noise or the hosts' clocks"));
+    }
+
+    #[test]
+    fn results_without_intervals_are_not_called_too_short() {
+        let mut slow = with_p99(490, 500, Some(510));
+        slow.confidence_intervals.clear();
+
+        assert_eq!(
+            ranking_against(&slow),
+            "a has the lowest p99, but the noise is unknown"
+        );
+    }
 }

@@ -126,9 +126,10 @@ pub(crate) fn intervals_overlap(a: &StepReport, b: &StepReport, percentile: f64)
     a.start() <= b.end() && b.start() <= a.end()
 }
 
-/// The confidence interval of a percentile; `None` if its lower bound is unknown. A missing upper
-/// bound is inferred by mirroring the lower bound around the measured value, on a logarithmic
-/// scale. Otherwise a short run's interval would overlap that of every slower run.
+/// The confidence interval of a percentile, widened by the uncertainty of the clocks; `None` if its
+/// lower bound is unknown. A missing upper bound is inferred by mirroring the lower bound around the
+/// measured value, on a logarithmic scale. Otherwise a short run's interval would overlap that of
+/// every slower run.
 fn closed_interval_us(step: &StepReport, percentile: f64) -> Option<RangeInclusive<u64>> {
     let bounds = step.bounds(percentile)?;
     let seconds = Figure::Percentile(percentile).value(step).ok()?;
@@ -139,7 +140,8 @@ fn closed_interval_us(step: &StepReport, percentile: f64) -> Option<RangeInclusi
         Some(high_us) => high_us,
         None => ((seconds * 1e6).powi(2) / bounds.low_us as f64) as u64,
     };
-    Some(bounds.low_us..=high_us)
+    let clocks_us = (step.uncertainty_seconds().unwrap_or(0.0) * 1e6) as u64;
+    Some(bounds.low_us.saturating_sub(clocks_us)..=high_us.saturating_add(clocks_us))
 }
 
 #[cfg(test)]
