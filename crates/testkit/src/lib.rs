@@ -28,6 +28,7 @@ pub mod process;
 mod s3;
 #[cfg(test)]
 mod tests;
+mod watchdog;
 mod world;
 
 use std::ops::Range;

@@ -19,6 +19,7 @@ use tokio::time::{Instant, timeout};
 use crate::blocking;
 use crate::network::{self, Network};
 use crate::process::{self, Processes};
+use crate::watchdog::Watchdog;
 
 /// Simulated time starts in the year 2100. delta-rs's kernel reads the real clock, and could treat
 /// simulated files as expired if they were dated in the past.
@@ -75,6 +76,7 @@ pub fn run_seeded<T>(seed: u64, test: impl Future<Output = T>) -> T {
 /// Runs a test in a new world. This function isn't generic, so that tokio's scheduler is compiled
 /// once, and is optimized even if the test isn't.
 fn run_boxed(seed: u64, test: Pin<Box<dyn Future<Output = ()> + '_>>) {
+    let _watchdog = Watchdog::start(seed);
     // Create this guard before the runtime, so that it is dropped last. Tasks still use the
     // simulation while they are dropped.
     let _uninstall = Uninstall;
