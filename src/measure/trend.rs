@@ -1,6 +1,8 @@
 //! Estimates whether a series grows. This module is kept for compatibility, because it is part of a
 //! released public API.
 
+use statrs::statistics::{Data, Median};
+
 /// The Theil-Sen slope of `(x, y)` points: the median of the slopes of all pairs, which outliers
 /// hardly move. `None` for fewer than two distinct `x`.
 pub fn theil_sen_slope(points: &[(f64, f64)]) -> Option<f64> {
@@ -19,20 +21,10 @@ pub fn theil_sen_slope(points: &[(f64, f64)]) -> Option<f64> {
             }
         }
     }
-    median(slopes)
-}
-
-fn median(mut values: Vec<f64>) -> Option<f64> {
-    if values.is_empty() {
+    if slopes.is_empty() {
         return None;
     }
-    values.sort_unstable_by(f64::total_cmp);
-    let middle = values.len() / 2;
-    if values.len() % 2 == 1 {
-        Some(values[middle])
-    } else {
-        Some((values[middle - 1] + values[middle]) / 2.0)
-    }
+    Some(Data::new(slopes).median())
 }
 
 #[cfg(test)]

@@ -1,5 +1,7 @@
 //! The printed table that sums up several runs of the same sweep.
 
+use statrs::statistics::{Data, Median};
+
 use super::cells::{Percentile, UNSURE_MARK};
 use super::table::{Row, text_table};
 use crate::cost::MonthlyCost;
@@ -69,11 +71,11 @@ fn cost_cell(steps: &[&StepReport]) -> String {
 
 fn median_and_range(mut values: Vec<f64>) -> String {
     values.sort_by(f64::total_cmp);
-    match values.as_slice() {
+    match values[..] {
         [] => "-".to_owned(),
         [only] => format!("{only:.1}"),
         [low, .., high] => {
-            let median = (values[(values.len() - 1) / 2] + values[values.len() / 2]) / 2.0;
+            let median = Data::new(values).median();
             format!("{median:.1} ({low:.1}-{high:.1})")
         }
     }

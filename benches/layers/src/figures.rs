@@ -3,6 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 use statrs::distribution::{Binomial, DiscreteCDF};
+use statrs::statistics::{Data, Median};
 
 use super::job::{Layer, Outcome};
 
@@ -77,7 +78,7 @@ impl Row {
         store_share: impl Fn(f64) -> Option<f64>,
     ) -> Self {
         let sorted = sorted(rounds.clone());
-        let median = median(&sorted);
+        let median = Data::new(sorted.clone()).median();
         let lowest = sorted[0];
         let highest = sorted[sorted.len() - 1];
         let is_higher_better = metric == Metric::MessagesPerSecond;
@@ -141,7 +142,7 @@ impl PairedRatio {
         let ratios = sorted(ratios);
         let excluded = excluded_at_each_end(ratios.len())?;
         Some(Self {
-            median: median(&ratios),
+            median: Data::new(ratios.clone()).median(),
             low: ratios[excluded],
             high: ratios[ratios.len() - 1 - excluded],
         })
@@ -163,10 +164,6 @@ fn excluded_at_each_end(rounds: usize) -> Option<usize> {
 fn sorted(mut values: Vec<f64>) -> Vec<f64> {
     values.sort_unstable_by(f64::total_cmp);
     values
-}
-
-fn median(sorted: &[f64]) -> f64 {
-    (sorted[(sorted.len() - 1) / 2] + sorted[sorted.len() / 2]) / 2.0
 }
 
 impl Comparison {
