@@ -10,6 +10,7 @@ use super::Config;
 use crate::analysis::marked_latency;
 use crate::analysis::results::timeline::TimelineRow;
 use crate::cost::plan::run_seconds;
+use crate::model::amounts::counted;
 use crate::model::result::{FaultCount, StepReport};
 use crate::model::units::grouped;
 use crate::output::console::{
@@ -166,10 +167,9 @@ impl Console {
     pub(super) fn preload_ended(&mut self, last_version: u64, checkpoints: u64, seconds: f64) {
         self.progress = None;
         print_wrapped(&format!(
-            "preloaded to version {} with {} checkpoint{} in {seconds:.1} s",
+            "preloaded to version {} with {} in {seconds:.1} s",
             grouped(last_version),
-            grouped(checkpoints),
-            if checkpoints == 1 { "" } else { "s" }
+            counted(checkpoints, "checkpoint")
         ));
     }
 

@@ -19,7 +19,10 @@ pub(crate) fn notes(step: &StepReport) -> Vec<String> {
             seconds * 1e3
         ));
     }
-    notes.extend(counted(step.unsent, "messages were planned and not sent"));
+    notes.extend(note_if_any(
+        step.unsent,
+        "messages were planned and not sent",
+    ));
     notes.extend(losses(step));
     notes.extend(step.kafka_limits.quota());
     notes.extend(obstacles(step));
@@ -34,25 +37,25 @@ pub(crate) fn losses(step: &StepReport) -> impl Iterator<Item = String> {
 
 fn consumer_losses(consumer: &ConsumerSummary) -> Vec<String> {
     let counts = [
-        counted(consumer.lost(), "committed messages were lost"),
-        counted(consumer.lost_files, "data files could not be read"),
-        counted(
+        note_if_any(consumer.lost(), "committed messages were lost"),
+        note_if_any(consumer.lost_files, "data files could not be read"),
+        note_if_any(
             consumer.removed_versions(),
             "versions were deleted before they were read",
         ),
-        counted(
+        note_if_any(
             consumer.integrity.duplicated(),
             "messages came more than once",
         ),
-        counted(
+        note_if_any(
             consumer.integrity.out_of_order(),
             "messages came out of order",
         ),
-        counted(
+        note_if_any(
             consumer.integrity.beyond_end(),
             "messages came beyond their stream's end",
         ),
-        counted(consumer.unreadable, "messages had no readable timestamp"),
+        note_if_any(consumer.unreadable, "messages had no readable timestamp"),
     ];
     let mut notes: Vec<_> = counts.into_iter().flatten().collect();
 
@@ -78,7 +81,7 @@ pub(crate) fn obstacles(step: &StepReport) -> impl Iterator<Item = String> {
 
 fn consumer_obstacles(consumer: &ConsumerSummary) -> Vec<String> {
     let mut notes = Vec::new();
-    notes.extend(counted(
+    notes.extend(note_if_any(
         consumer.negative_latencies,
         "messages seem to have come before they were due (clock)",
     ));
@@ -212,7 +215,7 @@ fn throttling(step: &StepReport) -> Option<String> {
 }
 
 /// A note that begins with `count`; `None` if the count is 0.
-fn counted(count: u64, what: &str) -> Option<String> {
+fn note_if_any(count: u64, what: &str) -> Option<String> {
     if count == 0 {
         return None;
     }
