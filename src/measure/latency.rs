@@ -336,17 +336,31 @@ mod tests {
 
     #[test]
     fn percentiles_of_few_values_are_recorded_values() {
-        for n in 1..=3 {
+        let values_us = [1_000_003_u64, 2_000_006, 3_000_009];
+        for count in 1..=values_us.len() {
+            let recorded_us = &values_us[..count];
             let mut latencies = Latencies::default();
-            for i in 1..=n {
-                latencies.record(i * 1_000_003, 1);
+            for &us in recorded_us {
+                latencies.record(us as i64, 1);
             }
 
             let summary = latencies.summary().unwrap();
 
-            assert_eq!(summary.max_us, n as u64 * 1_000_003);
-            assert!(summary.p99_us <= summary.max_us, "{n} values");
-            assert!(summary.p50_us >= summary.min_us, "{n} values");
+            assert_eq!(summary.max_us, recorded_us[count - 1]);
+            assert!(summary.p99_us <= summary.max_us, "{count} values");
+            assert!(summary.p50_us >= summary.min_us, "{count} values");
+            for (name, percentile_us) in [
+                ("p50", summary.p50_us),
+                ("p75", summary.p75_us),
+                ("p85", summary.p85_us),
+                ("p95", summary.p95_us),
+                ("p99", summary.p99_us),
+            ] {
+                let is_recorded = recorded_us
+                    .iter()
+                    .any(|&us| percentile_us.abs_diff(us) <= us / 1_000);
+                assert!(is_recorded, "{name} of {recorded_us:?} is {percentile_us}");
+            }
         }
     }
 
