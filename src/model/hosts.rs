@@ -61,6 +61,16 @@ pub(crate) struct RateHosts {
     pub(crate) fleet: Option<FleetReport>,
 }
 
+/// For how long a pause of the bench process may have delayed messages. A fleet's leader runs
+/// neither a role nor the store, so its pause delays no message.
+pub(crate) fn delaying_pause_seconds(bench_pause_seconds: f64, fleet: Option<&FleetReport>) -> f64 {
+    if fleet.is_some() {
+        0.0
+    } else {
+        bench_pause_seconds
+    }
+}
+
 /// What was measured on a worker that ran a role.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct WorkerReport {

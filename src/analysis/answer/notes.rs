@@ -7,6 +7,7 @@ use crate::analysis::answer::blame::has_enough_samples;
 use crate::analysis::judge::figure::latency;
 use crate::measure::Stage;
 use crate::model::events::ConsumerSummary;
+use crate::model::hosts::delaying_pause_seconds;
 use crate::model::result::{LatencyShift, StepReport};
 use crate::model::units::grouped;
 
@@ -162,8 +163,8 @@ fn stalls(step: &StepReport) -> Option<String> {
     let mut note = format!("{server} did not answer {how_long}");
 
     // A pause of the bench is mentioned only if it is long enough to explain the stall.
-    let pause = step.bench_pause_seconds;
-    if pause >= longest / 2.0 && step.fleet.is_none() {
+    let pause = delaying_pause_seconds(step.bench_pause_seconds, step.fleet.as_ref());
+    if pause >= longest / 2.0 {
         note += &format!(
             ", while the bench itself (and an embedded store) stood still for {pause:.1} s"
         );

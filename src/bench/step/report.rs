@@ -15,7 +15,7 @@ use crate::model::bandwidth::{BandwidthLimit, ClientLimit, Direction};
 use crate::model::cause::Cause;
 use crate::model::cost::Cost;
 use crate::model::events::{CheckpointOutcome, ConsumerSummary, Mark, ProducerSummary};
-use crate::model::hosts::RateHosts;
+use crate::model::hosts::{RateHosts, delaying_pause_seconds};
 use crate::model::result::{Outcome, RssGrowth, StepReport, Verdict};
 use crate::model::run::RunSettings;
 use crate::system::machine::MachineLoad;
@@ -91,12 +91,7 @@ impl Step<'_> {
             trend,
             commit_interval: run.commit_interval.as_duration(),
             interval_seconds: run.timeline_interval.as_f64(),
-            // A leader's pause delays no message.
-            bench_pause_seconds: if hosts.fleet.is_some() {
-                0.0
-            } else {
-                bench_pause_seconds
-            },
+            bench_pause_seconds: delaying_pause_seconds(bench_pause_seconds, hosts.fleet.as_ref()),
             producers: &processes.producers,
             consumers: &processes.consumers,
             producer: &producer,
