@@ -436,7 +436,11 @@ mod tests {
             (11_000, 32),
         ] {
             let mut window = window(Some(budget()));
-            assert_eq!(after_a_round(&mut window, millis).await, size);
+            assert_eq!(
+                after_a_round(&mut window, millis).await,
+                size,
+                "{millis} ms"
+            );
         }
     }
 
@@ -483,9 +487,12 @@ mod tests {
     #[s3mq_testkit::test]
     async fn windows_share_a_part_of_the_memory() {
         let budget = budget_within(MAX_EXTRA_BYTES, Some(512 << 20));
-        let [mut first, mut second] = [(); 2].map(|()| window(Some(budget.clone())));
+        let mut first = window(Some(budget.clone()));
+        let mut second = window(Some(budget));
+
         assert_eq!(settle(&mut first, ANY, ANY).await, [96, 96]);
         assert_eq!(settle(&mut second, ANY, ANY).await, [32, 32]);
+
         first.narrow_when_idle().await;
         assert_eq!(settle(&mut second, ANY, ANY).await, [96, 96]);
     }
@@ -495,10 +502,8 @@ mod tests {
         let mut window = window(None);
         for (demand, seconds) in [(20e6, 0), (ANY, 10)] {
             assert_eq!(settle(&mut window, ANY, demand).await, [32, 32]);
-            assert_eq!(
-                window.connection.bandwidth.totals()[1].held_back.as_secs(),
-                seconds
-            );
+            let [_uploads, downloads] = window.connection.bandwidth.totals();
+            assert_eq!(downloads.held_back.as_secs(), seconds, "demand {demand}");
         }
     }
 

@@ -69,20 +69,22 @@ async fn windows_widen_unless_the_handler_is_slow_or_a_limit_is_given() {
     let server = S3::default().model("s3-standard").start().await;
     let store = TestStore::of_server(server).await;
     let queue = queue_at(&store.store, "heavy");
+
     let speed = send(&queue, 800).await;
     assert!(speed > 500.0, "sent {speed} MB/s");
+
     let Reading { speed, ahead } = receive(&store, queue.consumer(), 400, Duration::ZERO).await;
-    assert!(
-        speed > 500.0 && (250..340).contains(&ahead),
-        "received {speed} MB/s, {ahead} MB ahead"
-    );
-    for (builder, pause_ms) in [
-        (queue.consumer(), 20),
-        (queue.consumer().max_inflight_bytes(64 << 20), 0),
+    let reading = format!("received {speed} MB/s, {ahead} MB ahead");
+    assert!(speed > 500.0, "{reading}");
+    assert!((250..340).contains(&ahead), "{reading}");
+
+    let limited = queue.consumer().max_inflight_bytes(64 << 20);
+    for (case, builder, pause) in [
+        ("slow handler", queue.consumer(), Duration::from_millis(20)),
+        ("given limit", limited, Duration::ZERO),
     ] {
-        let Reading { ahead, .. } =
-            receive(&store, builder, 200, Duration::from_millis(pause_ms)).await;
-        assert!((50..68).contains(&ahead), "{ahead} MB ahead");
+        let Reading { ahead, .. } = receive(&store, builder, 200, pause).await;
+        assert!((50..68).contains(&ahead), "{case}: {ahead} MB ahead");
     }
 }
 
@@ -153,6 +155,7 @@ async fn only_unanswered_messages_hold_a_window() {
                 .max_inflight_bytes(3 * MB + MB / 2)
                 .ack_timeout(ack_timeout);
             let mut subscription = builder.open().await.unwrap();
+
             let mut hung = Vec::new();
             while let Ok(message) = timeout(Duration::from_secs(20), subscription.receive()).await {
                 let message = message.unwrap();
@@ -166,6 +169,7 @@ async fn only_unanswered_messages_hold_a_window() {
                     message.nack_after(hour);
                 }
             }
+
             assert_eq!(hung.len(), expected, "{name}, {kind}");
         }
     }

@@ -127,13 +127,13 @@ fn strings_retractions_and_nulls_of_other_writers_are_understood() {
     ]));
     let diff: ArrayRef = Arc::new(Int64Array::from(vec![1, -1, 1, 1, 1, -1, 1]));
     let time: ArrayRef = Arc::new(Int64Array::from(vec![7; 7]));
-    let decoded = decode(
-        foreign(vec![("time", time), ("data", data), ("diff", diff)]),
-        None,
-    )
-    .unwrap();
+    let file = foreign(vec![("time", time), ("data", data), ("diff", diff)]);
+
+    let decoded = decode(file, None).unwrap();
+
     assert_eq!(messages(&decoded), [b"a", b"d", b"e", b"g"]);
-    assert_eq!((decoded.retractions, decoded.nulls), (2, 1));
+    assert_eq!(decoded.retractions, 2);
+    assert_eq!(decoded.nulls, 1);
     assert!(decoded.chunks.iter().all(|chunk| chunk.seq.is_none()));
 }
 
@@ -171,6 +171,7 @@ fn with_any_bit_flipped_the_messages_are_right_or_the_file_is_refused() {
             .map(|chunk| (chunk.bytes().cloned(), chunk.key, chunk.seq, chunk.due_us))
             .collect())
     };
+
     let mut batch = Batch::default();
     // The second key looks like the checksum's own, and the footer has it among the statistics.
     for (key, message) in [
@@ -184,16 +185,17 @@ fn with_any_bit_flipped_the_messages_are_right_or_the_file_is_refused() {
         encoding: DataEncoding::Prefix,
         compression: DataCompression::Zstd,
     };
+
     for format in [DataFormat::default(), compressed] {
         let file = encode(batch.clone(), 1, 5, format).unwrap().to_vec();
         let sent = read(file.clone()).unwrap();
         for bit in 0..8 * file.len() {
             let mut flipped = file.clone();
             flipped[bit / 8] ^= 1 << (bit % 8);
-            assert!(
-                read(flipped).ok().is_none_or(|received| received == sent),
-                "bit {bit} of {format:?}"
-            );
+
+            if let Ok(received) = read(flipped) {
+                assert!(received == sent, "bit {bit} of {format:?}");
+            }
         }
     }
 }
@@ -231,6 +233,7 @@ fn real_files() -> Vec<Bytes> {
     let mut files: Vec<_> = formats
         .map(|format| without_checksum(&encode(texts().collect(), 9, 5, format).unwrap()))
         .into();
+
     let data: ArrayRef = Arc::new(arrow_array::StringArray::from_iter_values(texts()));
     let diff: ArrayRef = Arc::new(Int64Array::from_iter_values(0..300));
     for (compression, dictionary, rows_a_group) in [
@@ -281,25 +284,22 @@ proptest! {
 
 #[test]
 fn a_panic_of_the_parquet_reader_is_one_file_that_is_refused() {
-    let file = encode(
-        (0..300).map(|n| format!("message {n}")).collect(),
-        9,
-        5,
-        DataEncoding::Prefix.into(),
-    )
-    .unwrap();
+    let batch = (0..300).map(|n| format!("message {n}")).collect();
+    let file = encode(batch, 9, 5, DataEncoding::Prefix.into()).unwrap();
     let file = without_checksum(&file);
+
     let mut panics = 0;
     for at in file.len() - 300..file.len() {
         for byte in (0..=255).step_by(15) {
             let mut broken = file.to_vec();
             broken[at] = byte;
             let refused = decode(broken.into(), Some(300)).err();
-            panics += usize::from(
-                refused.is_some_and(|reason| reason.to_string().contains("gave up on it")),
-            );
+            if refused.is_some_and(|reason| reason.to_string().contains("gave up on it")) {
+                panics += 1;
+            }
         }
     }
+
     // Where the reader has learned to say what is wrong, the guard is not needed any more.
     assert!(panics > 0);
 }
@@ -329,23 +329,22 @@ fn a_small_file_of_many_rows_comes_in_parts() {
     writer.write(&rows).unwrap();
     let file = Bytes::from(writer.into_inner().unwrap());
     assert!(file.len() < 10_000, "{}", file.len());
-    assert_eq!(
-        messages(&decode(file.clone(), None).unwrap()).len(),
-        500_000
-    );
+
+    let whole = decode(file.clone(), None).unwrap();
+    assert_eq!(messages(&whole).len(), 500_000);
+
     for part_bytes in [1, 1 << 20, 2 << 20] {
         let parts = parts(file.clone(), 499_000, part_bytes).unwrap();
-        assert_eq!(parts.concat().len(), 1_000);
+        assert_eq!(parts.concat().len(), 1_000, "parts of {part_bytes} bytes");
     }
+
     let parts = parts(file, 0, 1 << 20).unwrap();
     assert_eq!(parts.concat().len(), 500_000);
     // Only the mean size of the rows is known, and a buffer may be twice as large as its contents.
-    let bytes = |part: &Vec<Vec<u8>>| part.len() * ("message".len() + size_of::<i32>());
-    assert!(
-        parts.iter().all(|part| bytes(part) <= 2 << 20),
-        "{:?}",
-        parts.iter().map(bytes).max()
-    );
+    for part in &parts {
+        let bytes = part.len() * ("message".len() + size_of::<i32>());
+        assert!(bytes <= 2 << 20, "a part has {bytes} bytes");
+    }
 }
 
 proptest! {
@@ -365,7 +364,8 @@ proptest! {
 fn a_column_that_was_added_later_is_null() {
     let other: ArrayRef = Arc::new(Int64Array::from(vec![1, 2]));
     let decoded = decode(foreign(vec![("other", other)]), None).unwrap();
-    assert_eq!((decoded.chunks.len(), decoded.nulls), (0, 2));
+    assert_eq!(decoded.chunks.len(), 0);
+    assert_eq!(decoded.nulls, 2);
 }
 
 #[test]
@@ -428,21 +428,23 @@ fn a_file_of_rows_of_all_sizes_comes_in_parts() {
     let mut writer = ArrowWriter::try_new(Vec::new(), rows.schema(), None).unwrap();
     writer.write(&rows).unwrap();
     let file = Bytes::from(writer.into_inner().unwrap());
+
     let mut decoder = open(file, None).unwrap().decoder(0, 64 << 20);
-    let (mut received, mut bytes) = (0, 0);
+    let mut received = 0;
+    let mut bytes = 0;
     loop {
         let part = decoder.next_part().unwrap();
         received += part.rows;
-        bytes += part
-            .chunks
-            .iter()
-            .map(|chunk| chunk.size(0..chunk.len()))
-            .sum::<usize>();
+        for chunk in &part.chunks {
+            bytes += chunk.size(0..chunk.len());
+        }
         if part.is_last {
             break;
         }
     }
-    assert_eq!((received, bytes), (100_000, 97_000 + (3_000 << 20)));
+
+    assert_eq!(received, 100_000);
+    assert_eq!(bytes, 97_000 + (3_000 << 20));
 }
 
 /// Without the check, the stack overflows.
@@ -478,19 +480,14 @@ fn a_merged_file_has_every_column_of_any_file_and_a_checksum() {
         ("amount", Arc::new(Int64Array::from(vec![7]))),
         ("data", data),
     ]);
-    let merged = merge(
-        [ours, wider]
-            .map(|file| open(file, Some(1)).unwrap())
-            .into(),
-        &Default::default(),
-    )
-    .unwrap()
-    .body;
-    let merged = Bytes::from(merged);
-    assert_eq!(
-        messages(&decode(merged.clone(), Some(2)).unwrap()),
-        [b"a", b"b"]
-    );
+    let files = [ours, wider].map(|file| open(file, Some(1)).unwrap());
+
+    let encoded = merge(files.into(), &Default::default()).unwrap();
+    let merged = Bytes::from(encoded.body);
+
+    let decoded = decode(merged.clone(), Some(2)).unwrap();
+    assert_eq!(messages(&decoded), [b"a", b"b"]);
+
     let mut reader = ParquetRecordBatchReaderBuilder::try_new(merged.clone())
         .unwrap()
         .build()
@@ -500,12 +497,11 @@ fn a_merged_file_has_every_column_of_any_file_and_a_checksum() {
         *rows["amount"].as_primitive::<Int64Type>(),
         Int64Array::from(vec![None, Some(7)])
     );
+
     let mut damaged = merged.to_vec();
     damaged[10] ^= 1;
-    assert_eq!(
-        decode(damaged.into(), None).unwrap_err().to_string(),
-        "its checksum doesn't match"
-    );
+    let error = decode(damaged.into(), None).unwrap_err();
+    assert_eq!(error.to_string(), "its checksum doesn't match");
 }
 
 #[test]

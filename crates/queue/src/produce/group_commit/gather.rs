@@ -276,7 +276,7 @@ mod tests {
     #[s3mq_testkit::test]
     async fn a_file_that_is_not_whole_is_left_out_and_one_with_two_names_is_taken_once() {
         let mut gatherer = group(&[], &[]).await.gatherer;
-        let mut note = |stamp_us, size| {
+        let mut files_after_noting = |stamp_us, size| {
             let after = After {
                 table: 0,
                 version: 7,
@@ -293,6 +293,9 @@ mod tests {
             });
             gatherer.files.len()
         };
-        assert_eq!([note(0, 0), note(0, 10), note(1, 10)], [0, 1, 1]);
+
+        assert_eq!(files_after_noting(0, 0), 0, "an incomplete file");
+        assert_eq!(files_after_noting(0, 10), 1, "the whole file");
+        assert_eq!(files_after_noting(1, 10), 1, "its second name");
     }
 }

@@ -493,6 +493,7 @@ mod tests {
                 .unwrap();
         let store = crate::storage::Store::connect(config).await.unwrap();
         let lake = Lake::new(&store, "queue".parse().unwrap()).unwrap();
+
         let stamps = ProducerStamps {
             handed_over: vec![],
             sealed_us: 0,
@@ -500,11 +501,11 @@ mod tests {
             encoded_us: 0,
             stored_us: 0,
         };
+        let after = After {
+            table: 0,
+            version: 7,
+        };
         let file = |origin: &Origin| {
-            let after = After {
-                table: 0,
-                version: 7,
-            };
             let path = Announcement {
                 after,
                 origin: *origin,
@@ -522,16 +523,9 @@ mod tests {
                 stamps: stamps.clone(),
             }
         };
-        let mut group = GroupCommit::new(
-            lake,
-            Anchor::now(),
-            origin(1, 0).by,
-            Duration::ZERO,
-            After {
-                table: 0,
-                version: 7,
-            },
-        );
+
+        let mut group =
+            GroupCommit::new(lake, Anchor::now(), origin(1, 0).by, Duration::ZERO, after);
         group.own = own.iter().map(file).collect();
         group.others = others.iter().map(file).collect();
         group
@@ -586,44 +580,41 @@ mod tests {
     async fn versions_that_were_cleaned_away_have_no_file_that_is_younger() {
         let mut group = group(&[origin(1, 0)], &[origin(2, 0)]).await;
         group.own[0].stamps.sealed_us = group.anchor.now_us();
+
         group.skipped(20).unwrap();
         // What others had committed in the skipped versions isn't known.
         assert_eq!(committed(&group), [(1, 0)]);
-        assert_eq!((group.read_after, group.tip.get().version), (19, 19));
+        assert_eq!(group.read_after, 19);
+        assert_eq!(group.tip.get().version, 19);
+
         group.own[0].stamps.sealed_us -= 6_000_000;
-        assert!(
-            matches!(group.skipped(30), Err(NotCommitted::Failed(error)) if error.is_of_a_commit())
-        );
+        let skipped = group.skipped(30);
+        assert!(matches!(skipped, Err(NotCommitted::Failed(error)) if error.is_of_a_commit()));
     }
 
     #[s3mq_testkit::test]
     async fn who_finds_its_file_committed_follows() {
         let mut group = group(&[origin(1, 0), origin(1, 10)], &[]).await;
+
         group.passed(8, &entry(&[origin(1, 0)])).unwrap();
         assert_eq!(committed(&group), [(1, 10)]);
-        assert!(matches!(
-            group.passed(9, &entry(&[origin(2, 0), origin(1, 10)])),
-            Err(NotCommitted::Unneeded)
-        ));
-        assert_eq!(
-            (group.tip.get().version, group.leader),
-            (9, Some(origin(2, 0).by))
-        );
+
+        let passed = group.passed(9, &entry(&[origin(2, 0), origin(1, 10)]));
+        assert!(matches!(passed, Err(NotCommitted::Unneeded)));
+        assert_eq!(group.tip.get().version, 9);
+        assert_eq!(group.leader, Some(origin(2, 0).by));
+
         let end = crate::EndOfStream {
             by: origin(2, 0).by,
             count: 10,
             committed_us: None,
             version: 0,
         };
-        group
-            .passed(
-                10,
-                &Entry {
-                    end: Some(end),
-                    ..Entry::default()
-                },
-            )
-            .unwrap();
+        let end_of_leader = Entry {
+            end: Some(end),
+            ..Entry::default()
+        };
+        group.passed(10, &end_of_leader).unwrap();
         assert_eq!(group.leader, None, "nobody commits for us any more");
     }
 }
