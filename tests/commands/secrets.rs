@@ -91,14 +91,15 @@ fn errors_do_not_leak_secrets() {
         "preload --lake-path queue --versions 1",
         "checkpoint --lake-path queue --at-version 1",
     ];
+    let with_password = format!("http://user:password@{}", closed_address());
 
     // A wrong key, one that has expired, one that nobody listens to, a value that isn't an
     // endpoint.
-    for endpoint in [
-        store.endpoint(),
-        &refusing.endpoint(),
-        &closed_endpoint(),
-        &format!("http://user:password@{}", closed_address()),
+    for (endpoint, exit_code) in [
+        (store.endpoint(), 1),
+        (refusing.endpoint().as_str(), 1),
+        (closed_endpoint().as_str(), 1),
+        (with_password.as_str(), 2),
     ] {
         let runs = commands.map(|command| {
             let deadlines =
@@ -119,6 +120,7 @@ fn errors_do_not_leak_secrets() {
 
         for run in runs {
             let finished = run.finish();
+            finished.exits(exit_code);
             finished.check(!finished.stderr.is_empty(), "it is silent");
             for secret in [SECRET, TOKEN, SECRET_KEY, "user:password"] {
                 let said = finished.stdout.contains(secret) || finished.stderr.contains(secret);

@@ -171,16 +171,14 @@ async fn absurd_counts_and_paths_are_not_repeated(store: &TestStore) {
     put(store, &entry(&lake, 1), &adds.join("\n")).await;
 
     let mut consumer = Consumer::open(&lake, options()).await.unwrap();
-    for rows in [None, None, Some(7)] {
+    let unknown = ": an unknown number of messages";
+    for (rows, ending) in [(None, unknown), (None, unknown), (Some(7), ": 7 messages")] {
         let lost = lost(&mut consumer).await;
         assert_eq!(lost.rows, rows, "{lost}");
         let said = lost.to_string();
         assert!(said.len() < 800, "{said}");
         assert!(!said.contains(char::is_control), "{said}");
-        assert!(
-            said.ends_with(": 7 messages") || said.ends_with(": an unknown number of messages"),
-            "{said}"
-        );
+        assert!(said.ends_with(ending), "{said}");
     }
     assert_eq!(batch(&mut consumer).await.0, messages(3));
 

@@ -416,7 +416,6 @@ mod tests {
             ),
             ("AuthorizationHeaderMalformed", "us-east-1", None),
             ("InvalidAccessKeyId", "garage", None),
-            ("InvalidRegionName", "", Some(Remedy::Region)),
         ] {
             let body = format!(
                 "<Error><Code>{code}</Code><Message>No.</Message><Region>{region}</Region></Error>"
@@ -430,5 +429,19 @@ mod tests {
                 assert!(diagnosis.message.contains(region), "{diagnosis}");
             }
         }
+    }
+
+    #[test]
+    fn an_invalid_region_is_reported_in_the_words_of_the_store() {
+        let config = Config::of_server("http://127.0.0.1:9000", "bucket", "key", "secret").unwrap();
+        let body =
+            "<Error><Code>InvalidRegionName</Code><Message>No.</Message><Region></Region></Error>";
+        let outcome = Outcome::of(400, |_| None, body.as_bytes());
+
+        let diagnosis = StoreError::from_answer(&settings(config), &outcome).unwrap();
+
+        assert_eq!(diagnosis.remedy, Some(Remedy::Region));
+        let words = "another region than requests are signed for (InvalidRegionName: No";
+        assert!(diagnosis.message.contains(words), "{diagnosis}");
     }
 }

@@ -565,17 +565,18 @@ mod tests {
         ));
         let foreign = metadata(&field("data", "binary"));
 
-        for refused in [
-            partitioned,
-            constrained,
-            mapped,
-            invariant,
-            generated,
-            not_null,
-            foreign,
+        for (refused, reason) in [
+            (partitioned, "it is partitioned by `day`"),
+            (constrained, "it has the constraint `delta.constraints.c`"),
+            (mapped, "the table maps its columns"),
+            (invariant, "its column `x` has an invariant"),
+            (generated, "its column `data` is generated"),
+            (not_null, "its column `x` must not be null"),
+            (foreign, "it has no column `producer`"),
         ] {
             let checked = Access::Write.check_entry(Some(&protocol(2, 4, &[])), Some(&refused));
-            assert!(checked.is_err(), "{refused:?}");
+            let error = checked.expect_err(reason).to_string();
+            assert!(error.contains(reason), "no {reason:?}: {error}");
         }
     }
 

@@ -1,7 +1,9 @@
 //! Keys that would be awkward as file names.
 
 use std::path::Path;
+use std::time::Duration;
 
+use aws_sdk_s3::presigning::PresigningConfig;
 use aws_sdk_s3::types::EncodingType;
 use bytes::Bytes;
 use percent_encoding::percent_decode_str;
@@ -13,6 +15,7 @@ on_both_stores!(
     every_key_is_representable,
     a_key_has_at_most_1024_bytes,
     paths_that_are_no_keys_are_refused,
+    odd_paths_within_a_bucket_are_keys,
 );
 
 fn awkward_keys() -> Vec<String> {
@@ -163,38 +166,67 @@ fn names(dir: &Path) -> Vec<String> {
     names
 }
 
-/// Paths as no client library would send them.
+/// Paths as no client library would send them. The server parses a path before it checks the
+/// signature, so these requests need none. A valid path would get a 403 instead of a 400.
 async fn paths_that_are_no_keys_are_refused(s: &TestServer) {
     s.put("key", "value").await;
     let long = format!("/bucket/{}", "x".repeat(20_000));
 
-    for path in [
-        "/bucket/%ff%fe",
-        "/bucket/../../../etc/passwd",
-        "/../bucket/key",
-        "/bucket/%2e%2e/%2e%2e/etc/passwd",
-        "/..%2fbucket/key",
-        "/%2e%2e/key",
-        "//bucket/key",
-        "/bucket/%00",
-        "/%00/key",
-        "/bucket/%zz",
-        "/bucket/%",
-        &long,
-        "*",
+    for (path, code) in [
+        ("/bucket/%ff%fe", "InvalidURI"),
+        ("*", "InvalidURI"),
+        ("/../bucket/key", "InvalidBucketName"),
+        ("/..%2fbucket/key", "InvalidBucketName"),
+        ("/%2e%2e/key", "InvalidBucketName"),
+        ("//bucket/key", "InvalidBucketName"),
+        ("/%00/key", "InvalidBucketName"),
+        (long.as_str(), "KeyTooLongError"),
     ] {
         for method in ["GET", "PUT", "DELETE"] {
-            let answer = raw(s, &format!("{method} {path}")).await;
-            assert!(
-                answer.starts_with("HTTP/1.1 4"),
-                "{method} {path}: {answer}"
-            );
+            let request = format!("{method} {path}");
+            let answer = raw(s, &request).await;
+            assert!(answer.starts_with("HTTP/1.1 400 "), "{request}: {answer}");
+            assert!(answer.contains(code), "{request}: {answer}");
         }
     }
 
     assert_eq!(s.get("key").await, Some(Bytes::from("value")));
     let list = s.sdk.list_objects_v2().bucket(BUCKET).send().await.unwrap();
     assert_eq!(list.contents().len(), 1);
+    assert_nothing_is_outside_the_bucket(s);
+}
+
+async fn odd_paths_within_a_bucket_are_keys(s: &TestServer) {
+    for (path, key) in [
+        ("/bucket/../../../etc/passwd", "../../../etc/passwd"),
+        ("/bucket/%2e%2e/%2e%2e/etc/passwd", "../../etc/passwd"),
+        ("/bucket/%00", "\0"),
+        ("/bucket/%zz", "%zz"),
+        ("/bucket/%", "%"),
+    ] {
+        for method in ["GET", "PUT", "DELETE"] {
+            let unsigned = format!("{method} {path}");
+            let answer = raw(s, &unsigned).await;
+            assert!(answer.starts_with("HTTP/1.1 403 "), "{unsigned}: {answer}");
+        }
+        assert_eq!(s.get(key).await, None, "{path}");
+
+        // A signature holds for every spelling of its key.
+        let config = PresigningConfig::expires_in(Duration::from_secs(600)).unwrap();
+        let put = s.sdk.put_object().bucket(BUCKET).key(key);
+        let presigned = put.presigned(config).await.unwrap();
+        let (_, query) = presigned.uri().split_once('?').unwrap();
+        let answer = raw(s, &format!("PUT {path}?{query}")).await;
+
+        assert!(answer.starts_with("HTTP/1.1 200 "), "{path}: {answer}");
+        assert_eq!(s.get(key).await, Some(Bytes::new()), "{path}");
+    }
+
+    assert_nothing_is_outside_the_bucket(s);
+}
+
+#[track_caller]
+fn assert_nothing_is_outside_the_bucket(s: &TestServer) {
     if let Some(dir) = &s.dir {
         assert_eq!(
             names(dir.path()),

@@ -251,7 +251,10 @@ fn a_full_bucket_is_emptied() {
 
         let first_entry = world.lake.entry_key(0);
         let found = world.lake.store().objects().head(&first_entry).await;
-        assert!(found.is_err(), "the log is cleaned");
+        assert!(
+            matches!(found, Err(object_store::Error::NotFound { .. })),
+            "the log isn't cleaned: {found:?}"
+        );
 
         let locks = lock_out_benches(&world.lake, true, "clean").await.unwrap();
         assert!(locks.is_empty());

@@ -67,6 +67,7 @@ async fn a_producer_reports_its_progress_and_its_keys_are_read() {
 
     let began = tokio::time::Instant::now();
     let mut producer = Producer::open(&lake, with_keys).await.unwrap();
+    assert!(producer.cold_open() > Duration::ZERO);
     assert!(producer.cold_open() <= began.elapsed());
 
     let mut batch = Batch::from_iter(["paid"]);
@@ -101,7 +102,7 @@ async fn a_consumer_says_where_it_began() {
     let from_the_log = Consumer::open(&lake, options()).await.unwrap();
     assert_eq!(from_the_log.first_version(), 0);
     assert_eq!(from_the_log.snapshot(), None);
-    assert!(from_the_log.cold_open().is_some());
+    assert!(from_the_log.cold_open().unwrap() > Duration::ZERO);
 
     let future = StartAt::Time(UNIX_EPOCH + Duration::from_secs(1 << 34));
     let start = future.resolve(&lake).await.unwrap().start;

@@ -53,16 +53,20 @@ async fn refused_messages_do_not_hold_their_files() {
             .unwrap();
 
         let mut good = 0;
-        let mut bad = BTreeMap::new();
+        let mut refused = BTreeMap::new();
+        let mut copies = 0;
         let handle = async {
             while good < 500 {
                 let message = subscription.receive().await.unwrap();
                 let number = number(message.data());
                 let seen = (message.position(), message.commit_time());
                 assert_eq!(message.key(), Some(&*number.to_string()));
+                if let Some(earlier) = refused.remove(&number) {
+                    assert_eq!(seen, earlier, "a copy is the same message");
+                    copies += 1;
+                }
                 if number % 100 == 7 && good < 495 {
-                    let first_seen = *bad.entry(number).or_insert(seen);
-                    assert_eq!(first_seen, seen, "a copy is the same message");
+                    refused.insert(number, seen);
                     message.nack();
                 } else {
                     good += 1;
@@ -73,6 +77,8 @@ async fn refused_messages_do_not_hold_their_files() {
         timeout(DEADLINE, handle).await.unwrap();
         subscription.close().await.unwrap();
 
+        assert!(copies > 0, "{subscription_type}: no copy was compared");
+        assert!(refused.is_empty(), "{subscription_type}: {refused:?}");
         assert_eq!(
             queue.statistics("billing").await.unwrap().backlog,
             0,
