@@ -185,6 +185,22 @@ fn a_command_that_drops_a_varied_setting_says_what_it_uses_instead() {
 }
 
 #[test]
+fn a_command_that_drops_a_varied_switch_names_its_value() {
+    let command = "plan --rate 40 --vary producers=1,2 --config a.toml";
+    for (flag, value) in [("", false), (" --no-hedging", true)] {
+        let plan = s3mq(&format!("{command}{flag}"));
+        fs::write(plan.path("a.toml"), "vary = ['no-hedging=true,false']").unwrap();
+
+        let finished = plan.run();
+
+        let warning =
+            format!("the --config file varies no-hedging, but this command uses the value {value}");
+        finished.exits(0);
+        finished.check(finished.stderr.contains(&warning), &warning);
+    }
+}
+
+#[test]
 fn the_headline_names_a_difference_only_beyond_the_noise() {
     let bench = "bench --duration 30 --rate 100 --store-model s3-standard --commit-interval 100ms";
 

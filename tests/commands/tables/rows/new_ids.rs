@@ -94,4 +94,17 @@ async fn a_later_time_of_creation_is_no_proof_of_a_new_table() {
 
     let stopped = s3mq(store, &table.lake, &["receive", "--subscription", "s"], "");
     snapshot!([stopped.exits(1).errors()]);
+
+    // Follow the error's advice for a table that was created again. The acknowledged row returns.
+    let seek = [
+        "subscription",
+        "seek",
+        "--subscription",
+        "s",
+        "--to",
+        "earliest",
+    ];
+    s3mq(store, &table.lake, &seek, "").exits(0);
+    let received = receive(store, &table.lake, &["--subscription", "s"]);
+    assert_eq!(received, [order(0)]);
 }
