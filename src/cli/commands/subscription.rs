@@ -110,7 +110,7 @@ async fn seek(queue: &Queue, name: &str, target: Target) -> Result<String, Failu
             Ok(format!("a snapshot of version {}", position.version))
         }
         Target::Start(start) => {
-            let queue = queue.bound();
+            let queue = queue.bound_to_one_table();
             let start = resolve_start(start, &queue, None).await?;
             let position = queue.seek(name, start.into()).await?;
             Ok(format!("version {}", position.version))

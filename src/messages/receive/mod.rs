@@ -128,7 +128,7 @@ pub(crate) async fn receive(
     options: &ReceiveOptions,
     stop: &CancellationToken,
 ) -> Result<Exit, Failure> {
-    let queue = queue.bound();
+    let queue = queue.bound_to_one_table();
     let printer =
         Printer::new(options.format, options.key_delimiter.clone()).map_err(cannot_write)?;
 

@@ -44,7 +44,7 @@ impl TableReceiver {
     ) -> Result<Self, Error> {
         // Pin the queue to this table, so that reopening after a pause can't pick up a different
         // table at the same path.
-        let queue = &queue.bound();
+        let queue = &queue.bound_to_one_table();
         let consumer = queue.consumer_with(options.clone()).await?;
         if let Some(missing) = consumer.missing_history() {
             tracing::warn!(

@@ -37,7 +37,7 @@ impl Table {
     ) -> Result<Self, Failure> {
         store_flags.insert(0, format!("--lake-path={path}"));
         Ok(Self {
-            queue: Queue::at(store, path.prefix.clone())?.bound(),
+            queue: Queue::at(store, path.prefix.clone())?.bound_to_one_table(),
             flags: store_flags,
         })
     }

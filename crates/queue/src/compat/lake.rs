@@ -36,7 +36,7 @@ impl Lake {
     #[must_use]
     pub fn bound(&self) -> Self {
         Self {
-            inner: self.inner.bound(),
+            inner: self.inner.bound_to_one_table(),
             ..*self
         }
     }

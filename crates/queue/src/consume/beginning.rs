@@ -20,7 +20,7 @@ fn is_current(table: &KnownTable, options: &ConsumerOptions) -> bool {
     // The time that opening took doesn't count, since a second opening would take as long.
     let age = table
         .opened
-        .asked
+        .requested_at
         .elapsed()
         .saturating_sub(table.opened.took);
     age < TIP_MAY_BE_STALE && !starts_beyond(options, latest)
@@ -38,7 +38,7 @@ fn starts_beyond(options: &ConsumerOptions, latest: u64) -> bool {
 
 pub(super) struct StartingPoint {
     /// A handle on the table that has cached the log entries which were read to open it.
-    pub keeping: Lake,
+    pub cached_lake: Lake,
     /// `None` if there is no table yet.
     pub opened: Option<OpenedTable>,
     pub first: Position,
@@ -57,17 +57,17 @@ impl StartingPoint {
         known: Option<KnownTable>,
     ) -> Result<Self, CoreError> {
         let mut known = known.filter(|table| is_current(table, options));
-        let mut keeping = lake.keeping_log();
+        let mut cached_lake = lake.with_log_cache();
         let mut oldest = match &known {
             Some(table) => Some(table.oldest),
-            None => oldest_version(&keeping).await?,
+            None => oldest_version(&cached_lake).await?,
         };
         loop {
-            let error = match Self::find_in_log(lake, keeping, options, oldest, known.take()).await
-            {
-                Ok(beginning) => return Ok(beginning),
-                Err(error) => error,
-            };
+            let error =
+                match Self::find_in_log(lake, cached_lake, options, oldest, known.take()).await {
+                    Ok(beginning) => return Ok(beginning),
+                    Err(error) => error,
+                };
             if !matches!(
                 error.kind(),
                 ErrorKind::Broken | ErrorKind::NotFound | ErrorKind::Other
@@ -78,7 +78,7 @@ impl StartingPoint {
                 Ok(now_oldest) if now_oldest > oldest => oldest = now_oldest,
                 _ => return Err(error),
             }
-            keeping = lake.keeping_log();
+            cached_lake = lake.with_log_cache();
         }
     }
 
@@ -89,23 +89,23 @@ impl StartingPoint {
 
     async fn find_in_log(
         lake: &Lake,
-        keeping: Lake,
+        cached_lake: Lake,
         options: &ConsumerOptions,
         mut oldest: Option<u64>,
         known: Option<KnownTable>,
     ) -> Result<Self, CoreError> {
         let mut beginning = Self {
-            keeping,
+            cached_lake,
             opened: None,
             first: Position::default(),
             snapshot: None,
             missing_history: None,
         };
         if let Some(known) = known {
-            beginning.keeping = known.keeping;
+            beginning.cached_lake = known.cached_lake;
             beginning.opened = Some(known.opened);
         } else if oldest.is_some() {
-            beginning.opened = Some(open(&beginning.keeping).await?);
+            beginning.opened = Some(open(&beginning.cached_lake).await?);
         }
         if let Some(table) = &beginning.opened {
             let mut reading = options.reading.clone();
@@ -186,7 +186,7 @@ impl StartingPoint {
         if options.resumed_order.is_some()
             && let Some(table) = &self.opened
             && let Some(history) =
-                LogHistory::unless_replayable(&self.keeping, oldest, table).await?
+                LogHistory::unless_replayable(&self.cached_lake, oldest, table).await?
             && history.is_cut
         {
             let reason = format!(
@@ -214,7 +214,7 @@ impl StartingPoint {
             return Ok(None);
         };
         if options.start == Start::Earliest {
-            let history = LogHistory::unless_replayable(&self.keeping, oldest, table).await?;
+            let history = LogHistory::unless_replayable(&self.cached_lake, oldest, table).await?;
             return Ok(history.map(|history| (table.version, history)));
         }
         if !options.from_snapshot {
@@ -222,7 +222,7 @@ impl StartingPoint {
         }
         let version = self.first.version;
         let history = if options.with_earlier_ends {
-            LogHistory::read(&self.keeping, oldest..=version).await?
+            LogHistory::read(&self.cached_lake, oldest..=version).await?
         } else {
             LogHistory::default()
         };

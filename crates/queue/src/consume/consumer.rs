@@ -59,7 +59,7 @@ pub(crate) struct Consumer {
     /// The items after `head`, in the order of delivery.
     coming: mpsc::Receiver<PendingEvent>,
     /// Passes [`Consumer::ask`] on to the follower.
-    asked: Arc<Notify>,
+    check_now: Arc<Notify>,
     /// The task that follows the log. Dropping the consumer aborts it.
     follower: JoinSet<()>,
     failed: bool,
@@ -95,11 +95,11 @@ impl Consumer {
         selection: Option<FileSelection>,
         known: Option<KnownTable>,
     ) -> Result<Self, CoreError> {
-        let lake = &lake.bound();
+        let lake = &lake.bound_to_one_table();
         let beginning = StartingPoint::find(lake, &options, known).await?;
         let next_entry = beginning.next_entry();
         let StartingPoint {
-            keeping,
+            cached_lake,
             opened,
             first,
             snapshot,
@@ -109,7 +109,7 @@ impl Consumer {
         let cold_open = opened.as_ref().map(|opened| opened.took);
 
         let (sender, coming) = mpsc::channel(MOST_AHEAD);
-        let asked = Arc::new(Notify::new());
+        let check_now = Arc::new(Notify::new());
         let is_full = Arc::new(AtomicBool::new(false));
         let prefetches = selection
             .as_ref()
@@ -129,7 +129,7 @@ impl Consumer {
                 next_entry,
                 &options,
                 prefetches,
-                asked.clone(),
+                check_now.clone(),
             ),
             lake: lake.clone(),
             anchor: options.anchor,
@@ -142,14 +142,14 @@ impl Consumer {
             coming: sender,
         };
         if let Some(opened) = &opened {
-            follower.tail.read_ahead(&keeping, opened.version);
+            follower.tail.read_ahead(&cached_lake, opened.version);
             follower.tail.protocol = opened.protocol.clone();
             follower.tail.use_schema(&opened.metadata)?;
             follower.replay = Replay::new(opened, &follower.tail.layout);
         }
         let is_at_end = follower.tail.is_at_end.subscribe();
         let mut follower_task = JoinSet::new();
-        follower_task.spawn(follower.run(keeping, first, snapshot));
+        follower_task.spawn(follower.run(cached_lake, first, snapshot));
 
         Ok(Self {
             lake: lake.clone(),
@@ -166,7 +166,7 @@ impl Consumer {
             fetch_awaited_since: None,
             fetch_took: Duration::ZERO,
             coming,
-            asked,
+            check_now,
             follower: follower_task,
             failed: false,
         })
@@ -248,7 +248,7 @@ impl Consumer {
     /// Asks the follower to check the log now, instead of after an idle time. The check finds a
     /// missing version, or a log that has replaced ours.
     pub(crate) fn ask(&self) {
-        self.asked.notify_one();
+        self.check_now.notify_one();
     }
 
     /// Like [`Consumer::next`], but returns `None` if [`Consumer::ask`] was called and everything

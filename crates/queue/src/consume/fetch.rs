@@ -283,7 +283,7 @@ impl FileFetch {
 
     /// Fetches the file, and waits until the in-flight limits allow it to be decoded.
     async fn fetch(&mut self, key: &Path, size: Option<u64>) -> FetchAttempt<FileDecoding> {
-        let asked = tokio::time::Instant::now();
+        let requested_at = tokio::time::Instant::now();
         // A GET that was sent before the commit may have found nothing, or a part of the file.
         let file = match OptionFuture::from(self.prefetched.take()).await.flatten() {
             Some(file) if file.len() as u64 == self.add.size => Some(file),
@@ -294,7 +294,7 @@ impl FileFetch {
             return Ok(Err("it is no longer there".to_owned()));
         };
         let fetched_us = self.anchor.now_us();
-        let took = asked.elapsed();
+        let took = requested_at.elapsed();
         let file_bytes = file.len();
         if let Some(size) = size
             && size != file_bytes as u64

@@ -131,11 +131,11 @@ struct CommittedFile {
 type SendResult = Result<(), mpsc::error::SendError<PendingEvent>>;
 
 impl LogFollower {
-    /// Follows the log from `first` until an error occurs or the consumer is dropped. `keeping` has
+    /// Follows the log from `first` until an error occurs or the consumer is dropped. `cached_lake` has
     /// cached the entries that were read to open the table.
     pub(super) async fn run(
         mut self,
-        keeping: Lake,
+        cached_lake: Lake,
         first: Position,
         snapshot: Option<SnapshotFiles>,
     ) {
@@ -143,12 +143,12 @@ impl LogFollower {
         // whose entry has the schema.
         if let Some(replay) = &mut self.replay
             && first != Position::of_version(0)
-            && let Err(error) = Box::pin(replay.begin(&keeping, first.version)).await
+            && let Err(error) = Box::pin(replay.begin(&cached_lake, first.version)).await
         {
             let _ = self.coming.send(PendingEvent::Ready(Err(error))).await;
             return;
         }
-        drop(keeping);
+        drop(cached_lake);
         if let Some(snapshot) = snapshot {
             // A failed send can be ignored, since later sends fail too.
             let _ = self.dispatch_snapshot(first, snapshot).await;

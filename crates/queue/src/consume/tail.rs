@@ -76,8 +76,8 @@ pub(crate) struct LogTail {
     /// How often the log was probed since the last entry.
     probed: u64,
     /// Notified by `Consumer::ask`, to find out whether the log has anything more.
-    asked: Arc<Notify>,
-    /// Whether `asked` was notified and [`Self::next`] hasn't reported the end of the log since.
+    check_now: Arc<Notify>,
+    /// Whether `check_now` was notified and [`Self::next`] hasn't reported the end of the log since.
     is_asked: bool,
     /// Whether the store has said that the next version isn't there.
     pub is_at_end: watch::Sender<bool>,
@@ -121,7 +121,7 @@ impl LogTail {
         next: u64,
         options: &ConsumerOptions,
         prefetches: bool,
-        asked: Arc<Notify>,
+        check_now: Arc<Notify>,
     ) -> Self {
         let &ConsumerOptions {
             poll,
@@ -156,7 +156,7 @@ impl LogTail {
             idle_after,
             check_at: Instant::now() + idle_after,
             probed: 0,
-            asked,
+            check_now,
             is_asked: false,
             is_at_end: watch::Sender::new(false),
             stops_at_removes: !options.ignore_removes && !options.skip_change_commits,
@@ -189,7 +189,7 @@ impl LogTail {
             .is_some_and(|backlog| !backlog.is_short)
     }
 
-    /// Waits for the next version, and returns it with its entry. Returns `None` if `asked` was
+    /// Waits for the next version, and returns it with its entry. Returns `None` if `check_now` was
     /// notified and the log has nothing more.
     pub(crate) async fn next(&mut self) -> Result<Option<(u64, Entry)>, CoreError> {
         if let Some(bytes) = self.next_of_backlog().await?
@@ -201,13 +201,13 @@ impl LogTail {
         }
         self.backlog = None;
         loop {
-            self.is_asked = self.is_asked || self.asked.notified().now_or_never().is_some();
+            self.is_asked = self.is_asked || self.check_now.notified().now_or_never().is_some();
             if !self.is_asked && self.schedule.until_due(self.next).now_or_never().is_none() {
                 self.found_at_once = 0;
                 tokio::select! {
                     biased;
                     () = self.schedule.until_due(self.next) => {}
-                    () = self.asked.notified() => self.is_asked = true,
+                    () = self.check_now.notified() => self.is_asked = true,
                 }
             }
 
@@ -220,7 +220,7 @@ impl LogTail {
                 Ok(answer) => answer,
                 Err(error) => return Err(self.unreadable_error(version, error).await),
             };
-            let asked = RequestTimes {
+            let request = RequestTimes {
                 at_ns,
                 answered_ns: monotonic_ns(),
             };
@@ -229,12 +229,12 @@ impl LogTail {
                     continue;
                 }
                 let (version, entry) = self.found(version, bytes).await?;
-                self.schedule.hit(version, &entry, asked, was_overtaken);
+                self.schedule.hit(version, &entry, request, was_overtaken);
                 self.found_at_once += 1;
                 return Ok(Some((version, entry)));
             }
             self.note_answer();
-            self.schedule.miss(version, asked);
+            self.schedule.miss(version, request);
             self.is_at_end.send_replace(true);
             self.found_at_once = 0;
             if self.is_asked || Instant::now() >= self.check_at {
@@ -268,7 +268,7 @@ impl LogTail {
         let Some(backlog) = &mut self.backlog else {
             return Ok(None);
         };
-        let (bytes, asked) = match backlog.next().await {
+        let (bytes, requested_at) = match backlog.next().await {
             Ok(Some(read)) => read,
             Ok(None) => return Ok(None),
             Err(error) => return Err(self.unreadable_error(self.next, error).await),
@@ -278,7 +278,7 @@ impl LogTail {
         // or replaced meanwhile. If it has changed or is gone, fall back to polling, which reports
         // the cause; otherwise each data file would be reported as lost. A cleanup begins with the
         // oldest entries, so checking this entry covers the later ones.
-        if asked.max(self.confirmed_at).elapsed() > TIP_MAY_BE_STALE {
+        if requested_at.max(self.confirmed_at).elapsed() > TIP_MAY_BE_STALE {
             self.confirmed_at = BootInstant::now();
             return match self.lake.read_entry(self.next).await {
                 Ok(Some(current)) if current == bytes => Ok(Some(current)),

@@ -30,7 +30,7 @@ impl<T: LeaseState> Taken<T> {
         tracing::debug!(
             key = %self.object.key,
             generation = self.record.generation,
-            after_crash = self.was_left,
+            after_crash = self.follows_crash,
             "took a lease"
         );
         let ends_ns = AtomicU64::new(self.sent_ns + self.record.duration().as_nanos() as u64);

@@ -51,7 +51,7 @@ impl<T: LeaseState> LeaseObject<T> {
         let mut last_condition = None;
         let mut refused = 0;
         let mut has_warned = false;
-        let mut was_left = false;
+        let mut follows_crash = false;
         let mut sent_ns = 0;
         let (record, version) = loop {
             let (before, mode) = match found {
@@ -100,11 +100,11 @@ impl<T: LeaseState> LeaseObject<T> {
                     .as_ref()
                     .map_or(Value::Null, |before| before.report.clone()),
             };
-            was_left = before.is_some_and(|before| before.holder.is_some());
+            follows_crash = before.is_some_and(|before| before.holder.is_some());
             // Arm the guard, so that the lease is released if this call is cancelled. After a
             // takeover, leave it unarmed, because a release would hide the previous holder's crash
             // from the next holder.
-            guard.held = if was_left {
+            guard.held = if follows_crash {
                 None
             } else {
                 Some(Claim {
@@ -129,7 +129,7 @@ impl<T: LeaseState> LeaseObject<T> {
             record,
             version,
             sent_ns,
-            was_left,
+            follows_crash,
             guard,
         })
     }
@@ -186,7 +186,7 @@ pub(crate) struct Taken<T> {
     /// When the PUT that took the lease was sent, on the boot-time clock.
     pub(super) sent_ns: u64,
     /// Whether the previous holder crashed.
-    pub was_left: bool,
+    pub follows_crash: bool,
     pub(super) guard: ReleaseGuard<Claim<T>>,
 }
 

@@ -92,7 +92,7 @@ impl BackwardScan {
 /// producers would never say that the first entries after a checkpoint can be skipped.
 pub(crate) fn cached_appends_since(lake: &Lake, mut since: u64) -> u64 {
     while let Some(version) = since.checked_sub(1)
-        && let Some(read) = lake.kept_entry(version)
+        && let Some(read) = lake.cached_entry(version)
         && let Ok(Some(entry)) = read.parse()
         && entry.is_plain_append_to(lake.table_id())
     {

@@ -61,7 +61,7 @@ impl Backlog {
         loop {
             self.entries.extend_to(*self.end.borrow_and_update());
             if let Some(read) = self.entries.next().await? {
-                return Ok(read.bytes.map(|bytes| (bytes, read.asked)));
+                return Ok(read.bytes.map(|bytes| (bytes, read.requested_at)));
             }
             if self.end.changed().await.is_err() {
                 return Ok(None);

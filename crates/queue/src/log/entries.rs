@@ -36,7 +36,7 @@ pub(crate) struct ReadEntry {
     /// seconds; 0 if it isn't there.
     pub written_ms: i64,
     /// When the GET was sent.
-    pub asked: BootInstant,
+    pub requested_at: BootInstant,
 }
 
 impl ReadEntry {
@@ -101,7 +101,7 @@ impl<I: Iterator<Item = u64>> Entries<I> {
         self.requested.pop_front();
         let read = read??;
 
-        if was_ready && read.asked.elapsed() > TOO_EARLY {
+        if was_ready && read.requested_at.elapsed() > TOO_EARLY {
             self.ahead = self.ahead.saturating_sub(1);
         } else {
             self.ahead += 1;

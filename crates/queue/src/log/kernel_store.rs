@@ -16,18 +16,18 @@ use object_store::{
     ObjectStore, ObjectStoreExt, PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
 };
 
+use super::cache::LogCache;
 use super::damage::CHECKPOINT_READS;
 use super::file_names::{
     checkpoint_name, entry_name, version_of_checkpoint, version_of_entry, version_of_log_file,
 };
-use super::kept_log::KeptLog;
 
 type Listing = BoxStream<'static, Result<ObjectMeta>>;
 
 #[derive(Debug)]
 pub(super) struct KernelStore {
     pub inner: Arc<dyn ObjectStore>,
-    pub cache: Option<Arc<KeptLog>>,
+    pub cache: Option<Arc<LogCache>>,
 }
 
 impl KernelStore {

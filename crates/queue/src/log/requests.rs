@@ -77,7 +77,7 @@ impl Lake {
 
     /// GETs an entry within the limit on a backlog's GETs, unless the entry is cached.
     pub(crate) async fn read_backlog_entry(&self, version: u64) -> Result<ReadEntry, CoreError> {
-        if let Some(read) = self.kept_entry(version) {
+        if let Some(read) = self.cached_entry(version) {
             return Ok(read);
         }
         let store = self.store();
@@ -459,20 +459,20 @@ async fn get_entry(
     objects: Arc<dyn ObjectStore>,
     key: Path,
     version: u64,
-    asked: BootInstant,
+    requested_at: BootInstant,
 ) -> object_store::Result<ReadEntry> {
     match objects.get(&key).await {
         Ok(entry) => Ok(ReadEntry {
             version,
             written_ms: entry.meta.last_modified.timestamp_millis(),
             bytes: Some(entry.bytes().await?),
-            asked,
+            requested_at,
         }),
         Err(object_store::Error::NotFound { .. }) => Ok(ReadEntry {
             version,
             written_ms: 0,
             bytes: None,
-            asked,
+            requested_at,
         }),
         Err(error) => Err(error),
     }

@@ -93,7 +93,7 @@ impl EpochFence {
 
     /// Commits the end of stream. It may be called again after an error.
     pub(crate) async fn commit(&mut self) -> Result<FencedEpoch, CoreError> {
-        let asked = BootInstant::now();
+        let requested_at = BootInstant::now();
         self.end.sent_us = self.anchor.now_us();
         let version = self.committer.commit_proposal(&mut self.end).await?.version;
         tracing::debug!(
@@ -103,7 +103,7 @@ impl EpochFence {
             "ended a failed epoch"
         );
         Ok(FencedEpoch {
-            tip: LogTip::at(version, asked),
+            tip: LogTip::at(version, requested_at),
             found: std::mem::take(&mut self.end.found),
             has_unread_versions: self.end.has_unread_versions || self.end.next < version,
         })

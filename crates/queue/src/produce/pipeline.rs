@@ -217,9 +217,9 @@ impl Pipeline {
                 .as_ref()
                 .map(|first| first.is_intact(self.lake.clone()));
             let checking = OptionFuture::from(checking).map(Ok);
-            let asked = BootInstant::now();
+            let requested_at = BootInstant::now();
             let ((), checked) = try_join(self.commit_end(&mut commits), checking).await?;
-            is_intact = checked == Some(true) && asked.elapsed() < TIP_MAY_BE_STALE;
+            is_intact = checked == Some(true) && requested_at.elapsed() < TIP_MAY_BE_STALE;
         }
         let verified = match (&self.first, self.appended.last_version) {
             (Some(first), Some(last)) if !is_intact => first.verify(&self.lake, last).await,

@@ -81,7 +81,7 @@ pub(crate) async fn preload(
 ) -> Result<Preloaded, CoreError> {
     let lake = &lake.without_hedging();
     let if_foreign = IfForeign::append_if(options.append_to_existing);
-    let bound_lake = lake.bound();
+    let bound_lake = lake.bound_to_one_table();
     let opened = open_for_bytes(&bound_lake, &options.columns, if_foreign).await?;
     let epoch = |producer| ProducerEpoch {
         producer: i32::from(producer),

@@ -14,8 +14,7 @@ use super::checkpointer::Checkpointer;
 use super::group_commit::GroupCommit;
 use super::options::ProducerOptions;
 use super::pipeline::{FileCommitter, NumberedBatch, Pipeline};
-use super::progress::Appended;
-use super::progress::{EpochProgress, LogTip};
+use super::progress::{Appended, EpochProgress, LogTip};
 use crate::data::batch::Batch;
 use crate::data::columns::OptionalColumn;
 use crate::error::CoreError;
@@ -48,7 +47,7 @@ pub(crate) struct Producer {
 impl Producer {
     /// Opens the table for appending, and creates it if it doesn't exist.
     pub(crate) async fn open(lake: &Lake, options: ProducerOptions) -> Result<Self, CoreError> {
-        let lake = &lake.bound();
+        let lake = &lake.bound_to_one_table();
         let opened = options.open_table(lake).await?;
         Ok(Self {
             cold_open: opened.took,
@@ -98,7 +97,7 @@ impl Producer {
             options,
         };
         pipeline.checkpoints.opened(tip);
-        let committer = Committer::after(lake.clone(), tip.version, tip.asked)
+        let committer = Committer::after(lake.clone(), tip.version, tip.requested_at)
             .with_appends_since(tip.appends_since)
             .with_access(access)
             .with_recent_entries(recent);

@@ -26,11 +26,11 @@ pub struct Appended {
     pub last_version: Option<u64>,
 }
 
-/// The latest version of a table, according to a request that was sent at `asked`.
+/// The latest version of a table, according to a request that was sent at `requested_at`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LogTip {
     pub version: u64,
-    pub asked: BootInstant,
+    pub requested_at: BootInstant,
     /// All versions from this one to `version` are plain appends.
     pub appends_since: u64,
     /// The version of the checkpoint that the table was opened from, or 0; `None` if it is unknown.
@@ -39,10 +39,10 @@ pub(crate) struct LogTip {
 
 impl LogTip {
     /// A tip about whose earlier versions nothing is known.
-    pub(crate) fn at(version: u64, asked: BootInstant) -> Self {
+    pub(crate) fn at(version: u64, requested_at: BootInstant) -> Self {
         Self {
             version,
-            asked,
+            requested_at,
             appends_since: version + 1,
             checkpoint: None,
         }
@@ -57,7 +57,7 @@ impl From<&OpenedTable> for LogTip {
             .map(|table| table.log_segment().checkpoint_version.unwrap_or(0));
         Self {
             version: opened.version,
-            asked: opened.asked,
+            requested_at: opened.requested_at,
             appends_since: opened.appends_since,
             checkpoint,
         }

@@ -67,7 +67,7 @@ impl TransactionalProducer {
         let recent = RecentEntries::new(options.checkpoint_interval);
         let checkpoints = Checkpointer::new(lake.clone(), &options, recent.clone());
         let mut producer = Self {
-            lake: lake.bound(),
+            lake: lake.bound_to_one_table(),
             options,
             checkpoints,
             recent,

@@ -146,7 +146,7 @@ impl ConsumerBuilder {
     /// Opens the consumer. If there is no table yet, receiving logs a warning and waits for one.
     pub async fn open(self) -> Result<QueueConsumer, Error> {
         let options = self.checked()?;
-        let lake = self.queue.lake.bound();
+        let lake = self.queue.lake.bound_to_one_table();
         let options = ConsumerOptions {
             start: resolve(self.start, &lake).await?,
             ..options
@@ -156,7 +156,7 @@ impl ConsumerBuilder {
 }
 
 impl Queue {
-    /// Opens a consumer. `lake` must be the result of `self.lake.bound()`.
+    /// Opens a consumer. `lake` must be the result of `self.lake.bound_to_one_table()`.
     pub(super) async fn open_consumer(
         &self,
         lake: Lake,

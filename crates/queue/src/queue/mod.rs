@@ -198,7 +198,7 @@ impl Queue {
     /// # Ok(()) }
     /// ```
     pub async fn schema(&self) -> Result<Option<Schema>, Error> {
-        let lake = self.lake.bound();
+        let lake = self.lake.bound_to_one_table();
         let Some(table) = open_if_there(&lake).await? else {
             return Ok(None);
         };
@@ -250,7 +250,7 @@ impl Queue {
     /// ```
     pub async fn seek(&self, subscription: &str, to: StartAt) -> Result<Position, Error> {
         let name = name_of(subscription)?;
-        let lake = self.lake.bound();
+        let lake = self.lake.bound_to_one_table();
         if to == StartAt::Snapshot {
             return Ok(seek_snapshot(&lake, &name).await?);
         }

@@ -118,7 +118,7 @@ impl Receipt {
     /// See [`Message::bury`](super::Message::bury).
     pub fn bury(&self, reason: &str) {
         if let Some(open) = self.take() {
-            open.settle(|subscription, messages| subscription.bury(messages, reason));
+            open.settle(|subscription, messages| subscription.dead_letter(messages, reason));
         }
     }
 
@@ -134,7 +134,7 @@ impl Receipt {
         reason: &str,
     ) -> Result<(), Error> {
         self.settle_rows(rows, |subscription, message| {
-            subscription.bury(message, reason)
+            subscription.dead_letter(message, reason)
         })
     }
 

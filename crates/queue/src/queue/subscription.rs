@@ -222,7 +222,7 @@ impl SubscriptionBuilder {
         let consumer = self.reading.checked()?;
         self.check_durations()?;
 
-        let lake = self.reading.queue.lake.bound();
+        let lake = self.reading.queue.lake.bound_to_one_table();
         let subscription = self.subscribe(&lake, &name, consumer).await?;
 
         let monitor = Arc::new(SubscriptionMonitor::new(&lake, name).into());

@@ -142,7 +142,7 @@ pub(crate) fn maintain<'a>(
     options: &'a RetentionOptions,
 ) -> BoxFuture<'a, Result<Maintained, CoreError>> {
     Box::pin(async move {
-        let lake = &lake.bound();
+        let lake = &lake.bound_to_one_table();
         let opened = open(lake).await?;
         check_writable(lake, &opened.protocol, &opened.metadata, IfForeign::Refuse).await?;
 

@@ -46,7 +46,7 @@ pub(crate) async fn preview(
     lake: &Lake,
     options: &RetentionOptions,
 ) -> Result<RoundEffects, CoreError> {
-    let lake = &lake.bound();
+    let lake = &lake.bound_to_one_table();
     let table = open(lake).await?;
     check_writable(lake, &table.protocol, &table.metadata, IfForeign::Refuse).await?;
     if is_append_only(&table.protocol, &table.metadata) && !options.clear_append_only {

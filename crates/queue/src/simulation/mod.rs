@@ -189,7 +189,7 @@ impl World {
         let lacks_a_table = role == Role::Maintainer && self.bucket.lock().ledger.table.is_none();
         connection.freeze(frozen);
 
-        let lake = lake.bound();
+        let lake = lake.bound_to_one_table();
         let run = run(lake.clone());
         let task = tokio::spawn(async move { run.await.map_err(|error| error.to_string()) });
         self.processes.push(Process {

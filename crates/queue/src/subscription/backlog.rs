@@ -591,7 +591,7 @@ impl VersionCounter {
 
     /// The layout by which a consumer reads the files of a version. It takes many requests to find.
     async fn layout_at(&self, version: u64) -> Result<Layout, CoreError> {
-        let lake = &self.lake.keeping_log();
+        let lake = &self.lake.with_log_cache();
         let table = open(lake).await?;
         let latest = self
             .reading

@@ -97,7 +97,7 @@ impl StoredSubscription {
         {
             refuse_unknown_id(lake, name, state)?;
             let latest = table.opened.version;
-            record.state = match state.log_fit(&table.keeping, latest).await? {
+            record.state = match state.log_fit(&table.cached_lake, latest).await? {
                 LogFit::Rewound(rewound) => *rewound,
                 LogFit::Intact => break,
                 LogFit::Undone => {

@@ -78,7 +78,7 @@ async fn seek(
     options: ConsumerOptions,
     wanted: Option<Position>,
 ) -> Result<Position, CoreError> {
-    let lake = &lake.bound();
+    let lake = &lake.bound_to_one_table();
     let options = ConsumerOptions {
         reading: Reading::ANY,
         ..options

@@ -136,7 +136,8 @@ pub(super) struct SlotRecord {
     pub next_owner: Option<Uuid>,
     /// Whether the last owner crashed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub was_left: bool,
+    #[serde(rename = "wasLeft")]
+    pub follows_crash: bool,
     /// Messages before this position may have crashed the last owner.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub suspected_until: Option<Position>,
@@ -153,7 +154,7 @@ impl SlotRecord {
         } else {
             0
         };
-        earlier.saturating_add(self.was_left.into())
+        earlier.saturating_add(self.follows_crash.into())
     }
 }
 

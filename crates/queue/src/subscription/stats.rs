@@ -140,7 +140,7 @@ impl SubscriptionMonitor {
     /// expired looks drained.
     async fn warn_if_lost(&mut self, from: Position, oldest: u64) -> Result<(), CoreError> {
         let gone = from.version..=oldest - 1;
-        let lake = self.lake.bound();
+        let lake = self.lake.bound_to_one_table();
         if let Some(table) = &self.table {
             lake.found_table(table, Creator::Unknown, *gone.start())?;
         }

@@ -80,7 +80,7 @@ pub(crate) async fn create_if_absent(
     table: NewTable<'_>,
     if_foreign: IfForeign,
 ) -> Result<(), CoreError> {
-    let asked = s3mq_clock::BootInstant::now();
+    let requested_at = s3mq_clock::BootInstant::now();
     if lake.has_entries().await? {
         return Ok(());
     }
@@ -105,7 +105,7 @@ pub(crate) async fn create_if_absent(
     }
     // Meanwhile, another producer may have created the table, and retention have deleted its first
     // entry.
-    if asked.elapsed() > TIP_MAY_BE_STALE {
+    if requested_at.elapsed() > TIP_MAY_BE_STALE {
         take_back_if_late(lake, 0).await?;
     }
     Ok(())

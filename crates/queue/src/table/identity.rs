@@ -1,5 +1,5 @@
 //! A table may be deleted and another one created in its place, where the same versions mean other
-//! messages. So readers and writers are [bound](Lake::bound) to the id of the table that they
+//! messages. So readers and writers are [bound](Lake::bound_to_one_table) to the id of the table that they
 //! opened, and stop when they meet another id.
 //!
 //! Each s3mq commit records its table's id, so a reader of the log detects a replaced table without

@@ -29,7 +29,7 @@ pub(crate) struct OpenedTable {
     pub protocol: Protocol,
     pub metadata: Metadata,
     /// When the opening began. `version` was the latest at some moment after that.
-    pub asked: BootInstant,
+    pub requested_at: BootInstant,
     pub took: Duration,
     /// `None` if the kernel couldn't open the table.
     pub snapshot: Option<SnapshotRef>,
@@ -54,7 +54,7 @@ impl OpenedTable {
 #[derive(Debug)]
 pub(crate) struct KnownTable {
     /// The handle that has opened the table, with its cache of log entries.
-    pub keeping: Lake,
+    pub cached_lake: Lake,
     pub opened: OpenedTable,
     /// The log's oldest version just before the table was opened.
     pub oldest: u64,
@@ -63,13 +63,13 @@ pub(crate) struct KnownTable {
 impl KnownTable {
     /// Opens the table, which binds `lake` to it; `None` if there is none yet.
     pub(crate) async fn open(lake: &Lake) -> Result<Option<Self>, CoreError> {
-        let keeping = lake.keeping_log();
-        let Some(oldest) = keeping.oldest_version_for_opening().await? else {
+        let cached_lake = lake.with_log_cache();
+        let Some(oldest) = cached_lake.oldest_version_for_opening().await? else {
             return Ok(None);
         };
-        let opened = open(&keeping).await?;
+        let opened = open(&cached_lake).await?;
         Ok(Some(Self {
-            keeping,
+            cached_lake,
             opened,
             oldest,
         }))
@@ -81,7 +81,8 @@ pub(crate) async fn open_if_there(lake: &Lake) -> Result<Option<OpenedTable>, Co
     let Some(mut table) = KnownTable::open(lake).await? else {
         return Ok(None);
     };
-    table.opened.appends_since = cached_appends_since(&table.keeping, table.opened.appends_since);
+    table.opened.appends_since =
+        cached_appends_since(&table.cached_lake, table.opened.appends_since);
     Ok(Some(table.opened))
 }
 
@@ -92,7 +93,7 @@ pub(crate) fn open(lake: &Lake) -> BoxFuture<'_, Result<OpenedTable, CoreError>>
 }
 
 async fn open_unboxed(lake: &Lake) -> Result<OpenedTable, CoreError> {
-    let asked = BootInstant::now();
+    let requested_at = BootInstant::now();
     let what = || format!("opening the table at {}", lake.describe());
     let latest = lake.store().unless_stalled(what, latest_state(lake)).await;
     let latest = latest.map_err(|outage| lake.stalled(what(), outage))?;
@@ -114,8 +115,8 @@ async fn open_unboxed(lake: &Lake) -> Result<OpenedTable, CoreError> {
         appends_since,
         protocol,
         metadata,
-        asked,
-        took: asked.elapsed(),
+        requested_at,
+        took: requested_at.elapsed(),
         snapshot,
     })
 }
@@ -156,7 +157,7 @@ async fn latest_state(lake: &Lake) -> Result<State, CoreError> {
         Err(error @ CoreError::Table { .. }) => {
             // Meanwhile, a round may have replaced a damaged checkpoint and cleaned the log. The
             // second try needs a cache without the damaged file.
-            state_from_kernel(&lake.keeping_log(), None)
+            state_from_kernel(&lake.with_log_cache(), None)
                 .await
                 .or(Err(error))
         }

@@ -69,7 +69,7 @@ pub struct RoundSummary {
 
 /// Reads the last checkpoint and all entries after it.
 pub(crate) async fn summarize(lake: &Lake) -> Result<QueueSummary, CoreError> {
-    let lake = &lake.keeping_log();
+    let lake = &lake.with_log_cache();
     let Some(oldest) = lake.oldest_version().await? else {
         return Err(CoreError::NoTable(lake.describe()));
     };

@@ -129,7 +129,7 @@ impl PollSchedule {
         &mut self,
         version: u64,
         entry: &Entry,
-        asked: RequestTimes,
+        request: RequestTimes,
         was_overtaken: bool,
     ) {
         self.passed(version, entry);
@@ -145,10 +145,10 @@ impl PollSchedule {
         }
         let sent = self.sent(entry);
         self.poll_at_ns = match self.predictor(version) {
-            Some(predictor) => predictor.hit(asked, sent),
+            Some(predictor) => predictor.hit(request, sent),
             None => match self.poll {
-                Poll::Fixed { .. } => asked.answered_ns,
-                Poll::Adaptive { expected } => SlowPoll::new(expected).hit(version, asked, sent),
+                Poll::Fixed { .. } => request.answered_ns,
+                Poll::Adaptive { expected } => SlowPoll::new(expected).hit(version, request, sent),
             },
         };
     }
@@ -164,16 +164,16 @@ impl PollSchedule {
     }
 
     /// Records that a poll didn't find `version`, and schedules the next poll.
-    pub(crate) fn miss(&mut self, version: u64, asked: RequestTimes) {
+    pub(crate) fn miss(&mut self, version: u64, request: RequestTimes) {
         if std::mem::take(&mut self.is_prompted) {
             self.hints.note_false_hint();
         }
         self.has_missed = true;
         self.poll_at_ns = match self.predictor(version) {
-            Some(predictor) => predictor.miss(asked),
+            Some(predictor) => predictor.miss(request),
             None => match self.poll {
-                Poll::Fixed { interval } => asked.answered_ns + interval.as_nanos() as u64,
-                Poll::Adaptive { expected } => SlowPoll::new(expected).miss(asked),
+                Poll::Fixed { interval } => request.answered_ns + interval.as_nanos() as u64,
+                Poll::Adaptive { expected } => SlowPoll::new(expected).miss(request),
             },
         };
     }

@@ -28,11 +28,17 @@ impl SlowPoll {
         }
     }
 
-    pub(super) fn hit(&self, version: u64, asked: RequestTimes, sent: Option<CommitTiming>) -> u64 {
+    pub(super) fn hit(
+        &self,
+        version: u64,
+        request: RequestTimes,
+        sent: Option<CommitTiming>,
+    ) -> u64 {
         let early_ns = self.pause_ns / 3;
         // A commit may take twice as long as the PUT of its data file.
         let looks_prompt = |sent: CommitTiming| {
-            (0.0..early_ns as f64 + 2.0 * sent.put_ns).contains(&(asked.at_ns as f64 - sent.at_ns))
+            (0.0..early_ns as f64 + 2.0 * sent.put_ns)
+                .contains(&(request.at_ns as f64 - sent.at_ns))
         };
         let every = if sent.is_some_and(looks_prompt) {
             AUDIT_PROMPT_EVERY
@@ -45,11 +51,11 @@ impl SlowPoll {
         } else {
             self.pause_ns * 3 / 2
         };
-        asked.at_ns + pause_ns
+        request.at_ns + pause_ns
     }
 
-    pub(super) fn miss(&self, asked: RequestTimes) -> u64 {
-        asked.at_ns + self.pause_ns
+    pub(super) fn miss(&self, request: RequestTimes) -> u64 {
+        request.at_ns + self.pause_ns
     }
 }
 
@@ -70,11 +76,12 @@ mod tests {
                 at_ns,
                 put_ns: (15 * MS) as f64,
             });
-            let asked = RequestTimes {
+            let request = RequestTimes {
                 at_ns,
                 answered_ns: at_ns + 8 * MS,
             };
-            SlowPoll::new(Duration::from_millis(100)).hit(*version, asked, sent) < at_ns + 100 * MS
+            SlowPoll::new(Duration::from_millis(100)).hit(*version, request, sent)
+                < at_ns + 100 * MS
         };
         (0..2_000).filter(is_audit).count()
     }

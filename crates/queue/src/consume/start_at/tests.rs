@@ -123,12 +123,12 @@ fn an_entry_counts_from_no_earlier_than_the_store_received_it() {
     for ahead_ms in [-899_000, -1_000, -300, -50, 0, 50, 5_000] {
         let entry = serde_json::json!({ "commitInfo": { "timestamp": received_ms + ahead_ms } })
             .to_string();
-        let asked = s3mq_clock::BootInstant::now();
+        let requested_at = s3mq_clock::BootInstant::now();
         let read = ReadEntry {
             version: 1,
             bytes: Some(entry.into()),
             written_ms: LONG_AGO_MS,
-            asked,
+            requested_at,
         };
         let too_late_ms = counts_from_ms(&read) - received_ms;
         assert!(

@@ -15,10 +15,10 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use url::Url;
 
+use super::cache::LogCache;
 use super::entries::ReadEntry;
 use super::entry::{Metadata, split_uri};
 use super::file_names::{LAST_CHECKPOINT, checkpoint_name, entry_name};
-use super::kept_log::KeptLog;
 use super::kernel_store::KernelStore;
 use crate::data::stats_columns::StatsColumns;
 use crate::error::{CoreError, Obstacle, shortened};
@@ -31,9 +31,9 @@ pub(crate) struct Lake {
     prefix: Prefix,
     log: LogStoreRef,
     discovery: Arc<Mutex<Discovery>>,
-    /// The table's identity; `None` unless this value is [bound](Lake::bound).
+    /// The table's identity; `None` unless this value is [bound](Lake::bound_to_one_table).
     identity: Option<Arc<OnceLock<Identity>>>,
-    kept: Option<Arc<KeptLog>>,
+    cache: Option<Arc<LogCache>>,
     /// Whether a newly created table is marked as holding test messages. A bench may empty a table
     /// with that marker.
     pub is_for_tests: bool,
@@ -114,23 +114,23 @@ impl Lake {
             log,
             discovery: Arc::default(),
             identity: None,
-            kept: None,
+            cache: None,
             is_for_tests: false,
         }
     }
 
     /// The same table, with a cache for reading its current state: log files that the kernel has
     /// read aren't fetched again.
-    pub(crate) fn keeping_log(&self) -> Self {
-        let kept = Arc::new(KeptLog::new(self.store.objects().clone()));
+    pub(crate) fn with_log_cache(&self) -> Self {
+        let cache = Arc::new(LogCache::new(self.store.objects().clone()));
         Self {
             log: log_store(
                 &self.store,
-                Some(kept.clone()),
+                Some(cache.clone()),
                 self.log.root_url(),
                 &self.prefix,
             ),
-            kept: Some(kept),
+            cache: Some(cache),
             ..self.clone()
         }
     }
@@ -147,14 +147,14 @@ impl Lake {
     /// Returns a handle that remembers the id of the first table that is opened through it or its
     /// clones. The id lets it detect a table that is later recreated at the same location.
     #[must_use]
-    pub(crate) fn bound(&self) -> Self {
+    pub(crate) fn bound_to_one_table(&self) -> Self {
         Self {
             identity: Some(self.identity.clone().unwrap_or_default()),
             ..self.clone()
         }
     }
 
-    /// The id of the table that this value is [bound](Lake::bound) to, once a table was opened.
+    /// The id of the table that this value is [bound](Lake::bound_to_one_table) to, once a table was opened.
     pub(crate) fn table_id(&self) -> Option<&str> {
         self.identity().map(|table| table.id.as_str())
     }
@@ -319,16 +319,16 @@ impl Lake {
         &self.log
     }
 
-    /// Returns the entry of `version` from the cache of [`Self::keeping_log`], if it is there.
-    pub(super) fn kept_entry(&self, version: u64) -> Option<ReadEntry> {
-        self.kept.as_ref()?.entry(version)
+    /// Returns the entry of `version` from the cache of [`Self::with_log_cache`], if it is there.
+    pub(super) fn cached_entry(&self, version: u64) -> Option<ReadEntry> {
+        self.cache.as_ref()?.entry(version)
     }
 
     /// Like [`Self::oldest_version`], for a caller that opens the table next. It also fetches
-    /// `_last_checkpoint` into the cache of [`Self::keeping_log`].
+    /// `_last_checkpoint` into the cache of [`Self::with_log_cache`].
     pub(crate) async fn oldest_version_for_opening(&self) -> Result<Option<u64>, CoreError> {
         let prefetch = async {
-            if let Some(cache) = &self.kept {
+            if let Some(cache) = &self.cache {
                 let key = self.prefix.child("_delta_log").join(LAST_CHECKPOINT);
                 cache.prefetch_hint(&key).await;
             }
@@ -469,7 +469,7 @@ fn resolve_dot_segments(key: &str) -> String {
 
 fn log_store(
     store: &Store,
-    cache: Option<Arc<KeptLog>>,
+    cache: Option<Arc<LogCache>>,
     location: &Url,
     prefix: &Prefix,
 ) -> LogStoreRef {

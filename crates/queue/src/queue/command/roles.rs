@@ -62,7 +62,9 @@ impl Queue {
     /// Opens a consumer that waits for a missing table without a warning, since a bench starts its
     /// consumers first.
     pub async fn consumer_with(&self, settings: ConsumerSettings) -> Result<QueueConsumer, Error> {
-        let mut consumer = self.open_consumer(self.lake.bound(), settings).await?;
+        let mut consumer = self
+            .open_consumer(self.lake.bound_to_one_table(), settings)
+            .await?;
         consumer.has_waited = true;
         Ok(consumer)
     }

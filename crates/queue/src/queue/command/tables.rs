@@ -40,9 +40,9 @@ impl Queue {
     /// Returns this queue, bound to the first table that it or a clone opens. Any other table is
     /// refused.
     #[must_use]
-    pub fn bound(&self) -> Self {
+    pub fn bound_to_one_table(&self) -> Self {
         Self {
-            lake: self.lake.bound(),
+            lake: self.lake.bound_to_one_table(),
             ..self.clone()
         }
     }

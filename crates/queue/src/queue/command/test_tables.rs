@@ -29,7 +29,7 @@ impl Queue {
         read_stamp: ReadStamp,
     ) -> BoxFuture<'_, Result<bool, Error>> {
         Box::pin(async move {
-            let lake = &self.lake.keeping_log();
+            let lake = &self.lake.with_log_cache();
             let table = match open_if_there(lake).await {
                 Ok(Some(table)) => table,
                 Ok(None) => return Ok(true),
@@ -64,7 +64,7 @@ impl Queue {
     /// Whether `s3mq send`, or a library producer with the default id, has committed to the table.
     pub fn has_real_producer(&self) -> BoxFuture<'_, Result<bool, Error>> {
         Box::pin(async move {
-            Ok(has_producer(&self.lake.keeping_log(), None, DEFAULT_PRODUCER_ID).await?)
+            Ok(has_producer(&self.lake.with_log_cache(), None, DEFAULT_PRODUCER_ID).await?)
         })
     }
 }

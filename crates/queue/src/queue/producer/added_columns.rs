@@ -94,17 +94,17 @@ impl Reader {
     async fn read(&mut self, lake: &Lake, committed: u64) {
         let known_schema = || lake.known_metadata()?.metadata.schema_string.clone();
         let began = Instant::now();
-        let asked = s3mq_clock::BootInstant::now();
+        let requested_at = s3mq_clock::BootInstant::now();
         let schema_before = known_schema();
         let log = Committer::after(
             lake.clone(),
             self.tip.version.max(committed),
-            self.tip.asked,
+            self.tip.requested_at,
         );
         match log.with_access(Access::Maintain).find_tip().await {
             Ok(version) => {
                 tracing::debug!(version, took = ?began.elapsed(), "read the log for added columns");
-                self.tip = LogTip::at(version, asked);
+                self.tip = LogTip::at(version, requested_at);
             }
             // The error is only logged, since the next commit will report it if it persists.
             Err(error) => tracing::debug!("the log could not be read for added columns: {error}"),

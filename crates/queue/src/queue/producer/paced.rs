@@ -59,7 +59,7 @@ impl PacedProducer {
         options: ProducerOptions,
         interval: Duration,
     ) -> Result<Self, Error> {
-        let lake = queue.lake.bound();
+        let lake = queue.lake.bound_to_one_table();
         let opened = options.open_table(&lake).await?;
         let rules = Rules {
             patience: CloseDeadline::new(Duration::ZERO),

@@ -104,13 +104,13 @@ impl Shared {
                 self.rules.anchor.clone(),
                 epoch,
                 known,
-                epochs.tip.asked,
+                epochs.tip.requested_at,
             )
             .with_access(Access::to_write(self.rules.schema.as_ref()));
             let fenced = async {
                 // Pause after a short epoch. Otherwise epochs that fail at once would fill the log
                 // with their ends of stream.
-                sleep(MAX_BACKOFF.saturating_sub(epochs.tip.asked.elapsed())).await;
+                sleep(MAX_BACKOFF.saturating_sub(epochs.tip.requested_at.elapsed())).await;
                 commit_when_possible(fence).await
             };
             let fenced = tokio::select! {

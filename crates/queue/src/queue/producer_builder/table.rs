@@ -41,7 +41,7 @@ impl ProducerBuilder {
             {
                 return Ok(found.clone());
             }
-            let lake = self.queue.lake.bound();
+            let lake = self.queue.lake.bound_to_one_table();
             let reading = Box::pin(open_if_there(&lake).err_into());
             let existing = self.queue.beside_preflight(Needs::Write, reading).await?;
             Ok(FoundTable {

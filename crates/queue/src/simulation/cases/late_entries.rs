@@ -11,7 +11,7 @@ const WITH_MESSAGES: u64 = 1;
 async fn fall_behind(world: &mut World, awaited: u64, late: u64) -> (LogTail, u64) {
     world.produce_batches(Frozen::No, 1, SECOND).await;
     sleep(8 * SECOND).await;
-    let lake = world.lake.bound();
+    let lake = world.lake.bound_to_one_table();
     crate::table::open::open(&lake).await.unwrap();
     let entry = lake.read_entry(WITH_MESSAGES).await.unwrap().unwrap();
     let options = ConsumerOptions::default();

@@ -38,7 +38,7 @@ fn a_commit_that_strays_into_the_next_table_leaves_it_whole() {
 fn a_commit_that_strays_far_beyond_the_end_of_the_next_table_is_taken_back() {
     simulate(0, async |world| {
         let (connection, frozen) = table(&world.bucket).await;
-        let frozen = frozen.bound();
+        let frozen = frozen.bound_to_one_table();
         frozen
             .found_table("of a deleted table", Creator::S3mq, 0)
             .unwrap();

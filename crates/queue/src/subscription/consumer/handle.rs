@@ -112,8 +112,8 @@ impl SubscriptionHandle {
     }
 
     /// Queues delivered messages for the dead-letter table.
-    pub(crate) fn bury(&self, messages: Messages, reason: &str) {
-        let runs = self.owner.schedule.lock().bury(messages);
+    pub(crate) fn dead_letter(&self, messages: Messages, reason: &str) {
+        let runs = self.owner.schedule.lock().dead_letter(messages);
         self.dead_letters.queue(runs, Some(reason));
     }
 

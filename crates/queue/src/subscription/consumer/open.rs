@@ -48,7 +48,7 @@ impl Subscription {
         on_standby: &'a (dyn Fn() + Sync),
     ) -> BoxFuture<'a, Result<Self, CoreError>> {
         Box::pin(async move {
-            let lake = &lake.bound();
+            let lake = &lake.bound_to_one_table();
             let mut stored = StoredSubscription::read(lake, &name).await?;
             stored.delete_if_stale(lake, &name).await?;
             Self::open_stored(lake, name, options, stored, on_standby).await
@@ -110,13 +110,13 @@ impl Subscription {
         };
         let taken = taken.with_conditions().await?;
 
-        let was_left = taken.was_left;
+        let follows_crash = taken.follows_crash;
         let mut before = taken.state().clone();
         // A key column may have been set for the subscription while this consumer was a standby.
         options.consumer.reading = before.reading(options.consumer.reading);
         for slot in before.slots.values_mut() {
             slot.generation = taken.generation();
-            slot.was_left = was_left;
+            slot.follows_crash = follows_crash;
         }
         let mut schedule = DeliverySchedule::new(&options, lake.store().now_ms());
         schedule.take(&before.slots);
@@ -161,7 +161,7 @@ impl Subscription {
 
         let mut guard = ReleaseGuard::<Self> {
             held: None,
-            release: if was_left {
+            release: if follows_crash {
                 // If opening is cancelled, the lease is left to run out. An orderly close would
                 // hide the previous consumer's crash from the next consumer.
                 |_| Box::pin(async {})

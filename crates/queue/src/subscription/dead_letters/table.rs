@@ -186,7 +186,7 @@ pub(super) struct DeadLetterTable {
 impl DeadLetterTable {
     pub(super) fn new(lake: &Lake, subscription: &SubscriptionName) -> Result<Self, CoreError> {
         let origin = lake.clone();
-        let lake = origin.dead_letters()?.bound();
+        let lake = origin.dead_letters()?.bound_to_one_table();
         let options = ProducerOptions::default();
         let recent = RecentEntries::new(options.checkpoint_interval);
         let checkpoints = Checkpointer::new(lake.clone(), &options, recent);
@@ -254,13 +254,13 @@ impl DeadLetterTable {
     ) -> Result<OpenDeadLetterTable, CoreError> {
         let columns = [&[(KEY, "string")][..], &DEAD_LETTER].concat();
         create_if_absent(&self.lake, NewTable::Bytes(&columns), IfForeign::Refuse).await?;
-        let keeping = self.lake.keeping_log();
-        let table = open_for_bytes(&keeping, &[], IfForeign::Refuse).await?;
+        let cached_lake = self.lake.with_log_cache();
+        let table = open_for_bytes(&cached_lake, &[], IfForeign::Refuse).await?;
         self.checkpoints.opened((&table).into());
 
         let wanted = names.clone();
         let is_wanted = move |app_id: &str| wanted.position(app_id) >= Some(known_from);
-        let found = find_transactions(&keeping, table.version, usize::MAX, is_wanted).await?;
+        let found = find_transactions(&cached_lake, table.version, usize::MAX, is_wanted).await?;
         let letters = found
             .into_iter()
             .filter_map(|(app_id, fingerprint)| Some((names.position(&app_id)?, fingerprint)))

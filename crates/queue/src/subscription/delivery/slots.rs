@@ -117,7 +117,7 @@ impl OwnedSlot {
             generation: self.generation,
             owner: (!is_released).then_some(owner),
             next_owner: None,
-            was_left: false,
+            follows_crash: false,
             suspected_until: self.suspected_until,
             cursor,
         }
@@ -139,12 +139,12 @@ impl OwnedSlots {
     /// Takes ownership of a slot, and resumes from the record that its previous owner saved.
     pub(super) fn take(&mut self, slot: Slot, record: &SlotRecord, max_redeliveries: Option<u32>) {
         let mut cursor = Cursor::from(&record.cursor);
-        if record.was_left {
+        if record.follows_crash {
             cursor.suspect_refused();
         }
         // Several owners in a row have crashed, and the first two of them may not have saved their
         // deliveries. Count those deliveries too, but leave each message at least its last attempt.
-        if record.was_left
+        if record.follows_crash
             && let Some(until) = record.suspected_until
             && let Some(limit) = max_redeliveries
             && limit > 1
@@ -152,7 +152,7 @@ impl OwnedSlots {
             cursor.count_again(until.offset(), record.crashes().clamp(2, 3).min(limit));
         }
 
-        let suspected_until = if record.was_left {
+        let suspected_until = if record.follows_crash {
             Some(UNTIL_OPENED)
         } else if record.crashes() > 0 {
             record.suspected_until

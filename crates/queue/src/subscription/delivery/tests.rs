@@ -179,7 +179,7 @@ fn a_crash_makes_only_messages_of_its_slots_suspected() {
     let mut schedule = with_all_slots();
     let crashed = SlotRecord {
         generation: 2,
-        was_left: true,
+        follows_crash: true,
         ..SlotRecord::default()
     };
     schedule.take([(&3, &crashed)]);

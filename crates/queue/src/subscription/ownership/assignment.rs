@@ -58,14 +58,14 @@ fn free_slots(assignment: &mut SubscriptionState, members: &BTreeMap<Uuid, Membe
             // An owner that is gone without giving the slot back counts as crashed. This holds even
             // if it saved no record of the slot, since it may still have delivered messages. The
             // exception is an owner that closed cleanly.
-            record.was_left = match of_owner {
+            record.follows_crash = match of_owner {
                 Some(newer) => newer.owner.is_some(),
                 // If the owner has saved no record, a crash of its predecessor still counts too.
                 None => {
                     let has_closed = members
                         .get(&owner)
                         .is_some_and(|member| member.state.is_closed);
-                    record.was_left || !has_closed
+                    record.follows_crash || !has_closed
                 }
             };
             if let Some(newer) = of_owner {
@@ -332,7 +332,7 @@ mod tests {
             assign(&mut assignment, &members.0);
 
             for slot in assignment.slots.values() {
-                assert_eq!(slot.was_left, !is_closed, "closed: {is_closed}");
+                assert_eq!(slot.follows_crash, !is_closed, "closed: {is_closed}");
             }
         }
     }

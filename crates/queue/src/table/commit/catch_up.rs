@@ -104,14 +104,14 @@ impl Committer {
             }
             if self.next >= backlog_begins_at {
                 let mut backlog = Backlog::from(&self.lake, self.next);
-                while let Some((bytes, asked)) = backlog.next().await? {
-                    if let Some(found) = self.pass(&bytes, asked, proposal).await? {
+                while let Some((bytes, requested_at)) = backlog.next().await? {
+                    if let Some(found) = self.pass(&bytes, requested_at, proposal).await? {
                         return Ok(found);
                     }
                 }
                 backlog_begins_at = self.next + BACKLOG_VERSIONS;
             }
-            let asked = BootInstant::now();
+            let requested_at = BootInstant::now();
             let lake = self.lake.clone();
             let entries = stream::iter(self.next..self.next + at_once)
                 .map(|version| lake.poll_entry(version));
@@ -126,27 +126,27 @@ impl Committer {
                     }
                     return Ok(Found::Nothing);
                 };
-                if let Some(found) = self.pass(&bytes, asked, proposal).await? {
+                if let Some(found) = self.pass(&bytes, requested_at, proposal).await? {
                     return Ok(found);
                 }
             }
             if at_once == MAX_READS_AT_ONCE {
                 // The log may grow faster than a writer with high latency can read it. Count this
                 // round as a lost race, so that the other producers are eventually asked to pause.
-                Box::pin(asking.lost(&self.lake, asked.elapsed())).await;
+                Box::pin(asking.lost(&self.lake, requested_at.elapsed())).await;
             }
             at_once = next_at_once;
             next_at_once = (next_at_once * 2).min(MAX_READS_AT_ONCE);
         }
     }
 
-    /// Processes the entry of version `next`, which a GET sent at `asked` has returned. If it is
+    /// Processes the entry of version `next`, which a GET sent at `requested_at` has returned. If it is
     /// another writer's commit, advances `next` and returns `None`. Returns `Some` to stop the
     /// reading if the entry is ours, or may be [late](super::late).
     async fn pass<P: Proposal>(
         &mut self,
         bytes: &Bytes,
-        asked: BootInstant,
+        requested_at: BootInstant,
         proposal: &mut P,
     ) -> Result<Option<Found>, P::Error> {
         let version = self.next;
@@ -167,7 +167,7 @@ impl Committer {
             recent.note(version, bytes);
         }
         self.advance(&entry);
-        self.saw_entry(asked);
+        self.saw_entry(requested_at);
         self.rival_versions += 1;
         self.turns.passed(&entry);
         proposal.passed(version, &entry)?;

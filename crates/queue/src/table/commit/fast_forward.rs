@@ -57,7 +57,7 @@ impl Committer {
         }
         self.next = next;
         self.appends_since = table.appends_since.min(next);
-        self.saw_entry(table.asked);
+        self.saw_entry(table.requested_at);
         Ok(true)
     }
 

@@ -146,7 +146,7 @@ impl Committer {
 
     /// A committer that continues an opened table.
     pub(crate) fn of_table(lake: &Lake, table: &OpenedTable) -> Self {
-        Self::after(lake.clone(), table.version, table.asked)
+        Self::after(lake.clone(), table.version, table.requested_at)
             .with_appends_since(table.appends_since)
     }
 

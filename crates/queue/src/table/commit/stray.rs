@@ -65,8 +65,8 @@ async fn try_repair(
     entry: &Bytes,
     files: &[StoredFile],
 ) -> Result<(), CoreError> {
-    let new_lake = Lake::new(lake.store(), lake.prefix().clone())?.bound();
-    let asked = BootInstant::now();
+    let new_lake = Lake::new(lake.store(), lake.prefix().clone())?.bound_to_one_table();
+    let requested_at = BootInstant::now();
     if new_lake.read_entry(version).await?.as_ref() != Some(entry) || !has_table(&new_lake).await? {
         return Ok(());
     }
@@ -103,7 +103,7 @@ async fn try_repair(
 
     // Empty commits fill the gap before the stray entry.
     let mut committer =
-        Committer::after(new_lake.clone(), tip, asked).with_access(Access::Maintain);
+        Committer::after(new_lake.clone(), tip, requested_at).with_access(Access::Maintain);
     while committer.tip() + 1 < version {
         let commit_id = random::id();
         let entry = commit_of_nothing(commit_id, new_lake.store().now_ms());
@@ -171,7 +171,7 @@ async fn allows(lake: &Lake, version: u64, access: &Access) -> Result<bool, Core
 /// Removes the stray entry's missing files from the table, and sets its transaction identifiers
 /// back. A program would mistake those identifiers for its progress in the new table.
 async fn undo(lake: &Lake, version: u64, entry: &Bytes) -> Result<(), CoreError> {
-    let asked = BootInstant::now();
+    let requested_at = BootInstant::now();
     let actions: Vec<Value> = serde_json::Deserializer::from_slice(entry)
         .into_iter()
         .map_while(Result::ok)
@@ -190,7 +190,7 @@ async fn undo(lake: &Lake, version: u64, entry: &Bytes) -> Result<(), CoreError>
         transactions: &transactions,
         last: &mut HashMap::new(),
     };
-    Committer::after(lake.clone(), version, asked)
+    Committer::after(lake.clone(), version, requested_at)
         .with_access(Access::Maintain)
         .commit_proposal(&mut proposal)
         .await?;

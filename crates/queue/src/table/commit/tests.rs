@@ -331,7 +331,7 @@ impl Proposal for Noting {
 #[s3mq_testkit::test]
 async fn versions_that_a_cleanup_left_are_all_read_before_a_commit() {
     let (_server, lake) = table().await;
-    let lake = lake.bound();
+    let lake = lake.bound_to_one_table();
     crate::table::open::open(&lake).await.unwrap();
     let mut committer = Committer::after(lake.clone(), 1, BootInstant::now());
     cleaned_meanwhile(&lake).await;

@@ -35,7 +35,7 @@ impl Committer {
             if self.tip_seen.elapsed() <= self.stale_after {
                 break;
             }
-            let asked = BootInstant::now();
+            let requested_at = BootInstant::now();
             let tip = self.lake.read_entry(self.tip()).await?;
             let is_same_table = tip
                 .as_ref()
@@ -47,15 +47,15 @@ impl Committer {
             if !is_ours && (tip.is_none() || self.may_be_late(self.tip()).await?) {
                 return Ok(false);
             }
-            self.saw_entry(asked);
+            self.saw_entry(requested_at);
         }
         Ok(true)
     }
 
-    /// Notes that a request sent at `asked` found the version before `next`.
-    pub(super) fn saw_entry(&mut self, asked: BootInstant) {
+    /// Notes that a request sent at `requested_at` found the version before `next`.
+    pub(super) fn saw_entry(&mut self, requested_at: BootInstant) {
         self.was_paused |= self.tip_seen.elapsed() > LONG_PAUSE;
-        self.tip_seen = asked;
+        self.tip_seen = requested_at;
     }
 
     /// Whether the entry of `version` may be [late](super::late): written after retention had
@@ -79,7 +79,7 @@ impl Committer {
         &mut self,
         earlier_put: EarlierPut,
     ) -> Result<Result<(), CommitInDoubt>, CoreError> {
-        let asked = BootInstant::now();
+        let requested_at = BootInstant::now();
         // List from the version before ours on. Its entry or its checkpoint exists, unless the log
         // was cleaned beyond it.
         let after = self.next.checked_sub(2);
@@ -102,7 +102,7 @@ impl Committer {
             self.next = opened.version.max(latest) + 1;
             self.appends_since = self.next;
         }
-        self.tip_seen = asked;
+        self.tip_seen = requested_at;
         Ok(Ok(()))
     }
 

@@ -68,7 +68,7 @@ pub(super) struct Asking {
     began: BootInstant,
     lost_races: u32,
     /// When the last request was stored.
-    asked: Option<BootInstant>,
+    requested_at: Option<BootInstant>,
     /// The pause that was last asked for.
     pause: Duration,
     has_warned: bool,
@@ -79,7 +79,7 @@ impl Asking {
         Self {
             began: BootInstant::now(),
             lost_races: 0,
-            asked: None,
+            requested_at: None,
             pause: Duration::ZERO,
             has_warned: false,
         }
@@ -89,11 +89,11 @@ impl Asking {
     /// `round_trip` is the latency of its last request to the store.
     pub(super) async fn lost(&mut self, lake: &Lake, round_trip: Duration) {
         self.lost_races += 1;
-        let waiting_since = self.asked.unwrap_or(self.began);
+        let waiting_since = self.requested_at.unwrap_or(self.began);
         if self.lost_races <= TOLERATED_LOSSES || waiting_since.elapsed() < INTERVAL {
             return;
         }
-        if self.asked.is_some() && self.began.elapsed() > WARN_AFTER && !self.has_warned {
+        if self.requested_at.is_some() && self.began.elapsed() > WARN_AFTER && !self.has_warned {
             self.has_warned = true;
             tracing::warn!(
                 "a commit to {} has lost to other writers for {} s; \
@@ -112,12 +112,12 @@ impl Asking {
         };
         let body = serde_json::to_vec(&request).unwrap_or_default();
         let _ = lake.store().objects().put(&key(lake), body.into()).await;
-        self.asked = Some(BootInstant::now());
+        self.requested_at = Some(BootInstant::now());
     }
 
     /// Withdraws the request, if there is one.
     pub(super) async fn end(self, lake: &Lake) {
-        if self.asked.is_some() {
+        if self.requested_at.is_some() {
             let _ = timeout(INTERVAL, lake.store().objects().delete(&key(lake))).await;
         }
     }

@@ -110,15 +110,15 @@ impl CommitPredictor {
 
     /// Records a hit, and returns when to request the next version. `sent` is `None` for a commit
     /// that doesn't help to predict the producers' commits.
-    pub(super) fn hit(&mut self, asked: RequestTimes, sent: Option<CommitTiming>) -> u64 {
-        let now_ns = asked.answered_ns as f64;
-        let answer_ns = self.answered(asked);
+    pub(super) fn hit(&mut self, request: RequestTimes, sent: Option<CommitTiming>) -> u64 {
+        let now_ns = request.answered_ns as f64;
+        let answer_ns = self.answered(request);
         // A GET that meets the commit's lock sleeps and then hits. If such a hit counted as well
         // timed, more and more GETs would meet the lock.
-        let has_slept = self.locks && asked.took_ns() > SLEPT_ANSWERS * answer_ns;
+        let has_slept = self.locks && request.took_ns() > SLEPT_ANSWERS * answer_ns;
         let was_missed = std::mem::take(&mut self.was_early);
         let Some(sent) = sent else {
-            return asked.answered_ns;
+            return request.answered_ns;
         };
         self.found_ns = Some(now_ns);
         self.is_measured |= was_missed;
@@ -131,10 +131,10 @@ impl CommitPredictor {
         }
         self.grid.push(sent);
 
-        let seen_ns = asked.at_ns as f64 - sent.at_ns;
+        let seen_ns = request.at_ns as f64 - sent.at_ns;
         let due = self.grid.due().filter(|_| self.is_measured);
         let period_ns = due.map_or(self.expected_ns, |due| due.period_ns);
-        let steps = self.lag_steps(asked, answer_ns, period_ns);
+        let steps = self.lag_steps(request, answer_ns, period_ns);
         let wait_ns = self.longest_wait_ns(0.0);
         let lag = self
             .lag
@@ -166,7 +166,7 @@ impl CommitPredictor {
             if !has_age {
                 return now_ns as u64;
             }
-            return (asked.at_ns as f64 - age_ns + wait_ns).max(now_ns) as u64;
+            return (request.at_ns as f64 - age_ns + wait_ns).max(now_ns) as u64;
         };
         let safe_ns = 2.0 * (spread_ns + answer_ns);
         let margin_ns = if self.locks {
@@ -185,14 +185,14 @@ impl CommitPredictor {
         // The next version may then exist already.
         let may_have_more = seen_ns - lag_ns > margin_ns + safe_ns.min(period_ns / 4.0);
         if may_have_more {
-            asked.answered_ns
+            request.answered_ns
         } else {
             self.within_reach(aim.at_ns, now_ns)
         }
     }
 
     /// How far the GET that has found a commit may move the lag.
-    fn lag_steps(&self, asked: RequestTimes, answer_ns: f64, period_ns: f64) -> LagSteps {
+    fn lag_steps(&self, request: RequestTimes, answer_ns: f64, period_ns: f64) -> LagSteps {
         let drift_ns = DRIFT * period_ns;
         let step_ns = if self.locks {
             answer_ns / 2.0
@@ -207,7 +207,7 @@ impl CommitPredictor {
         // A GET that was sent late doesn't show whether its aim was early enough.
         let was_punctual = self
             .aim
-            .is_some_and(|aim| (asked.at_ns as f64) < aim.at_ns + answer_ns);
+            .is_some_and(|aim| (request.at_ns as f64) < aim.at_ns + answer_ns);
         if was_punctual {
             // The ratio of the two steps decides how many GETs miss.
             steps.earlier_ns +=
@@ -226,12 +226,12 @@ impl CommitPredictor {
     }
 
     /// Notes a miss. Returns when to request the version again.
-    pub(super) fn miss(&mut self, asked: RequestTimes) -> u64 {
-        let now_ns = asked.answered_ns as f64;
-        let answer_ns = self.answered(asked);
+    pub(super) fn miss(&mut self, request: RequestTimes) -> u64 {
+        let now_ns = request.answered_ns as f64;
+        let answer_ns = self.answered(request);
         // A GET is planned in whole nanoseconds, so the fraction must not make it count as early.
         if let Some(aim) = self.aim
-            && aim.at_ns as u64 > asked.at_ns
+            && aim.at_ns as u64 > request.at_ns
         {
             return self.within_reach(aim.at_ns, now_ns);
         }
@@ -280,9 +280,9 @@ impl CommitPredictor {
 
     /// Notes a response time, and returns the usual response time. Each answer moves the estimate
     /// by at most a tenth, so that a GET which waited for a lock has little effect.
-    fn answered(&mut self, asked: RequestTimes) -> f64 {
-        let usual_ns = self.answer_ns.unwrap_or(asked.took_ns()).max(1.0);
-        let answer_ns = asked.took_ns().clamp(usual_ns / 1.1, usual_ns * 1.1);
+    fn answered(&mut self, request: RequestTimes) -> f64 {
+        let usual_ns = self.answer_ns.unwrap_or(request.took_ns()).max(1.0);
+        let answer_ns = request.took_ns().clamp(usual_ns / 1.1, usual_ns * 1.1);
         self.answer_ns = Some(answer_ns);
         answer_ns
     }

@@ -98,19 +98,19 @@ fn follow(
                 at_ns
             };
             let answered_ns = draw(store.get_ms * slowdown) + served_ns;
-            let asked = RequestTimes {
+            let request = RequestTimes {
                 at_ns: at_ns as u64,
                 answered_ns: answered_ns as u64,
             };
             if met_the_lock || at_ns >= visible_ns {
-                now_ns = predictor.hit(asked, Some(sent)) as f64;
+                now_ns = predictor.hit(request, Some(sent)) as f64;
                 return Found {
                     gets,
                     met_the_lock,
                     late_ms: (at_ns - visible_ns) / MS,
                 };
             }
-            now_ns = predictor.miss(asked) as f64;
+            now_ns = predictor.miss(request) as f64;
         }
         unreachable!()
     };

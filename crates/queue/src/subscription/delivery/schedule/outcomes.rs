@@ -123,7 +123,7 @@ impl DeliverySchedule {
 
     /// Dead-letters messages at a handler's request. Returns the runs to add to the dead-letter
     /// table.
-    pub(crate) fn bury(&mut self, messages: Messages) -> Vec<Messages> {
+    pub(crate) fn dead_letter(&mut self, messages: Messages) -> Vec<Messages> {
         // Hold the key until the dead letter is committed. Otherwise a later message with that key
         // could be acknowledged and saved first, and after a crash the buried message would come
         // again, out of order.

@@ -28,16 +28,16 @@ const MAX_BYTES: usize = 16 << 20;
 const CHECKPOINT_END_BYTES: u64 = 1 << 20;
 
 /// Caches the entries of one log, its hint, and the end of one checkpoint.
-pub(super) struct KeptLog {
+pub(super) struct LogCache {
     inner: Arc<dyn ObjectStore>,
-    kept: Mutex<KeptEntries>,
+    cached: Mutex<CachedEntries>,
     checkpoint: OnceCell<Part>,
     /// The answer for `_last_checkpoint`. It serves a single read, since that file changes.
     hint: Mutex<Option<Result<GetResult>>>,
 }
 
 #[derive(Default)]
-struct KeptEntries {
+struct CachedEntries {
     by_version: BTreeMap<u64, ReadEntry>,
     total_bytes: usize,
 }
@@ -76,18 +76,18 @@ fn answer(meta: ObjectMeta, range: Range<u64>, bytes: Bytes) -> GetResult {
     }
 }
 
-impl KeptLog {
+impl LogCache {
     pub(super) fn new(inner: Arc<dyn ObjectStore>) -> Self {
         Self {
             inner,
-            kept: Mutex::default(),
+            cached: Mutex::default(),
             checkpoint: OnceCell::new(),
             hint: Mutex::default(),
         }
     }
 
     pub(super) fn entry(&self, version: u64) -> Option<ReadEntry> {
-        self.kept.lock().by_version.get(&version).cloned()
+        self.cached.lock().by_version.get(&version).cloned()
     }
 
     pub(super) async fn prefetch_hint(&self, key: &Path) {
@@ -144,8 +144,8 @@ impl KeptLog {
             .checkpoint
             .get_or_try_init(|| self.fetch_checkpoint_end(location, range.end, options.clone()))
             .await?;
-        if let Some(kept) = end.get(location, &range) {
-            return Ok(kept);
+        if let Some(cached) = end.get(location, &range) {
+            return Ok(cached);
         }
         self.inner.get_opts(location, options).await
     }
@@ -168,7 +168,7 @@ impl KeptLog {
 
     /// GETs an entry, and caches it unless the cache is full.
     async fn fetch(&self, location: &Path, version: u64) -> Result<ReadEntry> {
-        let asked = BootInstant::now();
+        let requested_at = BootInstant::now();
         let object = self.inner.get_opts(location, GetOptions::default()).await?;
         let written_ms = object.meta.last_modified.timestamp_millis();
         // The body is copied, since it may be a slice of a larger buffer and would keep all of that
@@ -179,20 +179,20 @@ impl KeptLog {
             version,
             bytes: Some(bytes),
             written_ms,
-            asked,
+            requested_at,
         };
 
-        let mut kept = self.kept.lock();
-        if kept.total_bytes + size <= MAX_BYTES {
-            kept.total_bytes += size;
-            kept.by_version.insert(version, read.clone());
+        let mut cached = self.cached.lock();
+        if cached.total_bytes + size <= MAX_BYTES {
+            cached.total_bytes += size;
+            cached.by_version.insert(version, read.clone());
         }
         Ok(read)
     }
 }
 
-impl fmt::Debug for KeptLog {
+impl fmt::Debug for LogCache {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("KeptLog").finish_non_exhaustive()
+        f.debug_struct("LogCache").finish_non_exhaustive()
     }
 }
