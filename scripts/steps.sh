@@ -9,7 +9,7 @@
 #
 # Each step gets a process of its own and the empty directory $work. All steps of a run share the
 # directory $shared. A step builds and installs what it needs, so it can run alone. A step that
-# fails doesn't stop the others.
+# fails doesn't stop the others. A step is killed after STEP_LIMIT_SECONDS, which the script sets.
 
 # If this were set, every Python process would compile its imports again.
 unset PYTHONDONTWRITEBYTECODE
@@ -91,8 +91,43 @@ clean_up() {
 step() {
   local began=$SECONDS result=ok
   printf '\n== %s (%s s)\n' "$1" "$SECONDS"
-  "${@:2}" "$SELF" --one-step "$1" "$shared" || result=FAILED
+  (
+    local step_pid=$BASHPID
+    # The inner parentheses detach the watcher, so that it isn't among the processes that it kills.
+    (kill_when_overdue "$1" "$step_pid" &)
+    exec "${@:2}" "$SELF" --one-step "$1" "$shared"
+  ) || result=FAILED
   printf '%-16s %5s s  %s\n' "$1" $((SECONDS - began)) $result >> "$shared/results"
+}
+
+# Watches the process of a step. `timeout` would take the step away from the terminal and its Ctrl-C.
+kill_when_overdue() {
+  local deadline=$((SECONDS + STEP_LIMIT_SECONDS))
+  while kill -0 "$2" 2> /dev/null; do
+    if [ "$SECONDS" -ge "$deadline" ]; then
+      echo "error: the step $1 took over $STEP_LIMIT_SECONDS s; on a slow machine, raise STEP_LIMIT_SECONDS" >&2
+      end_tree "$2"
+      return
+    fi
+    sleep 1
+  done
+}
+
+# Ends a process and its descendants. They get ten seconds to end their servers and delete their data.
+end_tree() {
+  local pids
+  read -r -a pids < <(process_tree "$1" | xargs)
+  kill -TERM "${pids[@]}" 2> /dev/null || true
+  sleep 10
+  kill -KILL "${pids[@]}" 2> /dev/null || true
+}
+
+process_tree() {
+  local child
+  echo "$1"
+  for child in $(pgrep -P "$1"); do
+    process_tree "$child"
+  done
 }
 
 start() {

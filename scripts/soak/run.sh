@@ -8,6 +8,7 @@
 set -euo pipefail
 
 LAST_RELEASE=c52a1b1b
+STEP_LIMIT_SECONDS=${STEP_LIMIT_SECONDS:-10800}
 
 all_steps() {
   step cargo-test      # plain `cargo test`, which compiles the dependencies again
