@@ -153,6 +153,14 @@ fn the_general_help_explains_rust_log() {
 }
 
 #[test]
+fn asking_for_an_orchestrator_points_to_bench() {
+    let finished = s3mq("orchestrator").run();
+
+    finished.exits(2);
+    finished.check(finished.stderr.contains("'s3mq bench'"), "there is no hint");
+}
+
+#[test]
 fn a_check_says_what_it_tried_and_leaves_nothing() {
     let store = Store::start();
     let finished = store.s3mq("check --round-trips 3").run();

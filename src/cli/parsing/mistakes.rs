@@ -74,6 +74,12 @@ pub(crate) fn with_suggestion(
         if let Some(name) = correction(error.get(ContextKind::InvalidValue), names) {
             error.insert(ContextKind::SuggestedValue, ContextValue::String(name));
         }
+    } else if asks_for_orchestrator(&error) {
+        let tip = "'s3mq bench' starts the producer and the consumer for each rate".to_owned();
+        error.insert(
+            ContextKind::Suggested,
+            ContextValue::StyledStrs(vec![tip.into()]),
+        );
     } else {
         let names = command
             .get_subcommands()
@@ -84,6 +90,11 @@ pub(crate) fn with_suggestion(
         }
     }
     error
+}
+
+/// Whether the unknown command is `orchestrator`, a common name for what `bench` does.
+fn asks_for_orchestrator(error: &clap::Error) -> bool {
+    matches!(error.get(ContextKind::InvalidSubcommand), Some(ContextValue::String(name)) if name == "orchestrator")
 }
 
 /// The option that takes the list which an option for one value has rejected, such as `--rates`.
