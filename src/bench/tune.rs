@@ -43,8 +43,8 @@ pub(crate) async fn run(
     Ok(())
 }
 
-/// Prints the worst-case duration of tuning, in which every commit interval needs a longer run
-/// after its trial.
+/// Prints how long the trials take, and then the worst case, in which every commit interval needs a
+/// longer run after its trial.
 fn announce(session: &Session, configs: &[Config], max_duration: Seconds) {
     let objective = RunContext::new(&session.config().info).objective;
     let mut trial_seconds = 0.0;
@@ -57,15 +57,12 @@ fn announce(session: &Session, configs: &[Config], max_duration: Seconds) {
         }
     }
 
-    let explanation = if longer_runs > 0 {
-        format!(
-            ": {trial_seconds:.0} s of trials, and the rest only while the objective is undecided"
-        )
-    } else {
-        String::new()
-    };
     let seconds = trial_seconds + f64::from(longer_runs) * max_duration.as_f64();
-    session.console.announce(seconds, &explanation);
+    if longer_runs > 0 {
+        session.console.announce_trials(trial_seconds, seconds);
+    } else {
+        session.console.announce(seconds, "");
+    }
 }
 
 /// The runs to try for all `intervals`. An interval that is given twice is tried once.
