@@ -72,8 +72,8 @@ const PAGES: [Page; 17] = [
             MESSAGES,
             STORE,
             &[
-                ("run", "Path shared with workers on other hosts"),
-                ("workers", "Number of workers"),
+                ("prefix", "Path in the bucket"),
+                ("dry-run", "Only estimate the time, requests and storage"),
             ],
             &[
                 RATE,
@@ -681,6 +681,13 @@ mod tests {
                 assert!(help.lines().any(is_shown), "--{name} in {help}");
             }
         }
+    }
+
+    #[test]
+    fn the_short_help_of_bench_says_where_it_writes_and_how_to_preview() {
+        let help = short_help("bench");
+        assert!(help.contains("--prefix "), "{help}");
+        assert!(help.contains("--dry-run"), "{help}");
     }
 
     #[test]
