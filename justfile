@@ -41,8 +41,9 @@ ci *steps="":
 
 # The reference sweep: 10,000 to 250,000 messages a second, on the store that the environment names. A first number is the commit interval
 [group('measuring')]
-bench *flags="":
-    cargo run --release -- bench --range-start 10000 --range-end 250000 --range-step 40000 --seconds-to-stream 20 {{ if flags =~ '^[^-]' { '--autocommit-duration-ms' } else { '' } }} {{flags}}
+[positional-arguments]
+bench *flags:
+    cargo run --release -- bench --range-start 10000 --range-end 250000 --range-step 40000 {{ if flags =~ '--(duration|seconds-to-stream)' { '' } else { '--seconds-to-stream 20' } }} {{ if flags =~ '^[^-]' { '--autocommit-duration-ms' } else { '' } }} "$@"
 
 # A short bench on a MinIO of its own, of 1 or 4 nodes; needs `minio` or `micromamba`
 [group('measuring')]
