@@ -2,7 +2,7 @@
 
     scripts/with-minio.sh python -m scripts.checks.example_workflow
 
-The given binary stands in for the one that the workflow installs. `just try-install` runs that installation.
+The given binary stands in for the one that the workflow installs. `just try-install` installs from Git too.
 """
 
 import argparse
@@ -17,7 +17,7 @@ import yaml
 from scripts.built import ROOT, add_binary_option
 
 WORKFLOW = ROOT / "examples/workflows/pull-request.yml"
-INSTALLATION = "cargo install --git https://github.com/OWNER/s3mq --locked s3mq"
+INSTALLATION = 'cargo install --git https://github.com/OWNER/s3mq --rev "$REVISION" --locked s3mq'
 # MinIO is running already. A bench is cut to a second, so it may miss its gates, which is exit code 4.
 STAND_INS = """
 docker() { :; }
@@ -41,9 +41,13 @@ def main() -> None:
 
     with tempfile.TemporaryDirectory() as directory:
         summary = Path(directory, "summary.md")
-        environment = os.environ | {"BINARY": binary, "GITHUB_STEP_SUMMARY": str(summary)}
+        variables = Path(directory, "variables")
+        environment = os.environ | {"BINARY": binary, "GITHUB_STEP_SUMMARY": str(summary), "GITHUB_ENV": str(variables)}
         for script in scripts:
             subprocess.run(["bash", "-ec", STAND_INS + script], cwd=directory, env=environment, check=True)
+            for line in variables.read_text().splitlines():
+                name, value = line.split("=", 1)
+                environment[name] = value
         text = summary.read_text()
     for part in SUMMARY_PARTS:
         if part not in text:
