@@ -2,7 +2,7 @@
 //! bill's minimum cost, and to predict a run's traffic at another rate.
 
 use s3mq_queue::IDLE_LIST_INTERVAL;
-use s3mq_queue::command::ranges_of;
+use s3mq_queue::command::{RANGE_BYTES, ranges_of};
 
 use super::{EntryReads, Traffic};
 use crate::cost::{Deployment, Stored};
@@ -97,7 +97,7 @@ impl Deployment {
     /// The requests with which consumers download `files`. A large file takes several range GETs.
     fn download_load(&self, files: Stored) -> Load {
         let bytes_per_file = (files.bytes / files.objects) as u64;
-        let ranges_per_file = ranges_of(bytes_per_file) as f64;
+        let ranges_per_file = ranges_of(bytes_per_file, RANGE_BYTES) as f64;
         let fetching_once = Load {
             gets: files.objects * ranges_per_file,
             bytes_received: files.bytes,

@@ -1,22 +1,24 @@
 //! Fetches a large data file in several ranges at once, since a single GET is limited by the speed
 //! of its one connection.
 
-use std::ops::Range;
-
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use futures::{StreamExt, stream};
 use object_store::path::Path;
-use object_store::{GetOptions, ObjectMeta, ObjectStore, Result};
+use object_store::{GetOptions, ObjectStore, Result};
 
-use crate::storage::{BodyBuffer, RequestFailed};
+use crate::storage::{RangeBuffer, RequestFailed};
 
-/// The size of a range. Each range is billed as a GET, and smaller ones gain little more.
-const RANGE_BYTES: u64 = 4 << 20;
+/// The size of a range that messages wait for. Each range is billed as a GET, and smaller ones gain
+/// little more.
+pub const RANGE_BYTES: u64 = 4 << 20;
+/// The size of a range in a backlog. It is larger, because a backlog fetches many files at once
+/// anyway. With twice the connections, their buffers would take a consumer beyond 512 MiB.
+pub(super) const BACKLOG_RANGE_BYTES: u64 = 8 << 20;
 const AT_ONCE: usize = 8;
 
 /// How many GETs fetch a file of this size.
-pub fn ranges_of(size: u64) -> u64 {
-    (size.saturating_add(RANGE_BYTES / 2) / RANGE_BYTES).max(1)
+pub fn ranges_of(size: u64, range_bytes: u64) -> u64 {
+    (size.saturating_add(range_bytes / 2) / range_bytes).max(1)
 }
 
 /// Fetches an object of `size` bytes in `count` ranges.
@@ -29,24 +31,19 @@ pub(super) async fn read_ranges(
     size: u64,
     count: u64,
 ) -> Result<Option<Bytes>> {
-    let Some(mut room) = try_allocate(size) else {
-        return Ok(None);
-    };
     let length = size.div_ceil(count);
+    let buffer = RangeBuffer::new(size, length);
+    let mut options = GetOptions::new();
+    options.extensions.insert(buffer.clone());
     let ranges = (0..count).map(|number| number * length..size.min((number + 1) * length));
-    let mut parts = stream::iter(ranges)
-        .map(|range| {
-            let rest = room.split_off(room.capacity().min(length as usize));
-            let buffer = std::mem::replace(&mut room, rest);
-            read_range(objects, key, range, buffer)
-        })
+    let mut answers = stream::iter(ranges)
+        .map(|range| objects.get_opts(key, options.clone().with_range(Some(range))))
         .buffered(AT_ONCE);
 
-    let mut file = BytesMut::new();
     let mut first_e_tag = None;
-    while let Some(part) = parts.next().await {
-        let (object, bytes) = match part {
-            Ok(part) => part,
+    while let Some(answer) = answers.next().await {
+        let object = match answer {
+            Ok(answer) => answer.meta,
             Err(error) if is_outage(&error) => return Err(error),
             Err(_) => return Ok(None),
         };
@@ -54,30 +51,8 @@ pub(super) async fn read_ranges(
         if object.size != size || object.e_tag != *expected_e_tag {
             return Ok(None);
         }
-        // The parts are adjacent in one allocation, so this copies nothing.
-        file.unsplit(bytes);
     }
-    Ok(Some(file.freeze()))
-}
-
-/// An empty buffer for `size` bytes; `None` if the log claims a size that no memory holds.
-fn try_allocate(size: u64) -> Option<BytesMut> {
-    let mut buffer = Vec::new();
-    buffer.try_reserve_exact(size.try_into().ok()?).ok()?;
-    Some(Bytes::from(buffer).into())
-}
-
-async fn read_range(
-    objects: &dyn ObjectStore,
-    key: &Path,
-    range: Range<u64>,
-    buffer: BytesMut,
-) -> Result<(ObjectMeta, BytesMut)> {
-    let body = BodyBuffer::new(buffer);
-    let mut options = GetOptions::new().with_range(Some(range));
-    options.extensions.insert(body.clone());
-    let answer = objects.get_opts(key, options).await?;
-    Ok((answer.meta, body.take()))
+    Ok(Some(buffer.take()))
 }
 
 fn is_outage(error: &object_store::Error) -> bool {
@@ -90,11 +65,6 @@ mod tests {
 
     use super::*;
     use crate::storage::{Config, Store};
-
-    #[test]
-    fn the_buffer_of_a_file_has_room_for_all_of_it() {
-        assert_eq!(try_allocate(1_000).unwrap().capacity(), 1_000);
-    }
 
     #[s3mq_testkit::test]
     async fn ranges_give_the_whole_object_or_nothing() {

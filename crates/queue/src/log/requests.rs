@@ -18,7 +18,7 @@ use super::damage::{CHECKPOINT_READS, CheckpointFile};
 use super::entries::ReadEntry;
 use super::file_names::{entry_name, version_of_checkpoint, version_of_entry, version_of_log_file};
 use super::lake::Lake;
-use super::ranges::{ranges_of, read_ranges};
+use super::ranges::{BACKLOG_RANGE_BYTES, RANGE_BYTES, ranges_of, read_ranges};
 use crate::error::CoreError;
 use crate::storage::{
     Created, Hedge, PayloadHash, RequestFailed, counting_attempts, one_line, poll_options,
@@ -368,7 +368,12 @@ impl Lake {
 
     /// GETs a large file in ranges. A small file, or one whose ranges fail, takes a hedged GET.
     async fn read_hedged(&self, hedge: Hedge, key: &Path, size: u64) -> Body {
-        let count = ranges_of(size);
+        let range_bytes = if hedge == Hedge::BacklogGet {
+            BACKLOG_RANGE_BYTES
+        } else {
+            RANGE_BYTES
+        };
+        let count = ranges_of(size, range_bytes);
         let tries_ranges = count > 1 && self.store().serves_ranges();
         if tries_ranges {
             let transfer = self.store().begin_transfer(hedge, size);

@@ -69,7 +69,9 @@ pub use flow::bandwidth::Transferred;
 pub(crate) use flow::hedge::{Hedge, RequestCopy};
 pub(crate) use notifications::Created;
 pub(crate) use retry::observed_reads::{ObservedReads, ReadObserver};
-pub(crate) use retry::{Backoff, BodyBuffer, GiveUp, MAX_BACKOFF, counting_attempts, poll_options};
+pub(crate) use retry::{
+    Backoff, GiveUp, MAX_BACKOFF, RangeBuffer, counting_attempts, poll_options,
+};
 #[doc(hidden)]
 pub use window::allow_wide_windows;
 pub(crate) use window::{SLOW_TRANSFER, Window};

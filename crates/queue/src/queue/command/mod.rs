@@ -19,7 +19,7 @@ pub use self::subscriptions::{Dispatch, Inbox, Monitor, OpenSubscription};
 pub use super::preflight::SharedPreflight;
 pub use super::producer::PacedProducer;
 pub use crate::consume::options::ConsumerOptions as ConsumerSettings;
-pub use crate::log::ranges::ranges_of;
+pub use crate::log::ranges::{RANGE_BYTES, ranges_of};
 pub use crate::produce::batcher::Batcher;
 pub use crate::produce::options::ProducerOptions as ProducerSettings;
 pub use crate::retention::preview::{RoundEffects, RoundPreview};
