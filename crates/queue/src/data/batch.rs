@@ -1,13 +1,10 @@
-//! A batch of messages to append. Messages of bytes lie in one buffer just as in a Parquet page, so
-//! that this buffer can be uploaded without a copy.
+//! A batch of messages to append.
 
 use std::fmt::{Display, Write};
 
 use s3mq_rows::{RowBuilder, RowError, Schema};
 
-/// In a batch and in Parquet's plain encoding, each message follows its length. The length is
-/// little-endian, and takes this many bytes.
-pub(crate) const LENGTH_BYTES: usize = size_of::<u32>();
+use super::plain_page::PlainPage;
 
 /// Messages that are appended together; they become one data file.
 #[derive(Clone, Debug)]
@@ -26,12 +23,7 @@ pub struct Batch {
 /// The messages of a batch.
 #[derive(Clone, Debug)]
 pub(crate) enum Content {
-    Bytes {
-        /// The messages, each after its length.
-        values: Vec<u8>,
-        /// The offset at which each message ends, after a leading 0.
-        offsets: Vec<i32>,
-    },
+    Bytes(PlainPage),
     Rows {
         rows: Box<RowBuilder>,
         /// How many messages of bytes were pushed into this batch of rows by mistake. `push` can't
@@ -67,12 +59,7 @@ impl Batch {
 
     /// An empty batch with capacity for `messages` messages of `bytes` bytes in total.
     pub fn with_capacity(messages: usize, bytes: usize) -> Self {
-        let mut offsets = Vec::with_capacity(messages + 1);
-        offsets.push(0);
-        Self::of(Content::Bytes {
-            values: Vec::with_capacity(bytes + LENGTH_BYTES * messages),
-            offsets,
-        })
+        Self::of(Content::Bytes(PlainPage::with_capacity(messages, bytes)))
     }
 
     fn of(content: Content) -> Self {
@@ -106,7 +93,7 @@ impl Batch {
     /// The schema of the batch's rows; `None` if its messages are bytes.
     pub fn schema(&self) -> Option<&Schema> {
         match &self.content {
-            Content::Bytes { .. } => None,
+            Content::Bytes(_) => None,
             Content::Rows { rows, .. } => Some(rows.schema()),
         }
     }
@@ -114,7 +101,7 @@ impl Batch {
     /// The batch's rows; `None` if its messages are bytes.
     pub(crate) fn rows_mut(&mut self) -> Option<&mut RowBuilder> {
         match &mut self.content {
-            Content::Bytes { .. } => None,
+            Content::Bytes(_) => None,
             Content::Rows { rows, .. } => Some(rows),
         }
     }
@@ -122,7 +109,7 @@ impl Batch {
     /// Whether this is a batch of rows that was also given bytes, keys or due times.
     pub(crate) fn is_mixed(&self) -> bool {
         match self.content {
-            Content::Bytes { .. } => false,
+            Content::Bytes(_) => false,
             Content::Rows { misplaced, .. } => {
                 misplaced > 0 || self.keys.is_some() || !self.due_us.is_empty()
             }
@@ -157,15 +144,7 @@ impl Batch {
     /// Adds a message that `write` appends to the buffer of all messages. `write` must only append.
     pub fn push_with(&mut self, write: impl FnOnce(&mut Vec<u8>)) {
         match &mut self.content {
-            Content::Bytes { values, offsets } => {
-                let start = values.len();
-                values.extend_from_slice(&[0; LENGTH_BYTES]);
-                write(values);
-                let (length, message) = values[start..].split_at_mut(LENGTH_BYTES);
-                length.copy_from_slice(&(message.len() as u32).to_le_bytes());
-                // If this overflows, encoding refuses the batch before it uses the offsets.
-                offsets.push(values.len() as i32);
-            }
+            Content::Bytes(page) => page.push_with(write),
             Content::Rows { misplaced, .. } => *misplaced += 1,
         }
     }
@@ -221,11 +200,10 @@ impl Batch {
     /// The bytes of the message at `index`. Panics if `index` isn't below [`Batch::len`], or if
     /// this is a batch of rows.
     pub fn message(&self, index: usize) -> &[u8] {
-        let (values, offsets): (&[u8], &[i32]) = match &self.content {
-            Content::Bytes { values, offsets } => (values, offsets),
-            Content::Rows { .. } => (&[], &[]),
-        };
-        &values[offsets[index] as usize + LENGTH_BYTES..offsets[index + 1] as usize]
+        match &self.content {
+            Content::Bytes(page) => page.message(index),
+            Content::Rows { .. } => panic!("a batch of rows has no messages of bytes"),
+        }
     }
 
     /// The key of a message, if it has one.
@@ -248,7 +226,7 @@ impl Batch {
     #[inline]
     pub fn len(&self) -> usize {
         match &self.content {
-            Content::Bytes { offsets, .. } => offsets.len() - 1,
+            Content::Bytes(page) => page.len(),
             Content::Rows { rows, misplaced } => rows.len() + misplaced,
         }
     }
@@ -263,7 +241,7 @@ impl Batch {
     #[inline]
     pub fn bytes(&self) -> usize {
         match &self.content {
-            Content::Bytes { values, offsets } => values.len() - LENGTH_BYTES * (offsets.len() - 1),
+            Content::Bytes(page) => page.message_bytes(),
             Content::Rows { rows, .. } => rows.bytes(),
         }
     }

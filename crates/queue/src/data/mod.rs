@@ -15,6 +15,7 @@
 pub(crate) mod batch;
 pub(crate) mod columns;
 pub(crate) mod parquet_file;
+pub(crate) mod plain_page;
 pub(crate) mod rows;
 pub(crate) mod stamps;
 pub(crate) mod stats_columns;

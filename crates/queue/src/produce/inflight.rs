@@ -12,8 +12,9 @@ use tokio::sync::Semaphore;
 
 use super::cadence::Cadence;
 use super::options::ProducerOptions;
-use crate::data::batch::{Batch, LENGTH_BYTES};
+use crate::data::batch::Batch;
 use crate::data::parquet_file::DataFormat;
+use crate::data::plain_page::LENGTH_BYTES;
 use crate::log::MIN_DELETED_FILE_RETENTION;
 use crate::log::entry::StoredFile;
 use crate::storage::{Direction, SLOW_TRANSFER, Store, Window};

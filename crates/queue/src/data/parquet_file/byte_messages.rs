@@ -15,7 +15,7 @@ use parquet::basic::{Compression, Encoding, Type};
 use parquet::file::metadata::ParquetMetaData;
 use parquet::file::serialized_reader::SerializedPageReader;
 
-use crate::data::batch::LENGTH_BYTES;
+use crate::data::plain_page::LENGTH_BYTES;
 
 /// A smaller file may be a slice of its connection's buffer, which it would keep in memory.
 const MIN_FILE_BYTES: usize = 1 << 20;

@@ -5,6 +5,7 @@
 use std::ops::Range;
 
 use bytes::Bytes;
+use crc32fast::Hasher;
 use parquet::arrow::ArrowWriter;
 use parquet::file::metadata::{FileMetaData, KeyValue};
 
@@ -19,7 +20,7 @@ pub(crate) fn finish(writer: ArrowWriter<Vec<u8>>) -> parquet::errors::Result<By
     let (mut writer, _) = writer.into_serialized_writer()?;
     writer.append_key_value_metadata(placeholder());
     let mut file = writer.into_inner()?;
-    fill_in(&[], &mut file);
+    fill_in(Hasher::new(), &mut file);
     Ok(without_spare_room(file))
 }
 
@@ -28,9 +29,9 @@ pub(super) fn placeholder() -> KeyValue {
     KeyValue::new(KEY.to_owned(), "0".repeat(DIGITS))
 }
 
-/// Replaces the [`placeholder`] in the `end` of a file, whose other bytes are `earlier`.
-pub(super) fn fill_in(earlier: &[&[u8]], end: &mut [u8]) {
-    if let Some((place, checksum)) = calculate(earlier, end) {
+/// Replaces the [`placeholder`] in the `end` of a file. `crc` has hashed the bytes before it.
+pub(super) fn fill_in(crc: Hasher, end: &mut [u8]) {
+    if let Some((place, checksum)) = calculate(crc, end) {
         end[place].copy_from_slice(checksum.as_bytes());
     }
 }
@@ -48,7 +49,7 @@ pub(super) fn verify(file: &[u8], footer: &FileMetaData) -> Result<(), FileError
         return Ok(());
     }
 
-    match calculate(&[], file) {
+    match calculate(Hasher::new(), file) {
         Some((place, checksum)) if file[place.clone()] == *checksum.as_bytes() => Ok(()),
         _ => Err(FileError::WrongChecksum),
     }
@@ -56,7 +57,7 @@ pub(super) fn verify(file: &[u8], footer: &FileMetaData) -> Result<(), FileError
 
 /// Returns the byte range of the stored checksum in a file's `end`, and the checksum of all other
 /// bytes.
-fn calculate(earlier: &[&[u8]], end: &[u8]) -> Option<(Range<usize>, String)> {
+fn calculate(mut crc: Hasher, end: &[u8]) -> Option<(Range<usize>, String)> {
     // Search from the end. User data may contain the same text, but never after the metadata.
     let key_start = end
         .windows(KEY.len())
@@ -64,10 +65,6 @@ fn calculate(earlier: &[&[u8]], end: &[u8]) -> Option<(Range<usize>, String)> {
     // Two bytes lie between the key and the value: the value's Thrift field header, and its length.
     let start = key_start + KEY.len() + 2;
 
-    let mut crc = crc32fast::Hasher::new();
-    for part in earlier {
-        crc.update(part);
-    }
     crc.update(end.get(..start)?);
     crc.update(end.get(start + DIGITS..)?);
     Some((start..start + DIGITS, format!("{:08x}", crc.finalize())))

@@ -22,8 +22,8 @@ use super::{
     Chunk, Data, FileError, FoundColumns, Opened, RowReader, SchemaMismatch, catch_panic,
     expect_rows, guard,
 };
-use crate::data::batch::LENGTH_BYTES;
 use crate::data::columns::{DATA, DEAD_LETTER};
+use crate::data::plain_page::LENGTH_BYTES;
 
 /// Consecutive rows of a data file: all of them, or as many as the memory bound allows.
 #[derive(Debug, Default)]

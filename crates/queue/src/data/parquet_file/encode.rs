@@ -18,8 +18,9 @@ use serde::{Deserialize, Serialize};
 
 use super::write_rows::RowWriter;
 use super::{CREATED_BY, DATA_BYTES, Encoded, HANDED_OVER, checksum, one_page};
-use crate::data::batch::{Batch, Content, Keys, LENGTH_BYTES};
+use crate::data::batch::{Batch, Content, Keys};
 use crate::data::columns::{DATA, DUE_US, KEY, PRODUCER, SEQ};
+use crate::data::plain_page::{LENGTH_BYTES, PlainPage};
 use crate::data::stamps::write_runs;
 use crate::data::stats_columns::StatsColumns;
 
@@ -110,10 +111,10 @@ const MIN_WRITE_ROWS: usize = 1024;
 impl Batch {
     /// Whether the data file is made of this batch's own buffer, and not of a copy.
     pub(crate) fn is_uploaded_in_place(&self, format: DataFormat) -> bool {
-        let Content::Bytes { values, .. } = &self.content else {
+        let Content::Bytes(page) = &self.content else {
             return false;
         };
-        format == DataFormat::default() && (1..=MAX_ONE_PAGE_BYTES).contains(&values.len())
+        format == DataFormat::default() && (1..=MAX_ONE_PAGE_BYTES).contains(&page.values.len())
     }
 
     /// The size of the data file for these messages, in bytes.
@@ -152,8 +153,8 @@ pub(crate) fn encode(
     }
     let is_in_place = batch.is_uploaded_in_place(format);
     let payload_bytes = batch.bytes();
-    let (values, offsets) = match batch.content {
-        Content::Bytes { values, offsets } => (values, offsets),
+    let page = match batch.content {
+        Content::Bytes(page) => page,
         Content::Rows { mut rows, .. } => {
             let properties = WriterProperties::builder()
                 .set_key_value_metadata(Some(metadata))
@@ -164,7 +165,7 @@ pub(crate) fn encode(
         }
     };
 
-    let rows = offsets.len() - 1;
+    let rows = page.len();
     let key_bytes = batch.keys.as_ref().map_or(0, |keys| keys.text.len());
     let columns = number_columns(rows, producer, first_seq);
     let keys = batch.keys.map(|keys| (KEY, key_column(keys, rows)));
@@ -205,13 +206,13 @@ pub(crate) fn encode(
     fields.extend_from_slice(others.schema_ref().fields());
     let schema = Arc::new(Schema::new(fields));
     if is_in_place {
-        let body = one_page::write(values, rows, others.columns(), &schema, options)?;
+        let body = one_page::write(page, others.columns(), &schema, options)?;
         return Ok(Encoded { body, stats: None });
     }
 
     // The number columns take less than two bytes per row.
-    let file = Vec::with_capacity(values.len() + key_bytes + 2 * rows + 4096);
-    let mut columns = vec![data_column(values, &offsets)?];
+    let file = Vec::with_capacity(page.values.len() + key_bytes + 2 * rows + 4096);
+    let mut columns = vec![data_column(page)?];
     columns.extend_from_slice(others.columns());
     let mut writer = ArrowWriter::try_new_with_options(file, schema.clone(), options)?;
     writer.write(&RecordBatch::try_new(schema, columns)?)?;
@@ -219,7 +220,10 @@ pub(crate) fn encode(
 }
 
 /// Builds the column `data` from views of a batch's buffer.
-fn data_column(values: Vec<u8>, offsets: &[i32]) -> Result<ArrayRef, ArrowError> {
+fn data_column(page: PlainPage) -> Result<ArrayRef, ArrowError> {
+    let PlainPage {
+        values, offsets, ..
+    } = page;
     if values.len() > i32::MAX as usize {
         return Err(ArrowError::OffsetOverflowError(values.len()));
     }

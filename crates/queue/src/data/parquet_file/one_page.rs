@@ -20,20 +20,21 @@ use parquet::file::reader::{ChunkReader, Length};
 use parquet::schema::types::ColumnDescPtr;
 
 use super::{checksum, without_spare_room};
+use crate::data::plain_page::PlainPage;
 
 const MAGIC: &[u8] = b"PAR1";
 
-/// Writes a file of `rows` rows. `page` has the first column of `schema` in the plain encoding.
+/// Writes a file in which `page` is the first column of `schema`.
 pub(super) fn write(
-    page: Vec<u8>,
-    rows: usize,
+    page: PlainPage,
     other_columns: &[ArrayRef],
     schema: &SchemaRef,
     options: ArrowWriterOptions,
 ) -> Result<PutPayload> {
-    let header = page_header(rows, page.len());
+    let rows = page.len();
+    let header = page_header(rows, page.values.len());
     let blank = Blank {
-        bytes: header.len() + page.len(),
+        bytes: header.len() + page.values.len(),
     };
     let output = FileEnd {
         to_skip: MAGIC.len() + blank.bytes,
@@ -57,9 +58,12 @@ pub(super) fn write(
 
     let start = [MAGIC, &header].concat();
     let mut end = file.into_inner()?.kept;
-    checksum::fill_in(&[&start, &page], &mut end);
+    let mut crc = crc32fast::Hasher::new();
+    crc.update(&start);
+    crc.combine(&page.checksum());
+    checksum::fill_in(crc, &mut end);
     Ok(PutPayload::from_iter(
-        [start, page, end].map(without_spare_room),
+        [start, page.values, end].map(without_spare_room),
     ))
 }
 
