@@ -11,12 +11,14 @@ use bytes::Bytes;
 use futures::{StreamExt, stream};
 use object_store::path::Path;
 use object_store::{
-    GetOptions, GetRange, GetResult, GetResultPayload, ObjectMeta, ObjectStore, Result,
+    Error, GetOptions, GetRange, GetResult, GetResultPayload, ObjectMeta, ObjectStore, Result,
 };
 use parking_lot::Mutex;
 use s3mq_clock::BootInstant;
 use tokio::sync::OnceCell;
+use tokio::time::timeout;
 
+use super::SHORTCUT_TIMEOUT;
 use super::entries::ReadEntry;
 use super::file_names::{LAST_CHECKPOINT, version_of_checkpoint, version_of_entry};
 
@@ -90,9 +92,14 @@ impl LogCache {
         self.cached.lock().by_version.get(&version).cloned()
     }
 
+    /// Fetches `_last_checkpoint`. If that fails or takes long, its reader requests it again.
     pub(super) async fn prefetch_hint(&self, key: &Path) {
-        let answer = self.inner.get_opts(key, GetOptions::default()).await;
-        *self.hint.lock() = Some(answer);
+        let get = self.inner.get_opts(key, GetOptions::default());
+        if let Ok(answer @ (Ok(_) | Err(Error::NotFound { .. }))) =
+            timeout(SHORTCUT_TIMEOUT, get).await
+        {
+            *self.hint.lock() = Some(answer);
+        }
     }
 
     /// GETs a file of the log, from the cache if possible.

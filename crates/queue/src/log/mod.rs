@@ -78,6 +78,6 @@ pub(crate) const MIN_DELETED_FILE_RETENTION: Duration = Duration::from_secs(600)
 /// cheaper than the GETs that would replace it.
 pub(crate) const LONG_LOG: u64 = 10_000;
 
-/// How long the GETs that replace a listing may take, before the log is listed after all. A store
-/// may refuse one corrupt object for ever, which must not keep the table from opening.
+/// How long an optional GET may take: a prefetch, or one that replaces a listing. A store may refuse
+/// one corrupt object for ever, which must not keep the table from opening.
 const SHORTCUT_TIMEOUT: Duration = Duration::from_secs(10);
