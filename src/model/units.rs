@@ -6,6 +6,7 @@ use std::fmt;
 use std::ops::{Bound, RangeBounds};
 use std::str::FromStr;
 
+use s3mq_queue::duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -15,8 +16,8 @@ const MICROS: u64 = 1_000_000;
 struct Unit {
     /// The unit's spellings, in lower case.
     names: &'static [&'static str],
-    /// The factor that converts this unit to the default unit. It is 60 for minutes, because a
-    /// duration without a unit is in seconds.
+    /// The factor that converts this unit to the default unit. It is 1,024 for KiB, because a size
+    /// without a unit is in bytes.
     factor: f64,
 }
 
@@ -26,21 +27,7 @@ impl Unit {
     }
 }
 
-/// A number and the factor of its unit. `1.5 kB` is one term, and `1h30m` has two.
-struct Term {
-    number: f64,
-    factor: f64,
-}
-
 const COUNTS: &[Unit] = &[Unit::new(&["k"], 1e3), Unit::new(&["m"], 1e6)];
-const DURATIONS: &[Unit] = &[
-    Unit::new(&["ms", "msec"], 1e-3),
-    Unit::new(&["s", "sec", "secs", "second", "seconds"], 1.0),
-    Unit::new(&["m", "min", "mins", "minute", "minutes"], 60.0),
-    Unit::new(&["h", "hr", "hour", "hours"], 3600.0),
-    Unit::new(&["d", "day", "days"], 86400.0),
-    Unit::new(&["w", "week", "weeks"], 604800.0),
-];
 const SIZES: &[Unit] = &[
     Unit::new(&["b", "bytes"], 1.0),
     Unit::new(&["k", "kb"], 1e3),
@@ -92,18 +79,6 @@ fn is_digits(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
-/// Parses a number that is followed by one of `units`.
-fn parse_term(text: &str, units: &[Unit]) -> Option<Term> {
-    let text = text.trim().to_ascii_lowercase();
-    let digits = text.trim_end_matches(char::is_alphabetic);
-    let unit_name = &text[digits.len()..];
-    let unit = units.iter().find(|unit| unit.names.contains(&unit_name))?;
-    Some(Term {
-        number: parse_number(digits)?,
-        factor: unit.factor,
-    })
-}
-
 /// Removes the rounding error of a multiplication: 2.01 kB are 2010 bytes.
 fn round_to_millionths(value: f64) -> f64 {
     if value.fract() == 0.0 {
@@ -113,47 +88,24 @@ fn round_to_millionths(value: f64) -> f64 {
     }
 }
 
-/// Parses a number with or without a unit, and converts it to the default unit, such as seconds or
-/// bytes.
+/// Parses a number with or without a unit, and converts it to the default unit, such as bytes.
 fn parse_quantity(text: &str, units: &[Unit]) -> Option<f64> {
     if let Some(plain) = parse_number(text) {
         return Some(plain);
     }
-    let term = parse_term(text, units)?;
-    Some(round_to_millionths(term.number * term.factor))
+    let text = text.trim().to_ascii_lowercase();
+    let digits = text.trim_end_matches(char::is_alphabetic);
+    let unit_name = &text[digits.len()..];
+    let unit = units.iter().find(|unit| unit.names.contains(&unit_name))?;
+    Some(round_to_millionths(parse_number(digits)? * unit.factor))
 }
 
 /// Parses plain seconds, or terms with descending units: `90m`, `1h30m`.
 fn parse_duration(text: &str) -> Option<f64> {
-    // `1M` on its own is refused, because it may be meant as a month.
-    if let Some(digits) = text.trim().strip_suffix('M')
-        && parse_number(digits).is_some()
-    {
-        return None;
+    if let Some(seconds) = parse_number(text) {
+        return Some(seconds);
     }
-    parse_quantity(text, DURATIONS).or_else(|| sum_duration_terms(text))
-}
-
-/// Adds up the seconds of a text such as `1h30m`. Each unit must be smaller than the one before.
-fn sum_duration_terms(text: &str) -> Option<f64> {
-    let text = text.trim();
-    if text.is_empty() {
-        return None;
-    }
-
-    // A term ends with the last letter of its unit.
-    let is_same_term = |a: &u8, b: &u8| !a.is_ascii_alphabetic() || b.is_ascii_alphabetic();
-    let mut seconds = 0.0;
-    let mut previous_factor = f64::INFINITY;
-    for bytes in text.as_bytes().chunk_by(is_same_term) {
-        let term = parse_term(str::from_utf8(bytes).ok()?, DURATIONS)?;
-        if term.number.is_sign_negative() || term.factor >= previous_factor {
-            return None;
-        }
-        seconds += term.number * term.factor;
-        previous_factor = term.factor;
-    }
-    Some(round_to_millionths(seconds))
+    duration::parse_seconds(text, parse_number).map(round_to_millionths)
 }
 
 /// The error for a text that is not `what`.

@@ -54,6 +54,8 @@ mod blocking;
 mod compat;
 mod consume;
 mod data;
+#[doc(hidden)]
+pub mod duration;
 mod error;
 #[doc(hidden)]
 pub mod fixtures;

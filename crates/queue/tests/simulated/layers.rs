@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 /// The crate's layers, from the bottom up.
 const LAYERS: &[&[&str]] = &[
     &["subscription_spec"],
-    &["blocking"],
+    &["blocking", "duration"],
     &["storage", "data"],
     &["error"],
     &["lease", "log"],

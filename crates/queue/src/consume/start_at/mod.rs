@@ -9,17 +9,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use chrono::{DateTime, NaiveDate, NaiveTime, SecondsFormat};
 
 use super::options::Start;
+use crate::duration;
 use crate::error::shortened;
-
-/// The accepted names of each unit of time, and the unit's length in seconds.
-const UNITS: [(&[&str], f64); 6] = [
-    (&["ms", "msec"], 1e-3),
-    (&["s", "sec", "secs", "second", "seconds"], 1.0),
-    (&["m", "min", "mins", "minute", "minutes"], 60.0),
-    (&["h", "hr", "hour", "hours"], 3_600.0),
-    (&["d", "day", "days"], 86_400.0),
-    (&["w", "week", "weeks"], 604_800.0),
-];
 
 /// Where in a queue to begin.
 ///
@@ -195,45 +186,16 @@ fn time(text: &str) -> Option<SystemTime> {
         .map(Into::into)
 }
 
-/// Parses an age such as `1h30m`. The units must descend.
+/// Parses an age such as `1h30m`.
 fn age(text: &str) -> Option<Duration> {
-    if text.is_empty() {
-        return None;
-    }
-    let mut rest = text;
-    let mut seconds = 0.0;
-    // The length of the previous unit, in seconds.
-    let mut larger = f64::INFINITY;
-    while !rest.is_empty() {
-        let number_end = rest.find(|c: char| !c.is_ascii_digit() && c != '.')?;
-        let (number, after) = rest.split_at(number_end);
-        let after = after.trim_start();
-        let unit_end = after.find(|c: char| !c.is_ascii_alphabetic());
-        let (unit, after) = after.split_at(unit_end.unwrap_or(after.len()));
-        // A capital `M` means minutes only after a larger unit, since `1M` alone may mean a month.
-        if unit == "M" && larger.is_infinite() {
+    let seconds = duration::parse_seconds(text, |number| {
+        // A sign is refused, since `+2h` may be meant as a time in the future.
+        if !number.chars().all(|c| c.is_ascii_digit() || c == '.') {
             return None;
         }
-        let unit_seconds = seconds_of_unit(unit)?;
-        if unit_seconds >= larger {
-            return None;
-        }
-
-        seconds += number.parse::<f64>().ok()? * unit_seconds;
-        larger = unit_seconds;
-        rest = after.trim_start();
-    }
+        number.parse().ok()
+    })?;
     Duration::try_from_secs_f64(seconds).ok()
-}
-
-/// The length in seconds of the unit with this name, in any letter case.
-fn seconds_of_unit(unit: &str) -> Option<f64> {
-    for (names, seconds) in UNITS {
-        if names.iter().any(|name| unit.eq_ignore_ascii_case(name)) {
-            return Some(seconds);
-        }
-    }
-    None
 }
 
 impl fmt::Display for StartAt {

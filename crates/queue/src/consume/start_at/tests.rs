@@ -181,6 +181,8 @@ fn a_wrong_start_is_refused_with_a_hint() {
         "-1",
         "1.5",
         "-2h",
+        "+2h",
+        "1e3s",
         "1M",
         "h",
         "30m1h",
