@@ -27,7 +27,6 @@ from . import (
     bills,
     calibration,
     catch_up,
-    checkpoints,
     code_cost,
     confidence,
     copies,
@@ -43,13 +42,11 @@ from . import (
     plain_deltalake,
     python,
     queries,
-    rows,
     schemes,
     short,
     small,
     subscriptions,
     sweep,
-    tip,
 )
 from .markdown import for_page
 from .run import KAFKA, MINIO, ROOT, Json, Run, check, output, within
@@ -121,7 +118,6 @@ PARTS = {
     "many": Part(many.measure, {MEASUREMENTS: many.render}, {"seconds": 30, "producers": [4, 16]}, {"producers": [2]}),
     "subscriptions": Part(subscriptions.measure, {MEASUREMENTS: subscriptions.render}, {"seconds": 10}),
     "short": Part(short.measure, {MEASUREMENTS: short.render}, {"runs": 25, "wheel": "", "beside": ""}),
-    "tip": Part(tip.measure, {}, {"seconds": 60, "runs": 3, "beside": ""}),
     "catch-up": Part(
         catch_up.measure,
         {MEASUREMENTS: catch_up.render},
@@ -169,21 +165,11 @@ PARTS = {
     "queries": Part(
         queries.measure, {MEASUREMENTS: queries.render}, {"versions": 86_400, "runs": 3}, {"versions": 1_100}
     ),
-    "checkpoints": Part(
-        checkpoints.measure, {}, {"seconds": 330, "commit_rate": 10}, {"seconds": 45, "commit_rate": 1}, servers=(MINIO,)
-    ),
     "python": Part(
         python.measure,
         {MEASUREMENTS: python.render},
         {"runs": 3, "messages": 2_000_000, "wheel": ""},
         {"messages": 10_000},
-        servers=(MINIO,),
-    ),
-    "rows": Part(
-        rows.measure,
-        {NO_PAGE: rows.render},
-        {"seconds": 8, "runs": 3, "messages": 1_000_000, "versions": 2_000, "wheel": "", "only": [*rows.WORKS]},
-        {"messages": 5_000, "versions": 1_000},
         servers=(MINIO,),
     ),
     "java-client": Part(
@@ -308,7 +294,7 @@ def parse() -> argparse.Namespace:
     add("--check", action="store_true", help="measure nothing: fail if a page differs from benches/results")
     add("--minutes", type=float, default=float("inf"), help="begin no part after this time")
     add("--beside", type=lambda path: os.path.abspath(program(path)), default=argparse.SUPPRESS, metavar="BINARY",
-        help="for copies, floor, heavy, schemes, short and tip: another s3mq that takes turns with the first; changes no file")  # fmt: skip
+        help="for copies, floor, heavy, schemes and short: another s3mq that takes turns with the first; changes no file")  # fmt: skip
     settings = {key: value for part in PARTS.values() for key, value in part.settings.items()}
     for key, value in settings.items():
         one = value[0] if isinstance(value, list) else value

@@ -83,9 +83,8 @@ def batches(run: Run) -> dict[str, float]:
     return rates
 
 
-def clean(run: Run, *topics: str) -> None:
-    for topic in topics:
-        run.s3mq(f"clean --yes --lake-path {topic}")
+def clean(run: Run, topic: str) -> None:
+    run.s3mq(f"clean --yes --lake-path {topic}")
 
 
 def measure(run: Run) -> Json:
