@@ -51,7 +51,7 @@ smoke-minio nodes="1":
     cargo build --release
     scripts/with-minio.sh --nodes {{nodes}} cargo run --release -- bench --range-start 1000 --range-end 3000 --range-step 1000 --seconds-to-stream 10
 
-# Count a message's instructions and allocations with valgrind; fails at 2 % more instructions than stored
+# Count a message's instructions and allocations with valgrind; fails at 2 % more than stored
 [group('measuring')]
 bench-code *flags="":
     python3 -m benches.figures code-cost --dry {{flags}}

@@ -180,7 +180,7 @@ PARTS = {
     "kafka": Part(kafka.measure, {NO_PAGE: kafka.render}, servers=(KAFKA,)),
     "fleet": Part(fleet.measure, {NO_PAGE: fleet.render}, {"seconds": 5, "runs": 3}, {"seconds": 3}),
     "bills": Part(bills.measure, {README: bills.render_headline, MEASUREMENTS: bills.render}, {"seconds": 27}),
-    "code-cost": Part(code_cost.measure, {BENCHMARKS: code_cost.render}, {"batches": 20, "runs": 3}, {"batches": 2}),
+    "code-cost": Part(code_cost.measure, {BENCHMARKS: code_cost.render}, {"batches": 40, "runs": 3}, {"batches": 2}),
     "confidence": Part(confidence.measure, {BENCHMARKS: confidence.render}),
 }
 SMOKE = {"seconds": 2, "runs": 1, "repeats": 1}

@@ -7,7 +7,8 @@ import json
 import platform
 import re
 import subprocess
-from collections.abc import Sequence
+import tempfile
+from collections.abc import Callable, Sequence
 from itertools import count
 from pathlib import Path
 from statistics import median
@@ -22,9 +23,8 @@ CALLS = {
     "receive": "`receive`",
     "exclusive": "`receive` and `ack` with an `exclusive` subscription",
     "key-shared": "`receive` and `ack` with a `key_shared` subscription",
+    "reply": "`receive`, `send` of a reply, and `ack`",
 }
-INSTRUCTIONS = ("cachegrind", r"I\s+refs:\s+([\d,]+)")
-ALLOCATIONS = ("dhat", r"Total:.* in ([\d,]+) blocks")
 # glibc then grows large buffers without a copy. In its heap, that depends on what lies behind them, and so on timing.
 MAPPED = "MALLOC_MMAP_THRESHOLD_=16384"
 BATCH_MESSAGES = 1_000
@@ -34,23 +34,57 @@ MAX_INCREASE = 0.02
 MAX_ROLE_ALLOCATIONS = {"batch": 1_300, "message": 0.005}
 TABLES = (f"table-{number}" for number in count())
 
+Command = Sequence[str | Path]
 
-def counted(counter: tuple[str, str], command: Sequence[str | Path]) -> int:
-    tool, pattern = counter
-    valgrind = ["env", MAPPED, "valgrind", f"--tool={tool}", f"--{tool}-out-file=/dev/null"]
-    done = subprocess.run([*valgrind, *command], capture_output=True, text=True, check=False)
+
+def valgrind(options: list[str], command: Command) -> str:
+    done = subprocess.run(["env", MAPPED, "valgrind", *options, *command], capture_output=True, text=True, check=False)
     check(done.returncode == 0, done.stderr)
-    return int(re.findall(pattern, done.stderr)[-1].replace(",", ""))
+    return done.stderr
 
 
-def per_message(run: Run, counter: tuple[str, str]) -> dict[str, float]:
+def instructions(command: Command) -> int:
+    """Leaves out memcpy: a response is copied only if it arrives in several pieces, and that depends on timing."""
+    with tempfile.NamedTemporaryFile() as file:
+        valgrind(["--tool=cachegrind", "--cache-sim=no", f"--cachegrind-out-file={file.name}"], command)
+        lines = Path(file.name).read_text().splitlines()
+
+    total = 0
+    is_copying = False
+    for line in lines:
+        if line.startswith("fn="):
+            is_copying = line.startswith(("fn=__memcpy", "fn=__memmove"))
+        elif line[:1].isdigit() and not is_copying:
+            total += int(line.split()[1])
+    return total
+
+
+def allocations(command: Command) -> int:
+    printed = valgrind(["--tool=dhat", "--dhat-out-file=/dev/null"], command)
+    return int(re.findall(r"Total:.* in ([\d,]+) blocks", printed)[-1].replace(",", ""))
+
+
+def per_message(run: Run, counter: Callable[[Command], int]) -> dict[str, float]:
     program, sizes = run.binary.with_name("s3mq-calls"), (run["batches"], 5 * run["batches"])
     with run.serve():
         short, long = (
-            {calls: counted(counter, [program, calls, path, str(batches)]) for calls in CALLS}
+            {calls: counter([program, calls, path, str(batches)]) for calls in CALLS}
             for batches, path in zip(sizes, TABLES, strict=False)
         )
     return {calls: (long[calls] - short[calls]) / ((sizes[1] - sizes[0]) * BATCH_MESSAGES) for calls in CALLS}
+
+
+def repeated(run: Run, counter: Callable[[Command], int]) -> dict[str, list[float]]:
+    runs = [per_message(run, counter) for _ in range(run["runs"])]
+    return {calls: [one[calls] for one in runs] for calls in CALLS}
+
+
+def start_instructions(run: Run) -> int:
+    """Counts a whole process that opens a producer on an existing queue, and closes it."""
+    command: Command = [run.binary.with_name("s3mq-calls"), "send", next(TABLES), "0"]
+    with run.serve():
+        output(*command)
+        return instructions(command)
 
 
 def role_allocations(run: Run, batches: int, batch_messages: int) -> dict[str, int]:
@@ -59,8 +93,8 @@ def role_allocations(run: Run, batches: int, batch_messages: int) -> dict[str, i
     # One file at a time, or the number of connections would depend on timing.
     reading = "--start earliest --max-inflight-messages 1"
     return {
-        "producer": counted(ALLOCATIONS, run.command(f"producer {flags} {schedule}")),
-        "consumer": counted(ALLOCATIONS, run.command(f"consumer {flags} {reading}")),
+        "producer": allocations(run.command(f"producer {flags} {schedule}")),
+        "consumer": allocations(run.command(f"consumer {flags} {reading}")),
     }
 
 
@@ -82,24 +116,32 @@ def role_failures(run: Run) -> list[str]:
     return failures
 
 
+def gated_counts(document: Json) -> dict[str, float]:
+    counts = {"instructions to start a client": median(document["start"])}
+    for calls in CALLS:
+        counts[f"instructions a message of {calls}"] = median(document["instructions"][calls])
+        counts[f"allocations a message of {calls}"] = median(document["allocations"][calls])
+    return counts
+
+
 def increases(figures: Json, stored: Json) -> list[str]:
     if stored["made_with"] != figures["made_with"]:
         return [f"the stored counts are of {stored['made_with']}: run `just figures code-cost` on the commit before"]
-    return [
-        f"{calls}: {now:,.0f} instructions a message, more than {MAX_INCREASE:.0%} above the stored {before:,.0f}"
-        for calls in CALLS
-        if (now := median(figures["instructions"][calls]))
-        > (1 + MAX_INCREASE) * (before := median(stored["instructions"][calls]))
-    ]
+    before = gated_counts(stored)
+    failures = []
+    for name, now in gated_counts(figures).items():
+        if now > (1 + MAX_INCREASE) * before[name]:
+            failures.append(f"{now:,.2f} {name}, more than {MAX_INCREASE:.0%} above the stored {before[name]:,.2f}")
+    return failures
 
 
 def measure(run: Run) -> Json:
-    """A dry run fails if there are more instructions than stored; another run stores its own."""
-    runs = [per_message(run, INSTRUCTIONS) for _ in range(run["runs"])]
+    """A dry run fails if a count is higher than the stored one; another run stores its own."""
     figures = {
         "made_with": ", ".join([output("rustc", "--version"), " ".join(platform.libc_ver()), platform.machine()]),
-        "instructions": {calls: [one[calls] for one in runs] for calls in CALLS},
-        "allocations": per_message(run, ALLOCATIONS),
+        "instructions": repeated(run, instructions),
+        "allocations": repeated(run, allocations),
+        "start": [start_instructions(run) for _ in range(run["runs"])],
     }
     if run.is_smoke:
         return figures
@@ -110,9 +152,18 @@ def measure(run: Run) -> Json:
 
 def render(document: Json) -> list[str]:
     def row(calls: str) -> list[str]:
-        runs = document["instructions"][calls]
-        spread = (max(runs) - min(runs)) / median(runs)
-        return [CALLS[calls], f"{median(runs):,.0f}", f"{spread:.1%}", f"{document['allocations'][calls]:.2f}"]
+        cells = [CALLS[calls]]
+        for counter, decimals in (("instructions", 0), ("allocations", 2)):
+            runs = document[counter][calls]
+            spread = (max(runs) - min(runs)) / median(runs)
+            cells += [f"{median(runs):,.{decimals}f}", f"{spread:.1%}"]
+        return cells
 
-    columns = ["calls", "instructions per message", f"spread of {document['runs']} runs", "allocations per message"]
-    return [table(columns, map(row, CALLS)), origin(document | {"machine": None}, f", {document['made_with']}")]
+    spreads = f"spread of {document['runs']} runs"
+    columns = ["calls", "instructions per message", spreads, "allocations per message", spreads]
+    start_millions = median(document["start"]) / 1e6
+    return [
+        table(columns, map(row, CALLS)),
+        f"A process that only opens a producer and closes it takes {start_millions:.1f} million instructions.",
+        origin(document | {"machine": None}, f", {document['made_with']}"),
+    ]

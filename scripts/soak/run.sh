@@ -28,7 +28,7 @@ all_steps() {
   step upgrade         # consumers of the last release and of this build share subscriptions
   step capacity        # `capacity` finds a known limit
   step compare         # `compare` finds the differences that there are, and no others
-  step code-cost       # a message takes no more instructions than are stored
+  step code-cost       # a message takes no more instructions or allocations than are stored
   step python          # Python services through 50 kills, and the example of a shop
   step python-shop     # five rounds of that example on MinIO
   step rustdoc         # the library's documentation, with warnings denied

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use criterion::{BatchSize, Criterion, SamplingMode, Throughput, criterion_group, criterion_main};
 use s3mq_calls::{BATCH_MESSAGES, Calls};
-use s3mq_queue::Queue;
+use s3mq_queue::{Queue, QueueBuilder};
 use s3mq_server::{Config, Server};
 use tokio::runtime::Runtime;
 
@@ -22,31 +22,36 @@ const BUCKET: &str = "bench";
 /// producer or consumer.
 const BATCHES: usize = 100;
 
-/// A queue, and the embedded server that stores only this queue.
+/// A queue, and the embedded server that stores only this queue and its replies.
 struct Store {
     queue: Queue,
-    _server: Server,
+    server: Server,
 }
 
 /// Starts a server, and opens an empty queue on it.
 async fn start_store() -> Store {
     let server = Server::start(Config::in_memory(BUCKET)).await.unwrap();
+    let queue = builder(&server, "queue").open().await.unwrap();
+    Store { queue, server }
+}
+
+fn builder(server: &Server, name: &str) -> QueueBuilder {
     let keys = server.credentials();
-    let builder = Queue::builder(&format!("s3://{BUCKET}/queue"))
+    Queue::builder(&format!("s3://{BUCKET}/{name}"))
         .option("endpoint_url", server.endpoint())
         .option("access_key_id", &keys.access_key)
         .option("secret_access_key", &keys.secret_key)
-        .option("region", "us-east-1");
-    let queue = builder.open().await.unwrap();
-    Store {
-        queue,
-        _server: server,
-    }
+        .option("region", "us-east-1")
 }
 
 fn calls(criterion: &mut Criterion) {
     let runtime = Runtime::new().unwrap();
-    let run = |calls: Calls, queue: &Queue| runtime.block_on(calls.run(queue, BATCHES)).unwrap();
+    let run = |calls: Calls, store: &Store| {
+        let replies = builder(&store.server, "replies");
+        runtime
+            .block_on(calls.run(&store.queue, replies, BATCHES))
+            .unwrap();
+    };
 
     let mut group = criterion.benchmark_group("calls");
     group.throughput(Throughput::Elements((BATCHES * BATCH_MESSAGES) as u64));
@@ -57,19 +62,19 @@ fn calls(criterion: &mut Criterion) {
     group.bench_function("send", |bencher| {
         bencher.iter_batched_ref(
             || runtime.block_on(start_store()),
-            |store| run(Calls::Send, &store.queue),
+            |store| run(Calls::Send, store),
             BatchSize::PerIteration,
         );
     });
 
     let store = runtime.block_on(start_store());
-    run(Calls::Send, &store.queue);
+    run(Calls::Send, &store);
     for (name, calls) in [
         ("receive", Calls::Receive),
         ("exclusive", Calls::Exclusive),
         ("key_shared", Calls::KeyShared),
     ] {
-        group.bench_function(name, |bencher| bencher.iter(|| run(calls, &store.queue)));
+        group.bench_function(name, |bencher| bencher.iter(|| run(calls, &store)));
     }
     group.finish();
 }

@@ -7,7 +7,9 @@
 use std::hint::black_box;
 use std::time::Duration;
 
-use s3mq_queue::{Error, Queue, StartAt, SubscriptionType};
+use s3mq_queue::{
+    Error, Queue, QueueBuilder, QueueProducer, QueueSubscription, StartAt, SubscriptionType,
+};
 use uuid::Uuid;
 
 /// The number of messages in each batch.
@@ -29,28 +31,32 @@ pub enum Calls {
     Exclusive,
     /// Receive and acknowledge it with a key-shared subscription
     KeyShared,
+    /// Receive it with an exclusive subscription, send a reply, and acknowledge it
+    Reply,
 }
 
 impl Calls {
     /// Sends or receives `batches` batches. To receive them, the queue must already hold them.
-    pub async fn run(self, queue: &Queue, batches: usize) -> Result<(), Error> {
+    /// Only [`Self::Reply`] opens `replies`.
+    pub async fn run(
+        self,
+        queue: &Queue,
+        replies: QueueBuilder,
+        batches: usize,
+    ) -> Result<(), Error> {
         let messages = batches * BATCH_MESSAGES;
         match self {
             Self::Send => send(queue, batches).await,
             Self::Receive => receive(queue, messages).await,
             Self::Exclusive => acknowledge(queue, SubscriptionType::Exclusive, messages).await,
             Self::KeyShared => acknowledge(queue, SubscriptionType::KeyShared, messages).await,
+            Self::Reply => reply(queue, replies, batches).await,
         }
     }
 }
 
 async fn send(queue: &Queue, batches: usize) -> Result<(), Error> {
-    let producer = queue
-        .producer()
-        .commit_interval(NEVER)
-        .checkpoint_interval(0)
-        .open()
-        .await?;
+    let producer = open_producer(queue).await?;
     let keys: Vec<_> = (0..KEYS).map(|key| format!("key-{key}")).collect();
     for _ in 0..batches {
         for key in keys.iter().cycle().take(BATCH_MESSAGES) {
@@ -75,9 +81,50 @@ async fn receive(queue: &Queue, messages: usize) -> Result<(), Error> {
 }
 
 async fn acknowledge(queue: &Queue, kind: SubscriptionType, messages: usize) -> Result<(), Error> {
+    let mut subscription = subscribe(queue, kind).await?;
+    for _ in 0..messages {
+        let message = subscription.receive().await?;
+        black_box(message.data());
+        message.ack();
+    }
+    subscription.close().await
+}
+
+async fn reply(queue: &Queue, replies: QueueBuilder, batches: usize) -> Result<(), Error> {
+    let mut subscription = subscribe(queue, SubscriptionType::Exclusive).await?;
+    let replies = replies.open().await?;
+    let producer = open_producer(&replies).await?;
+    let mut answered = Vec::with_capacity(BATCH_MESSAGES);
+    for _ in 0..batches {
+        for _ in 0..BATCH_MESSAGES {
+            let message = subscription.receive().await?;
+            producer.send(message.data()).await?;
+            answered.push(message);
+        }
+
+        // A crash would lose the reply to a message that is acknowledged before this commit.
+        producer.flush().await?;
+        for message in answered.drain(..) {
+            message.ack();
+        }
+    }
+    producer.close().await?;
+    subscription.close().await
+}
+
+async fn open_producer(queue: &Queue) -> Result<QueueProducer, Error> {
+    queue
+        .producer()
+        .commit_interval(NEVER)
+        .checkpoint_interval(0)
+        .open()
+        .await
+}
+
+async fn subscribe(queue: &Queue, kind: SubscriptionType) -> Result<QueueSubscription, Error> {
     // Each call takes a new name, since an existing subscription has acknowledged all messages.
     let name = format!("reader-{}", Uuid::new_v4().simple());
-    let mut subscription = queue
+    queue
         .subscription(&name)
         .subscription_type(kind)
         .start(StartAt::Earliest)
@@ -85,11 +132,5 @@ async fn acknowledge(queue: &Queue, kind: SubscriptionType, messages: usize) -> 
         .lease(NEVER)
         .ack_interval(NEVER)
         .open()
-        .await?;
-    for _ in 0..messages {
-        let message = subscription.receive().await?;
-        black_box(message.data());
-        message.ack();
-    }
-    subscription.close().await
+        .await
 }

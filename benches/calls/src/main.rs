@@ -16,9 +16,8 @@ struct Args {
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Error> {
     let args = Args::parse();
-    let builder = Queue::builder(&args.lake_path)
-        .hedging(false)
-        .notifications(false);
-    let queue = builder.open().await?;
-    args.calls.run(&queue, args.batches).await
+    let builder = |path: &str| Queue::builder(path).hedging(false).notifications(false);
+    let queue = builder(&args.lake_path).open().await?;
+    let replies = builder(&format!("{}-replies", args.lake_path));
+    args.calls.run(&queue, replies, args.batches).await
 }
