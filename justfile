@@ -98,9 +98,9 @@ test-portable:
     cargo test-quick -p s3mq --features s3mq-system/portable --no-run
     cargo test-quick -p s3mq --features s3mq-system/portable --test commands
 
-# The queue in one process on a paused clock, with freezes, outages, retention and clean
+# The seeded simulations of the queue and of whole commands; a seed takes about half a minute
 [group('further tests')]
-simulate seeds="0..10000":
+simulate seeds="0..100":
     S3MQ_SIMULATION_SEEDS={{seeds}} cargo test-quick --tests seeds_ -- --nocapture
     S3MQ_SIMULATION_SEEDS={{seeds}} cargo test-simulated seeds_ -- --nocapture
 

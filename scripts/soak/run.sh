@@ -13,7 +13,7 @@ STEP_LIMIT_SECONDS=${STEP_LIMIT_SECONDS:-10800}
 all_steps() {
   step cargo-test      # plain `cargo test`, which compiles the dependencies again
   step properties      # the property tests, with new cases
-  step simulation      # the simulations, with 3,000 new seeds
+  step simulation      # the simulations, with new seeds
   step test-ignored    # the ignored tests, with those that CI skips
   step test-long       # the tests that take minutes each
   step test-examples   # the tests of the layers and of the example of time zones
@@ -51,8 +51,18 @@ step_properties() {
 }
 
 step_simulation() {
-  S3MQ_SIMULATION_SEEDS=$SOAK_SEED..$((SOAK_SEED + 3000)) cargo test-quick --no-fail-fast --tests seeds_
-  S3MQ_SIMULATION_SEEDS=$SOAK_SEED..$((SOAK_SEED + 3000)) cargo test-simulated --no-fail-fast seeds_
+  run_seeds 3000 --test histories
+  run_seeds 3000 --lib
+  # A seed of these runs dozens of whole commands.
+  S3MQ_SIMULATION_SEEDS=$SOAK_SEED..$((SOAK_SEED + 60)) cargo test-quick --no-fail-fast --test simulated seeds_
+}
+
+# Runs the given number of seeds, half on each of two processors. Other arguments go to Cargo.
+run_seeds() {
+  local middle=$((SOAK_SEED + $1 / 2)) end=$((SOAK_SEED + $1))
+  cargo test-quick --no-run "${@:2}"
+  printf '%s\n' "$SOAK_SEED..$middle" "$middle..$end" |
+    xargs -P 2 -I {} env S3MQ_SIMULATION_SEEDS={} cargo test-quick --no-fail-fast "${@:2}" seeds_
 }
 
 step_test-ignored() {
