@@ -4,10 +4,12 @@ import re
 import subprocess
 
 from .heavy import write_lines
-from .markdown import table
-from .run import Json, Run, check
+from .markdown import goal, table
+from .run import BESIDE, Json, Run, check
 
 VALGRIND = ["valgrind", "--tool=dhat", "--mode=copy", "--dhat-out-file=/dev/null"]
+# One more copy of the messages would exceed each limit.
+MAX_COPIES = {"`send`": 1.5, "the pacer": 1.5, "`receive`": 3.0}
 
 
 def copies_of(run: Run, arguments: str) -> float:
@@ -40,4 +42,8 @@ def measure(run: Run) -> Json:
 
 
 def render(document: Json) -> list[str]:
-    return [table(["process", "copies of a byte"], ([name, f"{n:.2f}"] for name, n in document["copies"].items()))]
+    rows = []
+    for name, copies in document["copies"].items():
+        limit = "" if name.endswith(BESIDE) else goal(f"at most {MAX_COPIES[name]}", copies <= MAX_COPIES[name])
+        rows.append([name, f"{copies:.2f}", limit])
+    return [table(["process", "copies of a byte", "goal"], rows)]

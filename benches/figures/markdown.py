@@ -7,6 +7,7 @@ from collections.abc import Iterable
 from .run import Json
 
 NO_FIGURE = "-"
+MISSED = "**missed**"
 PERCENTILES = ("p50 latency", "p99 latency")
 
 
@@ -57,7 +58,7 @@ def runs_of(count: int) -> str:
 
 def goal(text: str, is_met: bool) -> str:
     """A cell for a column `goal`."""
-    return text if is_met else f"{text}, **missed**"
+    return text if is_met else f"{text}, {MISSED}"
 
 
 def for_page(block: str) -> str:

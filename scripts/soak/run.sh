@@ -158,7 +158,7 @@ step_compare() {
 step_code-cost() {
   scripts/setup/packages.sh valgrind
   build_release -p s3mq -p s3mq-calls
-  python3 -m benches.figures --binary "$s3mq" code-cost --dry
+  python3 -m benches.figures --binary "$s3mq" code-cost copies --dry
 }
 
 step_python() {
