@@ -242,7 +242,10 @@ class Round:
         for process in self.killed:
             for version, messages, epoch in self.told(process):
                 until_then = sum(at <= version for at, _ in table.streams.get(epoch, ()))
-                if until_then != messages:
+                before = sum(at < version for at, _ in table.streams.get(epoch, ()))
+                # A group's leader also commits files that their producer isn't waiting for yet.
+                is_told_in_part = "--group-commit" in self.options and before < messages < until_then
+                if until_then != messages and not is_told_in_part:
                     self.lost += max(0, messages - until_then)
                     problems.append(f"{epoch}: {messages} told until version {version}, {until_then} in the table")
                     break
