@@ -96,13 +96,14 @@ fn seeds_the_cheaper_side_changes_at_a_break_even() {
         };
 
         // The bill jumps where files get full. Below such a step, the store may be cheaper too, so
-        // Kafka's side of a break-even can be as narrow as one step of the search.
+        // Kafka's side of a break-even can be as narrow as one step of the search. A step is 1 %,
+        // and rounding both of its ends to three digits can double it.
         let sides_below =
-            |break_even| [0.985, 0.99, 0.995].map(|factor| side_at(factor, break_even));
+            |break_even| [0.98, 0.985, 0.99, 0.995].map(|factor| side_at(factor, break_even));
 
         assert!(sides_below("ec2/low").contains(&"kafka"));
         assert_ne!(side_at(1.01, "ec2/low"), "kafka");
-        assert_ne!(sides_below("tuned/high"), ["store"; 3]);
+        assert_ne!(sides_below("tuned/high"), ["store"; 4]);
         assert_eq!(side_at(1.01, "tuned/high"), "store");
     }
 }
