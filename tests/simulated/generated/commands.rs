@@ -16,6 +16,7 @@ use crate::support::common::TestStore;
 use crate::support::harness::Finished;
 
 const INTERRUPTED: i32 = 130;
+const USAGE_ERROR: i32 = 2;
 const LOSSY: i32 = 3;
 const OBJECTIVE_MISSED: i32 = 4;
 /// A limit on the cost is this share of the undisturbed bill, so a bill that is right within a
@@ -40,6 +41,7 @@ pub(super) async fn play(scenario: &Scenario, commands: &Commands) -> Vec<String
         store: scenario.store.start(&scenario.workload).await,
         results: directory.path().join("results"),
         sweep_started_us: 0,
+        may_have_repetitions: false,
         undisturbed_usd,
         objections: Vec::new(),
     };
@@ -61,6 +63,8 @@ struct Player<'a> {
     results: PathBuf,
     /// When the latest bench without `--resume` began. No answer may use an earlier result.
     sweep_started_us: i64,
+    /// Whether the latest results may be those of `--repeat 2`.
+    may_have_repetitions: bool,
     /// The undisturbed bill of the workload's own rate, once it is known.
     undisturbed_usd: Option<f64>,
     objections: Vec<String>,
@@ -101,6 +105,7 @@ impl<'a> Player<'a> {
             self.sweep_started_us = started_us;
         }
         let finished = self.run_bench(kind, interrupted_after).await;
+        self.may_have_repetitions |= kind == BenchKind::Repeated;
         self.judge_report(&finished).await;
         let workload = &self.scenario.workload;
         match finished.status.code() {
@@ -111,6 +116,7 @@ impl<'a> Player<'a> {
                 }
                 return Vec::new();
             }
+            Some(USAGE_ERROR) if self.lacks_repeat(kind, &finished) => return Vec::new(),
             Some(LOSSY) => {
                 let runs = self.lossy_runs(self.sweep_started_us);
                 let ruling = judge::lossy_bench(&self.scenario.store, &runs, &finished.stdout);
@@ -125,11 +131,19 @@ impl<'a> Player<'a> {
                 return Vec::new();
             }
         }
+        self.may_have_repetitions = kind == BenchKind::Repeated;
         let is_lossy = finished.status.code() == Some(LOSSY);
         let shown = self.shown(finished).await;
         self.judge_lists(kind, is_lossy, &shown);
         let directory = self.last_run(workload.interval, kind);
         self.judge_rates(&directory, &shown, started_us).await
+    }
+
+    /// Whether a bench has refused to resume repetitions without `--repeat`.
+    fn lacks_repeat(&self, kind: BenchKind, bench: &Finished) -> bool {
+        kind == BenchKind::Resumed
+            && self.may_have_repetitions
+            && bench.stderr.contains("was made with --repeat 2")
     }
 
     /// A later report has the mark and the headline that the bench has printed.
