@@ -1,6 +1,7 @@
 //! Runs the processes of a history, and records what they and the store see.
 
 mod backup;
+mod damage;
 mod other_client;
 mod preview;
 mod reader;
@@ -141,7 +142,7 @@ async fn run_process(world: Rc<World>, number: usize) {
         Role::OtherClient(operation) => other_client::operate(&world, number, *operation).await,
         Role::Outage(length) => world.refuse_requests(*length).await,
         Role::LostFile => world.lose_newest_file(),
-        Role::DamagedCheckpoint => world.damage_newest_checkpoint(),
+        Role::DamagedCheckpoint => damage::damage_newest_checkpoint(&world).await,
     }
     if process.role.is_brief_writer() {
         world.writers_left.update(|left| left - 1);
@@ -198,26 +199,6 @@ impl World {
         record.note(format!("the store loses {:?}", file.messages));
         for id in file.messages {
             record.message(id).is_in_lost_file = true;
-        }
-    }
-
-    fn damage_newest_checkpoint(&self) {
-        // The other client may clean the log up to any checkpoint.
-        if self.history.has_foreign_cleanup() {
-            return;
-        }
-        let bucket = &mut *self.bucket.lock();
-        let mut checkpoints = bucket
-            .objects
-            .iter_mut()
-            .filter(|(key, _)| key.starts_with("t/") && key.contains(".checkpoint."));
-        let Some((key, newest)) = checkpoints.next_back() else {
-            return;
-        };
-        if checkpoints.next().is_some() {
-            newest.body = vec![0; newest.body.len()].into();
-            let at = bucket.ledger.note(format!("the store damages {key}"));
-            bucket.ledger.checkpoint_damaged_at = Some(at);
         }
     }
 
