@@ -45,6 +45,10 @@ use crate::system::machine::reuse_memory;
 /// a debug build names no commit.
 pub const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("S3MQ_BUILD"), ")");
 
+/// `send` returns buffers of this size to the system. Only very large messages need them, and their
+/// buffers would leave about 200 MiB of holes in the heap.
+const SEND_MMAP_BYTES: i32 = 12 << 20;
+
 /// Measures a Delta Lake table on S3 or MinIO as a message queue.
 #[derive(Debug, Parser)]
 #[command(
@@ -78,6 +82,9 @@ pub fn main() -> ExitCode {
         Ok(Job::Command(command, given)) => {
             if command.passes_buffers_between_threads() {
                 prepare_for_heavy_topics();
+            }
+            if matches!(*command, Command::Send(_)) {
+                s3mq_system::reuse_memory_below(SEND_MMAP_BYTES);
             }
             run_to_end(command.run(*given))
         }

@@ -4,6 +4,7 @@ use std::fs;
 use std::io::{Read, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
+use std::process::Stdio;
 
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -52,6 +53,33 @@ fn lines_come_back_in_order_across_data_files() {
     let beyond = receive(&store, "--start 999").run().exits(2).errors();
     let beyond = masked(&beyond, r" [2-4];", " [LATEST];");
     snapshot!([sent.errors(), beyond]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_largest_messages_are_sent_within_512_mib() {
+    let line = "x".repeat(32 << 20) + "\n";
+    for options in ["", "--data-compression zstd"] {
+        let store = Store::with("--store-model s3-standard");
+        let mut command = with_streams(&store, &format!("send --quiet --lake-path t {options}"));
+        let mut sender = command.stdin(Stdio::piped()).spawn().unwrap();
+
+        let input = sender.stdin.as_mut().unwrap();
+        for _ in 0..30 {
+            input.write_all(line.as_bytes()).unwrap();
+        }
+        let peak_mib = peak_memory_mib(sender.id());
+
+        assert!(sender.wait().unwrap().success(), "{options}");
+        assert!(peak_mib <= 512, "{peak_mib} MiB with '{options}'");
+    }
+}
+
+fn peak_memory_mib(pid: u32) -> u64 {
+    let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
+    let (_, peak) = status.split_once("VmHWM:").unwrap();
+    let (kib, _) = peak.split_once("kB").unwrap();
+    kib.trim().parse::<u64>().unwrap() >> 10
 }
 
 #[test]

@@ -121,17 +121,26 @@ pub fn hangup_is_ignored() -> bool {
 /// Makes the allocator reuse freed memory of any size. By default, glibc returns allocations of
 /// more than 32 MB to the system each time, and mapping such pages again can take half of a
 /// consumer's time. Single messages and the buffers of the embedded store may be that large.
+pub fn reuse_memory() {
+    reuse_memory_below(1 << 30);
+}
+
+/// Makes the allocator reuse freed memory, but return allocations of `bytes` or more to the system.
 #[allow(
     unsafe_code,
     reason = "sets two numbers of the allocator; an unknown one is refused"
 )]
-pub fn reuse_memory() {
+#[cfg_attr(
+    not(target_env = "gnu"),
+    allow(unused_variables, reason = "only glibc has the setting")
+)]
+pub fn reuse_memory_below(bytes: i32) {
     #[cfg(target_env = "gnu")]
     unsafe {
-        // Older versions of glibc refuse so high an mmap threshold. In that case, don't set the
+        // Older versions of glibc refuse a very high mmap threshold. In that case, don't set the
         // trim threshold either: setting it turns off glibc's dynamic mmap threshold, so smaller
         // allocations would be mapped anew each time, too.
-        if libc::mallopt(libc::M_MMAP_THRESHOLD, 1 << 30) == 1 {
+        if libc::mallopt(libc::M_MMAP_THRESHOLD, bytes) == 1 {
             libc::mallopt(libc::M_TRIM_THRESHOLD, 256 << 20);
         }
     }

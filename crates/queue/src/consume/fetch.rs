@@ -322,7 +322,11 @@ impl FileFetch {
         let decoded_bytes = opened.decoded_bytes();
         let capped_decoded_bytes = decoded_bytes.unwrap_or(0).min(u32::MAX.into());
         let bytes = file_bytes.max(capped_decoded_bytes as usize);
-        self.download = Some(FinishedDownload { bytes, took });
+        self.download = Some(FinishedDownload {
+            bytes,
+            took,
+            is_compressed: opened.is_compressed(),
+        });
         let max_part_bytes = self.room.wait_to_decode(decoded_bytes).await;
         let part_bytes =
             decoded_bytes.map_or(max_part_bytes, |bytes| max_part_bytes.min(bytes as usize));

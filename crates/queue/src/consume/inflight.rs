@@ -108,6 +108,7 @@ impl InFlightLimits {
 pub(crate) struct FinishedDownload {
     pub bytes: usize,
     pub took: Duration,
+    pub is_compressed: bool,
 }
 
 /// Resizes the limits on bytes whenever the store's window widens or narrows.
@@ -119,12 +120,10 @@ pub(crate) struct ReadAhead {
 }
 
 impl ReadAhead {
-    pub(crate) fn delivered(
-        &mut self,
-        FinishedDownload { bytes, took }: FinishedDownload,
-        waited: Duration,
-    ) {
-        self.window.passed(bytes, took, waited);
+    pub(crate) fn delivered(&mut self, download: FinishedDownload, waited: Duration) {
+        self.window.set_decompresses(download.is_compressed);
+        self.window.make_room_for(download.bytes);
+        self.window.passed(download.bytes, download.took, waited);
         self.resize();
     }
 

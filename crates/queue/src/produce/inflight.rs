@@ -112,9 +112,20 @@ impl InFlightBatches {
         bytes as f64 / bytes_per_second > MAX_UPLOAD_SECONDS
     }
 
+    /// How many of the `encoders` a batch takes. A large batch that is copied takes as many as usual
+    /// batches of the same total size, since it needs their memory.
+    pub(super) fn encoders_for(&self, batch: &Batch) -> u32 {
+        if batch.is_uploaded_in_place(self.format) {
+            return 1;
+        }
+        let usual_sizes = batch.bytes().div_ceil(Cadence::MAX_BATCH_BYTES);
+        usual_sizes.clamp(1, self.usual_batches) as u32
+    }
+
     pub(super) fn began(&mut self, batch: &Batch) {
         self.window
             .set_uploads_in_place(batch.is_uploaded_in_place(self.format));
+        self.window.make_room_for(batch.bytes());
         // Keys count twice. They can make a batch five times as large, and the batches that are
         // still waiting or being encoded then need a part of the window's memory.
         let key_bytes = batch.keys.as_ref().map_or(0, |keys| 2 * keys.text.len());

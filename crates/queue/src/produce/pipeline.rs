@@ -243,6 +243,7 @@ impl Pipeline {
             self.options.schema.clone_from(&files.new_schema);
         }
         files.limits.began(&batch);
+        let encoder_count = files.limits.encoders_for(&batch);
 
         let lake = self.lake.clone();
         let by = self.by;
@@ -253,9 +254,10 @@ impl Pipeline {
             None => FileNaming::Predictable,
         };
         files.uploads.push_back(Box::pin(async move {
+            let encoders = take_encoders(encoder, encoder_count).await;
             let encoded =
                 encode_batch(&lake, by, format, &anchor, first_seq, batch, naming).await?;
-            drop(encoder);
+            drop(encoders);
             store_file(&lake, &anchor, encoded).await
         }));
     }
@@ -345,6 +347,17 @@ async fn next_to_encode(
     let encoder = encoders.clone().acquire_owned().await.ok()?;
     let batch = incoming.recv().await?;
     Some((batch, encoder))
+}
+
+/// Exchanges one encoder for `count` of them.
+async fn take_encoders(encoder: OwnedSemaphorePermit, count: u32) -> Option<OwnedSemaphorePermit> {
+    if count == 1 {
+        return Some(encoder);
+    }
+    // Batches that kept their first encoder could wait for each other for ever.
+    let encoders = encoder.semaphore().clone();
+    drop(encoder);
+    encoders.acquire_many_owned(count).await.ok()
 }
 
 /// Reads what other producers have committed.

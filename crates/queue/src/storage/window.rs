@@ -30,6 +30,15 @@ const MAX_WIDE_EXTRA_BYTES: u64 = 352 << 20;
 const MAX_BYTES: usize = 320 << 20;
 /// The same limit for an owner that needs no memory to encode its files.
 const MAX_UNCOPIED_BYTES: usize = 384 << 20;
+/// The same limit for an owner that also holds decompressed copies of its files.
+const MAX_COMPRESSED_BYTES: usize = 256 << 20;
+/// These limits leave room beside the window for files of the first size. The window gives way to
+/// larger files, up to the second size, which is that of the largest message.
+const USUAL_FILE_BYTES: usize = 8 << 20;
+const LARGEST_FILE_BYTES: usize = 32 << 20;
+/// About this many files are in memory beside the window: in the program's buffers, in batches that
+/// wait, and in the codec.
+const FILES_BESIDE: usize = 8;
 /// The widenings together take at most the process's memory limit divided by this number.
 const PARTS_OF_THE_MEMORY: u64 = 8;
 /// A window may be too narrow if more than this share of it is in transfer, on average.
@@ -83,7 +92,10 @@ pub(crate) struct Window {
     connection: Arc<ConnectionState>,
     direction: Direction,
     min_bytes: usize,
-    max_bytes: usize,
+    /// The size up to which the window widens if its files have the usual size.
+    usual_limit: usize,
+    /// The size of the largest file since the window was idle.
+    largest_file_bytes: usize,
     /// A permit for each byte that widenings may take; `None` if the user has set the size.
     budget: Option<Arc<Semaphore>>,
     /// How many times the owner keeps each byte of the window in memory.
@@ -147,7 +159,8 @@ impl Window {
             connection,
             direction,
             min_bytes,
-            max_bytes: MAX_BYTES,
+            usual_limit: MAX_BYTES,
+            largest_file_bytes: 0,
             budget: None,
             copies: 1,
             widenings: Vec::new(),
@@ -167,14 +180,46 @@ impl Window {
     /// Notes whether the owner's latest batch is uploaded without a copy, which leaves more memory to
     /// the window.
     pub(crate) fn set_uploads_in_place(&mut self, is_in_place: bool) {
-        self.max_bytes = if is_in_place {
+        self.usual_limit = if is_in_place {
             MAX_UNCOPIED_BYTES
         } else {
             MAX_BYTES
         };
-        while self.is_widened() && self.bytes() * self.copies > self.max_bytes {
+        self.narrow_to_limit();
+    }
+
+    /// Notes whether the owner has to decompress its latest file, which leaves less memory to the
+    /// window.
+    pub(crate) fn set_decompresses(&mut self, is_compressed: bool) {
+        self.usual_limit = if is_compressed {
+            MAX_COMPRESSED_BYTES
+        } else {
+            MAX_BYTES
+        };
+        self.narrow_to_limit();
+    }
+
+    /// Notes that a file has this many bytes of messages.
+    pub(crate) fn make_room_for(&mut self, file_bytes: usize) {
+        self.largest_file_bytes = self.largest_file_bytes.max(file_bytes);
+        self.narrow_to_limit();
+    }
+
+    fn narrow_to_limit(&mut self) {
+        while self.is_widened() && self.bytes() > self.max_bytes() {
             self.widenings.pop();
         }
+    }
+
+    /// The size up to which the window widens.
+    fn max_bytes(&self) -> usize {
+        let file_bytes = self
+            .largest_file_bytes
+            .clamp(USUAL_FILE_BYTES, LARGEST_FILE_BYTES);
+        // Whole MiB count, so that the window doesn't narrow for each file that is a little larger.
+        let excess_mib = (file_bytes - USUAL_FILE_BYTES) >> 20;
+        let extra_bytes_beside = FILES_BESIDE * (excess_mib << 20);
+        (self.usual_limit - extra_bytes_beside) / self.copies
     }
 
     /// Notes that the owner keeps a second copy of each file, so the window widens half as far.
@@ -215,6 +260,7 @@ impl Window {
         let old_bytes = self.bytes();
         self.widenings = Vec::new();
         self.round = None;
+        self.largest_file_bytes = 0;
         self.log_change(old_bytes);
     }
 
@@ -339,7 +385,7 @@ impl Window {
         let extra_bytes = self
             .bytes()
             .min(budget.available_permits() / self.copies)
-            .min((self.max_bytes / self.copies).saturating_sub(self.bytes()));
+            .min(self.max_bytes().saturating_sub(self.bytes()));
         if extra_bytes == 0 {
             return false;
         }
@@ -470,6 +516,26 @@ mod tests {
 
         window.set_uploads_in_place(false);
         assert_eq!(settle(&mut window, ANY, ANY).await, [320, 320]);
+    }
+
+    #[s3mq_testkit::test]
+    async fn a_window_gives_way_to_large_files_until_it_is_idle() {
+        let mut window = window(Some(budget()));
+        settle(&mut window, ANY, ANY).await;
+
+        window.make_room_for(32 * MIB);
+        assert_eq!(window.bytes(), 128 * MIB);
+        assert_eq!(settle(&mut window, ANY, ANY).await, [128, 128]);
+
+        window.narrow_when_idle().await;
+        assert_eq!(settle(&mut window, ANY, ANY).await, [320, 320]);
+    }
+
+    #[s3mq_testkit::test]
+    async fn a_window_leaves_room_for_decompressed_files() {
+        let mut window = window(Some(budget()));
+        window.set_decompresses(true);
+        assert_eq!(settle(&mut window, ANY, ANY).await, [256, 256]);
     }
 
     #[s3mq_testkit::test]

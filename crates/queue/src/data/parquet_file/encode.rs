@@ -114,7 +114,9 @@ impl Batch {
         let Content::Bytes(page) = &self.content else {
             return false;
         };
-        format == DataFormat::default() && (1..=MAX_ONE_PAGE_BYTES).contains(&page.values.len())
+        // No writer can split a message between pages.
+        let is_one_page = page.len() == 1 || (1..=MAX_ONE_PAGE_BYTES).contains(&page.values.len());
+        format == DataFormat::default() && is_one_page
     }
 
     /// The size of the data file for these messages, in bytes.

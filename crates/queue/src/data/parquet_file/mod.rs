@@ -28,7 +28,7 @@ use bytes::Bytes;
 use object_store::PutPayload;
 use parquet::arrow::ProjectionMask;
 use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions};
-use parquet::basic::{Encoding, Type};
+use parquet::basic::{Compression, Encoding, Type};
 use parquet::file::metadata::ColumnChunkMetaData;
 
 pub(crate) use self::chunk::{Chunk, Data};
@@ -214,6 +214,11 @@ impl Opened {
             total = total.saturating_add(bytes);
         }
         Some(total)
+    }
+
+    pub(crate) fn is_compressed(&self) -> bool {
+        self.column_chunks()
+            .any(|chunk| chunk.compression() != Compression::UNCOMPRESSED)
     }
 
     /// How many bytes one column of one row group decodes to; `None` if the footer doesn't tell.
