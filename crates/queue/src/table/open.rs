@@ -226,11 +226,13 @@ async fn state_from_entries(lake: &Lake, problem: String) -> Result<State, CoreE
 
     if first > 0 {
         // The first entries are missing. If the log has no checkpoint, that gap is the error.
-        // Otherwise a checkpoint should have replaced them, so the kernel's error is reported too.
-        let gap = gap_error(0, first);
+        // Otherwise they may have been cleaned up, and the fault is the checkpoint's.
         return Err(match lake.list_checkpoints(None).await {
-            Ok(checkpoints) if checkpoints.is_empty() => gap,
-            _ => lake.cannot("open", format!("{problem}; {gap}")),
+            Ok(checkpoints) if checkpoints.is_empty() => gap_error(0, first),
+            _ => lake.cannot(
+                "open",
+                format!("its log begins at version {first}, and {problem}"),
+            ),
         });
     }
     refuse_gaps(lake, &versions).await?;

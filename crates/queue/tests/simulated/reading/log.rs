@@ -184,10 +184,10 @@ async fn a_cleaned_log_without_its_checkpoint_is_refused(store: &TestStore) {
     // The table's schema and protocol can no longer be found.
     let error = consumer_builder(&queue).open().await.unwrap_err();
     assert_error(&error, ErrorKind::Other, "cannot open the table at");
-    assert!(
-        error.to_string().contains("versions 0-1 are missing"),
-        "{error}"
-    );
+    let text = error.to_string();
+    assert!(text.contains("its log begins at version 2"), "{text}");
+    assert!(text.ends_with("restore it from a backup"), "{text}");
+
     let error = queue.producer().open().await.unwrap_err();
     assert_error(&error, ErrorKind::Other, "cannot open the table at");
 }
