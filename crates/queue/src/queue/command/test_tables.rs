@@ -13,7 +13,7 @@ use crate::queue::{Error, Queue};
 use crate::storage::MAX_SKEW_MS;
 use crate::table::access::is_for_test_messages;
 use crate::table::identity::metadata_of_broken_log;
-use crate::table::open::{OpenedTable, open_if_there};
+use crate::table::open::{KnownTable, OpenedTable};
 use crate::table::ownership::is_deleted;
 use crate::table::reading::Reading;
 use crate::table::transaction::has_producer;
@@ -29,9 +29,9 @@ impl Queue {
         read_stamp: ReadStamp,
     ) -> BoxFuture<'_, Result<bool, Error>> {
         Box::pin(async move {
-            let lake = &self.lake.with_log_cache();
-            let table = match open_if_there(lake).await {
-                Ok(Some(table)) => table,
+            let lake = &self.lake;
+            let known = match KnownTable::open(lake).await {
+                Ok(Some(known)) => known,
                 Ok(None) => return Ok(true),
                 // A broken log may still belong to a test table, since a killed preload leaves
                 // gaps.
@@ -46,18 +46,19 @@ impl Queue {
                 Err(error) => return Err(error.into()),
             };
 
+            let table = known.opened;
             if table.snapshot.is_none() {
                 // delta-rs's kernel can't read this table's transactions or files, so the table
                 // property is the only evidence.
                 return Ok(is_for_test_messages(&table.metadata));
             }
-            if has_producer(lake, Some(table.version), DEFAULT_PRODUCER_ID).await? {
+            if has_producer(&known.cached_lake, Some(table.version), DEFAULT_PRODUCER_ID).await? {
                 return Ok(false);
             }
             if is_for_test_messages(&table.metadata) {
                 return Ok(true);
             }
-            Ok(has_only_due_times(&self.lake, &table, read_stamp).await?)
+            Ok(has_only_due_times(lake, &table, read_stamp).await?)
         })
     }
 
