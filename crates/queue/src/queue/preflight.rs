@@ -9,7 +9,8 @@ use super::{Error, Queue};
 use crate::error::CoreError;
 use crate::storage::{Losers, Needs, check_bucket, check_objects};
 
-/// The preflight of the `s3mq` command, which has timeouts of its own.
+/// The preflight of the `s3mq` command, which has timeouts of its own. It ends before its test
+/// objects are deleted, since the command does that beside its work.
 pub type SharedPreflight = Shared<BoxFuture<'static, Result<(), Error>>>;
 
 /// Who runs the preflight of a queue and its clones.
