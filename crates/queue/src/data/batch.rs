@@ -119,10 +119,12 @@ impl Batch {
     /// An empty batch of the same kind. A batch of bytes gets capacity for an eighth more messages
     /// and bytes than this one has, up to `max_bytes`.
     pub(crate) fn successor(&self, max_bytes: usize) -> Self {
-        match self.schema() {
-            Some(schema) => Self::with_schema(schema),
-            None => Self::with_capacity(self.len() * 9 / 8, (self.bytes() / 8 * 9).min(max_bytes)),
+        if let Some(schema) = self.schema() {
+            return Self::with_schema(schema);
         }
+        let messages = self.len() + self.len() / 8;
+        let bytes = self.bytes() + self.bytes() / 8;
+        Self::with_capacity(messages, bytes.min(max_bytes))
     }
 
     /// Adds a message of bytes.
