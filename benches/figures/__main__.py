@@ -48,7 +48,7 @@ from . import (
     subscriptions,
     sweep,
 )
-from .markdown import MISSED, for_page
+from .markdown import for_page
 from .run import KAFKA, MINIO, ROOT, Json, Run, check, output, within
 
 RESULTS = ROOT / "benches" / "results"
@@ -263,21 +263,16 @@ def measure(name: str, binary: Path, options: argparse.Namespace) -> bool:
     text = json.dumps({"machine": machine(), "version": version} | settings | figures, indent=2)
     if not is_dry and pages([name]):
         (RESULTS / f"{name}.json").write_text(f"{text}\n")
-    has_failed = bool(figures.get("failed"))
     try:
-        for page, render in part.pages.items():
-            rendered = "\n\n".join(render(json.loads(text)))
-            print(rendered, end="\n\n", flush=True)
-            # Figures without a page exist to check their goals.
-            if page == NO_PAGE and MISSED in rendered and not options.smoke:
-                has_failed = True
+        for render in part.pages.values():
+            print("\n\n".join(render(json.loads(text))), end="\n\n", flush=True)
         if not is_dry:
             write([name])
     except (SystemExit, LookupError, TypeError, ValueError):
         # The figures are safe, and `--stored` can write the page once it is mended. The other parts go on.
         traceback.print_exc()
         return False
-    return not has_failed
+    return not figures.get("failed")
 
 
 def positive(text: str) -> int:

@@ -71,7 +71,13 @@ def kafka_capacity(run: Run) -> Json:
     """Kafka's own tools come first, and warm the broker up for the search."""
     tools = unless_failed(kafka_tools.measure, run) or []
     print(*tools, sep="\n", flush=True)
-    return capacity("kafka", run) | {"tools": tools, "failed": not tools}
+    search = capacity("kafka", run)
+    is_met = run.is_smoke or all(is_near_tool(search, tool) for tool in tools)
+    return search | {"tools": tools, "failed": not tools or not is_met}
+
+
+def is_near_tool(search: Json, tool: Json) -> bool:
+    return bool(search["rate"] >= MIN_SHARE * tool["rate"])
 
 
 def highest_rate(search: Json) -> str:
@@ -125,7 +131,7 @@ def render_kafka_capacity(document: Json) -> list[str]:
             f"Kafka's own tools with `batch.size={one['batch_size']}`",
             thousands(one["rate"]),
             f"{100 * document['rate'] / one['rate']:.0f} %",
-            goal(f"at least {100 * MIN_SHARE:.0f} %", document["rate"] >= MIN_SHARE * one["rate"]),
+            goal(f"at least {100 * MIN_SHARE:.0f} %", is_near_tool(document, one)),
         ]
         for one in document["tools"]
     ]

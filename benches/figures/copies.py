@@ -38,7 +38,8 @@ def measure(run: Run) -> Json:
         with run.serve():
             for name, command in commands.items():
                 copies[name + mark] = copies_of(turn, f"{command} --no-hedging")
-    return {"copies": copies}
+    is_met = all(copies[name] <= limit for name, limit in MAX_COPIES.items())
+    return {"copies": copies, "failed": not is_met and not run.is_smoke}
 
 
 def render(document: Json) -> list[str]:

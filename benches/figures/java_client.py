@@ -44,14 +44,19 @@ def measure(run: Run) -> Json:
             work = (partitions, rate, run["seconds"])
             clients = {"s3mq": of_s3mq(run, *work), "java": of_java(*work)}
             rows.append({"delay_ms": delay_ms, "partitions": partitions, "rate": rate, **clients})
-    return {"kafka_version": kafka_version(), "rows": rows}
+    is_met = all(is_near_java(row) for row in rows)
+    return {"kafka_version": kafka_version(), "rows": rows, "failed": not is_met and not run.is_smoke}
+
+
+def is_near_java(row: Json) -> bool:
+    ours = row["s3mq"]
+    return all(ours[name] <= MAX_RATIO * us for name, us in row["java"].items() if ours[name])
 
 
 def cells(row: Json) -> Iterator[list[object]]:
     work, ours, theirs = [f"{row['delay_ms']} ms", row["partitions"], f"{row['rate']:,}"], row["s3mq"], row["java"]
-    is_near = all(ours[name] <= MAX_RATIO * us for name, us in theirs.items() if ours[name])
     client = "s3mq (slow client)" if ours["harness_bound"] else "s3mq"
-    yield [*work, client, *percentiles(ours), goal(f"at most {MAX_RATIO} times Java's", is_near)]
+    yield [*work, client, *percentiles(ours), goal(f"at most {MAX_RATIO} times Java's", is_near_java(row))]
     yield [*work, "Java", *percentiles(theirs), ""]
 
 

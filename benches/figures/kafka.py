@@ -124,26 +124,30 @@ def measure(run: Run) -> Json:
     if not run.is_smoke:
         # This run warms the broker up.
         bench(run, 1_000, 15, AT_ONCE)
+    frozen_ms = frozen_max_ms(run)
+    direct_ms = proxied_p50_ms(run, proxy, 0)
+    added_ms = proxied_p50_ms(run, proxy, DELAY_MS) - direct_ms
+    shown = {"delay": abs(added_ms - DELAY_MS) <= TOLERANCE_MS, "freeze": frozen_ms >= 1e3 * FROZEN_SECONDS}
     return {
         "kafka_version": kafka_version(),
-        "frozen_max_ms": frozen_max_ms(run),
-        "direct_p50_ms": proxied_p50_ms(run, proxy, 0),
-        "delayed_p50_ms": proxied_p50_ms(run, proxy, DELAY_MS),
+        "frozen_max_ms": frozen_ms,
+        "added_p50_ms": added_ms,
+        "shown": shown,
+        "failed": not all(shown.values()) and not run.is_smoke,
     }
 
 
 def render(document: Json) -> list[str]:
-    added, frozen = document["delayed_p50_ms"] - document["direct_p50_ms"], document["frozen_max_ms"]
     rows = [
         [
             f"a proxy delays each produce request by {DELAY_MS} ms",
-            f"the p50 latency rose by {added:.1f} ms",
-            goal(f"within {TOLERANCE_MS} ms", abs(added - DELAY_MS) <= TOLERANCE_MS),
+            f"the p50 latency rose by {document['added_p50_ms']:.1f} ms",
+            goal(f"within {TOLERANCE_MS} ms", document["shown"]["delay"]),
         ],
         [
             f"the broker is frozen for {FROZEN_SECONDS} s",
-            f"the highest latency was {frozen:,.0f} ms",
-            goal("in full", frozen >= 1e3 * FROZEN_SECONDS),
+            f"the highest latency was {document['frozen_max_ms']:,.0f} ms",
+            goal("in full", document["shown"]["freeze"]),
         ],
     ]
     caption = origin(document, f" and Kafka {document['kafka_version']}")
