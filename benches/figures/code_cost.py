@@ -11,7 +11,6 @@ import tempfile
 from collections.abc import Callable, Sequence
 from itertools import count
 from pathlib import Path
-from statistics import median
 
 from .markdown import origin, table
 from .run import ROOT, Json, Run, check, output
@@ -64,19 +63,26 @@ def allocations(command: Command) -> int:
     return int(re.findall(r"Total:.* in ([\d,]+) blocks", printed)[-1].replace(",", ""))
 
 
+def lowest_counts(run: Run, counter: Callable[[Command], int], batches: int) -> dict[str, int]:
+    """Timing only adds work: a client that is held up opens more connections, or reads a stale table again."""
+    program = run.binary.with_name("s3mq-calls")
+    counts: dict[str, list[int]] = {calls: [] for calls in CALLS}
+    for _ in range(run["runs"]):
+        path = next(TABLES)
+        with run.serve():
+            for calls in CALLS:
+                counts[calls].append(counter([program, calls, path, str(batches)]))
+    print(f"{counter.__name__} of {batches} batches: {counts}", flush=True)
+    return {calls: min(counts[calls]) for calls in CALLS}
+
+
 def per_message(run: Run, counter: Callable[[Command], int]) -> dict[str, float]:
-    program, sizes = run.binary.with_name("s3mq-calls"), (run["batches"], 5 * run["batches"])
-    with run.serve():
-        short, long = (
-            {calls: counter([program, calls, path, str(batches)]) for calls in CALLS}
-            for batches, path in zip(sizes, TABLES, strict=False)
-        )
-    return {calls: (long[calls] - short[calls]) / ((sizes[1] - sizes[0]) * BATCH_MESSAGES) for calls in CALLS}
-
-
-def repeated(run: Run, counter: Callable[[Command], int]) -> dict[str, list[float]]:
-    runs = [per_message(run, counter) for _ in range(run["runs"])]
-    return {calls: [one[calls] for one in runs] for calls in CALLS}
+    few_batches = run["batches"]
+    many_batches = 5 * few_batches
+    short = lowest_counts(run, counter, few_batches)
+    long = lowest_counts(run, counter, many_batches)
+    messages = (many_batches - few_batches) * BATCH_MESSAGES
+    return {calls: (long[calls] - short[calls]) / messages for calls in CALLS}
 
 
 def start_instructions(run: Run) -> int:
@@ -117,10 +123,10 @@ def role_failures(run: Run) -> list[str]:
 
 
 def gated_counts(document: Json) -> dict[str, float]:
-    counts = {"instructions to start a client": median(document["start"])}
+    counts = {"instructions to start a client": document["start"]}
     for calls in CALLS:
-        counts[f"instructions a message of {calls}"] = median(document["instructions"][calls])
-        counts[f"allocations a message of {calls}"] = median(document["allocations"][calls])
+        counts[f"instructions a message of {calls}"] = document["instructions"][calls]
+        counts[f"allocations a message of {calls}"] = document["allocations"][calls]
     return counts
 
 
@@ -139,9 +145,9 @@ def measure(run: Run) -> Json:
     """A dry run fails if a count is higher than the stored one; another run stores its own."""
     figures = {
         "made_with": ", ".join([output("rustc", "--version"), " ".join(platform.libc_ver()), platform.machine()]),
-        "instructions": repeated(run, instructions),
-        "allocations": repeated(run, allocations),
-        "start": [start_instructions(run) for _ in range(run["runs"])],
+        "instructions": per_message(run, instructions),
+        "allocations": per_message(run, allocations),
+        "start": min(start_instructions(run) for _ in range(run["runs"])),
     }
     if run.is_smoke:
         return figures
@@ -152,16 +158,10 @@ def measure(run: Run) -> Json:
 
 def render(document: Json) -> list[str]:
     def row(calls: str) -> list[str]:
-        cells = [CALLS[calls]]
-        for counter, decimals in (("instructions", 0), ("allocations", 2)):
-            runs = document[counter][calls]
-            spread = (max(runs) - min(runs)) / median(runs)
-            cells += [f"{median(runs):,.{decimals}f}", f"{spread:.1%}"]
-        return cells
+        return [CALLS[calls], f"{document['instructions'][calls]:,.0f}", f"{document['allocations'][calls]:.2f}"]
 
-    spreads = f"spread of {document['runs']} runs"
-    columns = ["calls", "instructions per message", spreads, "allocations per message", spreads]
-    start_millions = median(document["start"]) / 1e6
+    columns = ["calls", "instructions per message", "allocations per message"]
+    start_millions = document["start"] / 1e6
     return [
         table(columns, map(row, CALLS)),
         f"A process that only opens a producer and closes it takes {start_millions:.1f} million instructions.",
