@@ -429,7 +429,9 @@ mod tests {
     #[test]
     fn a_table_whose_keys_are_rare_is_not_behind_where_nothing_was_due() {
         let mut run = Run::healthy();
-        (run.trend, run.timeline[19].lag_us) = (Trend::Unknown, Some(8_000_000));
+        run.trend = Trend::Unknown;
+        run.timeline[19].lag_us = Some(8_000_000);
+
         assert_eq!(run.verdict().outcome, Outcome::Sustained);
     }
 

@@ -47,7 +47,10 @@ pub(crate) fn before_an_unsorted_store(store: &Store) -> Gateway {
     Gateway::changing(store.endpoint(), |head, answer| {
         let (_, body) = parts(&answer);
         let text = String::from_utf8_lossy(body).into_owned();
-        let (Some(start), Some(last)) = (text.find("<Contents>"), text.rfind("</Contents>")) else {
+        let Some(start) = text.find("<Contents>") else {
+            return answer;
+        };
+        let Some(last) = text.rfind("</Contents>") else {
             return answer;
         };
         assert!(head.contains("list-type=2"), "{head}");

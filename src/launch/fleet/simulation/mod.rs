@@ -56,21 +56,22 @@ async fn skewed_clocks_are_corrected_within_one_put_and_one_get() {
     let workers: Vec<_> = (0..8)
         .map(|index| world.worker_with(hello(index, None), skews_us[index]))
         .collect();
+
     let SweepOutcome { steps, error } = world
         .leader(8, "--producers 4 --consumers 4")
         .ends_within(60)
         .await;
-    assert_eq!((steps.len(), &*error), (2, ""));
+
+    assert_eq!(error, "");
+    assert_eq!(steps.len(), 2);
     let starts_ns = locked(&world.starts_ns).clone();
-    for (fleet, starts_ns) in steps
-        .iter()
-        .map(|step| step.fleet.as_ref().unwrap())
-        .zip(starts_ns.chunks(4))
-    {
+    for (step, starts_ns) in steps.iter().zip(starts_ns.chunks(4)) {
+        let fleet = step.fleet.as_ref().unwrap();
         assert!(
             fleet.uncertainty_us <= (PUT_MS + GET_MS) * 1_000,
             "{fleet:?}"
         );
+
         let mut errors_us = Vec::new();
         for (host, skew_us) in fleet.hosts.iter().zip(skews_us) {
             for bounds in [host.offset_before, host.offset_after] {
@@ -82,45 +83,45 @@ async fn skewed_clocks_are_corrected_within_one_put_and_one_get() {
             errors_us.push(host.offset_us - skew_us);
         }
         let (consumers, producers) = errors_us.split_at(4);
-        assert!(consumers.iter().all(|to| {
-            producers
-                .iter()
-                .all(|from| from.abs_diff(*to) <= fleet.uncertainty_us)
-        }));
+        for consumer_us in consumers {
+            for producer_us in producers {
+                let error_us = producer_us.abs_diff(*consumer_us);
+                assert!(error_us <= fleet.uncertainty_us, "{error_us} us: {fleet:?}");
+            }
+        }
+
         // The roles' clocks are wrong by these errors and no more.
-        let spread_us = producers
-            .iter()
-            .max()
-            .unwrap()
-            .abs_diff(*producers.iter().min().unwrap());
+        let least_us = *producers.iter().min().unwrap();
+        let most_us = *producers.iter().max().unwrap();
+        let first_start_ns = *starts_ns.iter().min().unwrap();
+        let last_start_ns = *starts_ns.iter().max().unwrap();
         assert_eq!(
-            starts_ns.iter().max().unwrap() - starts_ns.iter().min().unwrap(),
-            spread_us * 1_000
+            last_start_ns - first_start_ns,
+            most_us.abs_diff(least_us) * 1_000
         );
     }
+
     for worker in workers {
         assert_eq!(worker.ends_within(1).await, "");
     }
-    assert!(
-        world
-            .keys()
-            .iter()
-            .all(|key| key == "run.json" || key.starts_with("results/")),
-        "{:?}",
-        world.keys()
-    );
+    for key in world.keys() {
+        assert!(
+            key == "run.json" || key.starts_with("results/"),
+            "{key} is left"
+        );
+    }
     assert_eq!(stored_rates(&world.run()).await, 2);
 }
 
 #[s3mq_testkit::test]
 async fn a_gate_within_the_uncertainty_is_no_pass() {
     let world = World::new();
-    let _workers = (world.worker("a"), world.worker("b"));
+    let _workers = ["a", "b"].map(|name| world.worker(name));
+
     let step = world.leader(2, "").ends_within(60).await.steps.remove(0);
-    let (p50_us, uncertainty_us) = (
-        step.consumer.latency.as_ref().unwrap().p50_us,
-        step.fleet.as_ref().unwrap().uncertainty_us,
-    );
+
+    let p50_us = step.consumer.latency.as_ref().unwrap().p50_us;
+    let uncertainty_us = step.fleet.as_ref().unwrap().uncertainty_us;
     let unmet = |us: u64| {
         crate::analysis::Assessment::new(
             &[format!("p50<{}ms", us.div_ceil(1_000)).parse().unwrap()],
@@ -139,39 +140,48 @@ async fn a_gate_within_the_uncertainty_is_no_pass() {
 async fn messages_cross_hosts_and_right_clocks_are_left_alone() {
     let world = World::new();
     let _workers = ["a", "b", "c"].map(|name| world.worker(name));
-    let step = world
-        .leader(3, "--tables 3 --producers 3")
-        .ends_within(60)
-        .await
-        .steps
-        .remove(0);
-    for (host, (from, to)) in step
-        .fleet
-        .unwrap()
-        .hosts
-        .iter()
-        .zip([(3, 1), (1, 2), (2, 3)])
-    {
-        assert_eq!(
-            host.roles,
-            [
-                format!("consumer {to} of 3"),
-                format!("producer {from} of 3")
-            ]
-        );
+
+    let leader = world.leader(3, "--tables 3 --producers 3");
+    let step = leader.ends_within(60).await.steps.remove(0);
+
+    let expected_roles = [
+        ["consumer 1 of 3", "producer 3 of 3"],
+        ["consumer 2 of 3", "producer 1 of 3"],
+        ["consumer 3 of 3", "producer 2 of 3"],
+    ];
+    let hosts = step.fleet.unwrap().hosts;
+    for (host, roles) in hosts.iter().zip(expected_roles) {
+        assert_eq!(host.roles, roles);
         assert_eq!(host.offset_us, 0);
     }
 }
 
 #[s3mq_testkit::test]
 async fn stale_reads_repeat_a_comparison_of_clocks_and_fail_if_they_last() {
-    for (ms, rates, words) in [
-        (3_000, 2, ""),
-        (15_000, 0, "worker a: it reads stale objects"),
-    ] {
+    struct Case {
+        stale_ms: u64,
+        finished_rates: usize,
+        error: &'static str,
+    }
+    let cases = [
+        Case {
+            stale_ms: 3_000,
+            finished_rates: 2,
+            error: "",
+        },
+        Case {
+            stale_ms: 15_000,
+            finished_rates: 0,
+            error: "worker a: it reads stale objects",
+        },
+    ];
+
+    for case in cases {
         let world = World::new();
-        let (_worker, leader) = (world.worker("a"), world.leader(1, ""));
-        for _ in 0..ms / 10 {
+        let _worker = world.worker("a");
+        let leader = world.leader(1, "");
+
+        for _ in 0..case.stale_ms / 10 {
             sleep(Duration::from_millis(10)).await;
             for (_, body) in locked(&world.objects)
                 .iter_mut()
@@ -181,8 +191,14 @@ async fn stale_reads_repeat_a_comparison_of_clocks_and_fail_if_they_last() {
             }
         }
         let SweepOutcome { steps, error } = leader.ends_within(60).await;
-        says(&error, words);
-        assert_eq!(steps.len(), rates);
+
+        says(&error, case.error);
+        assert_eq!(
+            steps.len(),
+            case.finished_rates,
+            "stale for {} ms",
+            case.stale_ms
+        );
     }
 }
 
@@ -190,63 +206,88 @@ async fn stale_reads_repeat_a_comparison_of_clocks_and_fail_if_they_last() {
 async fn orders_have_no_path_or_address_and_a_rate_lists_nothing() {
     let world = World::new();
     *locked(&world.written) = Some(String::new());
-    let _hosts = (world.worker("a"), world.worker("b"), world.leader(2, ""));
+    let _a = world.worker("a");
+    let _b = world.worker("b");
+    let _leader = world.leader(2, "");
     world.started(1).await;
+
     let before = locked(&world.requests).clone();
     wait(10).await;
     let during = locked(&world.requests).since(&before);
-    assert!(
-        during.attempts(Purpose::List) == 0 && during.total() <= 125,
-        "{during:?}"
-    );
+
+    assert_eq!(during.attempts(Purpose::List), 0, "{during:?}");
+    assert!(during.total() <= 125, "{during:?}");
     let written = locked(&world.written).take().unwrap();
-    assert!(written.contains("\"topic\"") && !written.contains("private"));
+    says(&written, "\"topic\"");
+    assert!(!written.contains("private"), "{written}");
 }
 
 #[s3mq_testkit::test]
 async fn a_lost_worker_is_named_and_finished_rates_stay() {
-    for (fate, seconds, words) in [
-        (
-            "killed",
-            30,
-            "rate 2000: the producer failed: worker b has been silent for 20 s",
-        ),
-        (
-            "cut off",
-            30,
-            "rate 2000: the producer failed: worker b has been silent for 20 s",
-        ),
-        ("cut off for a while", 30, "worker b has been silent"),
-        (
-            "stopped",
-            5,
-            "rate 2000: the producer failed: worker b has left: interrupted",
-        ),
-    ] {
+    #[derive(Clone, Copy, Debug)]
+    enum Fate {
+        Killed,
+        CutOff,
+        CutOffForAWhile,
+        Stopped,
+    }
+    struct Case {
+        fate: Fate,
+        within_seconds: u64,
+        error: &'static str,
+    }
+    let cases = [
+        Case {
+            fate: Fate::Killed,
+            within_seconds: 30,
+            error: "rate 2000: the producer failed: worker b has been silent for 20 s",
+        },
+        Case {
+            fate: Fate::CutOff,
+            within_seconds: 30,
+            error: "rate 2000: the producer failed: worker b has been silent for 20 s",
+        },
+        Case {
+            fate: Fate::CutOffForAWhile,
+            within_seconds: 30,
+            error: "worker b has been silent",
+        },
+        Case {
+            fate: Fate::Stopped,
+            within_seconds: 5,
+            error: "rate 2000: the producer failed: worker b has left: interrupted",
+        },
+    ];
+
+    for case in cases {
+        let fate = case.fate;
         let world = World::new();
-        let (a, b, leader) = (world.worker("a"), world.worker("b"), world.leader(2, ""));
+        let a = world.worker("a");
+        let b = world.worker("b");
+        let leader = world.leader(2, "");
         world.started(2).await;
+
         match fate {
-            "killed" => b.task.abort(),
-            "cut off" | "cut off for a while" => b.is_cut.store(true, Relaxed),
-            _ => b.stop.cancel(),
+            Fate::Killed => b.task.abort(),
+            Fate::CutOff | Fate::CutOffForAWhile => b.is_cut.store(true, Relaxed),
+            Fate::Stopped => b.stop.cancel(),
         }
         let restarted = world.worker("b");
-        let SweepOutcome { steps, error } = leader.ends_within(seconds).await;
-        says(&error, words);
+        let SweepOutcome { steps, error } = leader.ends_within(case.within_seconds).await;
+
+        says(&error, case.error);
         says(&restarted.ends_within(1).await, "already has its 2 workers");
-        assert_eq!(
-            (
-                steps.len(),
-                stored_rates(&world.run()).await,
-                &*a.ends_within(1).await
-            ),
-            (1, 1, "")
-        );
-        if fate == "cut off" {
-            says(&b.ends_within(110).await, "has not answered for 120 s");
-        } else if b.is_cut.swap(false, Relaxed) {
-            says(&b.ends_within(30).await, "has ended without this worker");
+        assert_eq!(steps.len(), 1, "{fate:?}");
+        assert_eq!(stored_rates(&world.run()).await, 1, "{fate:?}");
+        assert_eq!(a.ends_within(1).await, "", "{fate:?}");
+
+        match fate {
+            Fate::CutOff => says(&b.ends_within(110).await, "has not answered for 120 s"),
+            Fate::CutOffForAWhile => {
+                b.is_cut.store(false, Relaxed);
+                says(&b.ends_within(30).await, "has ended without this worker");
+            }
+            Fate::Killed | Fate::Stopped => {}
         }
     }
 }
@@ -255,16 +296,20 @@ async fn a_lost_worker_is_named_and_finished_rates_stay() {
 async fn a_worker_may_die_at_any_moment() {
     for second in (1..30).step_by(3) {
         let world = World::new();
-        let (a, b, leader) = (world.worker("a"), world.worker("b"), world.leader(2, ""));
+        let a = world.worker("a");
+        let b = world.worker("b");
+        let leader = world.leader(2, "");
+        let mut workers = vec![a, b];
+        let victim = (second % 2) as usize;
+        let dead = workers.remove(victim);
+        let survivor = workers.remove(0);
+
         wait(second).await;
-        let (dead, other, name) = if second % 2 == 0 {
-            (a, b, "worker a")
-        } else {
-            (b, a, "worker b")
-        };
         dead.task.abort();
+
+        let name = ["worker a", "worker b"][victim];
         says(&leader.ends_within(30).await.error, name);
-        assert_eq!(other.ends_within(1).await, "");
+        assert_eq!(survivor.ends_within(1).await, "", "after {second} s");
     }
 }
 
@@ -272,14 +317,17 @@ async fn a_worker_may_die_at_any_moment() {
 async fn a_worker_that_dies_while_the_run_waits_gives_up_its_place() {
     for seconds in [0, 3, 60] {
         let world = World::new();
-        let (dead, leader) = (world.worker("a"), world.leader(2, ""));
+        let dead = world.worker("a");
+        let leader = world.leader(2, "");
         wait(10).await;
+
         dead.task.abort();
         wait(seconds).await;
         let _second = world.worker("b");
         wait(30).await;
         let _third = world.worker("c");
         let SweepOutcome { steps, error } = leader.ends_within(60).await;
+
         assert_eq!(error, "");
         let hosts = &steps[0].fleet.as_ref().unwrap().hosts;
         assert_eq!(
@@ -292,45 +340,42 @@ async fn a_worker_that_dies_while_the_run_waits_gives_up_its_place() {
 #[s3mq_testkit::test]
 async fn a_join_timeout_does_not_count_dead_workers() {
     let world = World::new();
-    let (_alive, dead, leader) = (world.worker("a"), world.worker("b"), world.leader(3, ""));
+    let _alive = world.worker("a");
+    let dead = world.worker("b");
+    let leader = world.leader(3, "");
     wait(10).await;
+
     dead.task.abort();
-    says(
-        &leader.ends_within(295).await.error,
-        "has 1 of its 3 workers (a)",
-    );
+
+    let error = leader.ends_within(295).await.error;
+    says(&error, "has 1 of its 3 workers (a)");
 }
 
 #[s3mq_testkit::test]
 async fn tolerates_a_spurious_404_or_an_incomplete_listing() {
     let world = World::new();
     world.is_forgetful.store(true, Relaxed);
-    let (workers, leader) = ([world.worker("a"), world.worker("b")], world.leader(2, ""));
+    let workers = [world.worker("a"), world.worker("b")];
+    let leader = world.leader(2, "");
     world.started(1).await;
-    says(
-        &world
-            .run()
-            .clean(CleanScope::WithResults)
-            .await
-            .unwrap_err()
-            .message,
-        "is still in progress",
-    );
+
+    let refused = world.run().clean(CleanScope::WithResults).await;
+    says(&refused.unwrap_err().message, "is still in progress");
+
     let SweepOutcome { steps, error } = leader.ends_within(90).await;
-    assert_eq!((steps.len(), &*error), (2, ""));
+    assert_eq!(error, "");
+    assert_eq!(steps.len(), 2);
     for worker in workers {
         assert_eq!(worker.ends_within(1).await, "");
     }
     let keys = world.keys();
     assert!(!keys.concat().contains("fleet"), "{keys:?}");
-    assert_eq!(
-        (
-            world.run().clean(CleanScope::WithoutResults).await,
-            world.keys()
-        ),
-        (Ok(0), keys)
-    );
+
+    let deleted = world.run().clean(CleanScope::WithoutResults).await;
+    assert_eq!(deleted, Ok(0));
+    assert_eq!(world.keys(), keys);
     assert_eq!(stored_rates(&world.run()).await, 2);
+
     world.run().clean(CleanScope::WithResults).await.unwrap();
     assert!(world.keys().is_empty());
 }
@@ -339,15 +384,19 @@ async fn tolerates_a_spurious_404_or_an_incomplete_listing() {
 async fn a_start_time_that_comes_late_is_no_latency() {
     let world = World::new();
     *locked(&world.written) = Some(String::new());
-    let (_a, _b, leader) = (world.worker("a"), world.worker("b"), world.leader(2, ""));
+    let _a = world.worker("a");
+    let _b = world.worker("b");
+    let leader = world.leader(2, "");
     while locked(&world.written)
         .replace(String::new())
         .is_none_or(|written| !written.contains("start_at"))
     {
         sleep(Duration::from_millis(1)).await;
     }
+
     // The delay also hits a read that is under way.
     tokio::time::advance(Duration::from_secs(5)).await;
+
     says(
         &leader.ends_within(10).await.error,
         "on worker b: it got its start time",
@@ -357,13 +406,17 @@ async fn a_start_time_that_comes_late_is_no_latency() {
 #[s3mq_testkit::test]
 async fn an_outage_of_the_store_loses_no_host() {
     let world = World::new();
-    let (_worker, leader) = (world.worker("a"), world.leader(1, ""));
+    let _worker = world.worker("a");
+    let leader = world.leader(1, "");
     world.started(1).await;
+
     world.is_down.store(true, Relaxed);
     wait(100).await;
     world.is_down.store(false, Relaxed);
     let SweepOutcome { steps, error } = leader.ends_within(60).await;
-    assert_eq!((steps.len(), &*error), (2, ""));
+
+    assert_eq!(error, "");
+    assert_eq!(steps.len(), 2);
     // On one host, both roles have the same clock.
     assert_eq!(steps[0].fleet.as_ref().unwrap().uncertainty_us, 0);
 }
@@ -371,31 +424,33 @@ async fn an_outage_of_the_store_loses_no_host() {
 #[s3mq_testkit::test]
 async fn a_dead_leader_is_named_and_clean_removes_the_rest() {
     let world = World::new();
-    let (worker, leader, run) = (world.worker("a"), world.leader(1, ""), world.run());
+    let worker = world.worker("a");
+    let leader = world.leader(1, "");
+    let run = world.run();
     locked(&world.objects).insert("runs/a/results/mine".into(), "mine".into());
     world.started(2).await;
-    says(
-        &run.clean(CleanScope::WithResults)
-            .await
-            .unwrap_err()
-            .message,
-        "is still in progress",
-    );
+
+    let refused = run.clean(CleanScope::WithResults).await;
+    says(&refused.unwrap_err().message, "is still in progress");
+
     leader.task.abort();
     says(
         &worker.ends_within(30).await,
         &format!("-{} has been silent", std::process::id()),
     );
+
     let began = Instant::now();
-    assert!(
-        run.clean(CleanScope::WithoutResults).await.unwrap() > 0 && began.elapsed().as_secs() < 30
-    );
+    let deleted = run.clean(CleanScope::WithoutResults).await.unwrap();
+    let took = began.elapsed();
+    assert!(deleted > 0);
+    assert!(took < Duration::from_secs(30), "{took:?}");
     assert!(!world.keys().concat().contains("fleet"));
     assert_eq!(stored_rates(&run).await, 1);
     says(
         &world.leader(1, "").ends_within(1).await.error,
         "choose another --run",
     );
+
     run.clean(CleanScope::WithResults).await.unwrap();
     assert_eq!(world.keys(), ["runs/a/results/mine"]);
     let _worker = world.worker("a");
@@ -404,36 +459,63 @@ async fn a_dead_leader_is_named_and_clean_removes_the_rest() {
 
 #[s3mq_testkit::test]
 async fn workers_end_when_their_leader_does_at_any_stage() {
-    // In a rate, the leader first waits for the figures so far, which these roles don't give.
-    for (wanted, is_killed, seconds, words) in [
-        (2, true, 30, "has been silent"),
-        (2, false, 2, "is over"),
-        (1, false, 15, ""),
-    ] {
+    struct Case {
+        wanted_workers: usize,
+        is_killed: bool,
+        within_seconds: u64,
+        error: &'static str,
+    }
+    let cases = [
+        Case {
+            wanted_workers: 2,
+            is_killed: true,
+            within_seconds: 30,
+            error: "has been silent",
+        },
+        Case {
+            wanted_workers: 2,
+            is_killed: false,
+            within_seconds: 2,
+            error: "is over",
+        },
+        // In a rate, the leader first waits for the figures so far, which these roles don't give.
+        Case {
+            wanted_workers: 1,
+            is_killed: false,
+            within_seconds: 15,
+            error: "",
+        },
+    ];
+
+    for case in cases {
         let world = World::new();
-        let (worker, leader) = (world.worker("a"), world.leader(wanted, ""));
+        let worker = world.worker("a");
+        let leader = world.leader(case.wanted_workers, "");
         wait(10).await;
-        if is_killed {
+
+        if case.is_killed {
             leader.task.abort()
         } else {
             leader.stop.cancel()
         }
-        let error = worker.ends_within(seconds).await;
-        says(&error, words);
-        assert_eq!(error.is_empty(), words.is_empty());
+        let error = worker.ends_within(case.within_seconds).await;
+
+        says(&error, case.error);
+        assert_eq!(error.is_empty(), case.error.is_empty(), "{error}");
     }
 }
 
 #[s3mq_testkit::test]
 async fn of_two_leaders_one_leads() {
     let world = World::new();
-    let (_worker, first, second) = (world.worker("a"), world.leader(1, ""), world.leader(1, ""));
+    let _worker = world.worker("a");
+
+    let mut leaders = vec![world.leader(1, ""), world.leader(1, "")];
     wait(1).await;
-    let (loser, winner) = if first.task.is_finished() {
-        (first, second)
-    } else {
-        (second, first)
-    };
+
+    let ended = leaders.iter().position(|leader| leader.task.is_finished());
+    let loser = leaders.remove(ended.expect("both leaders go on"));
+    let winner = leaders.remove(0);
     says(&loser.ends_within(0).await.error, "has another leader");
     assert_eq!(winner.ends_within(60).await.steps.len(), 2);
     says(&world.worker("late").ends_within(1).await, "is over");
@@ -446,12 +528,16 @@ async fn a_join_timeout_lists_the_workers_that_joined() {
         &world.worker("early").ends_within(301).await,
         "got no leader within 300 s",
     );
-    let (a, gone, leader) = (world.worker("a"), world.worker("gone"), world.leader(3, ""));
+
+    let a = world.worker("a");
+    let gone = world.worker("gone");
+    let leader = world.leader(3, "");
     let other = world.worker_with(Registration::new("2.0", None, None), 0);
     says(
         &other.ends_within(2).await,
         "is led by s3mq 1.0, and this is 2.0",
     );
+
     wait(5).await;
     gone.stop.cancel();
     says(
@@ -468,12 +554,14 @@ async fn a_worker_without_kafka_is_named_before_the_first_rate() {
     let mut with_kafka = hello("a", None);
     with_kafka.kafka = Some("Kafka at broker:9092".to_owned());
     let workers = [world.worker_with(with_kafka, 0), world.worker("b")];
+
     let leader = world.spawn(Default::default(), |run, stop| async move {
         let leader = Leader::gather_workers(run, BUILD, 2, Duration::from_secs(5), None, &stop)
             .await
             .unwrap();
         leader.require_kafka().await.err().unwrap().message
     });
+
     says(
         &leader.ends_within(10).await,
         "worker b has no address of Kafka",
@@ -488,27 +576,22 @@ async fn a_worker_without_kafka_is_named_before_the_first_rate() {
 async fn waits_for_both_roles_and_dismisses_surplus_workers() {
     let world = World::new();
     let producer = |name| world.worker_with(hello(name, Some(Side::Producer)), 0);
-    let (replaced, surplus, leader) = (
-        producer("a"),
-        producer("b"),
-        world.leader(2, "--producers 2"),
-    );
+    let replaced = producer("a");
+    let surplus = producer("b");
+    let leader = world.leader(2, "--producers 2");
     wait(200).await;
+
     let _restarted = producer("a");
     says(
         &replaced.ends_within(2).await,
         "another worker has joined as a",
     );
+
     let _late = world.worker_with(hello("c", Some(Side::Consumer)), 0);
     says(&surplus.ends_within(2).await, "already has its 2 workers");
-    let hosts = leader
-        .ends_within(60)
-        .await
-        .steps
-        .remove(1)
-        .fleet
-        .unwrap()
-        .hosts;
+
+    let step = leader.ends_within(60).await.steps.remove(1);
+    let hosts = step.fleet.unwrap().hosts;
     let roles: Vec<_> = hosts
         .iter()
         .map(|host| format!("{}: {}", host.host.name, host.roles.join(", ")))
@@ -525,7 +608,9 @@ async fn messages_come_once_and_in_order_though_old_writes_land_late() {
     let open = |ours: &str, theirs: &str| {
         link::open::<u32>(&world.run(), String::new(), ours.into(), theirs.into())
     };
-    let ((outbox, _inbox), (_, mut inbox)) = (open("a", "b"), open("b", "a"));
+    let (outbox, _inbox) = open("a", "b");
+    let (_, mut inbox) = open("b", "a");
+
     let mut states = Vec::new();
     for message in 0..200 {
         outbox.send(&message);
@@ -536,29 +621,24 @@ async fn messages_come_once_and_in_order_though_old_writes_land_late() {
                 states[s3mq_seam::random::number() as usize % states.len()].clone();
         }
     }
+
     for message in 0..200 {
         assert_eq!(inbox.next().await, Ok(message));
     }
-    assert!(
-        tokio::time::timeout(2 * SILENCE, inbox.next())
-            .await
-            .is_err()
-    );
-    assert!(
-        locked(&world.objects)
-            .values()
-            .all(|letter| letter.ends_with(b"[]}"))
-    );
+    let surplus = tokio::time::timeout(2 * SILENCE, inbox.next()).await;
+    assert!(surplus.is_err(), "{surplus:?}");
+    for letter in locked(&world.objects).values() {
+        assert!(letter.ends_with(b"[]}"), "{letter:?}");
+    }
 }
 
 #[s3mq_testkit::test]
 async fn only_results_are_stored_and_only_when_they_change() {
-    let (world, from, to) = (
-        World::new(),
-        tempfile::tempdir().unwrap(),
-        tempfile::tempdir().unwrap(),
-    );
-    let (run, mut published) = (world.run(), Published::default());
+    let world = World::new();
+    let from = tempfile::tempdir().unwrap();
+    let to = tempfile::tempdir().unwrap();
+    let run = world.run();
+    let mut published = Published::default();
     let mut record = Record::default();
     let large = b"0123456".repeat(PART_BYTES as usize / 6);
     for name in [
@@ -574,11 +654,13 @@ async fn only_results_are_stored_and_only_when_they_change() {
         fs::write(from.path().join(name), "").unwrap();
     }
     fs::write(from.path().join("summary.csv"), "rate,\n1,\n2,\n3,\n").unwrap();
+
     published.update(&run, from.path(), &record).await.unwrap();
     assert!(
         world.keys().is_empty(),
         "the results of an earlier bench are stored"
     );
+
     for directory in ["", "10ms"] {
         let runs =
             ["1", "2", "3"].map(|rate| RunRecord::new(rate.parse().unwrap(), RunState::Finished));
@@ -589,6 +671,7 @@ async fn only_results_are_stored_and_only_when_they_change() {
         });
     }
     published.update(&run, from.path(), &record).await.unwrap();
+
     fs::remove_file(from.path().join("2.json")).unwrap();
     for bytes in [large.len(), PART_BYTES as usize, 1] {
         fs::write(from.path().join("1.json"), &large[..bytes]).unwrap();
@@ -596,6 +679,7 @@ async fn only_results_are_stored_and_only_when_they_change() {
         fetch(&run, to.path()).await.unwrap();
         assert!(fs::read(to.path().join("1.json")).unwrap() == large[..bytes]);
     }
+
     assert_eq!(
         world.keys(),
         [
@@ -635,7 +719,9 @@ async fn bench_of(workers: usize) -> Overhead {
     let time_to_start = began.elapsed();
 
     let SweepOutcome { steps, error } = leader.ends_within(120).await;
-    assert_eq!((&*error, steps[1].consumers.len()), ("", workers / 2));
+    assert_eq!(error, "");
+    assert_eq!(steps[1].consumers.len(), workers / 2);
+
     let recorded: u64 = steps
         .iter()
         .map(|step| step.fleet.as_ref().unwrap().requests.total())
@@ -670,12 +756,11 @@ async fn five_hundred_workers_start_in_time_and_need_little() {
             .output()
             .unwrap();
         let said = String::from_utf8_lossy(&output.stderr);
-        assert!(
-            output.status.success() && said.contains("500 workers:"),
-            "{said}"
-        );
+        assert!(output.status.success(), "{said}");
+        says(&said, "500 workers:");
         return println!("{said}");
     }
+
     // The leader opens a file of each consumer, so the test raises the limit, as the program does.
     let files = rustix::process::getrlimit(rustix::process::Resource::Nofile);
     let current = files.current.map(|files| files.max(1_024));
@@ -684,15 +769,19 @@ async fn five_hundred_workers_start_in_time_and_need_little() {
         rustix::process::Rlimit { current, ..files },
     )
     .unwrap();
+
     let requests_of_50 = bench_of(50).await.requests_per_worker;
     let Overhead {
         time_to_start: start,
         requests_per_worker: requests,
     } = bench_of(500).await;
     let megabytes = s3mq_system::peak_rss_bytes().unwrap() / 1_000_000;
+
     eprintln!(
         "500 workers: start after {start:?}, {requests} requests each ({requests_of_50} of 50), \
          {megabytes} MB"
     );
-    assert!(start <= Duration::from_secs(10) && requests <= requests_of_50 && megabytes < 500);
+    assert!(start <= Duration::from_secs(10), "{start:?}");
+    assert!(requests <= requests_of_50, "{requests} > {requests_of_50}");
+    assert!(megabytes < 500, "{megabytes} MB");
 }
