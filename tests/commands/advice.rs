@@ -37,6 +37,7 @@ fn the_advised_clean_finds_the_same_table_on_the_same_store() {
 fn every_command_in_the_sources_has_the_flags_that_follow_it() {
     let definition = Cli::command();
     let mut checked = 0;
+
     for file in files_below(Path::new("src")) {
         let source = fs::read_to_string(Path::new("src").join(&file)).unwrap_or_default();
         for after_program in source.split("s3mq ").skip(1) {
@@ -48,6 +49,7 @@ fn every_command_in_the_sources_has_the_flags_that_follow_it() {
             if definition.find_subcommand(command).is_none() {
                 continue;
             }
+
             for flag in line.split([' ', '=']).filter(|word| word.starts_with("--")) {
                 // A flag alone may lack its value, or other flags.
                 let error = s3mq::fuzz::command_line(&[command, flag])
@@ -58,5 +60,6 @@ fn every_command_in_the_sources_has_the_flags_that_follow_it() {
             }
         }
     }
+
     assert!(checked > 50, "{checked}");
 }

@@ -11,7 +11,6 @@ const BENCH: &str = "bench --rate 100 --seconds-to-stream 1 --autocommit-duratio
 
 #[test]
 fn runs_that_were_made_differently_are_refused() {
-    let mut texts = Vec::new();
     let first = s3mq(BENCH).run();
     first.exits(0);
     let second = s3mq(BENCH)
@@ -25,6 +24,8 @@ fn runs_that_were_made_differently_are_refused() {
             .in_directory_of(&first)
             .run()
     };
+
+    let mut texts = Vec::new();
     texts.push(compare("").failure(2));
     let forced = compare("--force");
     texts.push(lines_with(&forced.exits(0).stdout, "--message-size"));
@@ -34,6 +35,7 @@ fn runs_that_were_made_differently_are_refused() {
             .run()
             .failure(2),
     );
+
     snapshot!(texts);
 }
 

@@ -40,10 +40,12 @@ fn every_command_works(store: &Store, change: impl Fn(S3mq) -> S3mq) -> Vec<Fini
         finished.exits(if is_producer { 130 } else { 0 });
         finished
     };
+
     let all: Vec<_> = COMMANDS.iter().map(run).collect();
     let [.., producer, consumer] = &all[..] else {
         unreachable!()
     };
+
     // The preload adds three messages. The producer's end also ends the preload's stream.
     let sent = producer.event("produced")["committed"].as_u64().unwrap() + 3;
     consumer.check(
@@ -305,6 +307,7 @@ fn another_region_is_said() {
         "Content-Type: application/xml\r\nx-amz-bucket-region: eu-west-1\r\n",
         body,
     );
+
     let gateway = Gateway::alone(move |_| answer("301 Moved Permanently", "", ""));
     let check = store
         .s3mq("check")
@@ -317,6 +320,7 @@ fn another_region_is_said() {
             .env("MINIO_S3_ENDPOINT", &gateway.endpoint());
         texts.push(check.run().failure(1));
     }
+
     snapshot!(grouped(texts));
 }
 

@@ -27,6 +27,7 @@ async fn compaction_beside_producers_loses_and_doubles_nothing(store: &TestStore
         compact: true,
         ..a_second()
     };
+
     let producers = (0..PRODUCERS).map(|id| {
         let lake = lake.clone();
         tokio::spawn(async move { send(&lake, id, BATCHES).await })
@@ -43,15 +44,18 @@ async fn compaction_beside_producers_loses_and_doubles_nothing(store: &TestStore
         done = async { tokio::join!(sending, receiving) } => done,
         () = compacting => unreachable!(),
     };
+
     assert!(others.is_empty(), "{others:?}");
     for by in sent {
         let messages = &messages[&by.unwrap()];
         assert_eq!(messages.len(), BATCHES * 10);
         assert_in_order(messages);
     }
+
     // The round that was cancelled midway still holds the lease.
     free_the_lease(store, &prefix(&lake)).await;
     maintain(&lake, &options_of_round).await.unwrap();
+
     // From the log, since the round that was given up has reported nothing.
     let mut compacted = 0;
     for version in 0.. {
@@ -63,6 +67,7 @@ async fn compaction_beside_producers_loses_and_doubles_nothing(store: &TestStore
             .count();
     }
     assert!(compacted >= 500, "{compacted} of 601 files");
+
     let script = r#"
 files = [file.to_table() for file in DeltaTable(uri, storage_options=options).to_pyarrow_dataset().get_fragments()]
 sent = {}
@@ -75,8 +80,9 @@ for file in files:
         sent.setdefault(producer, []).extend(numbers)
 print(len(files) < 300, {producer: sorted(numbers) == list(range(len(numbers))) and len(numbers) for producer, numbers in sorted(sent.items())})
 "#;
+    let printed = run_python(store, &prefix(&lake), script);
     assert_eq!(
-        run_python(store, &prefix(&lake), script).trim(),
+        printed.trim(),
         "True {-1: 10, 0: 1500, 1: 1500, 2: 1500, 3: 1500}"
     );
 }

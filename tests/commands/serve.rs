@@ -174,6 +174,7 @@ async fn everything_is_there(client: &Client, known: &AllKnown) {
             );
         }
     }
+
     for (key, known) in known.lock().unwrap().iter_mut() {
         let found = found.get(key).copied();
         let is_right = found == known.acknowledged || (found.is_some() && found == known.begun);

@@ -234,6 +234,7 @@ fn rows_are_in_order(finished: &Finished, rate: u64) {
         lines.next() == Some(HEADER),
         format_args!("{rate}.csv has another header"),
     );
+
     let mut last_time = 0.0;
     for line in lines {
         let digits = line
@@ -243,6 +244,7 @@ fn rows_are_in_order(finished: &Finished, rate: u64) {
             .split(',')
             .map_while(|field| field.parse().ok())
             .collect();
+
         finished.check(digits, format_args!("{rate}.csv: not six numbers: {line}"));
         finished.check(
             fields.len() == 6,
@@ -258,6 +260,7 @@ fn rows_are_in_order(finished: &Finished, rate: u64) {
         );
         last_time = fields[0];
     }
+
     finished.check(last_time > 0.0, format_args!("{rate}.csv has no rows"));
 }
 

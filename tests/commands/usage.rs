@@ -37,6 +37,7 @@ fn invalid_rates_are_refused() {
                     .refusal(),
             );
         }
+
         texts.push(
             with_variables("producer --lake-path queue --messages 1")
                 .arg(format!("--rate={rate}"))
@@ -44,6 +45,7 @@ fn invalid_rates_are_refused() {
                 .refusal(),
         );
     }
+
     snapshot!(grouped(texts));
 }
 

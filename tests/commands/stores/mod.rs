@@ -118,13 +118,16 @@ fn a_key_that_can_not_be_deleted_just_now_is_asked_for_again() {
             {
                 return answer;
             }
+
             let failed = format!("<Code>{code}</Code><Message>Please try again.</Message></Error>");
             let body = body
                 .replacen("<Deleted>", "<Error>", 1)
                 .replacen("</Deleted>", &failed, 1);
             with_body(&answer, &body)
         });
+
         let finished = at(store.s3mq(BENCH), &gateway).run();
+
         finished.exits(0);
         leaves_nothing(&store, &finished);
         assert!(failures.load(Relaxed) > 1, "nothing failed");
@@ -214,6 +217,7 @@ fn before_a_store_of_two_shards(store: &Store) -> Gateway {
         .into_iter()
         .map(|key| (store.size(&key), key))
         .partition(|(_, key)| version(key).is_some_and(|version| version % 2 == 1));
+
     Gateway::before(store.endpoint(), move |head| {
         let line = head.lines().next().unwrap_or_default();
         if !line.contains("list-type=2") || !line.contains("_delta_log") {
@@ -227,6 +231,7 @@ fn before_a_store_of_two_shards(store: &Store) -> Gateway {
             return is_gone
                 .then(|| refusal("404 Not Found", "NoSuchKey", "The key does not exist."));
         }
+
         let after = line
             .split("start-after=")
             .nth(1)
@@ -243,6 +248,7 @@ fn before_a_store_of_two_shards(store: &Store) -> Gateway {
                 )
             })
             .collect();
+
         let more = if is_second {
             "<IsTruncated>false</IsTruncated>"
         } else {

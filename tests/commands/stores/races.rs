@@ -13,7 +13,6 @@ fn with_rules(rules: &str) -> Store {
 
 #[test]
 fn a_store_that_lets_two_create_one_object_is_refused() {
-    let mut texts = Vec::new();
     let store = Store::start();
     let gateway = Gateway::changing(store.endpoint(), |head, of_store| {
         if head.contains("/race-") && has_header(head, "if-none-match") {
@@ -22,6 +21,8 @@ fn a_store_that_lets_two_create_one_object_is_refused() {
             of_store
         }
     });
+
+    let mut texts = Vec::new();
     for command in [
         CHECK,
         BENCH,
@@ -36,6 +37,7 @@ fn a_store_that_lets_two_create_one_object_is_refused() {
         );
         leaves_nothing(&store, &finished);
     }
+
     snapshot!(grouped(texts));
 }
 

@@ -45,22 +45,22 @@ async fn python_reads_every_row_that_a_producer_wrote(store: &TestStore) {
         ];
         arguments.extend(["--autocommit-duration-ms", "50"].iter().chain(flags));
         stdout(run(&mut s3mq(store, &arguments)), 0);
+
         let script = r#"
 table = DeltaTable(uri, storage_options=options)
 rows = table.to_pyarrow_table().sort_by("seq")
 stamps = [float(data.split(b" ")[0]) for data in rows["data"].to_pylist()]
 assert rows["seq"].to_pylist() == list(range(len(rows))), "seq"
 assert set(rows["producer"].to_pylist()) == {4}, "producer"
-assert stamps == sorted(stamps) and 0.4 < stamps[-1] - stamps[0] < 0.6, "stamps"
-assert table.protocol().min_reader_version == 1 and table.protocol().min_writer_version == 2, table.protocol()
+assert stamps == sorted(stamps), "order of stamps"
+assert 0.4 < stamps[-1] - stamps[0] < 0.6, "span of stamps"
+assert table.protocol().min_reader_version == 1, table.protocol()
+assert table.protocol().min_writer_version == 2, table.protocol()
 assert table.metadata().configuration["delta.appendOnly"] == "false"
 print(len(rows), sum(n or 0 for n in table.get_add_actions(flatten=True).column("num_records").to_pylist()), len(list(table.history())) == table.version() + 1)
 "#;
-        assert_eq!(
-            run_python(store, &path, script).trim(),
-            "2345 2345 True",
-            "{flags:?}"
-        );
+        let printed = run_python(store, &path, script);
+        assert_eq!(printed.trim(), "2345 2345 True", "{flags:?}");
     }
 }
 
@@ -74,6 +74,7 @@ async fn python_reads_the_keys_of_messages(store: &TestStore) {
             &line.split_whitespace().collect::<Vec<_>>(),
         ))
     };
+
     let keys = "--messages 2345 --keys 20 --key-distribution zipf --partition-by key --seed 3";
     for number in [1, 2] {
         let share = format!("--schedule-share {number}/2 --producer-id {number}");
@@ -81,6 +82,7 @@ async fn python_reads_the_keys_of_messages(store: &TestStore) {
         assert_eq!(event["planned"], event["committed"], "{event}");
     }
     stdout(produce("--messages 10"), 0);
+
     let script = r#"
 rows = DeltaTable(uri, storage_options=options).to_pyarrow_table().sort_by("seq").to_pylist()
 streams = {}
@@ -302,6 +304,7 @@ async fn a_table_that_python_optimizes_is_delivered_once(store: &TestStore) {
         ]
         .map(str::to_owned)
     };
+
     for messages in ["200", "100"] {
         let arguments = produce(messages);
         let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
@@ -310,10 +313,12 @@ async fn a_table_that_python_optimizes_is_delivered_once(store: &TestStore) {
             "print(DeltaTable(uri, storage_options=options).optimize.compact()['numFilesAdded'])";
         assert_eq!(run_python(store, &path, script).trim(), "1");
     }
+
     snapshot_of_every_store!([s3mq_on(store, "maintain --retention 1h --lake-path")
         .arg(&path)
         .run()
         .errors()]);
+
     let out = run(&mut s3mq(
         store,
         &["consumer", "--lake-path", &path, "--producers", "2"],
@@ -404,12 +409,14 @@ async fn is_compacted_and_vacuumed_while_streaming(store: &TestStore, endpoint: 
             .stderr(errors);
         command.spawn().unwrap()
     };
+
     let flags =
         format!("--lake-path {path} --autocommit-duration-ms 100 --request-timeout-seconds 5");
     let mut consumer = start(&format!("consumer {flags}"), &told);
     let produce =
         format!("producer {flags} --rate 500 --messages {MESSAGES} --checkpoint-interval 20");
     let mut producer = start(&produce, &files.path().join("producer.out"));
+
     let script = format!(
         r#"
 import json, time
@@ -444,6 +451,7 @@ print(compacted > 0 and vacuumed > 0)
     );
     let done = run_python(store, &path, &script);
     assert_eq!(done.trim(), "True", "nothing was compacted and vacuumed");
+
     for (role, name) in [(&mut producer, "producer"), (&mut consumer, "consumer")] {
         let status = role.wait().unwrap();
         let errors =
@@ -452,6 +460,7 @@ print(compacted > 0 and vacuumed > 0)
     }
     let event = last_event(&std::fs::read_to_string(&told).unwrap());
     assert_eq!(event["received"].to_string(), MESSAGES, "{event}");
+
     let script = format!(
         r#"print(sorted(DeltaTable(uri, storage_options=options).to_pyarrow_table()["seq"].to_pylist()) == list(range({MESSAGES})))"#
     );
@@ -532,13 +541,14 @@ for n in (3, 4):
     write_deltalake(uri, pa.table({"data": [f"1724403100.{i}" for i in range(n)]}), mode="overwrite", storage_options=options)
 "#;
     run_python(store, &path, script);
+
     let arguments = ["consumer", "--lake-path", &path, "--expected-messages", "7"];
     snapshot_of_every_store!([s3mq_on(store, "").args(arguments).run().exits(1).errors()]);
-    let event = last_event(&stdout(
-        run(s3mq(store, &arguments).arg("--ignore-removes")),
-        0,
-    ));
+
+    let ignoring_removes = run(s3mq(store, &arguments).arg("--ignore-removes"));
+    let event = last_event(&stdout(ignoring_removes, 0));
     assert_eq!(event["received"], 7);
+
     let snapshot = [
         "consumer",
         "--lake-path",
@@ -548,10 +558,8 @@ for n in (3, 4):
         "--expected-messages",
         "4",
     ];
-    assert_eq!(
-        last_event(&stdout(run(&mut s3mq(store, &snapshot)), 0))["received"],
-        4
-    );
+    let event = last_event(&stdout(run(&mut s3mq(store, &snapshot)), 0));
+    assert_eq!(event["received"], 4);
 }
 
 async fn a_producer_does_not_write_to_a_table_that_is_not_its_own(store: &TestStore) {
@@ -613,22 +621,14 @@ async fn producers_and_retention_go_on_with_a_change_data_feed(store: &TestStore
         &prefix(&lake),
         &format!("{table}.alter.set_table_properties({{'delta.enableChangeDataFeed': 'true'}})"),
     );
+
     append_one_by_one(&mut producer, &mut told, 2).await;
     producer.finish().await.unwrap();
     send(&lake, 1, 1).await;
-    stdout(
-        run(&mut s3mq(
-            store,
-            &[
-                "maintain",
-                "--lake-path",
-                &prefix(&lake),
-                "--retention",
-                "1h",
-            ],
-        )),
-        0,
-    );
+    let path = prefix(&lake);
+    let arguments = ["maintain", "--lake-path", &path, "--retention", "1h"];
+    stdout(run(&mut s3mq(store, &arguments)), 0);
+
     let inserts = format!(
         "print(pa.table({table}.load_cdf(1).read_all())['_change_type'].to_pylist().count('insert'))"
     );
@@ -649,21 +649,18 @@ async fn the_example_of_a_subscription_works(store: &TestStore) {
             0,
         )
     };
-    stdout(
-        run(&mut s3mq(
-            store,
-            &[
-                "producer",
-                "--lake-path",
-                &path,
-                "--rate",
-                "max",
-                "--messages",
-                "10",
-            ],
-        )),
-        0,
-    );
+
+    let produce = [
+        "producer",
+        "--lake-path",
+        &path,
+        "--rate",
+        "max",
+        "--messages",
+        "10",
+    ];
+    stdout(run(&mut s3mq(store, &produce)), 0);
+
     assert_eq!(example().lines().count(), 10);
     // Acknowledged messages aren't delivered again.
     assert_eq!(example(), "");

@@ -78,36 +78,37 @@ async fn foreign_table(store: &TestStore, prefix: &str) -> Vec<String> {
 
 async fn a_bench_ends_before_it_touches_what_others_have_below_its_prefix(store: &TestStore) {
     let partition = "part-00000-3f0e9a52-8c1e-4a57-9d3c-0b7a3f0e9a52-c000.snappy.parquet";
+    let partitions = vec![format!("2024/{partition}"), format!("2023/{partition}")];
+    let in_a_table = vec!["500/report.txt".to_owned()];
+    let beside_the_tables = vec![
+        "notes.txt".to_owned(),
+        "600/a/b.csv".to_owned(),
+        "700/c".to_owned(),
+    ];
+    // A file that is named like s3mq's, in a directory that s3mq didn't make.
+    let lookalike = vec![format!("500/part-{}.parquet", Uuid::new_v4())];
+
     let mut said = Vec::new();
     for (rate, keys) in [
-        (
-            "2024",
-            vec![format!("2024/{partition}"), format!("2023/{partition}")],
-        ),
-        ("500", vec!["500/report.txt".to_owned()]),
-        // Beside the tables, not in one.
-        (
-            "500",
-            vec![
-                "notes.txt".to_owned(),
-                "600/a/b.csv".to_owned(),
-                "700/c".to_owned(),
-            ],
-        ),
-        // A file that is named like s3mq's, in a directory that s3mq didn't make.
-        ("500", vec![format!("500/part-{}.parquet", Uuid::new_v4())]),
+        ("2024", partitions),
+        ("500", in_a_table),
+        ("500", beside_the_tables),
+        ("500", lookalike),
     ] {
         let prefix = fresh_path("bench");
         put_all(store, keys.iter().map(|key| format!("{prefix}/{key}"))).await;
         let before = objects(store, &prefix).await;
+
         said.push(run(bench(store, &prefix, rate), 2));
-        assert_eq!(objects(store, &prefix).await, before);
+        assert_eq!(objects(store, &prefix).await, before, "{keys:?}");
     }
+
     let prefix = fresh_path("bench");
     foreign_table(store, &format!("{prefix}/1000")).await;
     // A table of s3mq beside it stays too: the bench ends before its first rate.
     send(&lake(store, &format!("{prefix}/500")), 0, 2).await;
     let before = objects(store, &prefix).await;
+
     let sweep = s3mq_on(
         store,
         "bench --range-start 500 --range-end 1000 --range-step 500",
@@ -116,6 +117,7 @@ async fn a_bench_ends_before_it_touches_what_others_have_below_its_prefix(store:
         sweep.args(["--seconds-to-stream", "1", "--quiet", "--prefix", &prefix]),
         2,
     ));
+
     assert_eq!(objects(store, &prefix).await, before);
     snapshot_of_every_store!(said);
 }
@@ -132,12 +134,10 @@ async fn tables_of_older_builds_are_emptied(store: &TestStore) {
         r#""createdTime":{},"format""#,
         s3mq_clock::wall_us() / 1_000
     );
-    put(
-        store,
-        &first,
-        &table(PLAIN_PROTOCOL, &columns, "[]", properties).replace(r#""format""#, &created),
-    )
-    .await;
+    let version_0 =
+        table(PLAIN_PROTOCOL, &columns, "[]", properties).replace(r#""format""#, &created);
+    put(store, &first, &version_0).await;
+
     let mut producer = producer(&lake(store, &table_prefix), 0).await;
     let test_message = format!("{}.000000", s3mq_clock::wall_us() / 1_000_000);
     producer
@@ -145,6 +145,7 @@ async fn tables_of_older_builds_are_emptied(store: &TestStore) {
         .await
         .unwrap();
     producer.finish().await.unwrap();
+
     run(bench(store, &prefix, "200"), 0);
     assert_eq!(left_by_a_bench(store, &prefix).await, BTreeMap::new());
 }
@@ -169,15 +170,15 @@ async fn what_emptying_left_half_done_is_emptied_by_the_next(store: &TestStore) 
             .await
             .unwrap();
     }
+
     assert_eq!(empty_directory(&place).await.unwrap(), None);
     assert_eq!(objects(store, &prefix).await, BTreeMap::new());
+
     // The same holds for a directory that was no table.
     mark_directory(&place).await.unwrap();
-    put_all(
-        store,
-        [format!("{prefix}/_s3mq/index/00000000000000000000")],
-    )
-    .await;
+    let index_key = format!("{prefix}/_s3mq/index/00000000000000000000");
+    put_all(store, [index_key]).await;
+
     assert_eq!(empty_directory(&place).await.unwrap(), None);
     assert_eq!(objects(store, &prefix).await, BTreeMap::new());
 }
@@ -250,30 +251,28 @@ async fn a_foreign_table_is_written_to_only_by_its_owners_leave(store: &TestStor
     let preload = format!("preload --versions 2 --quiet --lake-path {path}");
     let checkpoint = format!("checkpoint --at-version 1 --lake-path {path}");
     let maintain = format!("maintain --retention 7d --lake-path {path}");
+
     snapshot_of_every_store!(
         [&producer, &preload, &checkpoint, &maintain]
             .map(|command| run(s3mq_on(store, command), 2))
     );
     assert_eq!(objects(store, &path).await, before);
+
     for command in [&producer, &preload, &checkpoint] {
         run(
             s3mq_on(store, &format!("{command} --append-to-existing")),
             0,
         );
     }
+
     let after = objects(store, &path).await;
-    assert!(
-        before
-            .iter()
-            .all(|(key, e_tag)| after.get(key) == Some(e_tag)),
-        "{after:?}"
-    );
-    assert!(
-        after
-            .keys()
-            .any(|key| key.ends_with("1.checkpoint.parquet")),
-        "{after:?}"
-    );
+    for (key, e_tag) in &before {
+        assert_eq!(after.get(key), Some(e_tag), "{key}: {after:?}");
+    }
+    let has_checkpoint = after
+        .keys()
+        .any(|key| key.ends_with("1.checkpoint.parquet"));
+    assert!(has_checkpoint, "{after:?}");
 }
 
 async fn no_table_is_created_among_files_of_others(store: &TestStore) {
@@ -505,6 +504,7 @@ async fn no_command_removes_anything_foreign(store: &TestStore) {
         let prefix = fresh_path("commands");
         let foreign = lay_out(store, &prefix, &sample).await;
         let before = objects(store, &prefix).await;
+
         let refused = if foreign.is_empty() { 0 } else { 2 };
         run(bench(store, &prefix, "500"), refused);
         for (command, may_exit) in [
@@ -534,6 +534,7 @@ async fn no_command_removes_anything_foreign(store: &TestStore) {
                 format_args!("{sample:?}"),
             );
         }
+
         let after = objects(store, &prefix).await;
         for key in &foreign {
             assert_eq!(after.get(key), before.get(key), "{key} {sample:?}");

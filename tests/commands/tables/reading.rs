@@ -122,6 +122,7 @@ async fn files_elsewhere_are_refused_by_name(store: &TestStore) {
     ] {
         let lake = foreign(store, "elsewhere", &FIELDS).await;
         put(store, &entry(&lake, 1), &add(path, 7)).await;
+
         let mut reader = Consumer::open(&lake, options()).await.unwrap();
         let error = error_of(&mut reader).await;
         assert!(
@@ -129,10 +130,12 @@ async fn files_elsewhere_are_refused_by_name(store: &TestStore) {
             "{path}: {error:?}"
         );
         assert!(error.to_string().contains(path), "{error}");
+
         let refused = consumer(store, &lake, "");
         refused.check(!refused.stderr.contains("lost"), "nothing is lost");
         said.push(refused.exits(1).errors());
     }
+
     snapshot_of_every_store!(said);
 }
 

@@ -341,6 +341,7 @@ fn a_dropped_message_holds_up_no_other_key_after_a_restart() {
         ends_on_failure: true,
         ..second
     };
+
     assert_promises_hold(&history([
         at(0, Role::Producer(producer)),
         at(3, Role::Workers(vec![first, second])),

@@ -58,11 +58,10 @@ async fn what_a_subscription_has_not_acknowledged_stays(store: &TestStore) {
         keep_unacknowledged: true,
         ..a_second()
     };
-    assert_eq!(
-        queue.maintain(&keeps).await.unwrap().expired_files,
-        0,
-        "{first:?}"
-    );
+
+    let expired_files = queue.maintain(&keeps).await.unwrap().expired_files;
+    assert_eq!(expired_files, 0, "{first:?}");
+
     first.ack();
     for _ in 1..4 {
         subscription.receive_batch(10).await.unwrap().ack();
@@ -73,6 +72,7 @@ async fn what_a_subscription_has_not_acknowledged_stays(store: &TestStore) {
         assert!(more.is_none(), "{more:?}");
     }
     subscription.flush().await.unwrap();
+
     assert_eq!(queue.maintain(&keeps).await.unwrap().expired_files, 4);
 }
 

@@ -49,6 +49,7 @@ for row, more in [({"day": date(2026, 1, 31), "id": 1, "place": "a%20b/ü"}, [])
 DeltaTable(uri, storage_options=options).create_checkpoint()
 "#;
     run_python(store, &prefix(&lake), script);
+
     let rows = |arguments: &[&str]| -> Vec<Value> {
         let mut rows: Vec<Value> = receive(store, &lake, arguments)
             .iter()
@@ -62,19 +63,18 @@ DeltaTable(uri, storage_options=options).create_checkpoint()
         json!({ "day": null, "id": 2, "place": null, "note": "new" }),
     ];
     assert_eq!(rows(&[]), expected);
+
     // Without its first entry, the table comes as a snapshot from the checkpoint.
     crate::support::common::streams::clean(store, &lake, 0..1).await;
-    assert_eq!(
-        rows(&[
-            "--subscription",
-            "s",
-            "--subscription-type",
-            "key_shared",
-            "--key",
-            "place"
-        ]),
-        expected
-    );
+    let by_place = [
+        "--subscription",
+        "s",
+        "--subscription-type",
+        "key_shared",
+        "--key",
+        "place",
+    ];
+    assert_eq!(rows(&by_place), expected);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -88,6 +88,7 @@ async fn far_times_of_spark_do_not_wrap_around() {
         ("all", times),
     ]);
     let mut table = Foreign::new(store, plain(&schema)).await;
+
     let script = r#"
 import io, pyarrow.parquet
 from datetime import datetime
@@ -102,6 +103,7 @@ print(list(file.getvalue()))
             json!({}),
         )
         .await;
+
     let expected = r#"{"id":1,"at":"9999-12-31T23:59:59.999999Z","all":["1500-01-01T00:00:00Z"]}"#;
     assert_eq!(receive(store, &table.lake, &[]), [expected]);
 }

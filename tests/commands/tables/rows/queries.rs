@@ -32,6 +32,7 @@ async fn queries_skip_files_and_miss_no_row(store: &TestStore) {
         .open()
         .await
         .unwrap();
+
     // In each of these files, a careless bound hides a row.
     let long = format!(r#"{{"id":4,"text":"{}😀"}}"#, "a".repeat(70));
     for rows in [
@@ -48,6 +49,7 @@ async fn queries_skip_files_and_miss_no_row(store: &TestStore) {
         producer.flush().await.unwrap();
     }
     producer.close().await.unwrap();
+
     let checks = r#"
 from datetime import datetime, timezone
 from decimal import Decimal
@@ -67,19 +69,19 @@ for sql, expression, ids in [
 print([len(list(dataset.get_fragments(field("id") >= first))) for first in (1, 6, 8)])
 "#;
     let files_read = || run_python(store, &prefix(&lake), &[DUCKDB, checks].concat());
+
     // Readers take the first three files from the checkpoint.
     make_checkpoint(&lake, 3, Default::default())
         .await
         .1
         .unwrap();
     assert_eq!(files_read().trim(), "[5, 1, 0]");
-    assert_eq!(
-        maintain(&lake, &compaction(5))
-            .await
-            .unwrap()
-            .compacted_files,
-        5
-    );
+
+    let compacted_files = maintain(&lake, &compaction(5))
+        .await
+        .unwrap()
+        .compacted_files;
+    assert_eq!(compacted_files, 5);
     assert_eq!(files_read().trim(), "[1, 1, 0]");
 }
 

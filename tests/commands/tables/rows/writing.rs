@@ -88,7 +88,9 @@ async fn a_table_of_deltalake_takes_what_receive_prints(store: &TestStore) {
     };
     python("write_deltalake(uri, every_type, storage_options=options)");
     let printed = receive(store, &lake, &[]).join("\n");
+
     snapshot_of_every_store!([s3mq(store, &lake, &["send"], &printed).exits(2).errors()]);
+
     s3mq(store, &lake, &["send", "--append-to-existing"], &printed).exits(0);
     python(
         r#"
@@ -96,6 +98,7 @@ rows = DeltaTable(uri, storage_options=options).to_pyarrow_table().cast(every_ty
 assert sorted(map(repr, rows)) == sorted(map(repr, every_type.to_pylist() * 2)), rows
 "#,
     );
+
     let builder = queue(store, &lake)
         .await
         .producer()

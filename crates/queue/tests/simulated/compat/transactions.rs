@@ -66,6 +66,7 @@ async fn numbers_are_found_by_whoever_comes_after(store: &TestStore) {
     let lake = lake(store, "numbers");
     let mut producer = open(&lake).await;
     assert_eq!(producer.last_txns(["a", "b"]).await.unwrap(), [None, None]);
+
     let both = [
         Transaction {
             app_id: "a",
@@ -82,6 +83,7 @@ async fn numbers_are_found_by_whoever_comes_after(store: &TestStore) {
         .append(batch(&["one", "two"]), &both)
         .await
         .unwrap();
+
     // A commit with transaction identifiers and no messages.
     let second = producer
         .append(Batch::default(), &set("a", Some(2), 3))
@@ -89,17 +91,16 @@ async fn numbers_are_found_by_whoever_comes_after(store: &TestStore) {
         .unwrap();
     assert_eq!(second, first + 1);
     producer.finish().await.unwrap();
+
     let mut producer = open(&lake).await;
-    assert_eq!(
-        producer.last_txns(["b", "a"]).await.unwrap(),
-        [Some(-7), Some(3)]
-    );
-    assert_conflict(
-        producer
-            .append(batch(&["again"]), &set("a", Some(2), 3))
-            .await,
-        "a",
-    );
+    let found = producer.last_txns(["b", "a"]).await.unwrap();
+    assert_eq!(found, [Some(-7), Some(3)]);
+
+    let repeated = producer
+        .append(batch(&["again"]), &set("a", Some(2), 3))
+        .await;
+    assert_conflict(repeated, "a");
+
     producer
         .append(batch(&["three"]), &set("a", Some(3), 4))
         .await
@@ -156,33 +157,29 @@ async fn numbers_outlive_the_log_that_set_them(store: &TestStore) {
         ..ProducerOptions::default()
     };
     let mut producer = TransactionalProducer::open(&lake, options).await.unwrap();
+
     producer
         .append(batch(&["0"]), &set("rare", None, 9))
         .await
         .unwrap();
     for number in 1..6 {
+        let previous = (number > 1).then_some(number - 1);
         producer
-            .append(
-                batch(&["1"]),
-                &set("often", (number > 1).then_some(number - 1), number),
-            )
+            .append(batch(&["1"]), &set("often", previous, number))
             .await
             .unwrap();
     }
+
     // `finish` would abandon a checkpoint that is slow.
     let checkpoint =
         async { while !matches!(told.recv().await.unwrap(), Notice::Checkpoint(_)) {} };
     tokio::time::timeout(DEADLINE, checkpoint).await.unwrap();
     producer.finish().await.unwrap();
     clean(store, &lake, 0..4).await;
-    assert_eq!(
-        open(&lake)
-            .await
-            .last_txns(["rare", "often"])
-            .await
-            .unwrap(),
-        [Some(9), Some(5)]
-    );
+
+    let mut successor = open(&lake).await;
+    let found = successor.last_txns(["rare", "often"]).await.unwrap();
+    assert_eq!(found, [Some(9), Some(5)]);
 }
 
 #[s3mq_testkit::test]

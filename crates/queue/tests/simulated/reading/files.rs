@@ -48,6 +48,7 @@ async fn every_compression_and_encoding_is_read(store: &TestStore) {
     // Use few distinct values, so that the writer keeps the dictionary encoding.
     let sent: Vec<String> = (0..3_000).map(|n| format!("value {}", n % 50)).collect();
     let data: ArrayRef = Arc::new(StringArray::from_iter_values(&sent));
+
     let mut kinds = Vec::new();
     for compression in [
         Compression::UNCOMPRESSED,
@@ -79,21 +80,14 @@ async fn every_compression_and_encoding_is_read(store: &TestStore) {
             }
         }
     }
+
     for (kind, properties) in kinds.iter().enumerate() {
-        put_file(
-            store,
-            &queue,
-            &format!("{kind}.parquet"),
-            parquet(data.clone(), properties.clone()),
-        )
-        .await;
-        put(
-            store,
-            &entry(&queue, kind as u64 + 1),
-            &add(&format!("{kind}.parquet"), 3_000),
-        )
-        .await;
+        let name = format!("{kind}.parquet");
+        let file = parquet(data.clone(), properties.clone());
+        put_file(store, &queue, &name, file).await;
+        put(store, &entry(&queue, kind as u64 + 1), &add(&name, 3_000)).await;
     }
+
     let mut consumer = open_consumer(&queue).await;
     for properties in &kinds {
         assert_eq!(next_texts(&mut consumer).await, sent, "{properties:?}");
@@ -111,29 +105,23 @@ async fn every_type_that_delta_calls_binary_or_string_is_read(store: &TestStore)
         Arc::new(LargeBinaryArray::from_iter_values(&sent)),
         Arc::new(BinaryViewArray::from_iter_values(&sent)),
     ];
+
     let build = || WriterProperties::builder().build();
     for (kind, array) in arrays.iter().enumerate() {
-        put_file(
-            store,
-            &queue,
-            &format!("{kind}.parquet"),
-            parquet(array.clone(), build()),
-        )
-        .await;
-        put(
-            store,
-            &entry(&queue, kind as u64 + 1),
-            &add(&format!("{kind}.parquet"), 500),
-        )
-        .await;
+        let name = format!("{kind}.parquet");
+        put_file(store, &queue, &name, parquet(array.clone(), build())).await;
+        put(store, &entry(&queue, kind as u64 + 1), &add(&name, 500)).await;
     }
+
     let fixed: ArrayRef =
         Arc::new(FixedSizeBinaryArray::try_from_iter(["abc", "def"].iter()).unwrap());
     put_file(store, &queue, "fixed.parquet", parquet(fixed, build())).await;
     put(store, &entry(&queue, 7), &add("fixed.parquet", 2)).await;
+
     let mut consumer = open_consumer(&queue).await;
-    for _ in arrays {
-        assert_eq!(next_texts(&mut consumer).await, sent);
+    for array in arrays {
+        let data_type = array.data_type();
+        assert_eq!(next_texts(&mut consumer).await, sent, "{data_type:?}");
     }
     assert_eq!(next_texts(&mut consumer).await, ["abc", "def"]);
 }
@@ -144,16 +132,9 @@ async fn many_row_groups_and_many_files_a_commit_come_in_order(store: &TestStore
     let groups = WriterProperties::builder()
         .set_max_row_group_row_count(Some(7))
         .build();
-    put_file(
-        store,
-        &queue,
-        "0.parquet",
-        parquet(
-            Arc::new(StringArray::from_iter_values(&sent[..1_000])),
-            groups,
-        ),
-    )
-    .await;
+    let first_half: ArrayRef = Arc::new(StringArray::from_iter_values(&sent[..1_000]));
+    put_file(store, &queue, "0.parquet", parquet(first_half, groups)).await;
+
     let mut commit = vec![add("0.parquet", 1_000)];
     for file in 0..20 {
         let part = &sent[1_000 + file * 50..1_050 + file * 50];
@@ -161,15 +142,18 @@ async fn many_row_groups_and_many_files_a_commit_come_in_order(store: &TestStore
         put_file(store, &queue, &name, plain(part)).await;
         commit.push(add(&name, 50));
     }
+
     put_file(store, &queue, "none.parquet", plain(&[])).await;
     commit.push(add("none.parquet", 0));
     put(store, &entry(&queue, 1), &commit.join("\n")).await;
+
     let mut consumer = open_consumer(&queue).await;
     let mut came = Vec::new();
     for _ in 0..commit.len() {
         let batch = next_stamped_batch(&mut consumer).await;
         came.extend(batch.messages().map(utf8));
     }
+
     assert_eq!(came, sent);
 }
 
@@ -178,8 +162,8 @@ async fn paths_are_decoded_once_and_may_be_absolute(store: &TestStore) {
     let bucket = &store.store.config().bucket;
     let here = format!("s3://{bucket}/{}", prefix(&queue));
     let sent = messages(3);
-    let mut version = 0;
-    for (key, path) in [
+
+    let keys_and_paths = [
         ("plain name.parquet", "plain%20name.parquet".to_owned()),
         ("a%20b.parquet", "a%2520b.parquet".to_owned()),
         ("100%.parquet", "100%25.parquet".to_owned()),
@@ -204,14 +188,17 @@ async fn paths_are_decoded_once_and_may_be_absolute(store: &TestStore) {
             "hadoop.parquet",
             format!("{}/hadoop.parquet", here.replacen("s3:", "s3a:", 1)),
         ),
-    ] {
+    ];
+    let mut version = 0;
+    for (key, path) in &keys_and_paths {
         version += 1;
         put_file(store, &queue, key, plain(&sent)).await;
-        put(store, &entry(&queue, version), &add(&path, 3)).await;
+        put(store, &entry(&queue, version), &add(path, 3)).await;
     }
+
     let mut consumer = open_consumer(&queue).await;
-    for _ in 0..version {
-        assert_eq!(next_texts(&mut consumer).await, sent);
+    for (key, _) in &keys_and_paths {
+        assert_eq!(next_texts(&mut consumer).await, sent, "{key}");
     }
 }
 
@@ -261,6 +248,7 @@ async fn a_file_with_other_rows_than_the_log_says_is_lost(store: &TestStore) {
 async fn files_of_random_bytes_are_lost_and_the_rest_comes(store: &TestStore) {
     let queue = foreign_queue(store, "random", &FIELDS).await;
     let whole = plain(&messages(50));
+
     let mut commit = Vec::new();
     for file in 0..60_usize {
         let bytes = match file % 3 {
@@ -281,9 +269,11 @@ async fn files_of_random_bytes_are_lost_and_the_rest_comes(store: &TestStore) {
         put_file(store, &queue, &format!("{file}.parquet"), bytes).await;
         commit.push(add(&format!("{file}.parquet"), 50));
     }
+
     put_file(store, &queue, "whole.parquet", whole).await;
     commit.push(add("whole.parquet", 50));
     put(store, &entry(&queue, 1), &commit.join("\n")).await;
+
     let mut consumer = open_consumer(&queue).await;
     for _ in 0..60 {
         next_lost(&mut consumer).await;
@@ -344,14 +334,12 @@ async fn of_a_large_file_that_breaks_off_the_rest_is_lost(store: &TestStore) {
         .unwrap();
     // This byte makes the text invalid UTF-8.
     file[blanks] = 0xff;
+
     put_file(store, &queue, "large.parquet", file).await;
     put_file(store, &queue, "small.parquet", plain(&messages(3))).await;
-    put(
-        store,
-        &entry(&queue, 1),
-        &[add("large.parquet", 200), add("small.parquet", 3)].join("\n"),
-    )
-    .await;
+    let commit = [add("large.parquet", 200), add("small.parquet", 3)];
+    put(store, &entry(&queue, 1), &commit.join("\n")).await;
+
     let mut consumer = with_little_room(&queue).await;
     let mut received = Vec::new();
     let lost = loop {
@@ -360,6 +348,7 @@ async fn of_a_large_file_that_breaks_off_the_rest_is_lost(store: &TestStore) {
             Err(error) => break error,
         }
     };
+
     assert!(received.len() >= 100, "{}", received.len());
     assert_eq!(received, messages(received.len()));
     assert_eq!(lost.kind(), ErrorKind::Lost, "{lost}");
@@ -367,5 +356,6 @@ async fn of_a_large_file_that_breaks_off_the_rest_is_lost(store: &TestStore) {
         panic!("{lost}")
     };
     assert_eq!(count, Some(200 - received.len() as u64), "{lost}");
+
     assert_eq!(next_texts(&mut consumer).await, messages(3));
 }

@@ -117,6 +117,7 @@ async fn features_that_change_nothing_for_a_reader_are_no_hindrance(store: &Test
         "checkConstraints",
         "icebergCompatV2",
     ];
+
     for feature in features {
         let protocol = json!({
             "minReaderVersion": 1,
@@ -124,13 +125,10 @@ async fn features_that_change_nothing_for_a_reader_are_no_hindrance(store: &Test
             "writerFeatures": [feature, "appendOnly", "invariants"],
         });
         let queue = new_queue(store, "writer-feature");
-        put(
-            store,
-            &entry(&queue, 0),
-            &table(&protocol.to_string(), &FIELDS, "[]", "{}"),
-        )
-        .await;
+        let version_0 = table(&protocol.to_string(), &FIELDS, "[]", "{}");
+        put(store, &entry(&queue, 0), &version_0).await;
         put_file(store, &queue, "there.parquet", plain(&messages(3))).await;
+
         // The entry also has change data and domain metadata, which a consumer ignores.
         let change_data = json!({ "cdc": {
             "path": "_change_data/c.parquet", "partitionValues": {}, "size": 1, "dataChange": false,
@@ -144,6 +142,7 @@ async fn features_that_change_nothing_for_a_reader_are_no_hindrance(store: &Test
             domain.to_string(),
         ];
         put(store, &entry(&queue, 1), &version_1.join("\n")).await;
+
         let reader = consumer_builder(&queue).open().await;
         let mut reader = reader.unwrap_or_else(|error| panic!("{feature}: {error}"));
         assert_eq!(next_texts(&mut reader).await, messages(3), "{feature}");

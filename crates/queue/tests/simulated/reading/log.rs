@@ -29,37 +29,45 @@ on_every_store!(
 );
 
 async fn entries_that_cannot_be_parsed_are_named(store: &TestStore) {
-    let broken: [&[u8]; 9] = [
-        b"\x00\x01\xfe\xff garbage \x80",
-        b"{\"add\":{\"path\":\"part-1.parq",
-        b"",
-        b" \n\n",
-        b"{\"commitInfo\":{\"operation\":\"\xff\xfe\"}}",
-        b"[1,2]",
-        b"{\"add\":{\"path\":\"no-size.parquet\"}}",
-        b"{\"add\":{\"path\":7,\"size\":7}}",
-        b"{\"commitInfo\":{}}\n{\"add\":{\"path\":\"%ff\",\"size\":7,\"dataChange\":true}}",
+    let broken: [(&str, &[u8]); 9] = [
+        ("garbage", b"\x00\x01\xfe\xff garbage \x80"),
+        ("cut off", b"{\"add\":{\"path\":\"part-1.parq"),
+        ("empty", b""),
+        ("only white space", b" \n\n"),
+        (
+            "invalid UTF-8",
+            b"{\"commitInfo\":{\"operation\":\"\xff\xfe\"}}",
+        ),
+        ("not an object", b"[1,2]"),
+        (
+            "a file without a size",
+            b"{\"add\":{\"path\":\"no-size.parquet\"}}",
+        ),
+        (
+            "a path that is a number",
+            b"{\"add\":{\"path\":7,\"size\":7}}",
+        ),
+        (
+            "a path that decodes to invalid UTF-8",
+            b"{\"commitInfo\":{}}\n{\"add\":{\"path\":\"%ff\",\"size\":7,\"dataChange\":true}}",
+        ),
     ];
-    for bytes in broken {
-        println!("the entry: {}", bytes.escape_ascii());
+    let expected = "version 3 of the log can't be read";
+
+    for (case, bytes) in broken {
+        println!("{case}: {}", bytes.escape_ascii());
         let queue = new_queue(store, "unparsable");
         send(&queue, 0, 1).await;
         let mut early = open_consumer(&queue).await;
+
         put_bytes(store, &entry(&queue, 3), bytes.to_vec()).await;
         let error = error_of(&mut early).await;
-        assert_error(
-            &error,
-            ErrorKind::Broken,
-            "version 3 of the log can't be read",
-        );
+        assert_error(&error, ErrorKind::Broken, expected);
+
         // A consumer that opens the table later gets an error with the version's number, at once or
         // when it reaches that version.
         let error = error_at_open_or_later(consumer_builder(&queue)).await;
-        assert_error(
-            &error,
-            ErrorKind::Broken,
-            "version 3 of the log can't be read",
-        );
+        assert_error(&error, ErrorKind::Broken, expected);
     }
 }
 
@@ -196,6 +204,7 @@ async fn strays_in_the_log_are_neither_versions_nor_hindrances(store: &TestStore
     let queue = new_queue(store, "strays");
     send(&queue, 1, 1).await;
     let mut early = open_consumer(&queue).await;
+
     let whole = format!("{:020}.json", 9);
     for stray in [
         "00000000000000000009.crc",
@@ -214,6 +223,7 @@ async fn strays_in_the_log_are_neither_versions_nor_hindrances(store: &TestStore
     ] {
         put(store, &log_key(&queue, stray), "stray").await;
     }
+
     receive(&mut early, 1).await;
     // Wait long enough for the idle log to be listed, which must not take a stray file for a
     // version.

@@ -19,6 +19,7 @@ async fn a_reader_held_up_by_its_permits_is_told_what_is_gone(store: &TestStore)
     let mut slow = queue.consumer_with(narrow).await.unwrap();
     // These versions come after the opening, so they aren't read ahead before they are cleaned.
     send(&queue, 0, 1).await;
+
     // While this batch is held, nothing after it is fetched; only the next entry with a file is
     // read ahead.
     let held = next_stamped_batch(&mut slow).await;
@@ -28,13 +29,16 @@ async fn a_reader_held_up_by_its_permits_is_told_what_is_gone(store: &TestStore)
     ));
     // Wait until the consumer has read the versions 0 to 3.
     until(|| queue.discovery().polled + queue.discovery().notified >= 4).await;
+
     for _ in 2..10 {
         send(&queue, 0, 1).await;
     }
     checkpoint(&queue, 15).await;
     clean(store, &queue, 0..15).await;
+
     drop(held);
     assert_eq!(next_stamped_batch(&mut slow).await.version, 3);
+
     let error = error_of(&mut slow).await;
     assert_eq!(error.kind(), ErrorKind::Broken, "{error}");
     let text = error.to_string();

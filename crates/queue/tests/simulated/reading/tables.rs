@@ -26,6 +26,7 @@ async fn columns_may_be_added_while_reading(store: &TestStore) {
     send_each(&queue, 2).await;
     let mut early = open_consumer(&queue).await;
     receive(&mut early, 1).await;
+
     // Add a column before `data` and a column after it, and two properties. The protocol doesn't
     // support the second property.
     let properties = r#"{"delta.appendOnly":"true","delta.columnMapping.mode":"name"}"#;
@@ -36,14 +37,12 @@ async fn columns_may_be_added_while_reading(store: &TestStore) {
         ("seq", "long"),
         ("extra", "string"),
     ];
-    put(
-        store,
-        &entry(&queue, 4),
-        &metadata_line(&wider, "[]", properties),
-    )
-    .await;
+    let change = metadata_line(&wider, "[]", properties);
+    put(store, &entry(&queue, 4), &change).await;
     send(&queue, 1, 2).await;
+
     assert_eq!(receive(&mut early, 1).await.of(1), whole_stream(2));
+
     let mut late = open_consumer(&queue).await;
     let streams = receive(&mut late, 2).await;
     assert_eq!(streams.of(0), whole_stream(2));
@@ -67,20 +66,16 @@ async fn opening_error(queue: &Queue) -> Error {
 
 async fn a_change_that_takes_data_away_is_named(store: &TestStore) {
     let other = [("producer", "integer"), ("seq", "long")];
+    let without_data = metadata_line(&other, "[]", "{}");
+    let retyped = metadata_line(&[("data", "long"), other[0], other[1]], "[]", "{}");
+    let renamed = metadata_line(&[("payload", "binary"), other[0], other[1]], "[]", "{}");
+    let partitioned = metadata_line(&[DATA, other[0], other[1]], r#"["data"]"#, "{}");
+
     for (change, named) in [
-        (metadata_line(&other, "[]", "{}"), "no column `data`"),
-        (
-            metadata_line(&[("data", "long"), other[0], other[1]], "[]", "{}"),
-            "`data` is long",
-        ),
-        (
-            metadata_line(&[("payload", "binary"), other[0], other[1]], "[]", "{}"),
-            "no column `data`",
-        ),
-        (
-            metadata_line(&[DATA, other[0], other[1]], r#"["data"]"#, "{}"),
-            "partitioned by `data`",
-        ),
+        (without_data, "no column `data`"),
+        (retyped, "`data` is long"),
+        (renamed, "no column `data`"),
+        (partitioned, "partitioned by `data`"),
     ] {
         let (queue, while_reading) = change_while_reading(store, &change).await;
         // The builders would open a table without `data` as a table of rows. These settings ask for
@@ -88,6 +83,7 @@ async fn a_change_that_takes_data_away_is_named(store: &TestStore) {
         let consumer = queue.consumer_with(consumer_settings()).await;
         let interval = Duration::from_secs(1);
         let producer = PacedProducer::open(&queue, ProducerSettings::default(), interval).await;
+
         for error in [while_reading, consumer.unwrap_err(), producer.unwrap_err()] {
             assert_error(&error, ErrorKind::Unsupported, named);
         }
@@ -151,6 +147,7 @@ async fn a_feature_that_is_not_in_use_is_no_hindrance(store: &TestStore) {
             "timestampNtz", "vacuumProtocolCheck", "inCommitTimestamp", "changeDataFeed",
         ],
     });
+
     for protocol in [
         r#"{"minReaderVersion":2,"minWriterVersion":5}"#,
         &protocol_with("columnMapping"),
@@ -159,12 +156,9 @@ async fn a_feature_that_is_not_in_use_is_no_hindrance(store: &TestStore) {
     ] {
         let queue = new_queue(store, "unused-features");
         send_each(&queue, 2).await;
-        put(
-            store,
-            &entry(&queue, 4),
-            &format!(r#"{{"protocol":{protocol}}}"#),
-        )
-        .await;
+        let change = format!(r#"{{"protocol":{protocol}}}"#);
+        put(store, &entry(&queue, 4), &change).await;
+
         let consumer = consumer_builder(&queue).open().await;
         let mut consumer = consumer.unwrap_or_else(|error| panic!("{protocol}: {error}"));
         assert_eq!(receive(&mut consumer, 1).await.of(0), whole_stream(2));
@@ -179,27 +173,18 @@ async fn partitions_that_take_a_column_out_of_the_files_are_refused(store: &Test
         (r#"["day","diff"]"#, "`diff`"),
     ] {
         let queue = new_queue(store, "partitioned");
-        put(
-            store,
-            &entry(&queue, 0),
-            &table(PLAIN_PROTOCOL, &fields, partitions, "{}"),
-        )
-        .await;
+        let version_0 = table(PLAIN_PROTOCOL, &fields, partitions, "{}");
+        put(store, &entry(&queue, 0), &version_0).await;
+
         let error = opening_error(&queue).await;
-        assert!(
-            error
-                .to_string()
-                .contains(&format!("partitioned by {named}")),
-            "{error}"
-        );
+        let expected = format!("partitioned by {named}");
+        assert!(error.to_string().contains(&expected), "{error}");
     }
+
     let queue = new_queue(store, "partitioned-otherwise");
-    put(
-        store,
-        &entry(&queue, 0),
-        &table(PLAIN_PROTOCOL, &fields, r#"["day"]"#, "{}"),
-    )
-    .await;
+    let version_0 = table(PLAIN_PROTOCOL, &fields, r#"["day"]"#, "{}");
+    put(store, &entry(&queue, 0), &version_0).await;
+
     assert!(consumer_builder(&queue).open().await.is_ok());
 }
 

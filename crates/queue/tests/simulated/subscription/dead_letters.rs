@@ -56,6 +56,7 @@ async fn a_message_that_crashes_its_handler_is_found(store: &TestStore) {
     send(&queue, 1, 3).await;
     let builder = billing(&queue).max_redeliveries(3);
     let mut subscription = open(&builder).await;
+
     let mut crashes = 0;
     let mut handled = BTreeSet::new();
     loop {
@@ -67,6 +68,7 @@ async fn a_message_that_crashes_its_handler_is_found(store: &TestStore) {
         let texts = texts(&batch);
         let is_poisoned = texts.iter().any(|text| text == "1.5");
         handled.extend(texts.into_iter().take_while(|text| text != "1.5"));
+
         if is_poisoned {
             crashes += 1;
             assert!(crashes <= 4, "delivered for the fifth time");
@@ -76,6 +78,7 @@ async fn a_message_that_crashes_its_handler_is_found(store: &TestStore) {
             batch.ack();
         }
     }
+
     assert_eq!(dead_letters(&queue).await, ["1.5"]);
 }
 
