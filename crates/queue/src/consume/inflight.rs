@@ -7,7 +7,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
-use crate::storage::Window;
+use crate::storage::{Coding, Window};
 
 /// The permits of a file. They are held until all its messages are dropped, unless they are
 /// released sooner.
@@ -121,8 +121,12 @@ pub(crate) struct ReadAhead {
 
 impl ReadAhead {
     pub(crate) fn delivered(&mut self, download: FinishedDownload, waited: Duration) {
-        self.window.set_decompresses(download.is_compressed);
-        self.window.make_room_for(download.bytes);
+        let coding = if download.is_compressed {
+            Coding::Decompressing
+        } else {
+            Coding::Copying
+        };
+        self.window.make_room_for(download.bytes, coding);
         self.window.passed(download.bytes, download.took, waited);
         self.resize();
     }

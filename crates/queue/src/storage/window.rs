@@ -26,14 +26,8 @@ use super::flow::bandwidth::Direction;
 const MAX_EXTRA_BYTES: u64 = 160 << 20;
 /// The same limit after [`allow_wide_windows`].
 const MAX_WIDE_EXTRA_BYTES: u64 = 352 << 20;
-/// A window widens up to this size, which keeps a producer or a consumer within 512 MiB.
-const MAX_BYTES: usize = 320 << 20;
-/// The same limit for an owner that needs no memory to encode its files.
-const MAX_UNCOPIED_BYTES: usize = 384 << 20;
-/// The same limit for an owner that also holds decompressed copies of its files.
-const MAX_COMPRESSED_BYTES: usize = 256 << 20;
-/// These limits leave room beside the window for files of the first size. The window gives way to
-/// larger files, up to the second size, which is that of the largest message.
+/// A window leaves room beside it for files of the first size. It gives way to larger files, up to
+/// the second size, which is that of the command's largest message.
 const USUAL_FILE_BYTES: usize = 8 << 20;
 const LARGEST_FILE_BYTES: usize = 32 << 20;
 /// About this many files are in memory beside the window: in the program's buffers, in batches that
@@ -87,15 +81,38 @@ fn budget_within(max_bytes: u64, memory_bytes: Option<u64>) -> Arc<Semaphore> {
     Arc::new(Semaphore::new(share.min(max_bytes) as usize))
 }
 
+/// How the owner of a window turns messages into a file, or a file into messages.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Coding {
+    /// The file is uploaded from the buffer of its batch.
+    InPlace,
+    /// The messages may be copied to or from the file.
+    Copying,
+    /// The owner also holds a decompressed copy of the file.
+    Decompressing,
+}
+
+impl Coding {
+    /// The widest window that keeps its owner within 512 MiB, if the files have the usual size.
+    fn max_window_bytes(self) -> usize {
+        match self {
+            Self::InPlace => 384 << 20,
+            Self::Copying => 320 << 20,
+            Self::Decompressing => 256 << 20,
+        }
+    }
+}
+
 #[derive(Debug)]
 pub(crate) struct Window {
     connection: Arc<ConnectionState>,
     direction: Direction,
     min_bytes: usize,
-    /// The size up to which the window widens if its files have the usual size.
-    usual_limit: usize,
-    /// The size of the largest file since the window was idle.
+    /// The coding of the latest file.
+    coding: Coding,
+    /// The size of the largest file of the current round, and that of the round before.
     largest_file_bytes: usize,
+    earlier_largest_file_bytes: usize,
     /// A permit for each byte that widenings may take; `None` if the user has set the size.
     budget: Option<Arc<Semaphore>>,
     /// How many times the owner keeps each byte of the window in memory.
@@ -159,8 +176,9 @@ impl Window {
             connection,
             direction,
             min_bytes,
-            usual_limit: MAX_BYTES,
+            coding: Coding::Copying,
             largest_file_bytes: 0,
+            earlier_largest_file_bytes: 0,
             budget: None,
             copies: 1,
             widenings: Vec::new(),
@@ -177,49 +195,29 @@ impl Window {
         self.budget = Some(budget());
     }
 
-    /// Notes whether the owner's latest batch is uploaded without a copy, which leaves more memory to
-    /// the window.
-    pub(crate) fn set_uploads_in_place(&mut self, is_in_place: bool) {
-        self.usual_limit = if is_in_place {
-            MAX_UNCOPIED_BYTES
-        } else {
-            MAX_BYTES
-        };
-        self.narrow_to_limit();
-    }
-
-    /// Notes whether the owner has to decompress its latest file, which leaves less memory to the
-    /// window.
-    pub(crate) fn set_decompresses(&mut self, is_compressed: bool) {
-        self.usual_limit = if is_compressed {
-            MAX_COMPRESSED_BYTES
-        } else {
-            MAX_BYTES
-        };
-        self.narrow_to_limit();
-    }
-
-    /// Notes that a file has this many bytes of messages.
-    pub(crate) fn make_room_for(&mut self, file_bytes: usize) {
+    /// Notes the owner's latest file, which has `file_bytes` of messages, and narrows the window if
+    /// such files need more memory beside it.
+    pub(crate) fn make_room_for(&mut self, file_bytes: usize, coding: Coding) {
+        self.coding = coding;
         self.largest_file_bytes = self.largest_file_bytes.max(file_bytes);
-        self.narrow_to_limit();
-    }
 
-    fn narrow_to_limit(&mut self) {
+        let old_bytes = self.bytes();
         while self.is_widened() && self.bytes() > self.max_bytes() {
             self.widenings.pop();
         }
+        self.log_change(old_bytes);
     }
 
     /// The size up to which the window widens.
     fn max_bytes(&self) -> usize {
         let file_bytes = self
             .largest_file_bytes
+            .max(self.earlier_largest_file_bytes)
             .clamp(USUAL_FILE_BYTES, LARGEST_FILE_BYTES);
         // Whole MiB count, so that the window doesn't narrow for each file that is a little larger.
         let excess_mib = (file_bytes - USUAL_FILE_BYTES) >> 20;
         let extra_bytes_beside = FILES_BESIDE * (excess_mib << 20);
-        (self.usual_limit - extra_bytes_beside) / self.copies
+        (self.coding.max_window_bytes() - extra_bytes_beside) / self.copies
     }
 
     /// Notes that the owner keeps a second copy of each file, so the window widens half as far.
@@ -260,7 +258,6 @@ impl Window {
         let old_bytes = self.bytes();
         self.widenings = Vec::new();
         self.round = None;
-        self.largest_file_bytes = 0;
         self.log_change(old_bytes);
     }
 
@@ -297,6 +294,7 @@ impl Window {
             let old_bytes = self.bytes();
             self.adjust(&round);
             self.log_change(old_bytes);
+            self.earlier_largest_file_bytes = std::mem::take(&mut self.largest_file_bytes);
             round = Round::since(now);
         }
         self.round = Some(round);
@@ -511,30 +509,39 @@ mod tests {
     #[s3mq_testkit::test]
     async fn uploads_in_place_get_the_memory_that_encoding_would_take() {
         let mut window = window(Some(budget()));
-        window.set_uploads_in_place(true);
+        window.make_room_for(FILE, Coding::InPlace);
         assert_eq!(settle(&mut window, ANY, ANY).await, [384, 384]);
 
-        window.set_uploads_in_place(false);
+        window.make_room_for(FILE, Coding::Copying);
         assert_eq!(settle(&mut window, ANY, ANY).await, [320, 320]);
     }
 
     #[s3mq_testkit::test]
-    async fn a_window_gives_way_to_large_files_until_it_is_idle() {
+    async fn a_window_gives_way_to_large_files_while_they_come() {
         let mut window = window(Some(budget()));
         settle(&mut window, ANY, ANY).await;
 
-        window.make_room_for(32 * MIB);
-        assert_eq!(window.bytes(), 128 * MIB);
-        assert_eq!(settle(&mut window, ANY, ANY).await, [128, 128]);
+        for round in 0..5 {
+            window.make_room_for(32 * MIB, Coding::Copying);
+            assert_eq!(after_a_round(&mut window, 100).await, 128, "round {round}");
+        }
 
-        window.narrow_when_idle().await;
         assert_eq!(settle(&mut window, ANY, ANY).await, [320, 320]);
+    }
+
+    #[s3mq_testkit::test]
+    async fn one_large_file_does_not_keep_a_window_narrow() {
+        let mut window = window(Some(budget()));
+
+        window.make_room_for(32 * MIB, Coding::Decompressing);
+
+        assert_eq!(settle(&mut window, ANY, ANY).await, [256, 256]);
     }
 
     #[s3mq_testkit::test]
     async fn a_window_leaves_room_for_decompressed_files() {
         let mut window = window(Some(budget()));
-        window.set_decompresses(true);
+        window.make_room_for(FILE, Coding::Decompressing);
         assert_eq!(settle(&mut window, ANY, ANY).await, [256, 256]);
     }
 
