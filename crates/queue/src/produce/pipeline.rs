@@ -166,6 +166,8 @@ impl Pipeline {
                         self.note_stored(file?, &mut files);
                     }
                 }
+                // This branch holds an encoder while it waits for a batch. So it comes after the
+                // uploads, one of which may need all encoders.
                 next = next_to_encode(&mut incoming, &encoders), if takes_batch => match next {
                     Some((batch, encoder)) => self.begin_upload(batch, encoder, &mut files),
                     None => is_open = false,

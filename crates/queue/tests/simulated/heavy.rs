@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use s3mq_queue::storage::Purpose;
-use s3mq_queue::{ConsumerBuilder, Queue, SubscriptionType, WaitReason};
+use s3mq_queue::{ConsumerBuilder, DataCompression, Queue, SubscriptionType, WaitReason};
 use s3mq_testkit::{S3, elapsed};
 use tokio::time::timeout;
 
@@ -206,4 +206,17 @@ async fn the_files_behind_a_slow_upload_share_its_commit() {
         let message = consumer.receive().await.unwrap();
         assert_eq!(message.position().version, 1);
     }
+}
+
+#[s3mq_testkit::test]
+async fn a_message_that_needs_all_encoders_is_committed_while_its_producer_stays_open() {
+    let store = TestStore::of_server(S3::default().start().await).await;
+    let queue = queue_at(&store.store, "large");
+    let builder = queue.producer().compression(DataCompression::Zstd);
+    let producer = builder.open().await.unwrap();
+
+    producer.send(vec![7; 32 * MB]).await.unwrap();
+    let flushed = timeout(Duration::from_secs(60), producer.flush()).await;
+
+    flushed.expect("the batch waits for an encoder").unwrap();
 }
