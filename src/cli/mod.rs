@@ -45,8 +45,8 @@ use crate::system::machine::reuse_memory;
 /// a debug build names no commit.
 pub const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("S3MQ_BUILD"), ")");
 
-/// `send` returns buffers of this size to the system. Only very large messages need them, and their
-/// buffers would leave about 200 MiB of holes in the heap.
+/// `send` returns buffers of this size to the system. Otherwise the buffers of very large messages
+/// would leave about 200 MiB of holes in the heap.
 const SEND_MMAP_BYTES: i32 = 12 << 20;
 
 /// Measures a Delta Lake table on S3 or MinIO as a message queue.
