@@ -13,7 +13,9 @@ STEP_LIMIT_SECONDS=${STEP_LIMIT_SECONDS:-10800}
 all_steps() {
   step cargo-test      # plain `cargo test`, which compiles the dependencies again
   step properties      # the property tests, with new cases
-  step simulation      # the simulations, with new seeds
+  step histories       # the queue's generated histories, with new seeds
+  step simulation      # the simulations among the unit tests, with new seeds
+  step generators      # generated sequences of whole commands, with new seeds
   step test-ignored    # the ignored tests, with those that CI skips
   step test-long       # the tests that take minutes each
   step test-examples   # the tests of the layers and of the example of time zones
@@ -42,19 +44,27 @@ all_steps() {
 }
 
 step_cargo-test() {
-  cargo test
-  cargo test --test simulated --test histories
+  cargo test --no-fail-fast
+  cargo test --no-fail-fast --test simulated --test histories
 }
 
 step_properties() {
   PROPTEST_RNG_SEED=$SOAK_SEED cargo test-quick --lib
 }
 
-step_simulation() {
+step_histories() {
   run_seeds 3000 --test histories
+}
+
+step_simulation() {
   run_seeds 3000 --lib
-  # A seed of these runs dozens of whole commands.
-  S3MQ_SIMULATION_SEEDS=$SOAK_SEED..$((SOAK_SEED + 60)) cargo test-quick --no-fail-fast --test simulated seeds_
+  # These tests take a few seeds each, and their names don't say so.
+  S3MQ_SIMULATION_SEEDS=$SOAK_SEED..$((SOAK_SEED + 12)) cargo test-quick --lib simulation::cases::
+}
+
+step_generators() {
+  # A seed runs dozens of whole commands.
+  S3MQ_SIMULATION_SEEDS=$SOAK_SEED..$((SOAK_SEED + 60)) cargo test-quick --test simulated seeds_ -- --include-ignored
 }
 
 # Runs the given number of seeds, half on each of two processors. Other arguments go to Cargo.
@@ -80,7 +90,7 @@ step_test-long() {
 
 step_test-examples() {
   use_minio
-  cargo test-quick -p s3mq-layers -p timezones -- --include-ignored
+  cargo test-quick --no-fail-fast -p s3mq-layers -p timezones -- --include-ignored
 }
 
 step_seaweedfs() {
