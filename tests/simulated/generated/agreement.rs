@@ -4,9 +4,9 @@ use std::collections::HashMap;
 use std::fs;
 
 use rand::prelude::*;
-use s3mq_testkit::seeds;
 
 use super::scenario::pick;
+use crate::generated::seeds;
 use crate::support::harness::{Finished, s3mq};
 
 const FAULTS: [&str; 4] = [
@@ -125,7 +125,7 @@ fn judge(bench: &Finished) {
 fn seeds_all_outputs_of_a_run_agree() {
     for seed in seeds(0..6) {
         let bench = run_drawn(seed);
-        println!("seed {seed}: {}", bench.stdout);
+        println!("{}", bench.stdout);
         judge(&bench);
     }
 }

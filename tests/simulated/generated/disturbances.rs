@@ -3,10 +3,10 @@
 use std::fs;
 
 use rand::prelude::*;
-use s3mq_testkit::seeds;
 
 use super::chance::assert_rare;
 use super::scenario::pick;
+use crate::generated::seeds;
 use crate::support::harness::s3mq;
 
 #[derive(Debug)]
@@ -74,7 +74,7 @@ fn seeds_a_disturbance_never_helps() {
         let random = &mut SmallRng::seed_from_u64(seed);
         let run = FailingRun::draw(seed, random);
         let rule = run.draw_disturbance(random);
-        println!("seed {seed}: {run:?} with {rule:?}");
+        println!("{run:?} with {rule:?}");
 
         let command = format!("bench {} --duration {}", run.options, run.seconds);
         let plain = s3mq(&command).run();

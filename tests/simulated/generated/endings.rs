@@ -4,9 +4,9 @@
 use std::fs;
 
 use rand::prelude::*;
-use s3mq_testkit::seeds;
 
 use super::scenario::pick;
+use crate::generated::seeds;
 use crate::support::harness::{Finished, s3mq};
 
 const RUN_SECONDS: f64 = 2.0;
@@ -196,7 +196,7 @@ impl Experiment {
 fn seeds_a_command_and_its_report_say_how_it_ended() {
     for seed in seeds(0..7) {
         let experiment = Experiment::draw(seed);
-        println!("seed {seed}: {experiment:?}");
+        println!("{experiment:?}");
         experiment.judge(&experiment.play());
     }
 }

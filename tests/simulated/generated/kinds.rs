@@ -5,10 +5,10 @@ use std::fs;
 use std::path::Path;
 
 use rand::prelude::*;
-use s3mq_testkit::seeds;
 use serde_json::{Value, json};
 
 use super::scenario::pick;
+use crate::generated::seeds;
 use crate::support::harness::{Finished, files_below, s3mq};
 
 const GATES: [&str; 6] = [
@@ -94,7 +94,7 @@ fn seeds_every_kind_of_report_shows_a_failed_gate() {
         let random = &mut SmallRng::seed_from_u64(seed);
         let command = draw_command(random);
         let rule = pick(random, &FAULTS);
-        println!("seed {seed}: {command}, with {rule}");
+        println!("{command}, with {rule}");
 
         let new = s3mq(&format!("{command} --faults faults.toml --output-dir new"));
         fs::write(

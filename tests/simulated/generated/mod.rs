@@ -23,11 +23,19 @@ mod store;
 mod undisturbed;
 mod workload;
 
-use s3mq_testkit::{run_seeded, seeds};
+use std::ops::Range;
+
+use s3mq_testkit::run_seeded;
 
 use self::scenario::{Scenario, Usage};
 
-const SEEDS: std::ops::Range<u64> = 3..6;
+const SEEDS: Range<u64> = 3..6;
+
+/// The seeds of a test. Each is printed before it runs, since a command that hangs or panics in a
+/// process of its own doesn't know the seed.
+fn seeds(default: Range<u64>) -> impl Iterator<Item = u64> {
+    s3mq_testkit::seeds(default).inspect(|seed| println!("seed {seed}"))
+}
 
 /// Plays a scenario, and returns what is wrong with its results.
 async fn objections(scenario: &Scenario) -> Vec<String> {
@@ -44,7 +52,7 @@ fn seeds_a_bench_says_what_happened() {
     for seed in seeds(SEEDS) {
         let scenario = Scenario::draw(seed);
         // The scenario is printed first, since the product may panic.
-        println!("seed {seed}: {scenario}");
+        println!("{scenario}");
         let objections = run_seeded(seed, objections(&scenario));
         for objection in &objections {
             println!("  seed {seed} FAILS: {objection}");
@@ -59,5 +67,5 @@ fn seeds_a_bench_says_what_happened() {
         }
     }
     assert!(failed.is_empty(), "these seeds fail: {failed:?}");
-    chance::assert_rare(&wrong_trends, seeds(SEEDS).count());
+    chance::assert_rare(&wrong_trends, s3mq_testkit::seeds(SEEDS).count());
 }

@@ -3,11 +3,11 @@
 use std::fs;
 
 use rand::prelude::*;
-use s3mq_testkit::seeds;
 
 use super::{
     AMOUNT, Bill, Options, assert_rounds_to, capture, named_side, number, pick, unwrapped,
 };
+use crate::generated::seeds;
 use crate::support::harness::Finished;
 
 /// How far a bench may lie outside the range of its plan. docs/cost.md states this tolerance.
@@ -27,7 +27,7 @@ fn seeds_an_undisturbed_bench_costs_what_its_plan_says() {
 
         let planned = Bill::of_plan(&plan);
         let counted = number(&bench.exits(0).result(rate), "/result/bill/usd_per_month");
-        println!("seed {seed}: {counted:.1} for {planned:.1?}");
+        println!("{counted:.1} for {planned:.1?}");
         let accepted = (1.0 - TOLERANCE) * planned.low..=(1.0 + TOLERANCE) * planned.high;
         if !accepted.contains(&counted) {
             misses.push(seed);
@@ -39,7 +39,7 @@ fn seeds_an_undisturbed_bench_costs_what_its_plan_says() {
         let disks = number(&plan, "/kafka/disks_usd_per_month");
         // The summary rounds to cents.
         if (on_kafka - traffic - disks).abs() > 0.01 * on_kafka + 0.005 {
-            println!("seed {seed}: {on_kafka} on Kafka for {traffic} + {disks}");
+            println!("{on_kafka} on Kafka for {traffic} + {disks}");
             misses.push(seed);
         }
     }

@@ -1,11 +1,11 @@
 //! What must hold between the outputs of a plan, and between two plans.
 
 use rand::prelude::*;
-use s3mq_testkit::seeds;
 
 use super::{
     AMOUNT, Bill, Options, assert_rounds_to, capture, named_side, number, pick, unwrapped,
 };
+use crate::generated::seeds;
 
 const RATES: [u32; 4] = [8, 300, 2_000, 9_000];
 

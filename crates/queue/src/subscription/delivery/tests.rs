@@ -377,7 +377,7 @@ fn seeds_the_schedule_agrees_with_a_plain_model() {
     // A case is far cheaper than those of the other simulations, so seed 5 stands for cases 50
     // to 59.
     for case in s3mq_testkit::seeds(0..20).flat_map(|seed| 10 * seed..10 * (seed + 1)) {
-        s3mq_testkit::run(async { follow_the_model(case) });
+        s3mq_testkit::run_seeded(case / 10, async { follow_the_model(case) });
     }
 }
 
