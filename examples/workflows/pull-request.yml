@@ -7,6 +7,7 @@ on:
   # A cache that a pull request saves serves only that pull request. So a push to your default branch saves the binary
   # for all of them. GitHub deletes a cache after seven days without use, and the next push then builds it again.
   push:
+    # Put the name of your default branch here.
     branches: [main]
 
 env:
@@ -29,6 +30,7 @@ jobs:
           path: ~/.cargo/bin/s3mq
           key: s3mq-ubuntu-24.04-${{ runner.arch }}-${{ env.REVISION }}
       - uses: dtolnay/rust-toolchain@1.95
+        if: steps.cache.outputs.cache-hit != 'true'
       # Put the address of s3mq's repository here.
       - name: Install s3mq
         if: steps.cache.outputs.cache-hit != 'true'
