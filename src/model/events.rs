@@ -503,8 +503,8 @@ fn explanation(reason: WaitReason) -> &'static str {
         WaitReason::Data => "there were no messages: producers set the pace",
         WaitReason::Reads => "messages were being fetched: the store sets the pace",
         WaitReason::Permits => {
-            "no handler had room: processing takes longer than producing; use more --consumers, \
-             with --subscription-type shared or key_shared"
+            "no handler had room: processing takes longer than producing; use more --receivers \
+             or --consumers, with --subscription-type shared or key_shared"
         }
         WaitReason::Keys => {
             "the handler for the next key had no room while others had: a few keys have most of \
