@@ -46,13 +46,11 @@ pub(crate) async fn run(
 /// Prints how long the trials take, and then the worst case, in which every commit interval needs a
 /// longer run after its trial.
 fn announce(session: &Session, configs: &[Config], max_duration: Seconds) {
-    let objective = RunContext::new(&session.config().info).objective;
     let mut trial_seconds = 0.0;
     let mut longer_runs = 0;
     for config in configs {
-        let trial = config.info.run.duration;
-        trial_seconds += trial.as_f64();
-        if !objective.is_empty() && max_duration > trial {
+        trial_seconds += config.info.run.duration.as_f64();
+        if allows_longer_run(config, max_duration) {
             longer_runs += 1;
         }
     }
@@ -60,9 +58,19 @@ fn announce(session: &Session, configs: &[Config], max_duration: Seconds) {
     let seconds = trial_seconds + f64::from(longer_runs) * max_duration.as_f64();
     if longer_runs > 0 {
         session.console.announce_trials(trial_seconds, seconds);
+    } else if session.config().info.until_decided {
+        let explanation = ", but each run ends as soon as its objective is decided";
+        session.console.announce(seconds, explanation);
     } else {
         session.console.announce(seconds, "");
     }
+}
+
+/// Whether a longer run may follow an undecided trial with this configuration.
+fn allows_longer_run(config: &Config, max_duration: Seconds) -> bool {
+    let has_objective = !RunContext::new(&config.info).objective.is_empty();
+    let run = &config.info.run;
+    has_objective && max_duration > run.duration && run.consumer_pause.is_none()
 }
 
 /// The runs to try for all `intervals`. An interval that is given twice is tried once.
@@ -183,13 +191,11 @@ async fn confirm(
     candidates: &mut [Candidate],
     max_duration: Seconds,
 ) -> Result<(), Failure> {
-    let context = RunContext::new(&session.config().info);
-    let run = &session.config().info.run;
-    if context.objective.is_empty() || max_duration <= run.duration || run.consumer_pause.is_some()
-    {
+    if !allows_longer_run(session.config(), max_duration) {
         return Ok(());
     }
 
+    let context = RunContext::new(&session.config().info);
     candidates.sort_by(Candidate::compare_expense);
     // If any run lost messages, no candidate is rerun. The loss matters more than the choice of an
     // interval, and a rerun could overwrite the evidence.

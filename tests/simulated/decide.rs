@@ -166,6 +166,28 @@ fn an_undecided_choice_is_confirmed_by_a_longer_run() {
 }
 
 #[test]
+fn tune_announces_only_the_runs_that_it_may_make() {
+    let mut announcements = Vec::new();
+    for options in [
+        "--duration 40s",
+        "--duration 40s --consumer-pause 5s",
+        "--duration auto",
+    ] {
+        let tune = s3mq(&format!(
+            "tune --rate 10 --commit-intervals 100,500 --slo p50<60s {options}"
+        ));
+
+        let stopped = tune.env("SIMULATION_SIGTERM_AT", "5").run();
+
+        let words: Vec<_> = stopped.exits(130).stderr.split_whitespace().collect();
+        let text = words.join(" ");
+        let (announcement, _) = text.split_once(" commit interval").unwrap();
+        announcements.push(format!("{options}: {announcement}"));
+    }
+    snapshot!(announcements);
+}
+
+#[test]
 fn an_interrupted_confirmation_leaves_the_earlier_result() {
     let tune =
         s3mq("tune --rate 2000 --seconds-to-stream 1 --commit-intervals 500 --slo p99<60s --quiet");
