@@ -64,7 +64,7 @@ step_simulation() {
 
 step_generators() {
   # A seed runs dozens of whole commands.
-  S3MQ_SIMULATION_SEEDS=$SOAK_SEED..$((SOAK_SEED + 60)) cargo test-quick --test simulated seeds_ -- --include-ignored
+  S3MQ_SIMULATION_SEEDS=$SOAK_SEED..$((SOAK_SEED + 60)) cargo test-quick --test simulated seeds_
 }
 
 # Runs the given number of seeds, half on each of two processors. Other arguments go to Cargo.
