@@ -107,7 +107,11 @@ PARTS = {
     "models": Part(small.models, {MEASUREMENTS: small.render_models}, {"seconds": 30}),
     "deltalake": Part(plain_deltalake.measure, {MEASUREMENTS: plain_deltalake.render}, {"seconds": 20}),
     "pathway": Part(
-        pathway.measure, {MEASUREMENTS: pathway.render}, {"seconds": 60, "whole_range": False}, servers=(MINIO,)
+        pathway.measure,
+        {MEASUREMENTS: pathway.render},
+        {"seconds": 300, "seconds_at_100ms": 60, "whole_range": False},
+        {"seconds_at_100ms": 2},
+        servers=(MINIO,),
     ),
     "floor": Part(
         floor.measure,

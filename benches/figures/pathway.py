@@ -6,6 +6,8 @@ from .run import Json, Run, check, latency, read_result, unless_failed, verdict
 
 # For each commit interval in ms, the rates for which the article gives figures, and both ends of its range.
 RATES = {1_000: (10_000, 70_000, 150_000, 250_000), 100: (10_000, 30_000, 70_000, 250_000)}
+# The setting that has the duration of the runs at each commit interval.
+DURATIONS = {1_000: "seconds", 100: "seconds_at_100ms"}
 # The rates of `just bench`, which --whole-range adds at each commit interval.
 RANGE = range(10_000, 250_001, 40_000)
 # The figures of https://pathway.com/developers/templates/kafka-alternative, by commit interval and rate.
@@ -25,7 +27,8 @@ def arguments(rate: int, interval: str, seconds: int) -> str:
 
 def bench(run: Run, interval_ms: int, rate: int) -> Json:
     interval = f"{interval_ms}ms"
-    print(run.s3mq(f"{arguments(rate, interval, run['seconds'])} --quiet"), flush=True)
+    seconds = run[DURATIONS[interval_ms]]
+    print(run.s3mq(f"{arguments(rate, interval, seconds)} --quiet"), flush=True)
     result = read_result(run.scratch / "benchmark-results", rate)
     return latency(result) | {"verdict": verdict(result)}
 
@@ -52,8 +55,9 @@ def cells(row: Json) -> list[str]:
 def render(document: Json) -> list[str]:
     first = document["rows"][0]
     figures = [f"{side}'s {name}" for name in ("p50", "p99") for side in ("s3mq", "Pathway")]
+    durations = f"{document['seconds']} s, or of {document['seconds_at_100ms']} s at 100 ms"
     return [
         command(arguments(first["rate"], f"{first['interval_ms']}ms", document["seconds"])),
         table(["commit interval", "messages/s", *figures, "s3mq's verdict"], map(cells, document["rows"])),
-        origin(document, f" and {document['servers']}. Each row is from one run of {document['seconds']} s"),
+        origin(document, f" and {document['servers']}. Each row is from one run of {durations}"),
     ]
