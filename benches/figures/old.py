@@ -100,7 +100,7 @@ def timed(run: Run, arguments: str) -> float:
 
 
 def jobs(run: Run, name: str, runs: int) -> Json:
-    """The median seconds of the jobs that delete nothing. Each restart and each round finds one new message."""
+    """The median seconds of the jobs that delete nothing. Each restart and each round finds two new messages."""
     commands = {
         "send": "send",
         "restart": f"receive --subscription s{uuid.uuid4().hex} --start latest",
@@ -109,6 +109,8 @@ def jobs(run: Run, name: str, runs: int) -> Json:
     run.s3mq(f"{commands['restart']} --lake-path {name}")
     seconds: dict[str, list[float]] = {job: [] for job in commands}
     for _ in range(runs):
+        # A slow round leaves the queue idle, and the next send would then take a listing.
+        timed(run, f"send --lake-path {name}")
         for job, command in commands.items():
             seconds[job].append(timed(run, f"{command} --lake-path {name}"))
     return {job: median(times) for job, times in seconds.items()}
