@@ -58,7 +58,7 @@ step_histories() {
 
 step_simulation() {
   run_seeds 3000 --lib
-  # These tests take a few seeds each, and their names don't say so.
+  # These tests use up to 12 seeds each, but their names don't begin with `seeds_`.
   S3MQ_SIMULATION_SEEDS=$SOAK_SEED..$((SOAK_SEED + 12)) cargo test-quick --lib simulation::cases::
 }
 
