@@ -7,7 +7,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
-use crate::storage::{Coding, Window};
+use crate::storage::{KeptBeside, Window};
 
 /// The permits of a file. They are held until all its messages are dropped, unless they are
 /// released sooner.
@@ -121,12 +121,12 @@ pub(crate) struct ReadAhead {
 
 impl ReadAhead {
     pub(crate) fn delivered(&mut self, download: FinishedDownload, waited: Duration) {
-        let coding = if download.is_compressed {
-            Coding::Decompressing
+        let kept_beside = if download.is_compressed {
+            KeptBeside::DecompressedFile
         } else {
-            Coding::Copying
+            KeptBeside::Messages
         };
-        self.window.make_room_for(download.bytes, coding);
+        self.window.make_room_for(download.bytes, kept_beside);
         self.window.passed(download.bytes, download.took, waited);
         self.resize();
     }

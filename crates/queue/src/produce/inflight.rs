@@ -17,7 +17,7 @@ use crate::data::parquet_file::DataFormat;
 use crate::data::plain_page::LENGTH_BYTES;
 use crate::log::MIN_DELETED_FILE_RETENTION;
 use crate::log::entry::StoredFile;
-use crate::storage::{Coding, Direction, SLOW_TRANSFER, Store, Window};
+use crate::storage::{Direction, KeptBeside, SLOW_TRANSFER, Store, Window};
 
 /// A batch takes at least this much of the window, since even a small batch needs a socket.
 const MIN_BATCH_BYTES: usize = 4 << 20;
@@ -123,12 +123,12 @@ impl InFlightBatches {
     }
 
     pub(super) fn began(&mut self, batch: &Batch) {
-        let coding = if batch.is_uploaded_in_place(self.format) {
-            Coding::InPlace
+        let kept_beside = if batch.is_uploaded_in_place(self.format) {
+            KeptBeside::Nothing
         } else {
-            Coding::Copying
+            KeptBeside::Messages
         };
-        self.window.make_room_for(batch.bytes(), coding);
+        self.window.make_room_for(batch.bytes(), kept_beside);
         // Keys count twice. They can make a batch five times as large, and the batches that are
         // still waiting or being encoded then need a part of the window's memory.
         let key_bytes = batch.keys.as_ref().map_or(0, |keys| 2 * keys.text.len());

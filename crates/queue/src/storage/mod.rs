@@ -74,7 +74,7 @@ pub(crate) use retry::{
 };
 #[doc(hidden)]
 pub use window::allow_wide_windows;
-pub(crate) use window::{Coding, SLOW_TRANSFER, Window};
+pub(crate) use window::{KeptBeside, SLOW_TRANSFER, Window};
 
 pub use crate::compat::StorageError;
 pub use crate::compat::storage::{

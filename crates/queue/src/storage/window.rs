@@ -26,9 +26,10 @@ use super::flow::bandwidth::Direction;
 const MAX_EXTRA_BYTES: u64 = 160 << 20;
 /// The same limit after [`allow_wide_windows`].
 const MAX_WIDE_EXTRA_BYTES: u64 = 352 << 20;
-/// A window leaves room beside it for files of the first size. It gives way to larger files, up to
-/// the second size, which is that of the command's largest message.
+/// Even the widest window leaves room beside it for files of this size.
 const USUAL_FILE_BYTES: usize = 8 << 20;
+/// A window gives way to larger files up to this size, which is that of the command's largest
+/// message.
 const LARGEST_FILE_BYTES: usize = 32 << 20;
 /// About this many files are in memory beside the window: in the program's buffers, in batches that
 /// wait, and in the codec.
@@ -81,24 +82,24 @@ fn budget_within(max_bytes: u64, memory_bytes: Option<u64>) -> Arc<Semaphore> {
     Arc::new(Semaphore::new(share.min(max_bytes) as usize))
 }
 
-/// How the owner of a window turns messages into a file, or a file into messages.
+/// What the owner of a window keeps in memory beside a file, while it encodes or decodes that file.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Coding {
+pub(crate) enum KeptBeside {
     /// The file is uploaded from the buffer of its batch.
-    InPlace,
+    Nothing,
     /// The messages may be copied to or from the file.
-    Copying,
-    /// The owner also holds a decompressed copy of the file.
-    Decompressing,
+    Messages,
+    /// The file is decompressed, and the messages may be copied from the result.
+    DecompressedFile,
 }
 
-impl Coding {
+impl KeptBeside {
     /// The widest window that keeps its owner within 512 MiB, if the files have the usual size.
     fn max_window_bytes(self) -> usize {
         match self {
-            Self::InPlace => 384 << 20,
-            Self::Copying => 320 << 20,
-            Self::Decompressing => 256 << 20,
+            Self::Nothing => 384 << 20,
+            Self::Messages => 320 << 20,
+            Self::DecompressedFile => 256 << 20,
         }
     }
 }
@@ -108,10 +109,11 @@ pub(crate) struct Window {
     connection: Arc<ConnectionState>,
     direction: Direction,
     min_bytes: usize,
-    /// The coding of the latest file.
-    coding: Coding,
-    /// The size of the largest file of the current round, and that of the round before.
+    /// What the owner keeps beside the latest file.
+    kept_beside: KeptBeside,
+    /// The size of the largest file of the current round.
     largest_file_bytes: usize,
+    /// The same for the round before. It counts too, since the current round may have just begun.
     earlier_largest_file_bytes: usize,
     /// A permit for each byte that widenings may take; `None` if the user has set the size.
     budget: Option<Arc<Semaphore>>,
@@ -176,7 +178,7 @@ impl Window {
             connection,
             direction,
             min_bytes,
-            coding: Coding::Copying,
+            kept_beside: KeptBeside::Messages,
             largest_file_bytes: 0,
             earlier_largest_file_bytes: 0,
             budget: None,
@@ -197,8 +199,8 @@ impl Window {
 
     /// Notes the owner's latest file, which has `file_bytes` of messages, and narrows the window if
     /// such files need more memory beside it.
-    pub(crate) fn make_room_for(&mut self, file_bytes: usize, coding: Coding) {
-        self.coding = coding;
+    pub(crate) fn make_room_for(&mut self, file_bytes: usize, kept_beside: KeptBeside) {
+        self.kept_beside = kept_beside;
         self.largest_file_bytes = self.largest_file_bytes.max(file_bytes);
 
         let old_bytes = self.bytes();
@@ -217,7 +219,7 @@ impl Window {
         // Whole MiB count, so that the window doesn't narrow for each file that is a little larger.
         let excess_mib = (file_bytes - USUAL_FILE_BYTES) >> 20;
         let extra_bytes_beside = FILES_BESIDE * (excess_mib << 20);
-        (self.coding.max_window_bytes() - extra_bytes_beside) / self.copies
+        (self.kept_beside.max_window_bytes() - extra_bytes_beside) / self.copies
     }
 
     /// Notes that the owner keeps a second copy of each file, so the window widens half as far.
@@ -509,10 +511,10 @@ mod tests {
     #[s3mq_testkit::test]
     async fn uploads_in_place_get_the_memory_that_encoding_would_take() {
         let mut window = window(Some(budget()));
-        window.make_room_for(FILE, Coding::InPlace);
+        window.make_room_for(FILE, KeptBeside::Nothing);
         assert_eq!(settle(&mut window, ANY, ANY).await, [384, 384]);
 
-        window.make_room_for(FILE, Coding::Copying);
+        window.make_room_for(FILE, KeptBeside::Messages);
         assert_eq!(settle(&mut window, ANY, ANY).await, [320, 320]);
     }
 
@@ -522,7 +524,7 @@ mod tests {
         settle(&mut window, ANY, ANY).await;
 
         for round in 0..5 {
-            window.make_room_for(32 * MIB, Coding::Copying);
+            window.make_room_for(32 * MIB, KeptBeside::Messages);
             assert_eq!(after_a_round(&mut window, 100).await, 128, "round {round}");
         }
 
@@ -533,7 +535,7 @@ mod tests {
     async fn one_large_file_does_not_keep_a_window_narrow() {
         let mut window = window(Some(budget()));
 
-        window.make_room_for(32 * MIB, Coding::Decompressing);
+        window.make_room_for(32 * MIB, KeptBeside::DecompressedFile);
 
         assert_eq!(settle(&mut window, ANY, ANY).await, [256, 256]);
     }
@@ -541,7 +543,7 @@ mod tests {
     #[s3mq_testkit::test]
     async fn a_window_leaves_room_for_decompressed_files() {
         let mut window = window(Some(budget()));
-        window.make_room_for(FILE, Coding::Decompressing);
+        window.make_room_for(FILE, KeptBeside::DecompressedFile);
         assert_eq!(settle(&mut window, ANY, ANY).await, [256, 256]);
     }
 
