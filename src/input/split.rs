@@ -25,6 +25,7 @@ pub enum PayloadFormat {
 }
 
 const LENGTH_BYTES: usize = size_of::<u32>();
+const PREFIX_HINT: &str = "does each record begin with its length in four bytes, big-endian?";
 
 /// Whether more input may follow a buffer.
 #[derive(Clone, Copy, PartialEq)]
@@ -143,24 +144,19 @@ impl Splitter {
         let end = self.end_of_pending(chunk);
         let (head, rest) = chunk.split_at(end.unwrap_or(chunk.len()));
         let mut record = std::mem::take(&mut self.pending);
-        let searched_bytes = record.len();
         record.extend_from_slice(head);
 
         if end.is_none() {
-            // No record is complete, but this refuses one that has grown too long.
-            self.take_records(
-                &record,
-                record.len(),
-                FollowedBy::MoreInput,
-                &mut |_| Ok(()),
-            )?;
+            // An endless record must not fill the memory.
+            self.check_unfinished(&record)
+                .map_err(|problem| self.error_in_next_record(&problem))?;
             self.pending = record;
             return Ok(());
         }
 
         *joined = record;
-        self.take_records(joined, searched_bytes, FollowedBy::Nothing, &mut take)?;
-        let taken_bytes = self.take_records(rest, 0, FollowedBy::MoreInput, &mut take)?;
+        self.take_records(joined, FollowedBy::Nothing, &mut take)?;
+        let taken_bytes = self.take_records(rest, FollowedBy::MoreInput, &mut take)?;
         self.pending = rest[taken_bytes..].to_vec();
         Ok(())
     }
@@ -185,46 +181,79 @@ impl Splitter {
     fn take_records<'a>(
         &mut self,
         buffer: &'a [u8],
-        searched_bytes: usize,
         followed_by: FollowedBy,
         take: &mut impl FnMut(&'a [u8]) -> Result<(), String>,
     ) -> io::Result<usize> {
         let result = match self.format {
-            PayloadFormat::Lines => self.take_lines(buffer, searched_bytes, followed_by, take),
+            PayloadFormat::Lines => self.take_lines(buffer, followed_by, take),
             PayloadFormat::LengthPrefixed => self.take_length_prefixed(buffer, followed_by, take),
         };
-        result.map_err(|problem| {
-            let number = self.records + self.blank_lines + 1;
-            invalid(format!("{} {number} {problem}", self.record_noun()))
-        })
+        result.map_err(|problem| self.error_in_next_record(&problem))
+    }
+
+    fn error_in_next_record(&self, problem: &str) -> io::Error {
+        let number = self.records + self.blank_lines + 1;
+        invalid(format!("{} {number} {problem}", self.record_noun()))
+    }
+
+    /// Refuses the beginning of a record if it shows that the record is too long.
+    fn check_unfinished(&self, beginning: &[u8]) -> Result<(), String> {
+        match self.format {
+            PayloadFormat::Lines => {
+                self.checked_line(beginning)?;
+            }
+            PayloadFormat::LengthPrefixed => {
+                if let Some(prefix) = beginning.first_chunk() {
+                    self.checked_length(prefix)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// A line without its LF or CRLF, unless it is too long for a message.
+    #[inline]
+    fn checked_line<'a>(&self, raw_line: &'a [u8]) -> Result<&'a [u8], String> {
+        let line = raw_line.strip_suffix(b"\n").unwrap_or(raw_line);
+        let line = line.strip_suffix(b"\r").unwrap_or(line);
+        if line.len() > self.max_bytes {
+            return Err(format!(
+                "is longer than a message may be, {} bytes",
+                self.max_bytes
+            ));
+        }
+        Ok(line)
+    }
+
+    /// The length that a record's prefix gives, unless it is too long for a message.
+    #[inline]
+    fn checked_length(&self, prefix: &[u8; LENGTH_BYTES]) -> Result<usize, String> {
+        let length = u32::from_be_bytes(*prefix) as usize;
+        if length > self.max_bytes {
+            return Err(format!(
+                "has {length} bytes, and a message may have {} at most; {PREFIX_HINT}",
+                self.max_bytes
+            ));
+        }
+        Ok(length)
     }
 
     /// Passes each complete line of `buffer` to `take`, and returns the number of bytes consumed.
-    /// The first `searched_bytes` are known to have no line feed.
     fn take_lines<'a>(
         &mut self,
         buffer: &'a [u8],
-        searched_bytes: usize,
         followed_by: FollowedBy,
         take: &mut impl FnMut(&'a [u8]) -> Result<(), String>,
     ) -> Result<usize, String> {
         let mut start = 0;
-        let mut end = searched_bytes;
         while start < buffer.len() {
-            end = match memchr(b'\n', &buffer[end..]) {
-                Some(offset) => end + offset + 1,
+            let end = match memchr(b'\n', &buffer[start..]) {
+                Some(offset) => start + offset + 1,
                 None => buffer.len(),
             };
             let raw_line = &buffer[start..end];
             let has_line_feed = raw_line.ends_with(b"\n");
-            let line = raw_line.strip_suffix(b"\n").unwrap_or(raw_line);
-            let line = line.strip_suffix(b"\r").unwrap_or(line);
-            if line.len() > self.max_bytes {
-                return Err(format!(
-                    "is longer than a message may be, {} bytes",
-                    self.max_bytes
-                ));
-            }
+            let line = self.checked_line(raw_line)?;
             if !has_line_feed && followed_by == FollowedBy::MoreInput {
                 break;
             }
@@ -300,16 +329,9 @@ impl Splitter {
         followed_by: FollowedBy,
         take: &mut impl FnMut(&'a [u8]) -> Result<(), String>,
     ) -> Result<usize, String> {
-        const HINT: &str = "does each record begin with its length in four bytes, big-endian?";
         let mut rest = buffer;
         while let Some((prefix, after_prefix)) = rest.split_first_chunk::<LENGTH_BYTES>() {
-            let length = u32::from_be_bytes(*prefix) as usize;
-            if length > self.max_bytes {
-                return Err(format!(
-                    "has {length} bytes, and a message may have {} at most; {HINT}",
-                    self.max_bytes
-                ));
-            }
+            let length = self.checked_length(prefix)?;
             let Some((record, after_record)) = after_prefix.split_at_checked(length) else {
                 break;
             };
@@ -319,7 +341,7 @@ impl Splitter {
         }
 
         if followed_by == FollowedBy::Nothing && !rest.is_empty() {
-            return Err(format!("is cut off; {HINT}"));
+            return Err(format!("is cut off; {PREFIX_HINT}"));
         }
         Ok(buffer.len() - rest.len())
     }
@@ -376,6 +398,18 @@ mod tests {
                     .contains("is cut off"),
                 "{end}"
             );
+        }
+    }
+
+    #[test]
+    fn a_record_that_is_too_long_is_refused_before_it_ends() {
+        for format in [Lines, LengthPrefixed] {
+            let mut splitter = Splitter::new(format, 5);
+            splitter.feed(b"123", |_| Ok(())).unwrap();
+
+            let result = splitter.feed(b"456", |_| Ok(()));
+
+            assert!(result.is_err(), "{format:?}");
         }
     }
 
