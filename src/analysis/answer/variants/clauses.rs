@@ -124,7 +124,7 @@ fn objective_name(contests: &[Contest], sweeps: &[Sweep]) -> String {
     }
 }
 
-/// Says up to which rate each variant is sustained: `MinIO sustains 70,000 messages/s with 100 ms
+/// Says up to which rate each variant is sustained: `MinIO sustains 70,000 messages/s with 100 ms,
 /// and 250,000 messages/s (the highest rate tried) with 1000 ms`.
 pub(super) fn sustained_clause(sweeps: &[&Sweep]) -> String {
     let store = sweeps[0].context.name(sweeps[0].first());
@@ -170,7 +170,9 @@ fn sustained_rates(sweeps: &[&Sweep]) -> String {
             names.join(" or ")
         ));
     }
-    listed(&parts)
+    // Without the comma, `100 ms and 250,000 messages/s` would read as one phrase.
+    let last = parts.pop().unwrap_or_default();
+    format!("{}, and {last}", parts.join(", "))
 }
 
 /// The highest rate up to which a sweep sustains all rates, in words. The objective doesn't count.

@@ -143,7 +143,7 @@ mod tests {
         let long = steps(&[(Sustained, 1.0); 3]);
         assert_eq!(
             answer(&[], &short, &long).headline,
-            "MinIO sustains 1 messages/s with 100 ms and 3 messages/s (the highest rate \
+            "MinIO sustains 1 messages/s with 100 ms, and 3 messages/s (the highest rate \
              tried) with 1000 ms. Cost at 3/s is 9.0 times as high with “100 ms” as with “1000 ms”."
         );
 
