@@ -90,8 +90,8 @@ class Log:
         self.store.put("_last_checkpoint", json.dumps({"version": version, "size": len(rows)}).encode())
 
 
-def timed(run: Run, arguments: str) -> float:
-    """The seconds of a command that gets one line as its input."""
+def execute(run: Run, arguments: str) -> float:
+    """Runs a command with one line as its input, and returns how many seconds it took."""
     line = run.scratch / "line"
     line.write_text("hello\n")
     with line.open("rb") as stdin, run.start(arguments, stdin) as process:
@@ -110,16 +110,16 @@ def jobs(run: Run, name: str, runs: int) -> Json:
     seconds: dict[str, list[float]] = {job: [] for job in commands}
     for _ in range(runs):
         # A slow round leaves the queue idle, and the next send would then take a listing.
-        timed(run, f"send --lake-path {name}")
+        execute(run, f"send --lake-path {name}")
         for job, command in commands.items():
-            seconds[job].append(timed(run, f"{command} --lake-path {name}"))
+            seconds[job].append(execute(run, f"{command} --lake-path {name}"))
     return {job: median(times) for job, times in seconds.items()}
 
 
 def idle(run: Run, name: str) -> Json:
     """The seconds of sending one message to a queue that nobody uses."""
     time.sleep(IDLE_SECONDS)
-    return {"idle": timed(run, f"send --lake-path {name}")}
+    return {"idle": execute(run, f"send --lake-path {name}")}
 
 
 def stream(run: Run, name: str) -> Json:
@@ -173,7 +173,7 @@ def measure(run: Run) -> Json:
     new_checkpoints = len(list(log.directory.glob("*.checkpoint.parquet"))) - checkpoints
     check(new_checkpoints == 1, "`send` has written a checkpoint that was due; choose another number of --versions")
 
-    timed(run, "send --lake-path old")
+    execute(run, "send --lake-path old")
     old["expiry"] = expiry(run, cutoff, hour)
     return {"young": young, "old": old, "later": later}
 

@@ -6,8 +6,6 @@ from .run import Json, Run, check, latency, read_result, unless_failed, verdict
 
 # For each commit interval in ms, the rates for which the article gives figures, and both ends of its range.
 RATES = {1_000: (10_000, 70_000, 150_000, 250_000), 100: (10_000, 30_000, 70_000, 250_000)}
-# The setting that has the duration of the runs at each commit interval.
-DURATIONS = {1_000: "seconds", 100: "seconds_at_100ms"}
 # The rates of `just bench`, which --whole-range adds at each commit interval.
 RANGE = range(10_000, 250_001, 40_000)
 # The figures of https://pathway.com/developers/templates/kafka-alternative, by commit interval and rate.
@@ -27,7 +25,7 @@ def arguments(rate: int, interval: str, seconds: int) -> str:
 
 def bench(run: Run, interval_ms: int, rate: int) -> Json:
     interval = f"{interval_ms}ms"
-    seconds = run[DURATIONS[interval_ms]]
+    seconds = run["seconds_at_100ms"] if interval_ms == 100 else run["seconds"]
     print(run.s3mq(f"{arguments(rate, interval, seconds)} --quiet"), flush=True)
     result = read_result(run.scratch / "benchmark-results", rate)
     return latency(result) | {"verdict": verdict(result)}
