@@ -31,10 +31,20 @@ use_python() {
 run_steps() {
   case ${1:-} in
     --list) list_steps ;;
-    --help | -h) printf 'usage: %s [STEP...]\nRuns all of these steps, or only the given ones:\n%s\n' "$0" "$(list_steps)" ;;
+    --help | -h) print_help ;;
     --one-step) run_one_step "$2" "$3" ;;
     *) run_chosen_steps "$@" ;;
   esac
+}
+
+# Prints the comment at the top of the script, and each step with its comment.
+print_help() {
+  sed -n '2,/^[^#]/s/^# \{0,1\}//p' "$SELF"
+  printf '\nA step fails after STEP_LIMIT_SECONDS, which is %s. The steps are:\n' "$STEP_LIMIT_SECONDS"
+  sed -nE '/^all_steps/,/^}/s/^  (step|start) ([^ ]+) +# /\2 /p' "$SELF" |
+    while read -r name description; do
+      printf '  %-16s %s\n' "$name" "$description"
+    done
 }
 
 list_steps() (
@@ -60,11 +70,15 @@ run_chosen_steps() {
       exit 2
     fi
   done
+  if ! [[ $STEP_LIMIT_SECONDS =~ ^[1-9][0-9]{0,8}$ ]]; then
+    echo "error: STEP_LIMIT_SECONDS is '$STEP_LIMIT_SECONDS'; give a whole number of seconds, such as 7200" >&2
+    exit 2
+  fi
 
   shared=$(mktemp -d)
-  started_pid=
   trap clean_up EXIT
-  trap 'exit 130' INT TERM
+  # SIGTERM has no trap, since Bash would run that only after the step. Ctrl-C reaches the step too.
+  trap 'exit 130' INT
 
   if [ $# = 0 ]; then
     all_steps
@@ -81,65 +95,71 @@ run_chosen_steps() {
 }
 
 clean_up() {
-  if [ -n "$started_pid" ]; then
-    kill -- "-$started_pid" 2> /dev/null || true
-  fi
+  # shellcheck disable=SC2046 # Each word is a process.
+  end_trees $(pgrep -P $$)
   rm -rf "$shared" || true
 }
 
 # Runs a step. Further arguments are a prefix of its command, such as `nice -n 19`.
 step() {
-  local began=$SECONDS result=ok
+  local began=$SECONDS result=ok pid_file=$shared/$1.pid
   printf '\n== %s (%s s)\n' "$1" "$SECONDS"
+  touch "$pid_file"
+  kill_when_overdue "$1" "$pid_file" &
+  local watcher_pid=$!
+
   (
-    local step_pid=$BASHPID
-    # The inner parentheses detach the watcher, so that it isn't among the processes that it kills.
-    (kill_when_overdue "$1" "$step_pid" &)
+    echo $BASHPID > "$pid_file"
     exec "${@:2}" "$SELF" --one-step "$1" "$shared"
   ) || result=FAILED
-  printf '%-16s %5s s  %s\n' "$1" $((SECONDS - began)) $result >> "$shared/results"
+
+  rm "$pid_file"
+  wait "$watcher_pid" || result='FAILED: over the time limit'
+  printf '%-16s %5s s  %s\n' "$1" $((SECONDS - began)) "$result" >> "$shared/results"
 }
 
-# Watches the process of a step. `timeout` would take the step away from the terminal and its Ctrl-C.
+# Watches a step while the file with its pid exists, and fails if it has had to end the step.
+# `timeout` would take the step away from the terminal and its Ctrl-C.
 kill_when_overdue() {
   local deadline=$((SECONDS + STEP_LIMIT_SECONDS))
-  while kill -0 "$2" 2> /dev/null; do
-    if [ "$SECONDS" -ge "$deadline" ]; then
+  while [ -e "$2" ]; do
+    if [ "$SECONDS" -gt "$deadline" ]; then
       echo "error: the step $1 took over $STEP_LIMIT_SECONDS s; on a slow machine, raise STEP_LIMIT_SECONDS" >&2
-      end_tree "$2"
-      return
+      end_trees "$(cat "$2")"
+      return 1
     fi
     sleep 1
   done
 }
 
-# Ends a process and its descendants. They get ten seconds to end their servers and delete their data.
-end_tree() {
-  local pids
-  read -r -a pids < <(process_tree "$1" | xargs)
+# Ends processes and their descendants. They get ten seconds to end their servers and delete the
+# servers' data.
+end_trees() {
+  local pids deadline=$((SECONDS + 10))
+  read -r -a pids < <(process_trees "$@" | xargs)
   kill -TERM "${pids[@]}" 2> /dev/null || true
-  sleep 10
+  # `kill` succeeds while any of the processes exists.
+  while kill -0 "${pids[@]}" 2> /dev/null && [ "$SECONDS" -lt "$deadline" ]; do
+    sleep 0.2
+  done
   kill -KILL "${pids[@]}" 2> /dev/null || true
 }
 
-process_tree() {
-  local child
-  echo "$1"
-  for child in $(pgrep -P "$1"); do
-    process_tree "$child"
+process_trees() {
+  local pid
+  for pid; do
+    echo "$pid"
+    # shellcheck disable=SC2046 # Each word is a process.
+    process_trees $(pgrep -P "$pid")
   done
 }
 
 start() {
-  # In a process group of its own, which `clean_up` can end.
-  set -m
   step "$1" nice -n 19 > "$shared/started.log" 2>&1 < /dev/null &
   started_pid=$!
-  set +m
 }
 
 await() {
   wait "$started_pid"
-  started_pid=
   cat "$shared/started.log"
 }

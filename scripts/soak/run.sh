@@ -249,8 +249,11 @@ fi
 if [ $# = 0 ] || [[ $1 != -* ]]; then
   echo "To repeat this run, set SOAK_SEED=$SOAK_SEED."
 fi
-SOAK_OLDER_BINARY=${SOAK_OLDER_BINARY:+$(realpath --canonicalize-existing "$SOAK_OLDER_BINARY")}
-export SOAK_OLDER_BINARY
+export SOAK_OLDER_BINARY=${SOAK_OLDER_BINARY:+$(realpath --canonicalize-missing "$SOAK_OLDER_BINARY")}
+if [ -n "$SOAK_OLDER_BINARY" ] && ! [[ -f $SOAK_OLDER_BINARY && -x $SOAK_OLDER_BINARY ]]; then
+  echo "error: SOAK_OLDER_BINARY is '$SOAK_OLDER_BINARY', which is no program; give the path of an older s3mq" >&2
+  exit 2
+fi
 
 SELF=$(realpath "$0")
 cd "$(dirname "$SELF")/../.."
