@@ -104,7 +104,7 @@ simulate seeds="0..100":
     S3MQ_SIMULATION_SEEDS={{seeds}} cargo test-quick --tests seeds_ -- --nocapture
     S3MQ_SIMULATION_SEEDS={{seeds}} cargo test-simulated seeds_ -- --nocapture
 
-# Messages through a store that misbehaves while processes are killed; proves that none is lost or doubled. --subscriptions, --together
+# Messages through a store that misbehaves while processes are killed; proves that none is lost, or doubled without cause. --subscriptions, --together
 [group('further tests')]
 chaos *flags="":
     cargo build --release

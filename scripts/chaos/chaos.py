@@ -313,7 +313,7 @@ def main():
     refuse_racy_store(arguments.binary, arguments.seed)
     if arguments.subscriptions:
         check_integrity(arguments.binary, arguments.seed)
-    print("| seed | store | kind | rate/s | faults fired | killed, frozen | versions | said to be committed | in the table | received "
+    print("| seed | store | kind | rate/s | faults fired | disturbances | versions | said to be committed | in the table | received "
           "| longest stall s | recovery s | result |")  # fmt: skip
     print("|---|---|---|---|---|---|---|---|---|---|---|---|---|", flush=True)
     for seed in range(arguments.seed, arguments.seed + arguments.rounds):
@@ -337,7 +337,8 @@ def main():
         }  # fmt: skip
         rows.append(row)
         cells = [seed, store.name, one.kind, one.rate, shown(counts), shown(one.violent)]
-        cells += [*found.values(), "whole"] if found else ["", "", "", "", "", "", f"**{problem}**"]
+        cells += [found.get(name, "") for name in ("versions", "committed", "table", "received", "stall", "recovery")]
+        cells.append("whole" if found else f"**{problem}**")
         print("|", " | ".join(f"{cell:.1f}" if isinstance(cell, float) else str(cell) for cell in cells), "|", flush=True)
         if problem:
             failed += 1
@@ -352,10 +353,14 @@ def main():
     def longest(name):
         return max(row.get(name, 0.0) for row in rows)
 
+    if arguments.subscriptions:
+        ending = ", which is allowed after a consumer has failed"
+    else:
+        ending = f"; longest stall {longest('stall'):.1f} s, longest recovery {longest('recovery'):.1f} s"
     print(
         f"\n{len(rows)} rounds, {failed} failed; {sum(fired.values()):,} faults fired ({shown(fired)}); "
-        f"{sum(violent.values())} kills and freezes ({shown(violent)}); {total('received'):,} messages, "
-        f"{total('lost'):,} lost, {total('doubled'):,} doubled; longest stall {longest('stall'):.1f} s, longest recovery {longest('recovery'):.1f} s"
+        f"{sum(violent.values())} disturbances ({shown(violent)}); {total('received'):,} messages, "
+        f"{total('lost'):,} lost, {total('doubled'):,} doubled{ending}"
     )
     if arguments.kill_store_behind and Proxied.upstream_pid:
         print(f"the store behind is process {Proxied.upstream_pid} now")

@@ -83,7 +83,7 @@ class SubscriptionRound:
                 self.violence()
             if producer.wait(120) != 0:
                 raise Failure(f"the producer ends with an error: {last_line(producer.err)}")
-            drained = self.drain()
+            self.drain()
             self.store.lay_bare()
             committed = producer.event("produced")["committed"]
             versions, problems, processed = self.check(committed)
@@ -93,7 +93,7 @@ class SubscriptionRound:
             if problems:
                 raise Failure("; ".join(problems))
             self.store.clear()
-            return {"versions": versions, "committed": committed, "table": committed, "received": processed, "stall": drained, "recovery": 0.0}
+            return {"versions": versions, "committed": committed, "table": committed, "received": processed}
         finally:
             for process in [*self.processes, *self.store.processes]:
                 process.end()
@@ -122,7 +122,7 @@ class SubscriptionRound:
         self.violent[what] += 1
 
     def drain(self):
-        """Waits until all consumers have ended, and says how long that took. Whoever lost its lease is replaced."""
+        """Waits until all consumers have ended. Whoever lost its lease is replaced."""
         begun, first_end = time.monotonic(), None
         while time.monotonic() < begun + 120:
             ended = [consumer for consumer in self.live if not consumer.is_running()]
@@ -142,7 +142,7 @@ class SubscriptionRound:
                     consumer.signal(15)
             if not self.live:
                 if self.stats()["backlog"] == 0:
-                    return time.monotonic() - begun
+                    return
                 self.consumer()
             time.sleep(0.2)
         raise Failure("the consumers have not ended after 120 s")
