@@ -16,7 +16,9 @@ use crate::model::units::Rate;
 pub(crate) enum NotMeasured {
     #[error("'{rate}:{assertion}': {rate} is none of the rates")]
     Rate { assertion: String, rate: Rate },
-    #[error("'{assertion}': choose it with --percentiles {chosen},{percentile}")]
+    #[error(
+        "'{assertion}': p{percentile} isn't measured; give --percentiles {chosen},{percentile}"
+    )]
     Percentile {
         assertion: String,
         chosen: Percentiles,
