@@ -77,6 +77,8 @@ def lowest_counts(run: Run, counter: Callable[[Command], int], batches: int) -> 
 
 
 def per_message(run: Run, counter: Callable[[Command], int]) -> dict[str, float]:
+    # The short run needs over 32 batches. Opening a shorter log parses all of its entries, and the long run lacks that
+    # work, so the difference would be too low.
     few_batches = run["batches"]
     many_batches = 5 * few_batches
     short = lowest_counts(run, counter, few_batches)
