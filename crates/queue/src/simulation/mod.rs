@@ -359,9 +359,10 @@ impl World {
     /// they go on.
     async fn delete_subscription(&mut self, how: Frozen) {
         // A consumer that is still opening the subscription may rightly create it again, so all
-        // consumers get the time to finish opening.
+        // consumers get the time to finish opening. That includes waiting out the lease of a killed
+        // consumer.
         self.thaw().await;
-        sleep(8 * SECOND).await;
+        sleep(self.lease + 5 * SECOND).await;
         self.freeze(Role::Consumer, how, usize::MAX);
         sleep(2 * SECOND).await;
 
