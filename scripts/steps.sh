@@ -39,8 +39,9 @@ run_steps() {
 
 # Prints the comment at the top of the script, and each step with its comment.
 print_help() {
-  sed -n '2,/^[^#]/s/^# \{0,1\}//p' "$SELF"
+  sed -nE '2,/^[^#]/s/^# ?//p' "$SELF"
   printf '\nA step fails after STEP_LIMIT_SECONDS, which is %s. The steps are:\n' "$STEP_LIMIT_SECONDS"
+  # This turns each line `step NAME # DESCRIPTION` of `all_steps` into `NAME DESCRIPTION`.
   sed -nE '/^all_steps/,/^}/s/^  (step|start) ([^ ]+) +# /\2 /p' "$SELF" |
     while read -r name description; do
       printf '  %-16s %s\n' "$name" "$description"
@@ -121,11 +122,11 @@ step() {
 # Watches a step while the file with its pid exists, and fails if it has had to end the step.
 # `timeout` would take the step away from the terminal and its Ctrl-C.
 kill_when_overdue() {
-  local deadline=$((SECONDS + STEP_LIMIT_SECONDS))
-  while [ -e "$2" ]; do
+  local name=$1 pid_file=$2 deadline=$((SECONDS + STEP_LIMIT_SECONDS))
+  while [ -e "$pid_file" ]; do
     if [ "$SECONDS" -gt "$deadline" ]; then
-      echo "error: the step $1 took over $STEP_LIMIT_SECONDS s; on a slow machine, raise STEP_LIMIT_SECONDS" >&2
-      end_trees "$(cat "$2")"
+      echo "error: the step $name took over $STEP_LIMIT_SECONDS s; on a slow machine, raise STEP_LIMIT_SECONDS" >&2
+      end_trees "$(cat "$pid_file")"
       return 1
     fi
     sleep 1

@@ -354,7 +354,7 @@ def main():
         return max(row.get(name, 0.0) for row in rows)
 
     if arguments.subscriptions:
-        ending = ", which is allowed after a consumer has failed"
+        ending = "; a message may come twice if its consumer has failed"
     else:
         ending = f"; longest stall {longest('stall'):.1f} s, longest recovery {longest('recovery'):.1f} s"
     print(

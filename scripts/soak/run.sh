@@ -251,7 +251,7 @@ if [ $# = 0 ] || [[ $1 != -* ]]; then
 fi
 export SOAK_OLDER_BINARY=${SOAK_OLDER_BINARY:+$(realpath --canonicalize-missing "$SOAK_OLDER_BINARY")}
 if [ -n "$SOAK_OLDER_BINARY" ] && ! [[ -f $SOAK_OLDER_BINARY && -x $SOAK_OLDER_BINARY ]]; then
-  echo "error: SOAK_OLDER_BINARY is '$SOAK_OLDER_BINARY', which is no program; give the path of an older s3mq" >&2
+  echo "error: SOAK_OLDER_BINARY is '$SOAK_OLDER_BINARY', which isn't a program; give the path of an older s3mq" >&2
   exit 2
 fi
 
