@@ -191,6 +191,7 @@ impl Splitter {
         result.map_err(|problem| self.error_in_next_record(&problem))
     }
 
+    /// Completes `problem` to a sentence about the first record that hasn't been split off.
     fn error_in_next_record(&self, problem: &str) -> io::Error {
         let number = self.records + self.blank_lines + 1;
         invalid(format!("{} {number} {problem}", self.record_noun()))
@@ -199,9 +200,7 @@ impl Splitter {
     /// Refuses the beginning of a record if it shows that the record is too long.
     fn check_unfinished(&self, beginning: &[u8]) -> Result<(), String> {
         match self.format {
-            PayloadFormat::Lines => {
-                self.checked_line(beginning)?;
-            }
+            PayloadFormat::Lines => self.check_line_length(without_line_ending(beginning))?,
             PayloadFormat::LengthPrefixed => {
                 if let Some(prefix) = beginning.first_chunk() {
                     self.checked_length(prefix)?;
@@ -211,18 +210,16 @@ impl Splitter {
         Ok(())
     }
 
-    /// A line without its LF or CRLF, unless it is too long for a message.
+    /// Refuses a line that is too long for a message.
     #[inline]
-    fn checked_line<'a>(&self, raw_line: &'a [u8]) -> Result<&'a [u8], String> {
-        let line = raw_line.strip_suffix(b"\n").unwrap_or(raw_line);
-        let line = line.strip_suffix(b"\r").unwrap_or(line);
+    fn check_line_length(&self, line: &[u8]) -> Result<(), String> {
         if line.len() > self.max_bytes {
             return Err(format!(
                 "is longer than a message may be, {} bytes",
                 self.max_bytes
             ));
         }
-        Ok(line)
+        Ok(())
     }
 
     /// The length that a record's prefix gives, unless it is too long for a message.
@@ -253,7 +250,8 @@ impl Splitter {
             };
             let raw_line = &buffer[start..end];
             let has_line_feed = raw_line.ends_with(b"\n");
-            let line = self.checked_line(raw_line)?;
+            let line = without_line_ending(raw_line);
+            self.check_line_length(line)?;
             if !has_line_feed && followed_by == FollowedBy::MoreInput {
                 break;
             }
@@ -347,6 +345,13 @@ impl Splitter {
     }
 }
 
+/// A line without its LF or CRLF.
+#[inline]
+fn without_line_ending(raw_line: &[u8]) -> &[u8] {
+    let line = raw_line.strip_suffix(b"\n").unwrap_or(raw_line);
+    line.strip_suffix(b"\r").unwrap_or(line)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -403,13 +408,16 @@ mod tests {
 
     #[test]
     fn a_record_that_is_too_long_is_refused_before_it_ends() {
-        for format in [Lines, LengthPrefixed] {
+        for (format, words) in [
+            (Lines, "line 1 is longer than a message may be, 5 bytes"),
+            (LengthPrefixed, "a message may have 5 at most"),
+        ] {
             let mut splitter = Splitter::new(format, 5);
             splitter.feed(b"123", |_| Ok(())).unwrap();
 
-            let result = splitter.feed(b"456", |_| Ok(()));
+            let error = splitter.feed(b"456", |_| Ok(())).unwrap_err();
 
-            assert!(result.is_err(), "{format:?}");
+            assert!(error.to_string().contains(words), "{error}");
         }
     }
 
