@@ -5,6 +5,8 @@ use super::*;
 
 /// How long a worker waits for a message, which is less than any lease.
 const PATIENCE: Duration = Duration::from_millis(500);
+/// How long a worker waits if a data file is lost. docs/subscriptions.md asks for this long.
+const PATIENCE_FOR_LOST_FILES: Duration = Duration::from_secs(5);
 /// How long a worker waits to open the subscription, as a standby does.
 const OPENING_PATIENCE: Duration = Duration::from_secs(20);
 /// The most requests of a worker that finds nothing to do, whatever has happened before. The GETs
@@ -43,13 +45,17 @@ impl World {
         self.start_consumer(timeouts).await;
     }
 
-    /// Starts a worker.
+    /// Starts a worker with the usual patience.
     pub(super) async fn work(&mut self) {
+        self.work_with_patience(PATIENCE).await;
+    }
+
+    async fn work_with_patience(&mut self, patience: Duration) {
         self.history
             .push("the next consumer is a worker".to_owned());
         let timeouts = Timeouts {
             open: OPENING_PATIENCE,
-            receive: PATIENCE,
+            receive: patience,
         };
         self.start_consumer(timeouts).await;
     }
@@ -58,12 +64,12 @@ impl World {
     /// first must get all messages. The second must find no work, and send few requests.
     pub(super) async fn drain_with_a_worker(&mut self) {
         sleep(self.lease + 10 * SECOND).await;
-        self.work().await;
+        self.work_with_patience(self.patience_to_drain()).await;
         self.until("the worker to end", |world| world.processes.is_empty())
             .await;
 
-        if self.has_damage_or_gap() {
-            // A consumer needs longer than a worker's patience to give up a damaged file or a gap.
+        if self.has_gap() {
+            // A consumer skips no missing log entry.
             return;
         }
         let missing = self.bucket.lock().ledger.missing();
@@ -98,9 +104,18 @@ impl World {
         });
     }
 
-    fn has_damage_or_gap(&self) -> bool {
+    fn patience_to_drain(&self) -> Duration {
         let bucket = self.bucket.lock();
-        bucket.ledger.has_damage() || bucket.ledger.has_gap(&bucket.objects)
+        if bucket.ledger.has_lost_file(&bucket.objects) {
+            PATIENCE_FOR_LOST_FILES
+        } else {
+            PATIENCE
+        }
+    }
+
+    fn has_gap(&self) -> bool {
+        let bucket = self.bucket.lock();
+        bucket.ledger.has_gap(&bucket.objects)
     }
 
     async fn start_consumer(&mut self, timeouts: Timeouts) {

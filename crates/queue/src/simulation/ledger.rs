@@ -46,8 +46,9 @@ pub(super) struct Ledger {
     /// Entries that were written into a cleaned part of the log, until their writers take them
     /// back.
     pub late: BTreeSet<String>,
-    /// Entries that writers of a deleted table have put into this table's log.
-    strays: BTreeSet<String>,
+    /// Entries that writers of a deleted table have put into this table's log, each with the data
+    /// files that it adds.
+    strays: BTreeMap<String, Vec<FileAction>>,
     /// Whether there was a stray entry, so that a process may have met a gap.
     pub has_strayed: bool,
     /// Whether anything has happened after which acknowledged messages may come again.
@@ -105,6 +106,7 @@ impl<'a> EntryKey<'a> {
 }
 
 /// An `add` or a `remove` of a log entry.
+#[derive(Debug)]
 struct FileAction {
     key: String,
     /// Whether the action adds or removes messages. A compaction only moves them.
@@ -177,8 +179,10 @@ impl Ledger {
         }
     }
 
-    pub(super) fn has_damage(&self) -> bool {
-        !self.damaged.is_empty()
+    /// Whether a data file is damaged, or a stray entry adds one that was deleted with its table.
+    pub(super) fn has_lost_file(&self, objects: &Objects) -> bool {
+        let mut stray_files = self.strays.values().flatten();
+        !self.damaged.is_empty() || stray_files.any(|file| !objects.contains_key(&file.key))
     }
 
     /// Checks that a delivered message is intact, and returns its number. Some histories also send
@@ -233,7 +237,7 @@ impl Ledger {
 
     /// Whether a stray entry is beyond the end of the log, because its writer was killed.
     pub(super) fn has_gap(&self, objects: &Objects) -> bool {
-        let mut strays = self.strays.iter().filter_map(|key| EntryKey::parse(key));
+        let mut strays = self.strays.keys().filter_map(|key| EntryKey::parse(key));
         strays.any(|stray| {
             let previous_key = format!("t/_delta_log/{:020}.json", stray.version - 1);
             !objects.contains_key(&previous_key)
@@ -270,7 +274,7 @@ impl Ledger {
     fn log_reaches(&self, objects: &Objects, table: &str, key: &str) -> bool {
         let next_entry = objects
             .range(key.to_owned()..)
-            .filter(|(key, _)| !self.strays.contains(*key))
+            .filter(|(key, _)| !self.strays.contains_key(*key))
             .find_map(|(key, _)| EntryKey::parse(key));
         next_entry.is_some_and(|entry| entry.table == table)
     }
@@ -382,7 +386,10 @@ impl bucket::Ledger for Ledger {
             .map(Result::unwrap)
             .collect();
         if table == "t" && self.names_another_table(&actions[0]) {
-            self.strays.insert(key.to_owned());
+            let files = actions
+                .iter()
+                .filter_map(|action| FileAction::parse(table, &action["add"]));
+            self.strays.insert(key.to_owned(), files.collect());
             self.has_strayed = true;
             return;
         }
@@ -410,7 +417,7 @@ impl bucket::Ledger for Ledger {
             return;
         }
         // A late or stray entry was never part of the log, so it may be deleted at any age.
-        if self.late.remove(key) || self.strays.remove(key) {
+        if self.late.remove(key) || self.strays.remove(key).is_some() {
             return;
         }
         if let Some(entry) = EntryKey::parse(key)
