@@ -18,7 +18,7 @@ use crate::launch::Launcher;
 use crate::model::events::Purpose;
 use crate::model::fleet::Side;
 use crate::model::record::{Record, RunRecord, RunState, SweepRecord};
-use world::{BUILD, GET_MS, PUT_MS, World};
+use world::{BUILD, GET_MS, PUT_MS, RUN_SECONDS, World};
 
 #[track_caller]
 fn says(error: &str, words: &str) {
@@ -697,6 +697,8 @@ async fn only_results_are_stored_and_only_when_they_change() {
 /// What the coordination of a bench took.
 struct Overhead {
     time_to_start: Duration,
+    /// This includes each run's share of joining and leaving.
+    extra_time_per_run: Duration,
     requests_per_worker: u64,
 }
 
@@ -707,7 +709,7 @@ async fn bench_of(workers: usize) -> Overhead {
     let template = hello("", None);
     for index in 0..workers {
         let mut hello = template.clone();
-        hello.id = uuid::Uuid::new_v4();
+        hello.id = s3mq_seam::random::id();
         hello.host.name = index.to_string();
         world.worker_with(hello, 0);
     }
@@ -721,6 +723,7 @@ async fn bench_of(workers: usize) -> Overhead {
     let SweepOutcome { steps, error } = leader.ends_within(120).await;
     assert_eq!(error, "");
     assert_eq!(steps[1].consumers.len(), workers / 2);
+    let time_per_run = began.elapsed() / steps.len() as u32;
 
     let recorded: u64 = steps
         .iter()
@@ -734,18 +737,26 @@ async fn bench_of(workers: usize) -> Overhead {
     );
     Overhead {
         time_to_start,
+        extra_time_per_run: time_per_run - Duration::from_secs(RUN_SECONDS),
         requests_per_worker: sent / workers as u64,
     }
 }
 
 #[s3mq_testkit::test]
-async fn twenty_workers_start_in_time() {
-    assert!(bench_of(20).await.time_to_start <= Duration::from_secs(10));
+async fn twenty_workers_need_little_extra_time() {
+    let Overhead {
+        time_to_start: start,
+        extra_time_per_run: extra_time,
+        ..
+    } = bench_of(20).await;
+
+    assert!(start <= Duration::from_secs(10), "{start:?}");
+    assert!(extra_time <= Duration::from_secs(20), "{extra_time:?}");
 }
 
 #[s3mq_testkit::test]
 #[ignore = "slow: the soak runs it"]
-async fn five_hundred_workers_start_in_time_and_need_little() {
+async fn five_hundred_workers_stay_within_their_time_requests_and_memory() {
     // The test runs in a process of its own, so that no other test's memory is counted.
     const ALONE: &str = "S3MQ_TEST_ALONE";
     if std::env::var_os(ALONE).is_none() {
@@ -773,15 +784,18 @@ async fn five_hundred_workers_start_in_time_and_need_little() {
     let requests_of_50 = bench_of(50).await.requests_per_worker;
     let Overhead {
         time_to_start: start,
+        extra_time_per_run: extra_time,
         requests_per_worker: requests,
     } = bench_of(500).await;
     let megabytes = s3mq_system::peak_rss_bytes().unwrap() / 1_000_000;
 
     eprintln!(
-        "500 workers: start after {start:?}, {requests} requests each ({requests_of_50} of 50), \
-         {megabytes} MB"
+        "500 workers: start after {start:?}, {extra_time:?} extra for each run, {requests} \
+         requests each ({requests_of_50} of 50), {megabytes} MB"
     );
-    assert!(start <= Duration::from_secs(10), "{start:?}");
+    // Each step waits for the slowest worker, so more workers take longer.
+    assert!(start <= Duration::from_secs(11), "{start:?}");
+    assert!(extra_time <= Duration::from_secs(25), "{extra_time:?}");
     assert!(requests <= requests_of_50, "{requests} > {requests_of_50}");
     assert!(megabytes < 500, "{megabytes} MB");
 }

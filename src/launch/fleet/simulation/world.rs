@@ -33,6 +33,8 @@ use crate::transport::memory::Memory;
 
 pub(super) const BUILD: &str = "1.0";
 pub(super) const JOIN_TIMEOUT: Duration = Duration::from_secs(300);
+/// How long a role runs at each rate.
+pub(super) const RUN_SECONDS: u64 = 10;
 /// The bucket's median request times.
 pub(super) const PUT_MS: u64 = 30;
 pub(super) const GET_MS: u64 = 14;
@@ -435,7 +437,7 @@ async fn record() -> Vec<Recording> {
     std::mem::take(&mut *locked(&recorded))
 }
 
-/// Reports progress for ten seconds, and then what a real role did.
+/// Reports progress for [`RUN_SECONDS`], and then what a real role did.
 async fn replay(mut actor: Actor, world: Arc<World>) {
     let recording = RECORDED
         .iter()
@@ -447,7 +449,7 @@ async fn replay(mut actor: Actor, world: Arc<World>) {
         sleep(Duration::from_nanos(start_ns - s3mq_clock::monotonic_ns())).await;
         locked(&world.starts_ns).push(start_ns);
     }
-    for _ in 0..10 {
+    for _ in 0..RUN_SECONDS {
         sleep(Duration::from_secs(1)).await;
         actor.report(Event::progress(0, Duration::ZERO));
     }
