@@ -4,16 +4,20 @@ The store isn't instrumented. A figure is the difference between a long and a sh
 """
 
 import json
+import os
 import platform
 import re
+import resource
 import subprocess
 import tempfile
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from itertools import count
 from pathlib import Path
+from unittest.mock import patch
 
 from .markdown import origin, table
-from .run import ROOT, Json, Run, check, output
+from .run import ROOT, Json, Run, check, compile_library, output
 
 STORED = ROOT / "benches" / "results" / "code-cost.json"
 # The commands of s3mq-calls.
@@ -27,17 +31,63 @@ CALLS = {
 # glibc then grows large buffers without a copy. In its heap, that depends on what lies behind them, and so on timing.
 MAPPED = "MALLOC_MMAP_THRESHOLD_=16384"
 BATCH_MESSAGES = 1_000
+# A client sizes its pool of connections by this limit. It fills a small pool in every run, but how much of a large pool
+# it uses depends on how fast the store answers.
+OPEN_FILES = 40
+# With stopped clocks, a client that pauses before a retry would wait for ever.
+TIMEOUT_SECONDS = 1_800
 MAX_INCREASE = 0.02
 # The bench's roles allocate for a batch, and not for a message. A larger batch takes a few more allocations, which
 # come to about 0.001 per message.
 MAX_ROLE_ALLOCATIONS = {"batch": 1_300, "message": 0.005}
 TABLES = (f"table-{number}" for number in count())
 
+# The time is decades ahead of the kernel's monotonic clock, so that no deadline in the kernel is ever reached.
+STOPPED_CLOCKS_LIBRARY = """
+#include <time.h>
+int clock_gettime(clockid_t clock, struct timespec *time) {
+    *time = (struct timespec){1800000000, 0};
+    return 0;
+}
+"""
+
 Command = Sequence[str | Path]
 
 
+@contextmanager
+def stopped_clocks(run: Run) -> Iterator[None]:
+    """Stops the clocks of each process that is started meanwhile.
+
+    A client checks the log again as time passes, so a slow run would send more requests than a fast one. The
+    library reaches every clock because crates/features gives rustix the feature `use-libc`.
+    """
+    library = run.scratch / "stopped-clocks.so"
+    compile_library(STOPPED_CLOCKS_LIBRARY, library)
+    with patch.dict(os.environ, LD_PRELOAD=str(library)):
+        yield
+
+
+@contextmanager
+def few_open_files() -> Iterator[None]:
+    """Limits the open files of each process that is started meanwhile."""
+    soft_limit, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (OPEN_FILES, hard_limit))
+    try:
+        yield
+    finally:
+        resource.setrlimit(resource.RLIMIT_NOFILE, (soft_limit, hard_limit))
+
+
+@contextmanager
+def repeatable_store(run: Run) -> Iterator[None]:
+    """Runs an empty embedded store, whose clients do the same work however fast they run."""
+    with stopped_clocks(run), run.serve(), few_open_files():
+        yield
+
+
 def valgrind(options: list[str], command: Command) -> str:
-    done = subprocess.run(["env", MAPPED, "valgrind", *options, *command], capture_output=True, text=True, check=False)
+    words = ["env", MAPPED, "valgrind", *options, *command]
+    done = subprocess.run(words, capture_output=True, text=True, check=False, timeout=TIMEOUT_SECONDS)
     check(done.returncode == 0, done.stderr)
     return done.stderr
 
@@ -64,12 +114,12 @@ def allocations(command: Command) -> int:
 
 
 def lowest_counts(run: Run, counter: Callable[[Command], int], batches: int) -> dict[str, int]:
-    """Timing only adds work: a client that is held up opens more connections, or reads a stale table again."""
+    """Timing only adds work, as when a response arrives in several pieces."""
     program = run.binary.with_name("s3mq-calls")
     counts: dict[str, list[int]] = {calls: [] for calls in CALLS}
     for _ in range(run["runs"]):
         path = next(TABLES)
-        with run.serve():
+        with repeatable_store(run):
             for calls in CALLS:
                 counts[calls].append(counter([program, calls, path, str(batches)]))
     print(f"{counter.__name__} of {batches} batches: {counts}", flush=True)
@@ -90,7 +140,7 @@ def per_message(run: Run, counter: Callable[[Command], int]) -> dict[str, float]
 def start_instructions(run: Run) -> int:
     """Counts a whole process that opens a producer on an existing queue, and closes it."""
     command: Command = [run.binary.with_name("s3mq-calls"), "send", next(TABLES), "0"]
-    with run.serve():
+    with repeatable_store(run):
         output(*command)
         return instructions(command)
 

@@ -11,7 +11,7 @@ from pathlib import Path
 from statistics import median
 
 from .markdown import goal, origin, runs_of, table
-from .run import MINIO, SCRIPTS, Json, Run, check, output, within
+from .run import MINIO, SCRIPTS, Json, Run, check, compile_library, output, within
 
 RATE = 3_200
 SKEWS_US = [2_000_000, -1_234_567, -2_000_000, 730_000, 0, 1_555_000, -40_000, 3_000]
@@ -51,8 +51,7 @@ def shell(script: str, *within: str) -> None:
 def make_host(index: int, directory: Path, stack: ExitStack) -> list[str]:
     """Makes a host with its own network, monotonic clock and wall clock. Returns the words that run a command on it."""
     library = directory / f"skew-{index}.so"
-    compiler = ["cc", "-shared", "-fPIC", f"-DSKEW_US={SKEWS_US[index]}", "-xc", "-", "-ldl", "-o", str(library)]
-    subprocess.run(compiler, input=SKEW_LIBRARY, text=True, check=True)
+    compile_library(SKEW_LIBRARY, library, f"-DSKEW_US={SKEWS_US[index]}")
     hold = ["unshare", "--net", "sh", "-c", "echo; read -r _"]
     holder = stack.enter_context(subprocess.Popen(hold, stdin=subprocess.PIPE, stdout=subprocess.PIPE))
     check(bool(holder.stdout and holder.stdout.readline()), "cannot make a network namespace")

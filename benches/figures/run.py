@@ -50,6 +50,12 @@ def output(*command: str | Path, cwd: Path = ROOT, exits: Sequence[int] = (0,)) 
     return done.stdout.strip()
 
 
+def compile_library(source: str, path: Path, *flags: str) -> None:
+    """Compiles C source into a library for `LD_PRELOAD`."""
+    command = ["cc", "-shared", "-fPIC", *flags, "-xc", "-", "-ldl", "-o", str(path)]
+    subprocess.run(command, input=source, text=True, check=True)
+
+
 def within(wrappers: Sequence[str], function: Callable[..., Json], *arguments: object) -> Json:
     """Calls a function in a new process, behind commands like with-minio.sh that start a server around it."""
     with tempfile.TemporaryDirectory() as directory:

@@ -2,7 +2,7 @@
 //!
 //! The work must not depend on the machine's speed, so that its instruction count is repeatable. So
 //! `flush` closes each batch, readers start after all messages are written, and no timer fires
-//! during a run.
+//! during a run. `just bench-code` also stops the clocks, since some checks depend on elapsed time.
 
 use std::hint::black_box;
 use std::time::Duration;
