@@ -12,6 +12,7 @@ import subprocess
 import tempfile
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from dataclasses import dataclass
 from itertools import count
 from pathlib import Path
 from unittest.mock import patch
@@ -85,11 +86,11 @@ def repeatable_store(run: Run) -> Iterator[None]:
         yield
 
 
-def valgrind(options: list[str], command: Command) -> str:
+def valgrind(options: list[str], command: Command) -> subprocess.CompletedProcess[str]:
     words = ["env", MAPPED, "valgrind", *options, *command]
     done = subprocess.run(words, capture_output=True, text=True, check=False, timeout=TIMEOUT_SECONDS)
     check(done.returncode == 0, done.stderr)
-    return done.stderr
+    return done
 
 
 def instructions(command: Command) -> int:
@@ -108,9 +109,15 @@ def instructions(command: Command) -> int:
     return total
 
 
+def allocations_and_output(command: Command) -> tuple[int, str]:
+    done = valgrind(["--tool=dhat", "--dhat-out-file=/dev/null"], command)
+    blocks = re.findall(r"Total:.* in ([\d,]+) blocks", done.stderr)[-1]
+    return int(blocks.replace(",", "")), done.stdout
+
+
 def allocations(command: Command) -> int:
-    printed = valgrind(["--tool=dhat", "--dhat-out-file=/dev/null"], command)
-    return int(re.findall(r"Total:.* in ([\d,]+) blocks", printed)[-1].replace(",", ""))
+    blocks, _ = allocations_and_output(command)
+    return blocks
 
 
 def lowest_counts(run: Run, counter: Callable[[Command], int], batches: int) -> dict[str, int]:
@@ -145,29 +152,40 @@ def start_instructions(run: Run) -> int:
         return instructions(command)
 
 
-def role_allocations(run: Run, batches: int, batch_messages: int) -> dict[str, int]:
+@dataclass(frozen=True)
+class RoleCounts:
+    # A producer that falls behind its schedule writes fewer batches than were planned.
+    batches: int
+    messages: int
+    allocations: dict[str, int]
+
+
+def count_roles(run: Run, planned_batches: int, batch_messages: int) -> RoleCounts:
+    messages = planned_batches * batch_messages
     flags = f"--quiet --lake-path {next(TABLES)} --commit-interval 200ms --interval-seconds 3600 --no-hedging"
-    schedule = f"--rate {5 * batch_messages} --messages {batches * batch_messages}"
+    schedule = f"--rate {5 * batch_messages} --messages {messages}"
     # One file at a time, or the number of connections would depend on timing.
     reading = "--start earliest --max-inflight-messages 1"
-    return {
-        "producer": allocations(run.command(f"producer {flags} {schedule}")),
-        "consumer": allocations(run.command(f"consumer {flags} {reading}")),
-    }
+
+    of_producer, events = allocations_and_output(run.command(f"producer {flags} {schedule}"))
+    of_consumer = allocations(run.command(f"consumer {flags} {reading}"))
+    summary = json.loads(events.splitlines()[-1])
+    return RoleCounts(summary["files"], messages, {"producer": of_producer, "consumer": of_consumer})
 
 
 def role_failures(run: Run) -> list[str]:
-    batches, large = 40, 10 * BATCH_MESSAGES
+    batches = 40
     with run.serve():
-        few = role_allocations(run, batches, BATCH_MESSAGES)
-        many = role_allocations(run, 2 * batches, BATCH_MESSAGES)
-        fuller = role_allocations(run, batches, large)
+        few = count_roles(run, batches, BATCH_MESSAGES)
+        many = count_roles(run, 2 * batches, BATCH_MESSAGES)
+        fuller = count_roles(run, batches, 10 * BATCH_MESSAGES)
+    print(few, many, fuller, sep="\n")
+
     failures = []
-    for role in few:
-        each = {
-            "batch": (many[role] - few[role]) / batches,
-            "message": (fuller[role] - few[role]) / (batches * (large - BATCH_MESSAGES)),
-        }
+    for role, base in few.allocations.items():
+        per_batch = (many.allocations[role] - base) / (many.batches - few.batches)
+        for_messages = fuller.allocations[role] - base - per_batch * (fuller.batches - few.batches)
+        each = {"batch": per_batch, "message": for_messages / (fuller.messages - few.messages)}
         for unit, most in MAX_ROLE_ALLOCATIONS.items():
             print(said := f"the bench's {role} allocates {each[unit]:.4g} times a {unit}, and may {most} times")
             failures += [said] * (each[unit] > most)
