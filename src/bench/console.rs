@@ -35,6 +35,8 @@ struct Remaining {
     current_seconds: f64,
     /// How long each of the following runs streams, in seconds.
     later_seconds: Vec<f64>,
+    /// What a fleet adds to each run, in seconds.
+    coordination_seconds: f64,
     /// When the current rate began.
     began: Option<Instant>,
 }
@@ -51,7 +53,11 @@ impl Remaining {
             return format!("{for_rate} left");
         }
 
-        let for_sweep = human_duration(rate_seconds + self.later_seconds.iter().sum::<f64>());
+        let mut sweep_seconds = rate_seconds;
+        for seconds in &self.later_seconds {
+            sweep_seconds += seconds + self.coordination_seconds;
+        }
+        let for_sweep = human_duration(sweep_seconds);
         format!("{for_rate} left, {for_sweep} for all rates")
     }
 }
@@ -104,7 +110,9 @@ impl Console {
     }
 
     /// Prints how long the runs of `sweeps` take, and keeps that for estimating the remaining time.
-    pub(super) fn announce_runs(&mut self, sweeps: &[Config]) {
+    /// A fleet adds `coordination` to each run.
+    pub(super) fn announce_runs(&mut self, sweeps: &[Config], coordination: Duration) {
+        self.remaining.coordination_seconds = coordination.as_secs_f64();
         let mut durations = Vec::new();
         for sweep in sweeps {
             durations.extend(sweep.rates.iter().map(|_| sweep.info.run.duration));
@@ -121,8 +129,8 @@ impl Console {
         }
 
         let seconds = durations.iter().copied().map(run_seconds).sum();
-        let total = HumanDuration(Duration::from_secs_f64(seconds));
         let runs = durations.len();
+        let total = HumanDuration(Duration::from_secs_f64(seconds) + coordination * runs as u32);
         let plural = if runs == 1 { "" } else { "s" };
         let may_be_shorter = sweeps
             .iter()

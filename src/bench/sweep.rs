@@ -52,7 +52,8 @@ pub(crate) async fn run(session: &mut Session, options: SweepOptions) -> Result<
             .write_summaries(sweep)
             .map_err(BenchError::Results)?;
     }
-    session.console.announce_runs(&sweeps);
+    let coordination = session.launcher.coordination_time();
+    session.console.announce_runs(&sweeps, coordination);
 
     for repetition in sweeps.chunks_mut(session.variants.len()) {
         begin_repetition(session, repetition, options.repeat);

@@ -332,6 +332,24 @@ fn a_report_names_runs_by_the_setting_that_differs() {
 }
 
 #[s3mq_testkit::test]
+async fn a_fleet_takes_about_the_time_that_its_leader_announces() {
+    let store = world::start(S3::default()).await;
+    let directory = tempfile::tempdir().unwrap();
+    let results = directory.path().display();
+    let worker = store.spawn("worker --run runs/first --name a");
+    let leader = format!("{BENCH} --run runs/first --workers 1 --output-dir {results}");
+    let began = tokio::time::Instant::now();
+
+    let bench = store.run(&leader).await;
+
+    let seconds = began.elapsed().as_secs();
+    let is_announced = bench.stderr.contains("will take about 32 seconds");
+    bench.exits(0).check(is_announced, "the time");
+    assert!(seconds.abs_diff(32) <= 8, "{seconds} s");
+    worker.finish().await.exits(0);
+}
+
+#[s3mq_testkit::test]
 async fn a_resumed_fleet_stores_the_results_of_all_intervals() {
     let store = world::start(S3::default()).await;
     let directory = tempfile::tempdir().unwrap();
