@@ -11,7 +11,7 @@ use crate::analysis::marked_latency;
 use crate::analysis::results::timeline::TimelineRow;
 use crate::cost::plan::run_seconds;
 use crate::model::amounts::counted;
-use crate::model::result::{FaultCount, StepReport};
+use crate::model::result::{FaultCount, RunInfo, StepReport};
 use crate::model::units::grouped;
 use crate::output::console::{
     Progress, can_redraw_stderr, eprint_wrapped, print_faults, print_wrapped,
@@ -33,10 +33,8 @@ struct Remaining {
     messages: u64,
     /// How long the current rate streams, in seconds.
     current_seconds: f64,
-    /// How long each of the following runs streams, in seconds.
+    /// How long each of the following runs takes, in seconds.
     later_seconds: Vec<f64>,
-    /// What a fleet adds to each run, in seconds.
-    coordination_seconds: f64,
     /// When the current rate began.
     began: Option<Instant>,
 }
@@ -53,11 +51,7 @@ impl Remaining {
             return format!("{for_rate} left");
         }
 
-        let mut sweep_seconds = rate_seconds;
-        for seconds in &self.later_seconds {
-            sweep_seconds += seconds + self.coordination_seconds;
-        }
-        let for_sweep = human_duration(sweep_seconds);
+        let for_sweep = human_duration(rate_seconds + self.later_seconds.iter().sum::<f64>());
         format!("{for_rate} left, {for_sweep} for all rates")
     }
 }
@@ -110,14 +104,14 @@ impl Console {
     }
 
     /// Prints how long the runs of `sweeps` take, and keeps that for estimating the remaining time.
-    /// A fleet adds `coordination` to each run.
-    pub(super) fn announce_runs(&mut self, sweeps: &[Config], coordination: Duration) {
-        self.remaining.coordination_seconds = coordination.as_secs_f64();
+    pub(super) fn announce_runs(&mut self, sweeps: &[Config]) {
         let mut durations = Vec::new();
         for sweep in sweeps {
-            durations.extend(sweep.rates.iter().map(|_| sweep.info.run.duration));
+            for _ in &sweep.rates {
+                durations.push(sweep.info.run.duration);
+                self.remaining.later_seconds.push(run_seconds(&sweep.info));
+            }
         }
-        self.remaining.later_seconds = durations.iter().map(|duration| duration.as_f64()).collect();
         let Some(longest) = durations
             .iter()
             .max_by_key(|duration| duration.as_duration())
@@ -128,9 +122,9 @@ impl Console {
             return;
         }
 
-        let seconds = durations.iter().copied().map(run_seconds).sum();
+        let seconds = self.remaining.later_seconds.iter().sum();
+        let total = HumanDuration(Duration::from_secs_f64(seconds));
         let runs = durations.len();
-        let total = HumanDuration(Duration::from_secs_f64(seconds) + coordination * runs as u32);
         let plural = if runs == 1 { "" } else { "s" };
         let may_be_shorter = sweeps
             .iter()
@@ -159,13 +153,14 @@ impl Console {
         }
     }
 
-    /// A run begins, which streams for `seconds`.
-    pub(super) fn run_started(&mut self, seconds: f64) {
+    /// A run with the settings of `info` begins.
+    pub(super) fn run_started(&mut self, info: &RunInfo) {
+        let seconds = run_seconds(info);
         let later = &mut self.remaining.later_seconds;
         if let Some(index) = later.iter().position(|&other| other == seconds) {
             later.swap_remove(index);
         }
-        self.remaining.current_seconds = seconds;
+        self.remaining.current_seconds = info.run.duration.as_f64();
     }
 
     /// Shows a new progress bar, which counts up to `planned` messages or versions (`unit`).

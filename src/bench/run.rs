@@ -86,7 +86,7 @@ impl Run<'_> {
         earlier::discard_partial(directory, &[rate])?;
 
         let faults_before = self.transport.faults();
-        self.console.run_started(config.info.run.duration.as_f64());
+        self.console.run_started(&config.info);
         let mut step = Step {
             config,
             rate,

@@ -52,8 +52,7 @@ pub(crate) async fn run(session: &mut Session, options: SweepOptions) -> Result<
             .write_summaries(sweep)
             .map_err(BenchError::Results)?;
     }
-    let coordination = session.launcher.coordination_time();
-    session.console.announce_runs(&sweeps, coordination);
+    session.console.announce_runs(&sweeps);
 
     for repetition in sweeps.chunks_mut(session.variants.len()) {
         begin_repetition(session, repetition, options.repeat);

@@ -40,11 +40,6 @@ pub(crate) trait Launcher: Send + Sync {
         Duration::from_millis(50)
     }
 
-    /// About how much longer a run takes than with local roles.
-    fn coordination_time(&self) -> Duration {
-        Duration::ZERO
-    }
-
     /// The settings of the workers for a `transport`; `None` without a fleet.
     fn worker_settings(&self, _transport: TransportKind) -> Option<WorkerSettings> {
         None

@@ -350,6 +350,17 @@ async fn a_fleet_takes_about_the_time_that_its_leader_announces() {
 }
 
 #[s3mq_testkit::test]
+async fn the_dry_run_of_a_fleet_gives_the_time_that_its_leader_announces() {
+    let store = world::start(S3::default()).await;
+    let dry_run = format!("{BENCH} --run runs/first --workers 1 --dry-run");
+
+    let plan = store.run(&dry_run).await;
+
+    let is_given = plan.stdout.contains("takes 32 seconds");
+    plan.exits(0).check(is_given, "the time");
+}
+
+#[s3mq_testkit::test]
 async fn a_resumed_fleet_stores_the_results_of_all_intervals() {
     let store = world::start(S3::default()).await;
     let directory = tempfile::tempdir().unwrap();

@@ -117,6 +117,9 @@ impl Replay {
 /// The time that a rate takes in addition to streaming, in seconds: starting the roles, emptying
 /// the tables.
 const OVERHEAD_SECONDS: f64 = 1.0;
+/// The time that a small fleet on a fast store adds to each rate, in seconds. Most of it is the two
+/// comparisons of clocks, and the waits for the workers' polls.
+const COORDINATION_SECONDS: f64 = 12.0;
 /// The latency that a plan allows for the store with small data files and with full ones, in
 /// seconds. On modelled S3 Standard, the p99 exceeds the commit interval by 0.2 s with small
 /// files, and by 0.7 s with full ones.
@@ -135,9 +138,13 @@ const START_AND_END_MISSES: f64 = 40.0;
 /// consumers.
 const LISTS_PER_ROLE: f64 = 5.0;
 
-/// About how long a bench takes for one sustained rate that streams for `duration`.
-pub(crate) fn run_seconds(duration: Seconds) -> f64 {
-    duration.as_f64() + OVERHEAD_SECONDS
+/// About how long a bench takes for one sustained rate.
+pub(crate) fn run_seconds(info: &RunInfo) -> f64 {
+    let mut seconds = info.run.duration.as_f64() + OVERHEAD_SECONDS;
+    if info.workers.is_some() {
+        seconds += COORDINATION_SECONDS;
+    }
+    seconds
 }
 
 /// Why a bench can't be planned. Each message fits on one line.
@@ -278,7 +285,7 @@ impl<'a> Planner<'a> {
         Ok(RatePlan {
             rate,
             messages: rate.messages_in(duration).max(1),
-            seconds: run_seconds(duration),
+            seconds: run_seconds(info),
             file_bytes: (bench.least.files.bytes * duration.as_f64()).round() as u64,
             puts: requests.least.puts as u64,
             gets: requests.pair(|total| total.gets as u64),

@@ -319,11 +319,6 @@ impl Launcher for Leader {
         4 * (POLL + request_time)
     }
 
-    fn coordination_time(&self) -> Duration {
-        // Most of this is the two comparisons of clocks, and the waits for the workers' polls.
-        Duration::from_secs(12)
-    }
-
     async fn end_rate(&self) -> Result<RateHosts, Failure> {
         let all_shares = locked(&self.shares).clone();
         let mut members = Vec::new();
