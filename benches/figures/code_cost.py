@@ -148,7 +148,7 @@ def start_instructions(run: Run) -> int:
     """Counts a whole process that opens a producer on an existing queue, and closes it."""
     command: Command = [run.binary.with_name("s3mq-calls"), "send", next(TABLES), "0"]
     with repeatable_store(run):
-        output(*command)
+        subprocess.run(command, stdout=subprocess.DEVNULL, check=True, timeout=TIMEOUT_SECONDS)
         return instructions(command)
 
 
@@ -184,6 +184,7 @@ def role_failures(run: Run) -> list[str]:
     failures = []
     for role, base in few.allocations.items():
         per_batch = (many.allocations[role] - base) / (many.batches - few.batches)
+        # The fuller run may have written another number of batches, so their allocations are subtracted.
         for_messages = fuller.allocations[role] - base - per_batch * (fuller.batches - few.batches)
         each = {"batch": per_batch, "message": for_messages / (fuller.messages - few.messages)}
         for unit, most in MAX_ROLE_ALLOCATIONS.items():
