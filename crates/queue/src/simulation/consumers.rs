@@ -1,5 +1,7 @@
 //! The consumers of the simulated subscription: services that stay, and workers that end when they
-//! find no message. Both refuse every sixth message.
+//! find no new message. Both refuse every sixth message.
+
+use std::collections::BTreeSet;
 
 use super::*;
 
@@ -124,6 +126,7 @@ impl World {
             bucket: self.bucket.clone(),
             has_dead_letters: self.has_dead_letters,
             timeouts,
+            refused: BTreeSet::new(),
         };
         self.start(Role::Consumer, Frozen::No, |lake| {
             handler.run(lake, options)
@@ -167,10 +170,13 @@ struct Handler {
     bucket: Arc<Mutex<Bucket>>,
     has_dead_letters: bool,
     timeouts: Timeouts,
+    /// The messages that this consumer has refused, and that come back for ever, because there are
+    /// no dead letters.
+    refused: BTreeSet<u64>,
 }
 
 impl Handler {
-    async fn run(self, lake: Lake, options: SubscriptionOptions) -> Result<(), CoreError> {
+    async fn run(mut self, lake: Lake, options: SubscriptionOptions) -> Result<(), CoreError> {
         let opening = Subscription::open(&lake, name(), options);
         let mut subscription = match timeout(self.timeouts.open, opening).await {
             // Another consumer has the subscription, or a worker has waited long enough.
@@ -178,12 +184,19 @@ impl Handler {
             Ok(opened) => opened?,
         };
 
+        let mut last_progress = Instant::now();
         loop {
-            let Ok(delivery) = timeout(self.timeouts.receive, subscription.receive(1)).await else {
+            let idle_time = last_progress.elapsed();
+            let patience = self.timeouts.receive.saturating_sub(idle_time);
+            let Ok(delivery) = timeout(patience, subscription.receive(1)).await else {
                 return subscription.close().await;
             };
+
+            let mut is_progress = true;
             match delivery? {
-                Delivery::Messages(message) => self.handle(&mut subscription, message),
+                Delivery::Messages(message) => {
+                    is_progress = self.handle(&mut subscription, message);
+                }
                 Delivery::Removed(versions) => {
                     let ledger = &mut self.bucket.lock().ledger;
                     ledger.check_lost_versions(lake.table_id(), &versions);
@@ -196,21 +209,27 @@ impl Handler {
                 }
                 Delivery::End(_) => {}
             }
+            if is_progress {
+                last_progress = Instant::now();
+            }
         }
     }
 
-    /// Refuses a message whose number is a multiple of six, and acknowledges any other.
-    fn handle(&self, subscription: &mut Subscription, message: Messages) {
+    /// Refuses a message whose number is a multiple of six, and acknowledges any other. Returns
+    /// whether that is progress, which a repeated refusal without dead letters is not.
+    fn handle(&mut self, subscription: &mut Subscription, message: Messages) -> bool {
         if message.positions().any(Position::is_in_snapshot) {
             self.bucket.lock().ledger.began_with_a_snapshot();
         }
 
         let data = message.iter().next().unwrap();
         let number = self.bucket.lock().ledger.delivered(data);
+        let mut is_progress = true;
         match number {
             Some(number) if number % 6 == 0 => {
                 if !self.has_dead_letters {
                     self.bucket.lock().ledger.refused.insert(number);
+                    is_progress = self.refused.insert(number);
                 }
                 subscription.nack(message);
             }
@@ -222,5 +241,6 @@ impl Handler {
                 subscription.ack(&message);
             }
         }
+        is_progress
     }
 }

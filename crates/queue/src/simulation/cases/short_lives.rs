@@ -101,6 +101,23 @@ fn a_worker_that_waits_as_the_manual_advises_gets_past_a_damaged_file() {
 }
 
 #[test]
+fn a_worker_gets_past_a_damaged_file_while_refused_messages_keep_coming_back() {
+    each(async |world| {
+        // With `key_shared`, a refused message would hold back the later messages of its key.
+        world.has_dead_letters = world.subscription_type == KeyShared;
+        world.produce_batches(Frozen::No, 6, SECOND).await;
+        sleep(10 * SECOND).await;
+        world.damage();
+
+        world.drain_with_a_worker().await;
+
+        let ledger = &world.bucket.lock().ledger;
+        assert_eq!(ledger.lost_files.len(), 1);
+        assert_eq!(ledger.missing(), [0; 0]);
+    });
+}
+
+#[test]
 #[ignore = "slow"]
 fn workers_that_start_together_all_wait_for_the_killed_members_slots() {
     with_each_lease(async |world| {
