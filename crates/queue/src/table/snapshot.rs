@@ -53,8 +53,17 @@ pub(super) fn may_be_damage(error: &AnyError) -> bool {
     }
 }
 
-/// Builds a snapshot from the last intact checkpoint. If none is damaged, fails with `problem`,
-/// unless that was a download which works again.
+fn has_used_its_retries(error: &AnyError) -> bool {
+    matches!(
+        error.downcast_ref::<CoreError>(),
+        Some(CoreError::Request {
+            cause: Cause::Temporary,
+            ..
+        })
+    )
+}
+
+/// Builds a snapshot from the last intact checkpoint, after a first try has failed with `problem`.
 fn without_damaged_checkpoints(
     lake: &Lake,
     version: Option<u64>,
@@ -63,7 +72,9 @@ fn without_damaged_checkpoints(
     let damaged = block_on(newest_damaged_checkpoints(lake, version)).unwrap_or_default();
     let is_unreadable = RequestFailed::is_unreadable(&*problem);
     let Some(&newest) = damaged.first() else {
-        if is_unreadable {
+        // A download may work again, or another process may have written an intact checkpoint since
+        // the first try. Any other request that failed has had its retries.
+        if is_unreadable || !has_used_its_retries(&problem) {
             return Ok(snapshot(lake, version)?);
         }
         return Err(problem);

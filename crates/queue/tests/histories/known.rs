@@ -437,6 +437,22 @@ fn a_queue_opens_while_a_round_replaces_its_damaged_checkpoint() {
 }
 
 #[test]
+fn a_round_succeeds_while_a_producer_supersedes_a_damaged_checkpoint() {
+    for producer in at_each_moment(far(30, one_message())) {
+        assert_promises_hold(&History {
+            checkpoint_interval: Some(2),
+            ..history([
+                at(0, one_message()),
+                at(5, one_message()),
+                at(10, Role::DamagedCheckpoint),
+                producer,
+                far(33, round()),
+            ])
+        });
+    }
+}
+
+#[test]
 fn a_cleaned_log_opens_although_each_of_its_listings_has_gaps() {
     let busy = Producer {
         interval: 50 * MILLISECOND,
