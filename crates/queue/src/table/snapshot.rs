@@ -24,8 +24,9 @@ pub(crate) struct TableSnapshot {
     pub appends_since: u64,
 }
 
-/// Calls `read` with the table at a version, or at the latest one. If that fails because of a
-/// damaged checkpoint, calls it again with a snapshot that builds on an older checkpoint.
+/// Calls `read` with the table at a version, or at the latest one. If that fails in a way that
+/// damage could explain, calls it once more with a snapshot that leaves out damaged checkpoints. So
+/// `read` must be safe to repeat.
 pub(crate) fn with_snapshot<T>(
     lake: &Lake,
     version: Option<u64>,
@@ -69,15 +70,20 @@ fn without_damaged_checkpoints(
     version: Option<u64>,
     problem: AnyError,
 ) -> Result<TableSnapshot, AnyError> {
-    let damaged = block_on(newest_damaged_checkpoints(lake, version)).unwrap_or_default();
     let is_unreadable = RequestFailed::is_unreadable(&*problem);
+    let damaged = match block_on(newest_damaged_checkpoints(lake, version)) {
+        Ok(damaged) => damaged,
+        Err(_) if is_unreadable => Vec::new(),
+        Err(_) => return Err(problem),
+    };
     let Some(&newest) = damaged.first() else {
-        // A download may work again, or another process may have written an intact checkpoint since
-        // the first try. Any other request that failed has had its retries.
-        if is_unreadable || !has_used_its_retries(&problem) {
-            return Ok(snapshot(lake, version)?);
+        if has_used_its_retries(&problem) {
+            return Err(problem);
         }
-        return Err(problem);
+        // A download may work again, or another process may have written an intact checkpoint since
+        // the first try.
+        tracing::debug!(%problem, "no checkpoint is damaged, so the table is read again");
+        return Ok(snapshot(lake, version)?);
     };
     let file = lake.describe_key(&lake.checkpoint_key(newest));
     match build(lake, version, &engine_without(lake, &damaged)) {
