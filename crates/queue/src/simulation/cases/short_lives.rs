@@ -114,6 +114,7 @@ fn a_worker_gets_past_a_damaged_file_while_refused_messages_keep_coming_back() {
         let ledger = &world.bucket.lock().ledger;
         assert_eq!(ledger.lost_files.len(), 1);
         assert_eq!(ledger.missing(), [0; 0]);
+        assert_eq!(ledger.refused.is_empty(), world.has_dead_letters);
     });
 }
 
