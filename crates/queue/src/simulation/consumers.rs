@@ -126,7 +126,7 @@ impl World {
             bucket: self.bucket.clone(),
             has_dead_letters: self.has_dead_letters,
             timeouts,
-            refused: BTreeSet::new(),
+            own_refusals: BTreeSet::new(),
         };
         self.start(Role::Consumer, Frozen::No, |lake| {
             handler.run(lake, options)
@@ -172,7 +172,14 @@ struct Handler {
     timeouts: Timeouts,
     /// The messages that this consumer has refused, and that come back for ever, because there are
     /// no dead letters.
-    refused: BTreeSet<u64>,
+    own_refusals: BTreeSet<u64>,
+}
+
+/// Whether a delivery counts as work. A worker ends when it has had no work for a while.
+#[derive(PartialEq)]
+enum Handled {
+    Progress,
+    RepeatedRefusal,
 }
 
 impl Handler {
@@ -192,55 +199,64 @@ impl Handler {
                 return subscription.close().await;
             };
 
-            let mut is_progress = true;
-            match delivery? {
-                Delivery::Messages(message) => {
-                    is_progress = self.handle(&mut subscription, message);
-                }
-                Delivery::Removed(versions) => {
-                    let ledger = &mut self.bucket.lock().ledger;
-                    ledger.check_lost_versions(lake.table_id(), &versions);
-                }
-                Delivery::Lost(file) => {
-                    let Bucket {
-                        objects, ledger, ..
-                    } = &mut *self.bucket.lock();
-                    ledger.check_lost_file(objects, lake.table_id(), &file);
-                }
-                Delivery::End(_) => {}
-            }
-            if is_progress {
+            if self.handle(&lake, &mut subscription, delivery?) == Handled::Progress {
                 last_progress = Instant::now();
             }
         }
     }
 
-    /// Refuses a message whose number is a multiple of six, and acknowledges any other. Returns
-    /// whether that is progress, which a repeated refusal without dead letters is not.
-    fn handle(&mut self, subscription: &mut Subscription, message: Messages) -> bool {
+    fn handle(
+        &mut self,
+        lake: &Lake,
+        subscription: &mut Subscription,
+        delivery: Delivery,
+    ) -> Handled {
+        match delivery {
+            Delivery::Messages(message) => return self.handle_message(subscription, message),
+            Delivery::Removed(versions) => {
+                let ledger = &mut self.bucket.lock().ledger;
+                ledger.check_lost_versions(lake.table_id(), &versions);
+            }
+            Delivery::Lost(file) => {
+                let Bucket {
+                    objects, ledger, ..
+                } = &mut *self.bucket.lock();
+                ledger.check_lost_file(objects, lake.table_id(), &file);
+            }
+            Delivery::End(_) => {}
+        }
+        Handled::Progress
+    }
+
+    /// Refuses a message whose number is a multiple of six, and acknowledges any other.
+    fn handle_message(&mut self, subscription: &mut Subscription, message: Messages) -> Handled {
         if message.positions().any(Position::is_in_snapshot) {
             self.bucket.lock().ledger.began_with_a_snapshot();
         }
 
         let data = message.iter().next().unwrap();
         let number = self.bucket.lock().ledger.delivered(data);
-        let mut is_progress = true;
-        match number {
-            Some(number) if number % 6 == 0 => {
-                if !self.has_dead_letters {
-                    self.bucket.lock().ledger.refused.insert(number);
-                    is_progress = self.refused.insert(number);
-                }
+        if let Some(number) = number {
+            if number % 6 == 0 {
                 subscription.nack(message);
+                return self.record_refusal(number);
             }
-            Some(number) => {
-                self.bucket.lock().ledger.acknowledge(number);
-                subscription.ack(&message);
-            }
-            None => {
-                subscription.ack(&message);
-            }
+            self.bucket.lock().ledger.acknowledge(number);
         }
-        is_progress
+        subscription.ack(&message);
+        Handled::Progress
+    }
+
+    fn record_refusal(&mut self, number: u64) -> Handled {
+        // With dead letters, each refusal brings the message closer to them.
+        if self.has_dead_letters {
+            return Handled::Progress;
+        }
+        self.bucket.lock().ledger.refused.insert(number);
+        if self.own_refusals.insert(number) {
+            Handled::Progress
+        } else {
+            Handled::RepeatedRefusal
+        }
     }
 }
