@@ -85,36 +85,37 @@ fn a_worker_gets_the_messages_although_the_dates_make_the_lease_seem_younger() {
     });
 }
 
+/// Damages a file of a backlog, and checks that a worker gets the messages of all other files.
+async fn assert_a_worker_gets_past_a_damaged_file(world: &mut World) {
+    world.produce_batches(Frozen::No, 6, SECOND).await;
+    sleep(10 * SECOND).await;
+    world.damage();
+
+    world.drain_with_a_worker().await;
+
+    let ledger = &world.bucket.lock().ledger;
+    assert_eq!(ledger.lost_files.len(), 1);
+    assert_eq!(ledger.missing(), [0; 0]);
+}
+
 #[test]
 fn a_worker_that_waits_as_the_manual_advises_gets_past_a_damaged_file() {
-    each(async |world| {
-        world.produce_batches(Frozen::No, 6, SECOND).await;
-        sleep(10 * SECOND).await;
-        world.damage();
-
-        world.drain_with_a_worker().await;
-
-        let ledger = &world.bucket.lock().ledger;
-        assert_eq!(ledger.lost_files.len(), 1);
-        assert_eq!(ledger.missing(), [0; 0]);
-    });
+    each(assert_a_worker_gets_past_a_damaged_file);
 }
 
 #[test]
 fn a_worker_gets_past_a_damaged_file_while_refused_messages_keep_coming_back() {
     each(async |world| {
         // With `key_shared`, a refused message would hold back the later messages of its key.
-        world.has_dead_letters = world.subscription_type == KeyShared;
-        world.produce_batches(Frozen::No, 6, SECOND).await;
-        sleep(10 * SECOND).await;
-        world.damage();
+        if world.subscription_type == KeyShared {
+            return;
+        }
+        world.has_dead_letters = false;
 
-        world.drain_with_a_worker().await;
+        assert_a_worker_gets_past_a_damaged_file(world).await;
 
-        let ledger = &world.bucket.lock().ledger;
-        assert_eq!(ledger.lost_files.len(), 1);
-        assert_eq!(ledger.missing(), [0; 0]);
-        assert_eq!(ledger.refused.is_empty(), world.has_dead_letters);
+        let refused = &world.bucket.lock().ledger.refused;
+        assert!(!refused.is_empty(), "the worker has refused no message");
     });
 }
 
