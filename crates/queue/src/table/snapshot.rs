@@ -34,9 +34,7 @@ pub(crate) fn with_snapshot<T>(
 ) -> Result<T, AnyError> {
     let first_try = snapshot(lake, version).map_err(AnyError::from);
     match first_try.and_then(read) {
-        Err(problem) if may_be_damage(&problem) => {
-            read(without_damaged_checkpoints(lake, version, problem)?)
-        }
+        Err(problem) if may_be_damage(&problem) => read(for_second_try(lake, version, problem)?),
         result => result,
     }
 }
@@ -54,6 +52,7 @@ pub(super) fn may_be_damage(error: &AnyError) -> bool {
     }
 }
 
+/// Whether a request has failed although it was retried for the whole retry timeout.
 fn has_used_its_retries(error: &AnyError) -> bool {
     matches!(
         error.downcast_ref::<CoreError>(),
@@ -64,29 +63,43 @@ fn has_used_its_retries(error: &AnyError) -> bool {
     )
 }
 
-/// Builds a snapshot from the last intact checkpoint, after a first try has failed with `problem`.
-fn without_damaged_checkpoints(
+/// Builds the snapshot for a second try, after the first has failed with `problem`. Fails with
+/// `problem` if a second try would only make the caller wait for another timeout.
+fn for_second_try(
     lake: &Lake,
     version: Option<u64>,
     problem: AnyError,
 ) -> Result<TableSnapshot, AnyError> {
-    let is_unreadable = RequestFailed::is_unreadable(&*problem);
     let damaged = match block_on(newest_damaged_checkpoints(lake, version)) {
         Ok(damaged) => damaged,
-        Err(_) if is_unreadable => Vec::new(),
+        // The download of a checkpoint gives up early, so it hasn't used its retries.
+        Err(_) if RequestFailed::is_unreadable(&*problem) => Vec::new(),
         Err(_) => return Err(problem),
     };
-    let Some(&newest) = damaged.first() else {
-        if has_used_its_retries(&problem) {
-            return Err(problem);
-        }
-        // A download may work again, or another process may have written an intact checkpoint since
-        // the first try.
-        tracing::debug!(%problem, "no checkpoint is damaged, so the table is read again");
-        return Ok(snapshot(lake, version)?);
-    };
-    let file = lake.describe_key(&lake.checkpoint_key(newest));
-    match build(lake, version, &engine_without(lake, &damaged)) {
+    if !damaged.is_empty() {
+        return without_checkpoints(lake, version, &damaged, problem);
+    }
+    if has_used_its_retries(&problem) {
+        return Err(problem);
+    }
+    // A download may work again, or another process may have written an intact checkpoint since the
+    // first try.
+    tracing::debug!(%problem, "no damaged checkpoint was found, so the table is read again");
+    Ok(snapshot(lake, version)?)
+}
+
+/// Builds a snapshot from the last intact checkpoint. `damaged` has the versions of the checkpoints
+/// after it, the newest first, and isn't empty.
+fn without_checkpoints(
+    lake: &Lake,
+    version: Option<u64>,
+    damaged: &[u64],
+    problem: AnyError,
+) -> Result<TableSnapshot, AnyError> {
+    let is_unreadable = RequestFailed::is_unreadable(&*problem);
+    let newest = lake.checkpoint_key(damaged[0]);
+    let file = lake.describe_key(&newest);
+    match build(lake, version, &engine_without(lake, damaged)) {
         Ok(snapshot) => {
             tracing::warn!(
                 "the checkpoint {file} is damaged, so older files of the log are read until the \
@@ -96,7 +109,7 @@ fn without_damaged_checkpoints(
         }
         Err(error) if is_store_error(&error) => Err(error.into()),
         // Nothing replaces the checkpoint, so it gets the whole retry timeout.
-        Err(_) if is_unreadable => match block_on(lake.read_file(&lake.checkpoint_key(newest))) {
+        Err(_) if is_unreadable => match block_on(lake.read_file(&newest)) {
             Ok(_) => Ok(snapshot(lake, version)?),
             Err(_) => Err(problem),
         },
@@ -171,4 +184,61 @@ fn build(lake: &Lake, version: Option<u64>, engine: &dyn Engine) -> DeltaResult<
         appends_since: kernel.version() + 1,
         kernel,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+    use std::time::Duration;
+
+    use s3mq_seam::spawn_blocking;
+    use s3mq_testkit::S3;
+    use tokio::time::sleep;
+
+    use super::*;
+    use crate::table::create::{NewTable, create};
+
+    struct FailedRead {
+        tries: u32,
+        error: String,
+    }
+
+    /// Reads a new table with a function that fails after a minute, as if it had met damage.
+    async fn failing_read(store: S3) -> FailedRead {
+        let server = store.start().await;
+        let lake = Lake::on_server(&server, "table").await;
+        create(&lake, NewTable::Bytes(&[])).await.unwrap();
+
+        let reading = spawn_blocking(move || {
+            let tries = Cell::new(0);
+            let result: Result<(), _> = with_snapshot(&lake, None, &|_| {
+                tries.set(tries.get() + 1);
+                block_on(sleep(Duration::from_secs(60)));
+                Err("a file can't be decoded".into())
+            });
+            FailedRead {
+                tries: tries.get(),
+                error: result.unwrap_err().to_string(),
+            }
+        });
+        reading.await.unwrap()
+    }
+
+    #[s3mq_testkit::test]
+    async fn a_read_is_tried_twice_although_no_checkpoint_is_damaged() {
+        let read = failing_read(S3::default()).await;
+
+        assert_eq!(read.tries, 2);
+        assert_eq!(read.error, "a file can't be decoded");
+    }
+
+    #[s3mq_testkit::test]
+    async fn a_read_fails_with_its_own_error_if_the_search_for_damage_fails() {
+        let failing_lists = "method = ['LIST']\nafter = 30\naction = 'status'\nstatus = 500";
+
+        let read = failing_read(S3::default().rule(failing_lists)).await;
+
+        assert_eq!(read.tries, 1);
+        assert_eq!(read.error, "a file can't be decoded");
+    }
 }
