@@ -4,7 +4,10 @@
 //! writes the beacons, and the leader only reads. The leader's distance then blurs only its own
 //! offset, which is the same for all workers and cancels out of each latency.
 
-use futures::future::try_join_all;
+use std::collections::BTreeMap;
+
+use futures::TryStreamExt;
+use futures::stream::FuturesUnordered;
 
 use super::Run;
 use super::clocks::{self, Beacon, BeaconWrites, ClockSync, Probe};
@@ -86,10 +89,12 @@ impl FleetProbes {
         let writer = nearest.ok_or_else(|| Failure::runtime("no worker has a role"))?;
         let beacon_count = clocks::beacon_count(members.len());
         let beacons: Vec<_> = (0..beacon_count).map(|_| Beacon::new(run)).collect();
-        writer.ask(Order::StartBeacons(beacons.clone())).await?;
+        writer.send(Order::StartBeacons(beacons.clone()));
 
         let pause = clocks::read_pause(members.len());
-        let mut workers_reading = Vec::new();
+        // The answers are taken in any order. Otherwise, the failure of the writer would be hidden
+        // by the workers that wait for its beacons.
+        let workers_reading = FuturesUnordered::new();
         for (index, member) in members.iter().enumerate() {
             let beacon = beacons[index * beacon_count / members.len()];
             workers_reading.push(async move {
@@ -97,17 +102,18 @@ impl FleetProbes {
                     .ask(Order::ReadBeacon { beacon, pause })
                     .await?
                     .probes;
-                Ok(BeaconReads { beacon, probes })
+                Ok((index, BeaconReads { beacon, probes }))
             });
         }
         let beacon = beacons[0];
         let leader_reading = clocks::read(run, beacon, clock, pause);
-        let (probes, workers) = tokio::try_join!(leader_reading, try_join_all(workers_reading))?;
+        let workers_reading = workers_reading.try_collect::<BTreeMap<_, _>>();
+        let (probes, workers) = tokio::try_join!(leader_reading, workers_reading)?;
 
         Ok(Self {
             writes: writer.ask(Order::FinishBeacons).await?.writes,
             leader: BeaconReads { beacon, probes },
-            workers,
+            workers: workers.into_values().collect(),
         })
     }
 

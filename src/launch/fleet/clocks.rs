@@ -8,7 +8,6 @@
 
 use std::time::Duration;
 
-use futures::future::try_join_all;
 use object_store::PutMode;
 use object_store::path::Path as Key;
 use serde::{Deserialize, Serialize};
@@ -17,6 +16,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
+use super::SILENCE;
 use super::run::Run;
 use crate::exit::Failure;
 use crate::model::fleet::Bounds;
@@ -118,29 +118,13 @@ pub(super) struct BeaconWrites {
 }
 
 impl BeaconWriter {
-    /// Returns once each beacon exists.
-    pub(super) async fn start(
-        run: &Run,
-        beacons: &[Beacon],
-        clock: &Anchor,
-    ) -> Result<Self, Failure> {
-        let first_writes = beacons
-            .iter()
-            .map(|&beacon| write_count(run, beacon, 0, clock));
-        let first_writes = try_join_all(first_writes).await?;
-
+    pub(super) fn start(run: &Run, beacons: &[Beacon], clock: &Anchor) -> Self {
         let mut writer = Self::default();
-        for (&beacon, first) in beacons.iter().zip(first_writes) {
-            let writing = keep_writing(
-                run.clone(),
-                beacon,
-                first,
-                clock.clone(),
-                writer.stop.clone(),
-            );
+        for &beacon in beacons {
+            let writing = keep_writing(run.clone(), beacon, clock.clone(), writer.stop.clone());
             writer.tasks.spawn(writing);
         }
-        Ok(writer)
+        writer
     }
 
     /// Writes each beacon once more, so that every earlier read lies between two writes.
@@ -153,12 +137,11 @@ impl BeaconWriter {
 async fn keep_writing(
     run: Run,
     beacon: Beacon,
-    first: Probe,
     clock: Anchor,
     stop: CancellationToken,
 ) -> Result<BeaconWrites, Failure> {
     let began = Instant::now();
-    let mut probes = vec![first];
+    let mut probes = Vec::new();
     loop {
         let is_last = stop.is_cancelled();
         let sent = Instant::now();
@@ -191,13 +174,25 @@ async fn write_count(
     Ok(Probe::answered(2 * count as u64, sent_us, clock))
 }
 
-/// Reads a beacon repeatedly, and times each request.
+/// Waits until a beacon exists, since its writer may get its order later than this host. Returns
+/// after [`SILENCE`] in any case, because a cache in front of the store may hide the beacon.
+async fn wait_for(run: &Run, beacon: Beacon, pause: Duration) -> Result<(), Failure> {
+    let began = Instant::now();
+    while began.elapsed() < SILENCE && beacon.read_count(run).await?.is_none() {
+        sleep(pause).await;
+    }
+    Ok(())
+}
+
+/// Waits for a beacon, reads it repeatedly, and times each request.
 pub(super) async fn read(
     run: &Run,
     beacon: Beacon,
     clock: &Anchor,
     pause: Duration,
 ) -> Result<Vec<Probe>, Failure> {
+    wait_for(run, beacon, pause).await?;
+
     let began = Instant::now();
     let mut reads = Vec::new();
     let mut attempts = 0;

@@ -62,11 +62,16 @@ impl Member {
         }
     }
 
+    /// Sends an order, and waits for no answer.
+    pub(super) fn send(&self, order: Order) {
+        self.outbox.send(&order);
+    }
+
     /// Sends an order and waits for its answer. Not cancel safe: after a cancellation, the answer
     /// would be mistaken for the answer to the next order.
     pub(super) async fn ask(&self, order: Order) -> Result<Answer, Failure> {
         let mut answers = self.answers.lock().await;
-        self.outbox.send(&order);
+        self.send(order);
         let Some(answer) = answers.recv().await else {
             let why_lost = locked(&self.routes).why_lost.clone().unwrap_or_default();
             return Err(Failure::runtime(why_lost));
@@ -92,7 +97,7 @@ impl Member {
         routes.running.insert(id, event_sender);
 
         let has_raw_output = role.paths.results.raw_output_path.is_some();
-        self.outbox.send(&Order::Start {
+        self.send(Order::Start {
             id,
             role: Box::new(role.portable()),
             offset_us,
@@ -107,7 +112,7 @@ impl Member {
 
     /// Orders the worker to leave, and waits briefly until it has.
     pub(super) async fn dismiss(mut self) {
-        self.outbox.send(&Order::Leave);
+        self.send(Order::Leave);
         let _ = tokio::time::timeout(GRACE, self.task.join_next()).await;
     }
 }

@@ -21,11 +21,12 @@ pub(super) type RoleId = usize;
 pub(super) enum Order {
     /// Download the payload file, and then send an [`Answer`].
     FetchPayload,
-    /// Begin to write these beacons, and send an [`Answer`] once they exist.
+    /// Begin to write these beacons.
     StartBeacons(Vec<Beacon>),
     /// Stop writing the beacons, and then send an [`Answer`].
     FinishBeacons,
-    /// Read the beacon repeatedly, with about `pause` between reads, and then send an [`Answer`].
+    /// Wait for the beacon, read it repeatedly with about `pause` between reads, and then send an
+    /// [`Answer`].
     ReadBeacon {
         beacon: Beacon,
         pause: Duration,

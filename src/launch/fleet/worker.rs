@@ -137,8 +137,7 @@ impl Session<'_> {
                     self.answer(Answer::default());
                 }
                 Order::StartBeacons(beacons) => {
-                    writer = BeaconWriter::start(self.run, &beacons, &self.clock).await?;
-                    self.answer(Answer::default());
+                    writer = BeaconWriter::start(self.run, &beacons, &self.clock);
                 }
                 Order::FinishBeacons => {
                     let writes = std::mem::take(&mut writer).finish().await?;
@@ -148,7 +147,12 @@ impl Session<'_> {
                     });
                 }
                 Order::ReadBeacon { beacon, pause } => {
-                    let probes = clocks::read(self.run, beacon, &self.clock, pause).await?;
+                    let probes = tokio::select! {
+                        biased;
+                        probes = clocks::read(self.run, beacon, &self.clock, pause) => probes?,
+                        // The beacon never appears if its writer is lost.
+                        left = order_to_leave(inbox) => return left,
+                    };
                     self.answer(Answer {
                         probes,
                         ..Answer::default()
@@ -292,6 +296,16 @@ impl Session<'_> {
         format!("{origin_us}:{monotonic_ns}:{}", s3mq_system::boot_id())
             .parse()
             .map_err(io::Error::other)
+    }
+}
+
+/// Waits for the order to leave, which is the leader's only order while it awaits an answer.
+async fn order_to_leave(inbox: &mut Inbox<Order>) -> Result<(), Failure> {
+    match inbox.next().await? {
+        Order::Leave => Ok(()),
+        _ => Err(Failure::runtime(
+            "the leader has sent an unexpected order; use one build on all hosts",
+        )),
     }
 }
 

@@ -7,9 +7,11 @@ mod world;
 use std::fs;
 use std::sync::atomic::Ordering::Relaxed;
 
+use s3mq_clock::Anchor;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
+use super::clocks::{Beacon, BeaconWriter, ClockSync};
 use super::results::{Published, fetch};
 use super::run::PART_BYTES;
 use super::*;
@@ -19,7 +21,7 @@ use crate::launch::Launcher;
 use crate::model::events::Purpose;
 use crate::model::fleet::Side;
 use crate::model::record::{Record, RunRecord, RunState, SweepRecord};
-use world::{BUILD, GET_MS, PUT_MS, World};
+use world::{BUILD, GET_MS, PUT_MS, Site, World};
 
 #[track_caller]
 fn says(error: &str, words: &str) {
@@ -315,6 +317,51 @@ async fn a_worker_may_die_at_any_moment() {
 }
 
 #[s3mq_testkit::test]
+async fn a_large_fleet_ends_at_once_if_the_writer_stops_before_its_beacons_exist() {
+    let world = World::new();
+    let farther = Site {
+        outward_ms: 1,
+        ..Site::default()
+    };
+    let mut readers = Vec::new();
+    for index in 0..39 {
+        readers.push(world.worker_at(farther, hello(index, None)));
+    }
+    // The nearest worker writes the beacons, and its name makes it the last member.
+    let writer = world.worker("writer");
+    let leader = world.leader(40, "--producers 20 --tables 20");
+    world.started(20).await;
+
+    world.until_written("start_beacons").await;
+    writer.stop.cancel();
+
+    says(&leader.ends_within(5).await.error, "worker writer has left");
+    for reader in readers {
+        assert_eq!(reader.ends_within(1).await, "");
+    }
+    assert_eq!(world.keys(), ["run.json"]);
+}
+
+#[s3mq_testkit::test]
+async fn a_beacon_is_read_although_its_writer_begins_late() {
+    let world = World::new();
+    let run = world.run();
+    let beacon = Beacon::new(&run);
+    let clock = Anchor::now();
+    let late_start = async {
+        wait(10).await;
+        BeaconWriter::start(&run, &[beacon], &clock)
+    };
+
+    let reading = clocks::read(&run, beacon, &clock, clocks::read_pause(2));
+    let (reads, writer) = tokio::join!(reading, late_start);
+    let writes = writer.finish().await.unwrap();
+
+    let sync = ClockSync::new(beacon, &writes[0].probes, reads.unwrap());
+    assert!(sync.expect("the reads give no bounds").may_be_exact());
+}
+
+#[s3mq_testkit::test]
 async fn a_worker_that_dies_while_the_run_waits_gives_up_its_place() {
     for seconds in [0, 3, 60] {
         let world = World::new();
@@ -384,16 +431,10 @@ async fn tolerates_a_spurious_404_or_an_incomplete_listing() {
 #[s3mq_testkit::test]
 async fn a_start_time_that_comes_late_is_no_latency() {
     let world = World::new();
-    *locked(&world.written) = Some(String::new());
     let _a = world.worker("a");
     let _b = world.worker("b");
     let leader = world.leader(2, "");
-    while locked(&world.written)
-        .replace(String::new())
-        .is_none_or(|written| !written.contains("start_at"))
-    {
-        sleep(Duration::from_millis(1)).await;
-    }
+    world.until_written("start_at").await;
 
     // The delay also hits a read that is under way.
     tokio::time::advance(Duration::from_secs(5)).await;

@@ -108,8 +108,8 @@ async fn five_hundred_workers_stay_within_their_time_requests_and_memory() {
         "500 workers: start after {start:?}, {extra_time:?} extra for each run, {requests} \
          requests each ({requests_of_50} of 50), {megabytes} MB"
     );
+    assert!(start <= Duration::from_secs(10), "{start:?}");
     // Each step waits for the slowest worker, so more workers take longer.
-    assert!(start <= Duration::from_secs(11), "{start:?}");
     assert!(extra_time <= Duration::from_secs(25), "{extra_time:?}");
     assert!(requests <= requests_of_50, "{requests} > {requests_of_50}");
     assert!(megabytes < 500, "{megabytes} MB");

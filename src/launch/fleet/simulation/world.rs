@@ -381,6 +381,17 @@ impl World {
         })
     }
 
+    /// Waits until a host begins to write a body with these words.
+    pub(super) async fn until_written(&self, words: &str) {
+        loop {
+            let written = locked(&self.written).replace(String::new());
+            if written.is_some_and(|written| written.contains(words)) {
+                return;
+            }
+            sleep(Duration::from_millis(1)).await;
+        }
+    }
+
     /// Waits until this many producers have started their schedules.
     pub(super) async fn started(&self, producers: usize) {
         for _ in 0..6_000 {
