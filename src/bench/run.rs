@@ -31,6 +31,7 @@ impl Run<'_> {
         self.recorder.begin_run(self.config, self.rate)?;
         let transport = self.transport;
         let outcome = tokio::select! {
+            biased;
             outcome = self.measure_and_clean_up() => outcome,
             failure = transport.superseded() => Err(BenchError::Failed(failure)),
         };

@@ -230,6 +230,7 @@ pub(crate) async fn until_stopped<T>(
         tokio::time::sleep(STOP_GRACE).await;
     };
     let outcome = tokio::select! {
+        biased;
         outcome = work => outcome,
         () = given_up => Err(interrupted()),
     };

@@ -31,6 +31,7 @@ async fn supervise_child() -> io::Result<ExitCode> {
     let child = spawn_child()?;
     loop {
         tokio::select! {
+            biased;
             _ = child_ended.recv() => {
                 if let Some(status) = reap_children(child) {
                     return Ok(exit_code(status));

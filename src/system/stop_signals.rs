@@ -34,6 +34,7 @@ impl StopSignals {
     pub(super) async fn recv(&mut self) -> Signal {
         let hangup = async { self.hangup.as_mut()?.recv().await };
         tokio::select! {
+            biased;
             _ = self.interrupt.recv() => Signal::INT,
             _ = self.terminate.recv() => Signal::TERM,
             Some(()) = hangup => Signal::HUP,

@@ -21,6 +21,8 @@ pub(crate) struct Memory {
     pub(crate) copies: Option<usize>,
     /// An injected fault: the subscription with this name never receives a topic's second entry.
     pub(crate) unlucky: Option<&'static str>,
+    /// An injected fault: at each tick, a receiver takes this long to check whether it has all.
+    pub(crate) check_time: Option<Duration>,
 }
 
 #[async_trait]
@@ -39,6 +41,7 @@ impl Transport for Memory {
                 entries: watch::Sender::default(),
                 copies: self.copies,
                 unlucky: self.unlucky,
+                check_time: self.check_time,
             };
             topics.insert(name.clone(), log);
         }
@@ -64,6 +67,7 @@ pub(crate) struct Log {
     entries: watch::Sender<Vec<Entry>>,
     copies: Option<usize>,
     unlucky: Option<&'static str>,
+    check_time: Option<Duration>,
 }
 
 #[derive(Clone)]
@@ -234,6 +238,15 @@ impl Receiver for Reader {
             Entry::Batch(batch) => Received::Batch(batch),
             Entry::End(end) => Received::End(end),
         })
+    }
+
+    async fn has_all(&mut self, until: Until, seen: Seen) -> Result<bool, Error> {
+        if seen.is_tick
+            && let Some(time) = self.log.check_time
+        {
+            tokio::time::sleep(time).await;
+        }
+        Ok(until.is_met_by(seen))
     }
 
     async fn close(self: Box<Self>, _: Ended) -> Result<Closed, Error> {

@@ -71,10 +71,7 @@ pub(crate) trait Receiver: Send {
 
     /// Whether the end condition `until` is met, given the counts in `seen`.
     async fn has_all(&mut self, until: Until, seen: Seen) -> Result<bool, Self::Error> {
-        Ok(match until {
-            Until::Messages(count) => seen.messages >= count,
-            Until::Producers(count) => seen.ended_streams >= count,
-        })
+        Ok(until.is_met_by(seen))
     }
 
     /// Asks the server which messages were deleted before they were read. A consumer calls this
@@ -134,6 +131,16 @@ pub(crate) enum Until {
     Messages(u64),
     /// This many producers have ended their streams.
     Producers(usize),
+}
+
+impl Until {
+    /// Whether a consumer that gets all messages has finished.
+    pub(super) fn is_met_by(self, seen: Seen) -> bool {
+        match self {
+            Self::Messages(count) => seen.messages >= count,
+            Self::Producers(count) => seen.ended_streams >= count,
+        }
+    }
 }
 
 /// A consumer's progress, from which [`Receiver::has_all`] decides whether it has finished.

@@ -41,6 +41,7 @@ async fn compaction_beside_producers_loses_and_doubles_nothing(store: &TestStore
         }
     };
     let (sent, (messages, others)) = tokio::select! {
+        biased;
         done = async { tokio::join!(sending, receiving) } => done,
         () = compacting => unreachable!(),
     };

@@ -13,7 +13,8 @@
 //!
 //! The code under test uses the simulation through `s3mq_seam`. Tokio's real sockets, signal
 //! handlers and child processes panic in a simulation. The seed doesn't control an unbiased
-//! `select!` or the iteration order of a `HashMap`.
+//! `select!`, which the linter therefore refuses. Nor does it control the iteration order of a
+//! `HashMap`, or the order in which a `watch` channel wakes its receivers.
 
 #![allow(
     clippy::unwrap_used,

@@ -164,6 +164,19 @@ fn each_consumer_gets_all_messages_of_its_topic() {
     assert!(steps.iter().all(|step| step.consumer.is_whole()));
 }
 
+#[s3mq_testkit::test]
+async fn a_consumer_receives_although_each_check_of_its_end_outlasts_a_tick() {
+    let memory = Memory {
+        check_time: Some(Duration::from_secs(2)),
+        ..Memory::default()
+    };
+
+    let (steps, error) = sweep("", memory, Actor::play).await;
+
+    assert_eq!(error, "");
+    assert_eq!(steps[0].consumer.received, 500);
+}
+
 #[test]
 fn a_dropped_or_doubled_batch_makes_a_rate_lossy() {
     for copies in [0, 2] {

@@ -162,6 +162,7 @@ async fn clean_tables(args: Args) -> Result<Exit, Failure> {
     let holder = format!("clean, process {}", std::process::id());
     let locks = queue.lock_out_benches(is_prefix, &holder).await?;
     let deleted = tokio::select! {
+        biased;
         deleted = delete(&tables) => deleted,
         successor = superseded(&locks) => Err(Failure::runtime(format!(
             "{place} was taken over by {successor}; not everything was deleted"

@@ -112,6 +112,7 @@ pub(super) fn open<T: DeserializeOwned + Send + 'static>(
     let mut task = JoinSet::new();
     task.spawn(async move {
         let Err(failure) = tokio::select! {
+            biased;
             broken = write_envelopes(&run, &ours, &task_outbox) => broken,
             broken = read_envelopes(&run, &theirs, &peer, &task_outbox, &deliver) => broken,
         };
@@ -129,6 +130,7 @@ pub(super) fn open<T: DeserializeOwned + Send + 'static>(
 async fn write_envelopes(run: &Run, name: &str, outbox: &Outbox) -> Result<Infallible, Failure> {
     loop {
         tokio::select! {
+            biased;
             () = outbox.urgent.notified() => {}
             () = pause(HEARTBEAT) => {}
         }

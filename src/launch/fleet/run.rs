@@ -6,7 +6,8 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::io::{self, Write};
+use std::fs::File;
+use std::io::{self, Read, Write};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,7 +16,6 @@ use object_store::PutMode;
 use object_store::path::Path as Key;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tokio::io::AsyncReadExt;
 use tokio::time::sleep;
 
 use super::bucket::Bucket;
@@ -188,12 +188,11 @@ impl Run {
     pub(super) async fn upload(&self, path: &std::path::Path, name: &str) -> Result<u32, Failure> {
         let unreadable =
             |error| Failure::runtime(format!("cannot read {}: {error}", path.display()));
-        let mut file = tokio::fs::File::open(path).await.map_err(unreadable)?;
+        let file = Arc::new(File::open(path).map_err(unreadable)?);
         let mut parts = 0;
         loop {
-            let mut body = Vec::new();
-            let mut part = (&mut file).take(PART_BYTES);
-            let bytes = part.read_to_end(&mut body).await.map_err(unreadable)?;
+            let body = read_next_part(file.clone()).await.map_err(unreadable)?;
+            let bytes = body.len();
 
             let key = self.key(&part_name(name, parts));
             self.bucket
@@ -236,6 +235,16 @@ impl Run {
         }
         Ok(deleted)
     }
+}
+
+/// Reads the next part of a file. Tokio's files would use threads, which race in a simulation.
+async fn read_next_part(file: Arc<File>) -> io::Result<Vec<u8>> {
+    let reading = s3mq_seam::spawn_blocking(move || {
+        let mut body = Vec::new();
+        file.take(PART_BYTES).read_to_end(&mut body)?;
+        Ok(body)
+    });
+    reading.await?
 }
 
 /// The part of `key` below `directory`; `None` if the key is elsewhere.

@@ -321,6 +321,7 @@ async fn relay(
     let correction_us = role.anchor.wall_clock_step_us();
     loop {
         tokio::select! {
+            biased;
             command = commands.recv() => {
                 let command = command.unwrap_or(WorkerCommand::End);
                 apply_command(command, worker, role).await?;

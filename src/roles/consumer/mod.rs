@@ -169,7 +169,14 @@ impl<Batch: Delivery, Error: Send, S: Sink<Batch = Batch>> Consumer<'_, '_, Batc
         loop {
             let mut is_tick = false;
             let deadline = self.idle.deadline(self.receiver.health());
+            // The signal and the ticks come first, because a backlog is always ready.
             tokio::select! {
+                biased;
+                () = self.stop.cancelled() => return Ok(Ended::Interrupted),
+                _ = self.ticks.tick() => {
+                    is_tick = true;
+                    self.on_tick()?;
+                }
                 received = self.receiver.next() => {
                     let received = received.map_err(ConsumeError::Receiver)?;
                     if matches!(received, Received::Nothing) && matches!(self.idle, Idle::Asking) {
@@ -177,15 +184,10 @@ impl<Batch: Delivery, Error: Send, S: Sink<Batch = Batch>> Consumer<'_, '_, Batc
                     }
                     self.on_received(received).await?;
                 }
-                () = self.stop.cancelled() => return Ok(Ended::Interrupted),
                 () = sleep_until(deadline.unwrap_or_else(Instant::now)), if deadline.is_some() => {
                     if let Some(ended) = self.on_deadline().await {
                         return Ok(ended);
                     }
-                }
-                _ = self.ticks.tick() => {
-                    is_tick = true;
-                    self.on_tick()?;
                 }
             }
 
@@ -196,6 +198,10 @@ impl<Batch: Delivery, Error: Send, S: Sink<Batch = Batch>> Consumer<'_, '_, Batc
             };
             if let Some(ended) = self.check_end(seen).await? {
                 return Ok(ended);
+            }
+            if is_tick {
+                // The check may outlast a tick, and ticks that are always due would starve the rest.
+                self.ticks.reset();
             }
         }
     }

@@ -211,6 +211,7 @@ impl Cutter {
         let batch = self.close_batch();
         s3mq_seam::block_on(async {
             tokio::select! {
+                biased;
                 _ = self.committing.wait_for(|batches| *batches >= earlier) => {}
                 () = stop.cancelled() => {}
                 () = self.batches.closed() => {}

@@ -50,17 +50,19 @@ impl<Report: FnMut(Event)> Reporter<Report> {
         let mut messages = 0;
         let mut tick = progress_ticks();
         loop {
+            // The batches come last, because they are always ready if the producer is behind.
             tokio::select! {
+                biased;
+                Some(interval) = ended.recv() => self.end_interval(sender.acknowledged(), interval),
+                _ = tick.tick() => {
+                    self.record(sender.acknowledged());
+                    self.report(Event::progress(messages, sender.health().unanswered()));
+                }
                 batch = batches.recv() => {
                     let Some(batch) = batch else { break };
                     messages += batch.len() as u64;
                     let progress = Event::progress(messages, sender.health().unanswered());
                     self.with_heartbeat(sender.send(batch), &mut tick, progress).await?;
-                }
-                Some(interval) = ended.recv() => self.end_interval(sender.acknowledged(), interval),
-                _ = tick.tick() => {
-                    self.record(sender.acknowledged());
-                    self.report(Event::progress(messages, sender.health().unanswered()));
                 }
             }
         }

@@ -77,6 +77,7 @@ impl Preload {
         let mut preloading = pin!(preloading);
         let preloaded = loop {
             tokio::select! {
+                biased;
                 preloaded = &mut preloading => break preloaded?,
                 _ = tick.tick() => {
                     let unanswered = queue.store().availability().unanswered();

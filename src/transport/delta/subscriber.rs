@@ -91,6 +91,7 @@ impl Subscriber {
         let mut tick = progress_ticks();
         let subscription = loop {
             tokio::select! {
+                biased;
                 opened = &mut opening => break opened?,
                 // A standby is ready before it has opened the subscription, since that takes until
                 // the active consumer ends.

@@ -340,6 +340,7 @@ async fn a_message_that_is_refused_too_often_becomes_a_dead_letter() {
         .await
         .unwrap();
     tokio::select! {
+        biased;
         more = subscription.receive() => panic!("{more:?}"),
         dead = dead_letters.receive() => assert_eq!(text(&dead.unwrap()), "bad"),
     }

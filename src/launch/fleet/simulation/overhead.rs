@@ -10,6 +10,7 @@ use crate::bench::simulation::SweepOutcome;
 use crate::launch::fleet::locked;
 
 /// What the coordination of a bench took.
+#[derive(Debug, PartialEq)]
 struct Overhead {
     time_to_start: Duration,
     /// This includes each run's share of joining and leaving.
@@ -55,6 +56,14 @@ async fn bench_of(workers: usize) -> Overhead {
         extra_time_per_run: time_per_run - Duration::from_secs(RUN_SECONDS),
         requests_per_worker: sent / workers as u64,
     }
+}
+
+#[test]
+fn a_seed_repeats_a_bench_exactly() {
+    let first = s3mq_testkit::run(bench_of(20));
+    let second = s3mq_testkit::run(bench_of(20));
+
+    assert_eq!(first, second);
 }
 
 #[s3mq_testkit::test]

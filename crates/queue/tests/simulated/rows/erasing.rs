@@ -73,6 +73,7 @@ async fn a_consumer_has_no_lag_after_it_skipped_the_last_version() {
         }
     };
     tokio::select! {
+        biased;
         received = consumer.receive() => panic!("{received:?}"),
         waited = tokio::time::timeout(DEADLINE, caught_up) => waited.expect("the lag ends"),
     }

@@ -444,6 +444,7 @@ async fn a_dead_letter_has_the_json_and_the_key_of_its_row() {
         .await
         .unwrap();
     let dead = tokio::select! {
+        biased;
         dead = next_batch(&mut dead_letters) => dead,
         message = subscription.receive() => panic!("{message:?}"),
     };

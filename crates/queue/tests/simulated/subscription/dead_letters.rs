@@ -31,6 +31,7 @@ async fn what_is_refused_too_often_goes_to_the_dead_letters(store: &TestStore) {
     let control = subscription.control();
     loop {
         let message = tokio::select! {
+            biased;
             message = in_time(subscription.receive()) => message.unwrap(),
             () = until(|| control.metrics().buried >= 2), if delivered.len() == 10 => break,
         };
@@ -62,6 +63,7 @@ async fn a_message_that_crashes_its_handler_is_found(store: &TestStore) {
     loop {
         let control = subscription.control();
         let batch = tokio::select! {
+            biased;
             batch = next(&mut subscription, 7) => batch,
             () = until(|| control.metrics().buried > 0), if handled.len() == 29 => break,
         };
