@@ -74,6 +74,21 @@ async fn all_hosts_give_up_on_a_store_that_stops_answering() {
 }
 
 #[s3mq_testkit::test]
+async fn a_fleet_that_fails_in_its_first_rate_offers_no_report() {
+    let store = world::start(S3::default()).await;
+    let results = tempdir().unwrap();
+    let [stopped, _other] = ["a", "b"].map(|name| worker(&store, name));
+    let leader = leader(&store, &results, "--rate 10 --duration 60s");
+    sleep(Duration::from_secs(15)).await;
+
+    stopped.terminate();
+    let leader = leader.finish().await;
+
+    let offers_report = leader.stdout.contains("s3mq report");
+    leader.exits(1).check(!offers_report, "it offers a report");
+}
+
+#[s3mq_testkit::test]
 async fn nobody_waits_beyond_the_join_timeout() {
     let store = world::start(S3::default()).await;
     let results = tempdir().unwrap();

@@ -397,7 +397,7 @@ impl Launcher for Leader {
         join_all(self.members.into_iter().map(Member::dismiss)).await;
         self.claim.release().await;
         if let Some(command) = &self.report_command
-            && !self.published.lock().await.is_empty()
+            && self.published.lock().await.has_results()
         {
             print_verbatim(&format!(
                 "to fetch the report, with the store's keys:\n    {command}"

@@ -40,11 +40,13 @@ struct StoredFile {
 #[derive(Default)]
 pub(super) struct Published {
     files: BTreeMap<String, StoredFile>,
+    /// Whether a finished run is among the files. Otherwise only the bench's record is stored.
+    has_results: bool,
 }
 
 impl Published {
-    pub(super) fn is_empty(&self) -> bool {
-        self.files.is_empty()
+    pub(super) fn has_results(&self) -> bool {
+        self.has_results
     }
 
     /// Synchronizes the bucket with the results below `directory`: uploads new and changed files,
@@ -84,6 +86,7 @@ impl Published {
                 self.files.insert(name, file);
             }
         }
+        self.has_results = record.has_results();
         run.bucket.delete(obsolete_keys).await
     }
 
