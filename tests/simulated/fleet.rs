@@ -86,6 +86,10 @@ async fn a_fleet_that_fails_in_its_first_rate_offers_no_report() {
 
     let offers_report = leader.stdout.contains("s3mq report");
     leader.exits(1).check(!offers_report, "it offers a report");
+    let error = format!("{RUN}/_s3mq/results has no results");
+    for command in [format!("report {RUN}"), format!("compare {RUN} {RUN}")] {
+        store.run(&command).await.exits(2).complains(&[&error]);
+    }
 }
 
 #[s3mq_testkit::test]

@@ -23,11 +23,16 @@ pub(crate) fn leader(store: &Store, command: &str) -> S3mq {
 }
 
 /// Runs the command that a leader has printed as its last line, and checks that it writes the
-/// report. Returns the command's arguments.
+/// report and names the stored files. Returns the command's arguments.
 #[track_caller]
 pub(crate) fn fetch_report(store: &Store, leader: &Finished) -> String {
     let last_line = leader.stdout.lines().last().unwrap_or_default();
     let arguments = last_line.trim().strip_prefix("s3mq ").expect(last_line);
-    store.s3mq(arguments).run().exits(0).read("report.html");
+
+    let report = store.s3mq(arguments).run();
+
+    report.exits(0).read("report.html");
+    let stored_csv = format!("CSV: {RUN}/_s3mq/results/");
+    report.check(report.stdout.contains(&stored_csv), "the CSV's address");
     arguments.to_owned()
 }

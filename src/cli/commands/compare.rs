@@ -48,10 +48,11 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     let mut before = RunSet::paths(&args.before);
     let mut after = RunSet::paths(&args.after);
     let all_paths = before.iter_mut().chain(&mut after).collect();
-    let _copies = stored_results::fetch(all_paths, &args.storage).await?;
+    let downloads = stored_results::fetch(all_paths, &args.storage).await?;
 
-    let before = RunSet::below(&before, upgrade).map_err(Failure::usage_from)?;
-    let after = RunSet::below(&after, upgrade).map_err(Failure::usage_from)?;
+    let unreadable = |error| downloads.failure_with_addresses(Failure::usage_from(error));
+    let before = RunSet::below(&before, upgrade).map_err(unreadable)?;
+    let after = RunSet::below(&after, upgrade).map_err(unreadable)?;
     let run_counts = [
         RunCount {
             name: &args.before,

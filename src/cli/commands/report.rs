@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use clap::Args as ClapArgs;
 
 use crate::analysis::ResultSet;
-use crate::cli::flags::stored_results;
+use crate::cli::flags::stored_results::{self, Downloads};
 use crate::cli::storage::StorageArgs;
 use crate::compat::formats::upgrade;
 use crate::exit::{Exit, Failure};
@@ -37,12 +37,16 @@ pub(crate) struct Args {
 }
 
 pub(super) async fn run(mut args: Args) -> Result<Exit, Failure> {
-    let _copies =
-        stored_results::fetch(args.directories.iter_mut().collect(), &args.storage).await?;
+    let paths = args.directories.iter_mut().collect();
+    let downloads = stored_results::fetch(paths, &args.storage).await?;
+    report(args, &downloads).map_err(|failure| downloads.failure_with_addresses(failure))
+}
+
+fn report(args: Args, downloads: &Downloads) -> Result<Exit, Failure> {
     let results = ResultSet::read(&args.directories, upgrade).map_err(Failure::usage_from)?;
     for sweep in &results.sweeps {
         for note in &sweep.notes {
-            eprint_warning(note);
+            eprint_warning(&downloads.with_addresses(note));
         }
     }
     let answer = results.answer().map_err(Failure::usage_from)?;
@@ -68,7 +72,8 @@ pub(super) async fn run(mut args: Args) -> Result<Exit, Failure> {
                 output.display()
             ));
         }
-        print_verbatim(&short_answer(&answer, &results, Some(&output)));
+        let summary = short_answer(&answer, &results, Some(&output));
+        print_verbatim(&downloads.with_addresses(&summary));
     }
     Ok(Exit::Ok)
 }

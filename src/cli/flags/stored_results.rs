@@ -32,13 +32,43 @@ pub(crate) fn report_command(store: &Config, run: &Prefix, given: &GivenOptions)
     words.join(" ")
 }
 
+/// Temporary copies of stored results, which are deleted when this is dropped.
+pub(crate) struct Downloads(Vec<Download>);
+
+struct Download {
+    _directory: TempDir,
+    path: String,
+    /// Where the results are stored, as `s3://BUCKET/KEY`.
+    address: String,
+}
+
+impl Downloads {
+    /// Replaces the paths of the copies in `text` with their addresses, because the copies are gone
+    /// when the user reads it.
+    pub(crate) fn with_addresses(&self, text: &str) -> String {
+        let mut text = text.to_owned();
+        for download in &self.0 {
+            text = text.replace(&download.path, &download.address);
+        }
+        text
+    }
+
+    /// Like [`Self::with_addresses`], for the message of a failure.
+    pub(crate) fn failure_with_addresses(&self, failure: Failure) -> Failure {
+        Failure {
+            message: self.with_addresses(&failure.message),
+            ..failure
+        }
+    }
+}
+
 /// Downloads the results at each `s3://` path to a temporary directory, and replaces the path with
-/// that directory. The directories are deleted when the returned value is dropped.
+/// that directory.
 pub(crate) async fn fetch(
     paths: Vec<&mut PathBuf>,
     storage: &StorageArgs,
-) -> Result<Vec<TempDir>, Failure> {
-    let mut copies = Vec::new();
+) -> Result<Downloads, Failure> {
+    let mut downloads = Vec::new();
     for path in paths {
         let Some(text) = path.to_str().filter(|text| text.starts_with("s3://")) else {
             continue;
@@ -57,7 +87,13 @@ pub(crate) async fn fetch(
         // directory.
         *path = copy.path().join(path.file_name().unwrap_or_default());
         fleet::download(&store, &run.prefix, path).await?;
-        copies.push(copy);
+
+        let bucket = &store.config().bucket;
+        downloads.push(Download {
+            _directory: copy,
+            path: path.display().to_string(),
+            address: format!("s3://{bucket}/{}", fleet::results_directory(&run.prefix)),
+        });
     }
-    Ok(copies)
+    Ok(Downloads(downloads))
 }

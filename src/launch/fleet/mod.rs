@@ -26,7 +26,7 @@ use std::time::Duration;
 
 pub(crate) use join::Registration;
 pub(crate) use leader::Leader;
-pub(crate) use results::download;
+pub(crate) use results::{download, results_directory};
 pub(crate) use run::{CleanScope, Run, clean, is_run};
 pub(crate) use worker::work;
 

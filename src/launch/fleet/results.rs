@@ -9,7 +9,7 @@ use std::time::SystemTime;
 use futures::{StreamExt, TryStreamExt, stream};
 use object_store::path::Path as Key;
 
-use super::run::{RESULTS, Run, part_name, unwritable};
+use super::run::{RESULTS, Run, key_in, part_name, unwritable};
 use crate::analysis::Attempt;
 use crate::analysis::results::ownership::{RateFile, SUMMARY, is_ours};
 use crate::exit::Failure;
@@ -164,6 +164,11 @@ fn result_paths(root: &Path, record: &Record) -> Vec<PathBuf> {
         }
     }
     paths
+}
+
+/// The directory in the bucket that has the results of the run at `prefix`.
+pub(crate) fn results_directory(prefix: &Prefix) -> Key {
+    key_in(prefix, RESULTS)
 }
 
 /// Copies the results of a run into a directory, without the raw latencies, which no report needs.

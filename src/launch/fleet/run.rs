@@ -78,7 +78,7 @@ impl Run {
     }
 
     pub(super) fn key(&self, name: &str) -> Key {
-        self.prefix.join(&format!("_s3mq/{name}"))
+        key_in(&self.prefix, name)
     }
 
     /// Fetches an object's body. A 404 may be wrong, so this returns `None` only after
@@ -245,6 +245,11 @@ async fn read_next_part(file: Arc<File>) -> io::Result<Vec<u8>> {
         Ok(body)
     });
     reading.await?
+}
+
+/// The key of an object of the run at `prefix`.
+pub(super) fn key_in(prefix: &Prefix, name: &str) -> Key {
+    prefix.join(&format!("_s3mq/{name}"))
 }
 
 /// The part of `key` below `directory`; `None` if the key is elsewhere.
