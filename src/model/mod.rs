@@ -4,6 +4,7 @@
 pub(crate) mod amounts;
 pub(crate) mod bandwidth;
 pub(crate) mod cause;
+pub(crate) mod client;
 pub(crate) mod config;
 pub(crate) mod cost;
 pub(crate) mod events;

@@ -204,6 +204,7 @@ impl Role {
             keys: run.keys(),
             timeline_interval: run.timeline_interval.as_duration(),
             table: TableSettings {
+                client: run.client,
                 append_to_existing: false,
                 uses_notifications: info.notifications,
                 checkpoint_interval: run.given_checkpoint_interval(),
@@ -249,6 +250,7 @@ impl Role {
             timeline_interval: run.timeline_interval.as_duration(),
             percentiles: run.percentiles.clone(),
             receiver: ReceiverSettings {
+                client: run.client,
                 start: self
                     .first_version
                     .map_or(StartAt::Earliest, StartAt::Version),

@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::client::Client;
 use super::config::{
     CommitInterval, ConsumerFiles, DEFAULT_COMMIT_MS, FlowArgs, MessageArgs, PollPolicy,
     Subscribed, defaults,
@@ -49,6 +50,7 @@ pub(crate) struct ProducerSettings {
 /// The settings of a producer that only apply to a Delta table.
 #[derive(Clone, Default)]
 pub(crate) struct TableSettings {
+    pub(crate) client: Client,
     pub(crate) append_to_existing: bool,
     pub(crate) uses_notifications: bool,
     /// The number of versions between two checkpoints; 0 for none, and `None` if the queue decides.
@@ -120,6 +122,7 @@ pub struct Pause {
 
 /// How a consumer reads its table or topic.
 pub(crate) struct ReceiverSettings {
+    pub(crate) client: Client,
     pub(crate) start: StartAt,
     pub(crate) subscription: Option<Subscribed>,
     /// How long the consumer waits for its first message.
@@ -143,6 +146,7 @@ impl Default for ReceiverSettings {
     fn default() -> Self {
         let commit_interval = Duration::from_millis(DEFAULT_COMMIT_MS);
         Self {
+            client: Client::default(),
             start: StartAt::Earliest,
             subscription: None,
             wait_timeout: DEFAULT_WAIT_TIMEOUT.as_duration(),

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use clap::Args as ClapArgs;
 
+use crate::cli::flags::client::ClientFlags;
 use crate::cli::flags::role::{Location, ProgressArgs, RoleArgs};
 use crate::cli::flags::transport::TransportArgs;
 use crate::cli::storage::StorageArgs;
@@ -108,6 +109,9 @@ struct ConsumerArgs {
     log_frequency: u64,
 
     #[command(flatten)]
+    client: ClientFlags,
+
+    #[command(flatten)]
     commit: CommitArgs,
 
     #[command(flatten)]
@@ -187,6 +191,7 @@ impl ConsumerArgs {
             timeline_interval: self.timeline.interval_seconds.as_duration(),
             percentiles: self.reported.percentiles,
             receiver: ReceiverSettings {
+                client: self.client.client,
                 start: self.start,
                 subscription: self.subscription.settings(Default::default()),
                 wait_timeout: self.wait_timeout_seconds.as_duration(),

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use clap::Args as ClapArgs;
 
 use crate::cli::flags::checkpoints::CheckpointFlags;
+use crate::cli::flags::client::ClientFlags;
 use crate::cli::flags::role::{Location, ProgressArgs, RoleArgs};
 use crate::cli::flags::schema::SchemaArgs;
 use crate::cli::flags::stored_payload;
@@ -133,6 +134,9 @@ struct ProducerArgs {
     start_on_stdin: bool,
 
     #[command(flatten)]
+    client: ClientFlags,
+
+    #[command(flatten)]
     commit: CommitArgs,
 
     #[command(flatten)]
@@ -230,6 +234,7 @@ impl ProducerArgs {
             keys: self.keying.keys(self.arrival.seed),
             timeline_interval: self.timeline.interval_seconds.as_duration(),
             table: TableSettings {
+                client: self.client.client,
                 append_to_existing: self.write.append_to_existing,
                 uses_notifications: self.poll == PollPolicy::Auto,
                 checkpoint_interval: self.checkpoint.checkpoint_interval,

@@ -1,6 +1,7 @@
 //! The groups of flags that several commands share, and the code that reads what they name.
 
 pub(super) mod checkpoints;
+pub(super) mod client;
 pub(super) mod faults;
 pub(super) mod role;
 pub(super) mod schema;

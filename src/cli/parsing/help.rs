@@ -397,6 +397,7 @@ const GROUPS: [OptionGroup; 9] = [
         heading: "Table",
         options: &[
             "commit-interval",
+            "client",
             "group-commit",
             "checkpoint-interval",
             "retention",

@@ -6,6 +6,7 @@ mod resolve;
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 
+use super::client::Client;
 use super::config::{CommitInterval, SubscriptionArgs};
 use super::groups::Assignment;
 use super::text;
@@ -38,6 +39,9 @@ pub(crate) struct RunSettings {
     pub(crate) key_distribution: KeyDistribution,
     /// How the messages are divided among the producers.
     pub(crate) partition_by: PartitionBy,
+    /// The client that writes and reads the tables. Older results lack it, and mean `s3mq`.
+    #[serde(default)]
+    pub(crate) client: Client,
     /// How often each producer commits. A full data file is committed sooner.
     #[serde(rename = "autocommit_duration_ms")]
     pub(crate) commit_interval: CommitInterval,

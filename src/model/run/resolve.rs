@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use super::RunSettings;
+use crate::model::client::Client;
 use crate::model::config::{CommitInterval, FlagConflict, MAX_PROCESSES};
 use crate::model::result::TransportKind;
 use crate::model::units::Seconds;
@@ -57,6 +58,7 @@ impl RunSettings {
 
     /// Resets the settings that only Delta tables have.
     fn reset_table_settings(&mut self) {
+        self.client = Client::default();
         // There is no commit interval, because Kafka's client alone makes the batches.
         self.commit_interval = CommitInterval::Auto;
         self.has_group_commit = false;

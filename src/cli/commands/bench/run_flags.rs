@@ -6,6 +6,7 @@ use clap::Args;
 
 use super::CommitIntervals;
 use crate::cli::flags::checkpoints::CheckpointFlags;
+use crate::cli::flags::client::ClientFlags;
 use crate::compat::flags::{
     ArrivalArgs, KeyArgs, PercentileArgs, ProcessArgs, RetentionArgs, TimelineArgs,
 };
@@ -38,6 +39,9 @@ pub(crate) struct RunFlags {
 
     #[command(flatten)]
     pub(super) keys: KeyArgs,
+
+    #[command(flatten)]
+    client: ClientFlags,
 
     /// How often each producer commits. With `auto`, a batch is committed as soon as the previous
     /// one is, at most once a millisecond. A full data file (8 MiB) is committed sooner. With a
@@ -105,6 +109,7 @@ impl RunFlags {
             key_count: self.keys.count(),
             key_distribution: self.keys.key_distribution,
             partition_by: self.keys.partition_by,
+            client: self.client.client,
             commit_interval: self.commit_intervals.longest(),
             has_group_commit: self.group_commit.is_on(),
             checkpoint_interval: self.checkpoint.interval_or_default(),
