@@ -22,6 +22,10 @@ pub(crate) const FIRST_ID: &str = "s3mq.firstId";
 /// The table property that marks a table of test messages, which was created by a bench or by a
 /// measuring producer or consumer.
 pub(crate) const TEST_MESSAGES: &str = "s3mq.testMessages";
+/// The table property that marks a table as made for the deltalake client. Its value is
+/// [`DELTALAKE`].
+pub(crate) const CLIENT: &str = "s3mq.client";
+pub(crate) const DELTALAKE: &str = "deltalake";
 /// The table property that forbids removing rows if it is `true`.
 pub(crate) const APPEND_ONLY: &str = "delta.appendOnly";
 
@@ -65,6 +69,12 @@ pub(crate) fn is_for_test_messages(metadata: &Metadata) -> bool {
         .configuration
         .get(TEST_MESSAGES)
         .is_some_and(|value| value == "true")
+}
+
+/// Whether s3mq created the table for the deltalake client, according to its `metaData`.
+pub(crate) fn is_for_deltalake(metadata: &Metadata) -> bool {
+    let client = metadata.configuration.get(CLIENT);
+    is_created_by_s3mq(metadata) && client.is_some_and(|client| client == DELTALAKE)
 }
 
 /// Who created the table, according to its `metaData`.

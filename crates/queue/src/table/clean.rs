@@ -5,10 +5,11 @@ use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, future};
 
 use super::commit::TIP_MAY_BE_STALE;
-use super::key_forms::{MARKER, is_of_this_directory};
+use super::key_forms::{MARKER, directory_of_deltalake_file, is_of_this_directory};
+use super::maker::Maker;
 use super::marker::mark_as_deleting;
 use super::objects::{delete_all, delete_one, list};
-use super::ownership::{Directory, inspect_directory, is_made_by_s3mq};
+use super::ownership::{Directory, inspect_directory};
 use crate::error::{CoreError, Foreign};
 use crate::log::lake::Lake;
 
@@ -24,7 +25,8 @@ pub(crate) fn empty_directory(lake: &Lake) -> BoxFuture<'_, Result<Option<Foreig
         let Directory::Ours { foreign } = inspect_directory(lake).await? else {
             return Ok(None);
         };
-        delete_all_but_the_marker(lake).await?;
+        let maker = Maker::of(lake).await?;
+        delete_all_but_the_marker(lake, maker).await?;
         delete_marker(lake).await?;
         Ok(foreign)
     })
@@ -35,12 +37,13 @@ pub(crate) fn delete_tables(tables: &[Lake]) -> BoxFuture<'_, Result<(), CoreErr
     Box::pin(async move {
         let mut in_use = Vec::new();
         for lake in tables {
-            // Try `is_made_by_s3mq` first, since `inspect_directory` lists the whole table.
-            if is_made_by_s3mq(lake).await?
+            // Ask for the maker first, since `inspect_directory` lists the whole table.
+            let maker = Maker::of(lake).await?;
+            if maker != Maker::Other
                 || matches!(inspect_directory(lake).await?, Directory::Ours { .. })
             {
-                delete_all_but_the_marker(lake).await?;
-                in_use.push(lake);
+                delete_all_but_the_marker(lake, maker).await?;
+                in_use.push((lake, maker));
             }
         }
         for _ in 0..MAX_PASSES {
@@ -50,10 +53,10 @@ pub(crate) fn delete_tables(tables: &[Lake]) -> BoxFuture<'_, Result<(), CoreErr
             // Give writers time to notice the deletion. A writer that has committed nothing for
             // this long checks its table before it commits again.
             tokio::time::sleep(TIP_MAY_BE_STALE * 5 / 4).await;
-            for lake in std::mem::take(&mut in_use) {
+            for (lake, maker) in std::mem::take(&mut in_use) {
                 let is_made_anew = lake.read_entry(0).await?.is_some();
-                if !is_made_anew && delete_new_objects(lake).await? {
-                    in_use.push(lake);
+                if !is_made_anew && delete_new_objects(lake, maker).await? {
+                    in_use.push((lake, maker));
                 } else {
                     delete_marker(lake).await?;
                 }
@@ -61,17 +64,17 @@ pub(crate) fn delete_tables(tables: &[Lake]) -> BoxFuture<'_, Result<(), CoreErr
         }
         let advice = "some process keeps writing to it; stop that process, and delete it again";
         match in_use.first() {
-            Some(lake) => Err(lake.cannot("delete", advice.to_owned())),
+            Some((lake, _)) => Err(lake.cannot("delete", advice.to_owned())),
             None => Ok(()),
         }
     })
 }
 
 /// Deletes our objects that were written since the last pass. Returns whether there were any.
-async fn delete_new_objects(lake: &Lake) -> Result<bool, CoreError> {
+async fn delete_new_objects(lake: &Lake, maker: Maker) -> Result<bool, CoreError> {
     // List twice, since a listing may lack an object that is being written.
     for _ in 0..2 {
-        if delete_where(lake, |_| true).await? > 0 {
+        if delete_where(lake, maker, |_| true).await? > 0 {
             return Ok(true);
         }
     }
@@ -82,15 +85,18 @@ async fn delete_new_objects(lake: &Lake) -> Result<bool, CoreError> {
 ///
 /// After an interruption, something must still prove that the directory is ours. Usually the marker
 /// does. If the store has no room for a marker, the log is the proof, so it is deleted last.
-async fn delete_all_but_the_marker(lake: &Lake) -> Result<(), CoreError> {
-    let marked = lake.store().unless_full(mark_as_deleting(lake)).await;
+async fn delete_all_but_the_marker(lake: &Lake, maker: Maker) -> Result<(), CoreError> {
+    let marked = lake
+        .store()
+        .unless_full(mark_as_deleting(lake, maker))
+        .await;
     let is_store_full = marked.transpose()?.is_none();
     if is_store_full {
-        delete_where(lake, |key| !key.starts_with("_delta_log/")).await?;
+        delete_where(lake, maker, |key| !key.starts_with("_delta_log/")).await?;
         let first = lake.relative(&lake.entry_key(0));
-        delete_where(lake, move |key| key != first).await?;
+        delete_where(lake, maker, move |key| key != first).await?;
     }
-    delete_where(lake, |_| true).await?;
+    delete_where(lake, maker, |_| true).await?;
     // Delete version 0 by name: a listing may lack it, and it would then look like the start of a
     // new table.
     delete_one(lake, lake.entry_key(0)).await
@@ -100,6 +106,7 @@ async fn delete_all_but_the_marker(lake: &Lake) -> Result<(), CoreError> {
 /// many were deleted.
 async fn delete_where(
     lake: &Lake,
+    maker: Maker,
     should_delete: impl Fn(&str) -> bool + Send + 'static,
 ) -> Result<u64, CoreError> {
     let owned_lake = lake.clone();
@@ -107,11 +114,45 @@ async fn delete_where(
         .map_ok(|object| object.location)
         .try_filter(move |key| {
             let key = owned_lake.relative(key);
-            future::ready(is_of_this_directory(&key) && key != MARKER && should_delete(&key))
+            future::ready(is_ours(&key, maker) && key != MARKER && should_delete(&key))
         });
     delete_all(lake, keys.boxed()).await
 }
 
+/// Whether a relative key has a form that is written in a directory of this `maker`.
+fn is_ours(key: &str, maker: Maker) -> bool {
+    let is_deltalake_file = directory_of_deltalake_file(key) == Some("");
+    is_of_this_directory(key) || (maker == Maker::S3mqForDeltalake && is_deltalake_file)
+}
+
 async fn delete_marker(lake: &Lake) -> Result<(), CoreError> {
     delete_one(lake, lake.prefix().join(MARKER)).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::table::access::{CLIENT, DELTALAKE};
+    use crate::table::create::{NewTable, create};
+    use s3mq_server::Server;
+
+    #[s3mq_testkit::test]
+    async fn an_interrupted_deletion_still_knows_the_files_of_the_deltalake_client() {
+        let server = Server::start(s3mq_server::Config::in_memory("s3mq"))
+            .await
+            .unwrap();
+        let mut lake = Lake::on_server(&server, "queue").await;
+        lake.more_properties = vec![(CLIENT, DELTALAKE.to_owned())];
+        create(&lake, NewTable::Bytes(&[])).await.unwrap();
+        let file = "part-00000-3f0e9a52-8c1e-4a57-9d3c-0b7a3f0e9a52-c000.parquet";
+        lake.write_file(file, "PAR1".into()).await.unwrap();
+        // The deletion stops once the log is gone.
+        let maker = Maker::of(&lake).await.unwrap();
+        mark_as_deleting(&lake, maker).await.unwrap();
+        delete_one(&lake, lake.entry_key(0)).await.unwrap();
+
+        assert_eq!(empty_directory(&lake).await.unwrap(), None);
+
+        assert_eq!(list(&lake, None).count().await, 0);
+    }
 }

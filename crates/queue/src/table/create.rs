@@ -114,7 +114,7 @@ pub(crate) async fn create_if_absent(
 /// Commits version 0. Also succeeds if another writer does so first.
 pub(crate) async fn create(lake: &Lake, table: NewTable<'_>) -> Result<(), CoreError> {
     let commit_id = random::id();
-    let entry = Bytes::from(first_entry(commit_id, table, lake.is_for_tests));
+    let entry = Bytes::from(first_entry(lake, commit_id, table));
     let store = lake.store().clone();
     let timer = store.available_time();
     let mut backoff = Backoff(FIRST_PAUSE);
@@ -141,7 +141,7 @@ pub(crate) async fn create(lake: &Lake, table: NewTable<'_>) -> Result<(), CoreE
     }
 }
 
-fn first_entry(commit_id: Uuid, table: NewTable<'_>, is_for_tests: bool) -> String {
+fn first_entry(lake: &Lake, commit_id: Uuid, table: NewTable<'_>) -> String {
     let now_ms = wall_us().div_euclid(1_000);
     let table_id = random::id();
     let info = json!({ "commitInfo": {
@@ -159,12 +159,12 @@ fn first_entry(commit_id: Uuid, table: NewTable<'_>, is_for_tests: bool) -> Stri
         "schemaString": table.schema_string(),
         "partitionColumns": [],
         "createdTime": now_ms,
-        "configuration": table_properties(table_id, table, is_for_tests),
+        "configuration": table_properties(lake, table_id, table),
     }});
     format!("{info}\n{protocol}\n{metadata}")
 }
 
-fn table_properties(table_id: Uuid, table: NewTable<'_>, is_for_tests: bool) -> Value {
+fn table_properties(lake: &Lake, table_id: Uuid, table: NewTable<'_>) -> Value {
     let mut properties = json!({
         CREATED_BY: ENGINE_INFO,
         FIRST_ID: table_id,
@@ -177,8 +177,11 @@ fn table_properties(table_id: Uuid, table: NewTable<'_>, is_for_tests: bool) -> 
         "delta.logRetentionDuration": "interval 30 days",
         "delta.deletedFileRetentionDuration": "interval 7 days",
     });
-    if is_for_tests {
+    if lake.is_for_tests {
         properties[TEST_MESSAGES] = json!("true");
+    }
+    for (name, value) in &lake.more_properties {
+        properties[name] = json!(value);
     }
     if let NewTable::Rows { key, .. } = table {
         properties[HAS_ROWS] = json!("true");

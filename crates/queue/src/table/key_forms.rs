@@ -101,6 +101,21 @@ fn is_part_name(name: &str) -> bool {
         .is_some_and(is_uuid)
 }
 
+/// The directory of a key whose name has the form in which delta-rs names its data files:
+/// `part-00000-UUID-c000.parquet`, perhaps with a codec before `.parquet`. Every program on
+/// delta-rs uses such names, so they are ours only in a table that was made for that library.
+pub(super) fn directory_of_deltalake_file(key: &str) -> Option<&str> {
+    let (directory, name) = split_last_segment(key);
+    let (number, rest) = name.strip_prefix("part-")?.split_once('-')?;
+    let (id, ending) = rest.rsplit_once("-c000")?;
+    let has_known_ending = matches!(ending, ".parquet" | ".lz4raw.parquet" | ".zstd.parquet");
+    if is_number(number) && is_uuid(id) && has_known_ending {
+        Some(directory)
+    } else {
+        None
+    }
+}
+
 /// Whether the text is a UUID in the only form that we write: lower case, with hyphens.
 fn is_uuid(text: &str) -> bool {
     Uuid::try_parse(text).is_ok_and(|id| id.hyphenated().to_string() == text)
@@ -111,6 +126,26 @@ mod tests {
     use super::*;
 
     const ID: &str = "3f0e9a52-8c1e-4a57-9d3c-0b7a3f0e9a52";
+
+    #[test]
+    fn only_the_names_that_the_deltalake_client_writes_are_recognized() {
+        for (key, directory) in [
+            ("part-00000-ID-c000.parquet", Some("")),
+            ("a/b/part-00012-ID-c000.zstd.parquet", Some("a/b")),
+            ("part-00000-ID-c000.lz4raw.parquet", Some("")),
+            // The client never writes with this codec, which is the library's default.
+            ("part-00000-ID-c000.snappy.parquet", None),
+            ("part-00000-ID-c000.parquet.crc", None),
+            ("part-00000-mine-c000.parquet", None),
+            ("part-ID.parquet", None),
+        ] {
+            let key = key.replace("ID", ID);
+            assert_eq!(directory_of_deltalake_file(&key), directory, "{key}");
+            if directory.is_some() {
+                assert!(!is_data_file(&key), "{key}");
+            }
+        }
+    }
 
     #[test]
     fn keys_of_our_form_are_distinguished_from_others() {

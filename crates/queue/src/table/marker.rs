@@ -3,7 +3,9 @@
 
 use serde_json::{Value, json};
 
+use super::access::DELTALAKE;
 use super::key_forms::MARKER;
+use super::maker::Maker;
 use crate::error::CoreError;
 use crate::log::entry::ENGINE_INFO;
 use crate::log::lake::Lake;
@@ -27,9 +29,15 @@ impl Marker {
         self.0["deleting"] == true
     }
 
-    pub(super) fn is_created_by_s3mq(&self) -> bool {
+    pub(super) fn maker(&self) -> Maker {
         let creator = self.0["createdBy"].as_str().unwrap_or_default();
-        creator.starts_with("s3mq/")
+        if !creator.starts_with("s3mq/") {
+            Maker::Other
+        } else if self.0["client"] == DELTALAKE {
+            Maker::S3mqForDeltalake
+        } else {
+            Maker::S3mq
+        }
     }
 }
 
@@ -39,9 +47,13 @@ pub(crate) async fn mark_directory(lake: &Lake) -> Result<(), CoreError> {
     lake.write_file(MARKER, marker.to_string().into()).await
 }
 
-/// Marks the directory of `lake` as made by s3mq, and its table as being deleted.
-pub(super) async fn mark_as_deleting(lake: &Lake) -> Result<(), CoreError> {
-    let marker = json!({ "createdBy": ENGINE_INFO, "deleting": true });
+/// Marks the directory of `lake` as made by s3mq, and its table as being deleted. The marker
+/// remembers the table's `maker`, because it may outlive the log.
+pub(super) async fn mark_as_deleting(lake: &Lake, maker: Maker) -> Result<(), CoreError> {
+    let mut marker = json!({ "createdBy": ENGINE_INFO, "deleting": true });
+    if maker == Maker::S3mqForDeltalake {
+        marker["client"] = json!(DELTALAKE);
+    }
     lake.write_file(MARKER, marker.to_string().into()).await
 }
 

@@ -30,6 +30,7 @@ pub(crate) mod key_forms;
 pub(crate) mod last_checkpoint;
 pub(crate) mod last_round;
 pub(crate) mod live_files;
+mod maker;
 pub(crate) mod marker;
 pub(crate) mod objects;
 pub(crate) mod open;

@@ -10,14 +10,14 @@ use object_store::ObjectMeta;
 
 use super::access::{Access, is_created_by_s3mq};
 use super::identity::has_table;
-use super::key_forms::{Form, MAINTAINER, form_of};
+use super::key_forms::{Form, MAINTAINER, directory_of_deltalake_file, form_of};
+use super::maker::{Maker, is_made_by_s3mq};
 use super::marker::Marker;
 use super::objects;
-use super::open::{metadata_of_checkpoint, open};
 use crate::error::{CoreError, Foreign};
 use crate::log::announcement::table_of_announced;
 use crate::log::cleaned::CLEANED;
-use crate::log::entry::{Entry, Metadata, Protocol};
+use crate::log::entry::{Metadata, Protocol};
 use crate::log::lake::Lake;
 use crate::log::subscription_keys::is_of_subscription;
 use crate::storage::one_line;
@@ -28,10 +28,6 @@ const THIS_DIRECTORY: &str = "";
 const MAX_COUNTED: u64 = 10_000;
 /// The check stops after finding this many directories whose keys look like ours but aren't.
 const MAX_FOREIGN_DIRECTORIES: usize = 100;
-
-/// An upper bound on the number of entries that a producer commits before it notices that its table
-/// was deleted.
-const MAX_STRAY_ENTRIES: usize = 10_000;
 
 /// Whether a writer accepts a table that s3mq didn't create, or a directory that has other
 /// programs' files.
@@ -74,6 +70,7 @@ pub(crate) fn refuse_foreign<'a>(
             by_directory,
             with_tables,
             folders,
+            ..
         } = survey(lake).await?;
 
         for folder in folders {
@@ -214,51 +211,6 @@ fn refuse(lake: &Lake, foreign: Option<Foreign>) -> Result<(), CoreError> {
     }
 }
 
-/// Whether s3mq made the table in the directory of `lake`. If there is no table, the directory is
-/// ours if it has our marker, or if s3mq wrote all that is left of a log.
-pub(super) async fn is_made_by_s3mq(lake: &Lake) -> Result<bool, CoreError> {
-    if let Some(entry) = lake.read_entry(0).await? {
-        let metadata = Entry::parse(&entry).ok().and_then(|entry| entry.metadata);
-        return Ok(metadata.is_some_and(|metadata| is_created_by_s3mq(&metadata)));
-    }
-    // If the log was cleaned, its last checkpoint has the `metaData`.
-    match open(lake).await {
-        Ok(opened) => return Ok(is_created_by_s3mq(&opened.metadata)),
-        Err(error) if error.is_broken_table() => {}
-        Err(error) => return Err(error),
-    }
-    // The table can't be opened, perhaps because a stray entry has left a gap after the checkpoint.
-    // So read the checkpoint directly.
-    if let Some(metadata) = metadata_of_checkpoint(lake).await?
-        && is_created_by_s3mq(&metadata)
-    {
-        return Ok(true);
-    }
-    let marker = Marker::read(lake).await?;
-    Ok(marker.is_created_by_s3mq() || has_only_stray_entries(lake).await?)
-}
-
-/// Whether the log has a few commits of ours and nothing else. A producer leaves such a log if it
-/// ends before it notices that its table was deleted.
-async fn has_only_stray_entries(lake: &Lake) -> Result<bool, CoreError> {
-    let versions = lake.list_versions(None, MAX_STRAY_ENTRIES + 1).await?;
-    if !(1..=MAX_STRAY_ENTRIES).contains(&versions.len())
-        || !lake.list_checkpoints(None).await?.is_empty()
-    {
-        return Ok(false);
-    }
-    for version in versions {
-        let entry = lake
-            .read_entry(version)
-            .await?
-            .and_then(|entry| Entry::parse(&entry).ok());
-        if entry.is_none_or(|entry| entry.table_id.is_none()) {
-            return Ok(false);
-        }
-    }
-    Ok(true)
-}
-
 fn add_foreign(found: &mut Option<Foreign>, more: Foreign) {
     *found = match found.take() {
         Some(earlier) => Some(earlier.and(more)),
@@ -280,6 +232,10 @@ struct Survey {
     /// Paths of empty objects that an S3 console or another client created as folders, without the
     /// trailing slash of their keys.
     folders: Vec<String>,
+    /// The directories with data files of delta-rs that s3mq made for the deltalake client.
+    for_deltalake: BTreeSet<String>,
+    /// The other directories with such files.
+    not_for_deltalake: BTreeSet<String>,
 }
 
 impl Survey {
@@ -292,13 +248,43 @@ impl Survey {
         foreign
     }
 
+    /// Whether s3mq made `directory` for the deltalake client. Finding that out takes requests, so
+    /// the answer is no once many directories have turned out to be those of other programs.
+    async fn is_for_deltalake(&mut self, lake: &Lake, directory: &str) -> Result<bool, CoreError> {
+        if self.for_deltalake.contains(directory) {
+            return Ok(true);
+        }
+        if self.not_for_deltalake.contains(directory)
+            || self.not_for_deltalake.len() == MAX_FOREIGN_DIRECTORIES
+        {
+            return Ok(false);
+        }
+        // A directory that can't be examined isn't known to be ours.
+        let is_ours = match lake.below(directory) {
+            Ok(table) => Maker::of(&table).await? == Maker::S3mqForDeltalake,
+            Err(_) => false,
+        };
+        if is_ours {
+            self.for_deltalake.insert(directory.to_owned());
+        } else {
+            self.not_for_deltalake.insert(directory.to_owned());
+        }
+        Ok(is_ours)
+    }
+
     /// Classifies a listed object by its key, and counts it.
-    fn note(&mut self, lake: &Lake, listed: &ObjectMeta) {
+    async fn note(&mut self, lake: &Lake, listed: &ObjectMeta) -> Result<(), CoreError> {
         let key = &listed.location;
         let relative = lake.relative(key);
         let object = Foreign::one(key.to_string());
         let may_be_folder = listed.size == 0 && !key.as_ref().contains('.');
-        match form_of(&relative) {
+        let mut form = form_of(&relative);
+        if let Some(directory) = directory_of_deltalake_file(&relative)
+            && self.is_for_deltalake(lake, directory).await?
+        {
+            form = Form::Ours(directory);
+        }
+        match form {
             Form::Ours(directory) => {
                 let key_in_table = relative[directory.len()..].trim_start_matches('/');
                 if !may_outlive_table(key_in_table) {
@@ -314,6 +300,7 @@ impl Survey {
             Form::Foreign if may_be_folder => self.folders.push(relative),
             Form::Foreign => add_foreign(&mut self.foreign, object),
         }
+        Ok(())
     }
 }
 
@@ -326,7 +313,7 @@ async fn survey_once(lake: &Lake) -> Result<Survey, CoreError> {
     let mut listing = objects::list(lake, None);
     while let Some(object) = listing.next().await {
         match object {
-            Ok(object) => survey.note(lake, &object),
+            Ok(object) => survey.note(lake, &object).await?,
             Err(object_store::Error::InvalidPath { source }) => {
                 // If a page has a key that isn't a valid path, the client returns nothing of that
                 // page, so the number of objects is unknown.

@@ -37,6 +37,8 @@ pub(crate) struct Lake {
     /// Whether a newly created table is marked as holding test messages. A bench may empty a table
     /// with that marker.
     pub is_for_tests: bool,
+    /// The names and values of further properties that a newly created table gets.
+    pub more_properties: Vec<(&'static str, String)>,
 }
 
 /// The table that a [`Lake`] is bound to.
@@ -116,6 +118,7 @@ impl Lake {
             identity: None,
             cache: None,
             is_for_tests: false,
+            more_properties: Vec::new(),
         }
     }
 
