@@ -10,6 +10,7 @@ use super::Work;
 use super::storage::StorageArgs;
 use crate::exit::{Exit, Failure};
 use crate::launch::local::ROLE_VARIABLE;
+use crate::model::client::Client;
 use crate::model::json;
 use crate::model::role::{Kind, Role};
 use crate::roles::process::{Connect, Process, report_failure, until_stopped, usable_anchor};
@@ -96,7 +97,11 @@ async fn consume<T: Topic>(role: &Role, connect: Connect<'_, T>) -> Result<Exit,
 async fn preload(role: &Role, connect: Connect<'_, Table>) -> Result<Exit, Failure> {
     let Process { stop, quiet, .. } = Process::in_bench()?;
     let work = async {
-        let queue = connect.await?.queue;
+        let mut queue = connect.await?.queue;
+        let run = &role.info.run;
+        if run.client == Client::Deltalake {
+            queue = queue.for_deltalake(run.checkpoint_interval);
+        }
         Preload::new(role).run(queue, stop.clone(), quiet).await
     };
     until_stopped(&stop, work).await

@@ -9,6 +9,7 @@ use super::config::SubscriptionConfig;
 use super::errors::consumer_error;
 use super::events::{Consumed, Event, report_if_released};
 use crate::measure::{PercentileRow, Percentiles, Sample};
+use crate::model::client::Client;
 use crate::model::events;
 use crate::model::settings::{ConsumerSettings, OutputSettings, ReceiverSettings};
 use crate::roles::consumer;
@@ -161,6 +162,7 @@ pub async fn run(
     let options = (config.queue, lake).into();
     let receiver = delta::receiver(
         &queue,
+        Client::S3mq,
         options,
         subscription,
         config.commit_interval,

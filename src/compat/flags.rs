@@ -7,6 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::measure::Percentiles;
+use crate::model::client::Client;
 use crate::model::config::{
     CommitArgs, CommitInterval, FlagConflict, GroupCommitArgs, MAX_PRELOADED_VERSIONS, PollPolicy,
     SubscriptionArgs, parse_retention, repeatable_subscription,
@@ -248,6 +249,15 @@ pub struct PollArgs {
 }
 
 impl PollArgs {
+    /// Replaces `auto` by the only policy of a client that has neither notifications nor aimed
+    /// polls.
+    pub(crate) fn for_client(mut self, client: Client) -> Self {
+        if self.poll == PollPolicy::Auto && !client.is_our_own() {
+            self.poll = PollPolicy::Fixed;
+        }
+        self
+    }
+
     /// Whether consumers use the store's notifications, if it has any.
     pub(crate) fn uses_notifications(&self) -> bool {
         self.poll == PollPolicy::Auto

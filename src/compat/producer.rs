@@ -7,6 +7,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::errors::producer_error;
 use super::events::{Event, Produced, report_if_released};
+use crate::model::client::Client;
 use crate::model::config::MessageArgs;
 use crate::model::settings::{ProducerSettings, TableSettings};
 use crate::roles::bench_link::EarlyEnd;
@@ -87,9 +88,14 @@ pub async fn run<Error: From<QueueError>>(
     };
 
     let queue = Queue::of_checked(lake.clone());
-    let sender = TableSender::open(&queue, config.queue.into(), config.commit_interval)
-        .await
-        .map_err(producer_error)?;
+    let sender = TableSender::open(
+        &queue,
+        Client::S3mq,
+        config.queue.into(),
+        config.commit_interval,
+    )
+    .await
+    .map_err(producer_error)?;
     report(Event::Ready);
     let start_ns = stop.run_until_cancelled(start).await.transpose()?;
 

@@ -3,6 +3,11 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::workload::MAX_BATCH_BYTES;
+use s3mq_queue::command::{
+    DELTALAKE_CHECKPOINT_INTERVAL, DELTALAKE_MAX_BATCH_BYTES, ProducerSettings,
+};
+
 /// The code that writes and reads a Delta table.
 #[derive(
     Clone,
@@ -25,4 +30,27 @@ pub(crate) enum Client {
     S3mq,
     /// The ordinary calls of the deltalake library (delta-rs)
     Deltalake,
+}
+
+impl Client {
+    /// The number of versions between two checkpoints, unless the user chooses one.
+    pub(crate) fn default_checkpoint_interval(self) -> u64 {
+        match self {
+            Self::S3mq => ProducerSettings::default().checkpoint_interval,
+            Self::Deltalake => DELTALAKE_CHECKPOINT_INTERVAL,
+        }
+    }
+
+    /// The size at which a batch is committed before its interval is over, in bytes.
+    pub(crate) fn max_batch_bytes(self) -> usize {
+        match self {
+            Self::S3mq => MAX_BATCH_BYTES,
+            Self::Deltalake => DELTALAKE_MAX_BATCH_BYTES,
+        }
+    }
+
+    /// Whether the client has hedges, notifications, aimed polls and group commit.
+    pub(crate) fn is_our_own(self) -> bool {
+        self == Self::S3mq
+    }
 }

@@ -30,7 +30,7 @@ use crate::model::run::{RunSettings, Timing};
 use crate::model::store::{StoreKind, StoreTraits};
 use crate::model::units::{Rate, Seconds};
 use crate::model::variant::Variant;
-use crate::model::workload::{MAX_BATCH_BYTES, PayloadFormat, RowsInfo};
+use crate::model::workload::{PayloadFormat, RowsInfo};
 use crate::system::machine::{Machine, MachineLoad};
 use s3mq_queue::Poll;
 
@@ -386,7 +386,7 @@ impl RunInfo {
         };
         let bytes_per_second =
             rate.per_second() * self.mean_bytes_in_batch() / f64::from(self.run.producers);
-        let ms = MAX_BATCH_BYTES as f64 / bytes_per_second * 1e3;
+        let ms = self.run.client.max_batch_bytes() as f64 / bytes_per_second * 1e3;
         (ms < interval_ms as f64).then_some(ms)
     }
 

@@ -16,7 +16,7 @@ use super::settings::{
 };
 use super::text;
 use super::units::{Rate, Seconds};
-use super::workload::{Arrival, MAX_BATCH_BYTES, Schedule, Share};
+use super::workload::{Arrival, Schedule, Share};
 use crate::exit::Failure;
 use s3mq_clock::Anchor;
 use s3mq_queue::StartAt;
@@ -196,7 +196,7 @@ impl Role {
             grace: DEFAULT_GRACE.as_duration(),
             commit_interval: run.commit_interval.as_duration(),
             commits_together: run.has_group_commit,
-            max_batch_bytes: MAX_BATCH_BYTES,
+            max_batch_bytes: run.client.max_batch_bytes(),
             message,
             compression_ratio: info.compression_ratio,
             records: records.map(Arc::new),

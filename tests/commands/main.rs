@@ -23,6 +23,7 @@ mod containers;
 mod corpus;
 mod credentials;
 mod decide;
+mod deltalake_client;
 mod endpoints;
 mod faults;
 mod fleet;

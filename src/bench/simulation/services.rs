@@ -8,6 +8,7 @@ use s3mq_queue::{Queue, SubscriptionType};
 
 use super::tables::Bench;
 use super::*;
+use crate::model::client::Client;
 use crate::model::cost::Load;
 use crate::model::settings::{ProducerSettings, TableSettings};
 use crate::model::workload::{Arrival, MAX_BATCH_BYTES, Schedule, Share};
@@ -116,7 +117,14 @@ fn producer_roles_that_start_together_stop_racing_too() {
 
         let (_server, config) = bench.serve().await;
         let (_, queue) = connect(&config).await;
-        let open = |_| TableSender::open(&queue, Default::default(), settings.commit_interval);
+        let open = |_| {
+            TableSender::open(
+                &queue,
+                Client::S3mq,
+                Default::default(),
+                settings.commit_interval,
+            )
+        };
         let senders = join_all((0..2).map(open)).await.into_iter();
         let roles = senders.map(|sender| {
             let shutdown = Shutdown {

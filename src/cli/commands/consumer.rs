@@ -58,6 +58,7 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
         output,
     } = args;
     let location = Location::new(&transport, lake_path)?;
+    consumer.poll = consumer.poll.for_client(consumer.client.client);
     consumer.check()?;
     role.serve_metrics()?;
     let anchor = role.anchor();

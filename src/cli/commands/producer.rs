@@ -22,7 +22,7 @@ use crate::model::settings::{
     DEFAULT_GRACE, ProducerSettings, TableSettings, refuse_empty_schedule,
 };
 use crate::model::units::{Rate, Seconds, count, parse_signed};
-use crate::model::workload::{MAX_BATCH_BYTES, RowTable, Schedule, Share};
+use crate::model::workload::{RowTable, Schedule, Share};
 use crate::roles::process::Process;
 use s3mq_clock::Anchor;
 use s3mq_queue::storage::{LakePath, Needs};
@@ -226,7 +226,7 @@ impl ProducerArgs {
             grace: self.grace_seconds.as_duration(),
             commit_interval: self.commit.interval(),
             commits_together: self.group_commit.is_on(),
-            max_batch_bytes: MAX_BATCH_BYTES,
+            max_batch_bytes: self.client.client.max_batch_bytes(),
             message: self.message,
             compression_ratio: self.compressibility.compression_ratio,
             records: records.map(Arc::new),

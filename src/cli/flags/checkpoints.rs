@@ -2,8 +2,8 @@
 
 use clap::Args;
 
+use crate::model::client::Client;
 use crate::model::units::count;
-use s3mq_queue::command::ProducerSettings;
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct CheckpointFlags {
@@ -15,13 +15,13 @@ pub(crate) struct CheckpointFlags {
 }
 
 impl CheckpointFlags {
-    pub(crate) fn interval_or_default(&self) -> u64 {
+    pub(crate) fn interval_or_default(&self, client: Client) -> u64 {
         self.checkpoint_interval
-            .unwrap_or(ProducerSettings::default().checkpoint_interval)
+            .unwrap_or(client.default_checkpoint_interval())
     }
 
     /// Whether the flag was given with the value that it has by default.
-    pub(crate) fn names_default(&self) -> bool {
-        self.checkpoint_interval == Some(ProducerSettings::default().checkpoint_interval)
+    pub(crate) fn names_default(&self, client: Client) -> bool {
+        self.checkpoint_interval == Some(client.default_checkpoint_interval())
     }
 }

@@ -99,7 +99,7 @@ where
 impl RunSettings {
     /// The checkpoint interval that the user has chosen; `None` if the queue decides.
     pub(crate) fn given_checkpoint_interval(&self) -> Option<u64> {
-        let default = s3mq_queue::command::ProducerSettings::default().checkpoint_interval;
+        let default = self.client.default_checkpoint_interval();
         let is_given =
             self.checkpoint_interval != default || self.names_default_checkpoint_interval;
         is_given.then_some(self.checkpoint_interval)

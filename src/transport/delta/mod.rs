@@ -1,6 +1,7 @@
 //! Delta Lake tables on an S3 store.
 
 mod backlog;
+mod consumer;
 mod delivery;
 pub(crate) mod floor;
 mod handler;

@@ -5,18 +5,21 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures::future::BoxFuture;
 
+use super::consumer::Consumer;
 use super::delivery::{Rows, report_loss};
 use super::link::Link;
 use super::queue_errors::ReceiveError;
 use crate::measure::Follows;
+use crate::model::client::Client;
 use crate::model::events::Ended;
 use crate::model::role::Kind;
 use crate::transport::{Closed, Delivery, Health, Received, Receiver};
 use s3mq_queue::command::ConsumerSettings;
-use s3mq_queue::{Error, Queue, QueueConsumer, Start};
+use s3mq_queue::{Error, Queue, Start};
 
 pub(super) struct TableReceiver {
     state: State,
+    client: Client,
     options: ConsumerSettings,
     link: Link,
     follows: Follows,
@@ -25,7 +28,7 @@ pub(super) struct TableReceiver {
 }
 
 enum State {
-    Open(Box<QueueConsumer>),
+    Open(Consumer),
     /// The future waits for the end of the pause, and then opens the table again.
     Paused(BoxFuture<'static, Reopened>),
 }
@@ -33,19 +36,20 @@ enum State {
 struct Reopened {
     /// When the pause ended, in Unix microseconds.
     pause_ended_us: i64,
-    consumer: Result<QueueConsumer, Error>,
+    consumer: Result<Consumer, Error>,
 }
 
 impl TableReceiver {
     pub(super) async fn open(
         queue: &Queue,
+        client: Client,
         options: ConsumerSettings,
         commit_interval: Duration,
     ) -> Result<Self, Error> {
         // Pin the queue to this table, so that reopening after a pause can't pick up a different
         // table at the same path.
         let queue = &queue.bound_to_one_table();
-        let consumer = queue.consumer_with(options.clone()).await?;
+        let consumer = Consumer::open(queue, client, options.clone()).await?;
         if let Some(missing) = consumer.missing_history() {
             tracing::warn!(
                 "versions {}-{} are no longer in the log; what they held is not delivered",
@@ -64,8 +68,9 @@ impl TableReceiver {
             },
             first_version: consumer.first_version(),
             cold_open: consumer.cold_open(),
-            state: State::Open(Box::new(consumer)),
+            state: State::Open(consumer),
             link: Link::begin(queue, commit_interval),
+            client,
             options,
         })
     }
@@ -89,11 +94,11 @@ impl Receiver for TableReceiver {
             State::Open(consumer) => consumer,
             State::Paused(reopening) => {
                 let reopened = reopening.await;
-                self.state = State::Open(Box::new(reopened.consumer?));
+                self.state = State::Open(reopened.consumer?);
                 return Ok(Received::Resumed(reopened.pause_ended_us));
             }
         };
-        Ok(match consumer.receive_stamped().await? {
+        Ok(match consumer.receive().await? {
             Some(s3mq_queue::Received::Batch(batch)) => {
                 self.link.sample();
                 Received::Batch(Rows::OfTable(Box::new(batch)))
@@ -115,10 +120,11 @@ impl Receiver for TableReceiver {
         }
 
         let queue = self.link.queue.clone();
+        let client = self.client;
         self.state = State::Paused(Box::pin(async move {
             tokio::time::sleep(pause).await;
             let pause_ended_us = options.anchor.now_us();
-            let consumer = queue.consumer_with(options).await;
+            let consumer = Consumer::open(&queue, client, options).await;
             Reopened {
                 pause_ended_us,
                 consumer,
@@ -131,10 +137,10 @@ impl Receiver for TableReceiver {
     }
 
     fn ask_for_more(&mut self) -> bool {
-        if let State::Open(consumer) = &mut self.state {
-            consumer.check_log();
+        match &self.state {
+            State::Open(consumer) => consumer.check_log(),
+            State::Paused(_) => true,
         }
-        true
     }
 
     async fn close(self: Box<Self>, _: Ended) -> Result<Closed, ReceiveError> {

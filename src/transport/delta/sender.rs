@@ -9,29 +9,44 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
 use super::link::Link;
+use crate::model::client::Client;
 use crate::model::events::{CheckpointCounts, Mark, MarkKind, Requests};
 use crate::model::role::Kind;
 use crate::transport::{Acknowledged, Health, Sender, Sent};
-use s3mq_queue::command::{PacedProducer, ProducerSettings};
+use s3mq_queue::command::{DeltalakeProducer, PacedProducer, ProducerSettings};
 use s3mq_queue::{Batch, Checkpoint, CheckpointOutcome, Error, Notice, Queue};
 
 pub(crate) struct TableSender {
-    producer: PacedProducer,
+    producer: Producer,
     link: Link,
     notices: Notices,
     /// Background tasks, which are aborted when the sender is dropped.
     pub(super) background: JoinSet<()>,
 }
 
+/// The producer of either client.
+enum Producer {
+    S3mq(PacedProducer),
+    Deltalake(DeltalakeProducer),
+}
+
 impl TableSender {
     pub(crate) async fn open(
         queue: &Queue,
+        client: Client,
         mut settings: ProducerSettings,
         commit_interval: Duration,
     ) -> Result<Self, Error> {
         let (notice_sender, received) = mpsc::unbounded_channel();
         settings.notices = Some(notice_sender);
-        let producer = PacedProducer::open(queue, settings, commit_interval).await?;
+        let producer = match client {
+            Client::S3mq => {
+                Producer::S3mq(PacedProducer::open(queue, settings, commit_interval).await?)
+            }
+            Client::Deltalake => {
+                Producer::Deltalake(DeltalakeProducer::open(queue, settings).await?)
+            }
+        };
         let notices = Notices {
             received,
             checkpoints: CheckpointCounts::default(),
@@ -55,16 +70,26 @@ impl Sender for TableSender {
     }
 
     fn backpressure(&self) -> watch::Receiver<u64> {
-        self.producer.far_enough.clone()
+        match &self.producer {
+            Producer::S3mq(producer) => producer.far_enough.clone(),
+            Producer::Deltalake(producer) => producer.committed_batches.clone(),
+        }
     }
 
     fn collision_flag(&self) -> Arc<AtomicBool> {
-        self.producer.has_collided.clone()
+        match &self.producer {
+            Producer::S3mq(producer) => producer.has_collided.clone(),
+            // Shifting the commit intervals after a lost race is a feature of our own client.
+            Producer::Deltalake(_) => Arc::default(),
+        }
     }
 
     async fn send(&mut self, batch: Batch) -> Result<(), Error> {
         self.link.sample();
-        self.producer.append(batch).await
+        match &mut self.producer {
+            Producer::S3mq(producer) => producer.append(batch).await,
+            Producer::Deltalake(producer) => producer.append(batch).await,
+        }
     }
 
     fn acknowledged(&mut self) -> Acknowledged {
@@ -72,14 +97,27 @@ impl Sender for TableSender {
     }
 
     async fn finish(&mut self) -> Result<(), Error> {
-        self.producer.close().await
+        match &mut self.producer {
+            Producer::S3mq(producer) => producer.close().await,
+            Producer::Deltalake(producer) => producer.close().await,
+        }
     }
 
     fn into_sent(mut self) -> Sent {
-        let appended = *self.producer.totals.borrow();
+        let (by, cold_open, appended) = match &self.producer {
+            Producer::S3mq(producer) => {
+                let appended = *producer.totals.borrow();
+                (producer.epoch, producer.cold_open, appended)
+            }
+            Producer::Deltalake(producer) => {
+                // The library writes a checkpoint within a commit, so there is no notice of it.
+                self.notices.checkpoints.made = producer.checkpoints();
+                (producer.epoch, producer.cold_open, producer.appended())
+            }
+        };
         Sent {
-            by: self.producer.epoch,
-            cold_open: self.producer.cold_open,
+            by,
+            cold_open,
             appended,
             acknowledged: self.notices.take(),
             checkpoints: self.notices.checkpoints,

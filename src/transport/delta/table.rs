@@ -13,6 +13,7 @@ use super::sender::TableSender;
 use super::subscriber::Subscriber;
 use super::{backlog, upkeep};
 use crate::exit::Failure;
+use crate::model::client::Client;
 use crate::model::config::Subscribed;
 use crate::model::events::Event;
 use crate::model::settings::{ProducerSettings, ReceiverSettings};
@@ -81,6 +82,7 @@ fn producer_options(settings: &ProducerSettings) -> command::ProducerSettings {
     let mut options = command::ProducerSettings::default();
     options.producer_id = settings.producer_id;
     options.data_format = settings.message.data_format();
+    options.checkpoint_interval = settings.table.client.default_checkpoint_interval();
     if let Some(interval) = settings.table.checkpoint_interval {
         options.checkpoint_interval = interval;
         options.makes_extra_checkpoints = false;
@@ -136,7 +138,8 @@ impl Topic for Table {
         let table = &settings.table;
         let options = producer_options(settings).checkpoints_by(self.checkpoints());
         let queue = self.role_queue(table.uses_notifications);
-        let mut sender = TableSender::open(&queue, options, settings.commit_interval).await?;
+        let interval = settings.commit_interval;
+        let mut sender = TableSender::open(&queue, table.client, options, interval).await?;
         if let Some(retention) = table.retention {
             let rounds = upkeep::retain(self.flags.clone(), retention, table.keep_unacknowledged);
             sender.background.spawn(s3mq_seam::in_this_process(rounds));
@@ -161,7 +164,17 @@ impl Topic for Table {
         }
 
         let interval = settings.commit_interval;
-        let receiver = receiver(&queue, options, subscription, interval, stop, report).await?;
+        let client = settings.client;
+        let receiver = receiver(
+            &queue,
+            client,
+            options,
+            subscription,
+            interval,
+            stop,
+            report,
+        )
+        .await?;
         Ok(receiver)
     }
 }
@@ -189,9 +202,11 @@ pub(crate) async fn resolve_start(
     Ok(resolved.start)
 }
 
-/// Opens a receiver for `subscription`, or for the whole table if there is no subscription.
+/// Opens a receiver for `subscription`, or for the whole table if there is no subscription. Only
+/// our own client has subscriptions.
 pub(crate) async fn receiver(
     queue: &Queue,
+    client: Client,
     options: command::ConsumerSettings,
     subscription: Option<Subscribed>,
     commit_interval: Duration,
@@ -203,7 +218,7 @@ pub(crate) async fn receiver(
             Subscriber::open(queue, &subscription, commit_interval, stop, report).await?;
         return Ok(Box::new(subscriber));
     }
-    let receiver = TableReceiver::open(queue, options, commit_interval).await?;
+    let receiver = TableReceiver::open(queue, client, options, commit_interval).await?;
     report(Event::Ready);
     Ok(Box::new(receiver))
 }

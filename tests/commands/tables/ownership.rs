@@ -32,6 +32,7 @@ on_every_store!(
     #[ignore = "slow"]
     no_command_removes_anything_foreign,
     clean_deletes_tables_of_ours_and_leaves_the_rest,
+    files_of_delta_rs_are_deleted_only_with_a_table_that_was_made_for_it,
 );
 
 /// A bench of one rate.
@@ -579,4 +580,27 @@ async fn clean_deletes_tables_of_ours_and_leaves_the_rest(store: &TestStore) {
         2,
     );
     assert_eq!(objects(store, &beside).await, neighbours);
+}
+
+async fn files_of_delta_rs_are_deleted_only_with_a_table_that_was_made_for_it(store: &TestStore) {
+    let prefix = fresh_path("deltalake");
+    for client in ["deltalake", "s3mq"] {
+        let place = format!("--client {client} --lake-path {prefix}/{client}");
+        let producer = format!("producer --rate max --messages 5 --quiet {place}");
+        run(s3mq_on(store, &producer), 0);
+    }
+    let mut foreign = foreign_table(store, &format!("{prefix}/theirs")).await;
+    // Every program on delta-rs gives its files such names.
+    let name = format!("part-00000-{}-c000.parquet", Uuid::new_v4());
+    for directory in ["deltalake/day=1", "no-table", "s3mq", "theirs"] {
+        let key = format!("{prefix}/{directory}/{name}");
+        put_all(store, [key.clone()]).await;
+        foreign.push(key);
+    }
+    foreign.sort();
+
+    run(s3mq_on(store, &format!("clean --yes --prefix {prefix}")), 0);
+
+    let left: Vec<_> = objects(store, &prefix).await.into_keys().collect();
+    assert_eq!(left, foreign);
 }

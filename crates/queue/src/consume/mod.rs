@@ -29,7 +29,7 @@ pub(crate) mod beginning;
 pub(crate) mod consumer;
 pub(crate) mod dead_letter;
 pub(crate) mod discovery;
-mod fetch;
+pub(crate) mod fetch;
 pub(crate) mod follower;
 mod history;
 pub(crate) mod inflight;

@@ -99,6 +99,7 @@ impl RunFlags {
     /// Converts the flags to settings without validating them. Group commit and the warm-up are off
     /// unless the user has asked for them, and the measured time isn't computed yet.
     pub(crate) fn unchecked(&self) -> RunSettings {
+        let client = self.client.client;
         RunSettings {
             duration: self.length.seconds(),
             producers: self.processes.producers,
@@ -109,11 +110,11 @@ impl RunFlags {
             key_count: self.keys.count(),
             key_distribution: self.keys.key_distribution,
             partition_by: self.keys.partition_by,
-            client: self.client.client,
+            client,
             commit_interval: self.commit_intervals.longest(),
             has_group_commit: self.group_commit.is_on(),
-            checkpoint_interval: self.checkpoint.interval_or_default(),
-            names_default_checkpoint_interval: self.checkpoint.names_default(),
+            checkpoint_interval: self.checkpoint.interval_or_default(client),
+            names_default_checkpoint_interval: self.checkpoint.names_default(client),
             retention: self.retention(),
             preload_versions: self.preload_versions,
             consumer_pause: self.consumer_pause,

@@ -156,7 +156,9 @@ impl SetupArgs {
             TransportKind::Kafka
         };
         let run = self.run.resolve(first_transport)?;
-        let poll = self.poll.resolve(run.commit_interval)?;
+        let polling = self.poll.clone().for_client(run.client);
+        let poll = polling.resolve(run.commit_interval)?;
+        let hedging = run.client.is_our_own() && !self.storage.no_hedging;
         self.message.size().map_err(Failure::usage)?;
 
         let table = self.read_schema(first_transport, &mut inputs.texts)?;
@@ -219,10 +221,10 @@ impl SetupArgs {
             rows,
             zstd_share: zstd_share.or(generated_share),
             sampled_compression_ratio: None,
-            poll: self.poll.policy(),
+            poll: polling.policy(),
             poll_interval_ms: poll.interval().as_secs_f64() * 1e3,
-            notifications: self.poll.uses_notifications(),
-            hedging: !self.storage.no_hedging,
+            notifications: polling.uses_notifications(),
+            hedging,
             unsigned_payload: false,
             average_rate: self.prices.average_rate,
             prices,

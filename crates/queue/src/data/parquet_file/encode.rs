@@ -239,7 +239,11 @@ fn data_column(page: PlainPage) -> Result<ArrayRef, ArrowError> {
 }
 
 /// Builds the columns `producer` and `seq`.
-fn number_columns(rows: usize, producer: i32, first_seq: u64) -> [(&'static str, ArrayRef); 2] {
+pub(super) fn number_columns(
+    rows: usize,
+    producer: i32,
+    first_seq: u64,
+) -> [(&'static str, ArrayRef); 2] {
     let producers = Int32Array::from_value(producer, rows);
     let first_seq = first_seq as i64;
     let seqs = Int64Array::from_iter_values(first_seq..first_seq + rows as i64);
@@ -247,7 +251,7 @@ fn number_columns(rows: usize, producer: i32, first_seq: u64) -> [(&'static str,
 }
 
 /// The keys of `rows` messages as a column. A message without a key has a null.
-fn key_column(keys: Keys, rows: usize) -> ArrayRef {
+pub(super) fn key_column(keys: Keys, rows: usize) -> ArrayRef {
     let offsets = OffsetBuffer::new(ScalarBuffer::from(keys.offsets));
     let has_key = |row| keys.absent.binary_search(&row).is_err();
     let nulls = if keys.absent.is_empty() {
@@ -260,7 +264,7 @@ fn key_column(keys: Keys, rows: usize) -> ArrayRef {
 }
 
 /// The writer's settings for the columns `data`, `producer` and `seq`.
-fn byte_properties(
+pub(super) fn byte_properties(
     format: DataFormat,
     rows: usize,
     payload_bytes: usize,

@@ -11,6 +11,7 @@ mod chunk;
 mod decode;
 mod encode;
 mod error;
+pub(crate) mod for_deltalake;
 mod guard;
 mod legacy_calendar;
 mod merge;

@@ -8,6 +8,15 @@ use uuid::Uuid;
 use super::{ENGINE_INFO, EndOfStream, Origin, Txn};
 use crate::data::stamps::ProducerStamps;
 
+/// The field of a `commitInfo` that marks a commit as ours, and tells it from any other.
+pub(crate) const COMMIT_ID: &str = "s3mq.commitId";
+/// The field of a `commitInfo` with the time at which the commit began, in Unix microseconds.
+pub(crate) const COMMIT_SENT_US: &str = "s3mq.commitSentUs";
+/// The field of a `commitInfo` with the producer's stamps of each data file.
+pub(crate) const STAMPS: &str = "s3mq.stamps";
+/// The field of a `commitInfo` that ends a producer's stream.
+pub(crate) const END: &str = "s3mq.end";
+
 /// The tag of a `remove` with the latest time at which its file may have been stored, in Unix
 /// milliseconds of the store's clock.
 pub(crate) const STORED_BY_TAG: &str = "s3mq.storedByMs";
@@ -49,9 +58,9 @@ pub(crate) fn commit_of_files(commit_id: Uuid, now_us: i64, files: &[StoredFile]
     let now_ms = now_us.div_euclid(1_000);
     let mut info = commit_info("WRITE", commit_id, now_ms);
     info["operationParameters"] = json!({ "mode": "Append" });
-    info["s3mq.commitSentUs"] = json!(now_us);
+    info[COMMIT_SENT_US] = json!(now_us);
     // The stamps aren't in the tags of each `add`, because every checkpoint would keep them.
-    info["s3mq.stamps"] = files.iter().map(|file| file.stamps.to_text()).collect();
+    info[STAMPS] = files.iter().map(|file| file.stamps.to_text()).collect();
     let mut lines = Vec::with_capacity(1024 * (files.len() + 1));
     push_line(&mut lines, &json!({ "commitInfo": info }));
 
@@ -76,15 +85,20 @@ pub(crate) fn commit_of_files(commit_id: Uuid, now_us: i64, files: &[StoredFile]
         let origin = file.origin;
         let stats = stats_or_count(file.stats.as_deref(), origin.rows);
         let mut add = add_action(&file.path, file.size, stats, now_ms, DataChange::Yes);
-        add["add"]["tags"] = json!({
-            "s3mq.producer": origin.by.producer.to_string(),
-            "s3mq.epoch": origin.by.epoch,
-            "s3mq.firstSeq": origin.first_seq.to_string(),
-            "s3mq.rows": origin.rows.to_string(),
-        });
+        add["add"]["tags"] = tags_of_origin(origin).into_iter().collect();
         push_line(&mut lines, &add);
     }
     lines
+}
+
+/// The names and values of the tags with which an `add` states its file's origin.
+pub(crate) fn tags_of_origin(origin: Origin) -> [(&'static str, String); 4] {
+    [
+        ("s3mq.producer", origin.by.producer.to_string()),
+        ("s3mq.epoch", origin.by.epoch.to_string()),
+        ("s3mq.firstSeq", origin.first_seq.to_string()),
+        ("s3mq.rows", origin.rows.to_string()),
+    ]
 }
 
 /// A stored data file that belongs to no producer, such as a file of dead letters.
@@ -117,7 +131,7 @@ pub(crate) fn push_transactions(lines: &mut Vec<u8>, transactions: &[Txn]) {
 /// The bytes of a commit that ends a stream: a `commitInfo` alone.
 pub(crate) fn commit_of_end(commit_id: Uuid, end: EndOfStream, now_us: i64) -> Vec<u8> {
     let mut info = commit_info("END OF STREAM", commit_id, now_us.div_euclid(1_000));
-    info["s3mq.end"] = json!(end);
+    info[END] = json!(end);
     json!({ "commitInfo": info }).to_string().into_bytes()
 }
 
@@ -270,7 +284,7 @@ fn commit_info(operation: &str, commit_id: Uuid, now_ms: i64) -> Value {
         "operationParameters": {},
         "engineInfo": ENGINE_INFO,
         "isBlindAppend": true,
-        "s3mq.commitId": commit_id,
+        COMMIT_ID: commit_id,
     })
 }
 

@@ -1,6 +1,7 @@
 //! What the `s3mq` command needs beyond the documented API: stamps and counts for the bench, and
 //! the calls that administer tables and stores. Any release may change it.
 
+mod deltalake_client;
 mod errors;
 mod roles;
 mod stores;
@@ -8,6 +9,9 @@ mod subscriptions;
 mod tables;
 mod test_tables;
 
+pub use self::deltalake_client::{
+    DELTALAKE_CHECKPOINT_INTERVAL, DELTALAKE_MAX_BATCH_BYTES, DeltalakeConsumer, DeltalakeProducer,
+};
 pub use self::errors::Problem;
 pub use self::roles::MakeCheckpoint;
 pub(crate) use self::stores::check_reporting;

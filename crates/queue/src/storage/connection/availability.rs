@@ -224,7 +224,7 @@ impl Availability {
     }
 
     /// How long the current outage has lasted; zero if no request is waiting.
-    pub(in crate::storage) fn outage(&self) -> Duration {
+    pub(crate) fn outage(&self) -> Duration {
         self.with_state(|state, now_ns| state.outage(now_ns))
     }
 

@@ -1,0 +1,262 @@
+//! Appends batches with the library's `RecordBatchWriter` and `CommitBuilder`.
+//!
+//! These are the calls of the library's `flush_and_commit`. They are made one by one, because that
+//! function can't add the tags that a consumer's ledger needs.
+
+use std::time::Duration;
+
+use deltalake::kernel::transaction::{CommitBuilder, CommitProperties, TransactionError};
+use deltalake::kernel::{Action, Add};
+use deltalake::protocol::{DeltaOperation, SaveMode};
+use deltalake::writer::{DeltaWriter, RecordBatchWriter};
+use deltalake::{DeltaResult, DeltaTable, DeltaTableError};
+use s3mq_seam::random;
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+use super::{failed_call, table};
+use crate::data::batch::Batch;
+use crate::data::parquet_file::for_deltalake::{record_batch, writer_properties};
+use crate::data::stamps::ProducerStamps;
+use crate::error::CoreError;
+use crate::log::entry::{
+    COMMIT_ID, COMMIT_SENT_US, END, EndOfStream, Origin, ProducerEpoch, STAMPS, tags_of_origin,
+};
+use crate::log::lake::Lake;
+use crate::produce::cadence::Cadence;
+use crate::produce::notice::{Notice, notify};
+use crate::produce::options::ProducerOptions;
+use crate::produce::progress::Appended;
+use crate::storage::one_line;
+
+/// How often the library tries the next version after it has lost a race. This is its default.
+const RETRIES: usize = 15;
+
+/// The library begins a new file only between two writes, so a batch is written in slices of about
+/// this size.
+const SLICE_BYTES: usize = 1 << 20;
+
+/// The running totals of a producer.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Totals {
+    /// `commit_retries` counts the commits that the library has given up.
+    pub appended: Appended,
+    pub checkpoints: u64,
+}
+
+/// A field of a `commitInfo`, with its value.
+type InfoField = (&'static str, Value);
+
+pub(super) struct TableWriter {
+    lake: Lake,
+    options: ProducerOptions,
+    table: DeltaTable,
+    writer: RecordBatchWriter,
+    pub epoch: ProducerEpoch,
+    /// How long the library took to load the table.
+    pub cold_open: Duration,
+    pub totals: Totals,
+}
+
+impl TableWriter {
+    /// Opens the table, and creates it if there is none.
+    pub(super) async fn open(lake: Lake, options: ProducerOptions) -> Result<Self, CoreError> {
+        table::prepare(&lake, &options).await?;
+
+        let started = Instant::now();
+        let mut table = DeltaTable::new(lake.log().clone());
+        let loaded = table.load().await;
+        let writer = loaded.and_then(|()| RecordBatchWriter::for_table(&table));
+        let writer = writer
+            .map_err(|error| failed_call(&lake, "opening", &error))?
+            .with_writer_properties(writer_properties(options.data_format))
+            // The files of a large batch are uploaded at the same time.
+            .with_target_file_size(Cadence::MAX_BATCH_BYTES as u64);
+        Ok(Self {
+            epoch: ProducerEpoch::begin(options.producer_id, options.anchor.now_us()),
+            cold_open: started.elapsed(),
+            totals: Totals::default(),
+            lake,
+            options,
+            table,
+            writer,
+        })
+    }
+
+    /// Writes the data files of a batch, and commits them.
+    pub(super) async fn append(&mut self, batch: Batch) -> Result<(), CoreError> {
+        let messages = batch.len() as u64;
+        let data_bytes = batch.bytes() as u64;
+        let flushed = self.flush(batch).await;
+        let (mut adds, stamps) =
+            flushed.map_err(|error| failed_call(&self.lake, "writing", &error))?;
+
+        let mut stamps_of_files = Vec::new();
+        let mut first_row = 0;
+        for add in &mut adds {
+            let rows = rows_of(add)?;
+            let origin = Origin {
+                by: self.epoch,
+                first_seq: self.totals.appended.messages + first_row,
+                rows,
+            };
+            let tags = tags_of_origin(origin).map(|(name, value)| (name.to_owned(), Some(value)));
+            add.tags = Some(tags.into());
+
+            let mut stamps = stamps.clone().skip(first_row);
+            stamps.handed_over.retain(|&(row, _)| row < rows);
+            stamps_of_files.push(stamps.to_text());
+            first_row += rows;
+        }
+
+        self.commit(&adds, (STAMPS, json!(stamps_of_files))).await?;
+        let appended = &mut self.totals.appended;
+        appended.messages += messages;
+        appended.data_bytes += data_bytes;
+        for add in adds {
+            appended.files += 1;
+            appended.file_bytes += add.size as u64;
+        }
+        Ok(())
+    }
+
+    /// Commits the end of this producer's stream.
+    pub(super) async fn end(&mut self) -> Result<(), CoreError> {
+        let end = EndOfStream {
+            by: self.epoch,
+            count: self.totals.appended.messages,
+            committed_us: None,
+            version: 0,
+        };
+        self.commit(&[], (END, json!(end))).await
+    }
+
+    /// Encodes and uploads a batch. Returns its files in the order of their messages.
+    async fn flush(&mut self, mut batch: Batch) -> DeltaResult<(Vec<Add>, ProducerStamps)> {
+        let anchor = &self.options.anchor;
+        let queued_us = anchor.now_us();
+        let sealed_us = batch.sealed_us.unwrap_or(queued_us);
+        let handed_over = std::mem::take(&mut batch.handed_over);
+
+        let rows = batch.len();
+        let slice_rows = (rows * SLICE_BYTES / batch.bytes().max(1)).max(1);
+        let first_seq = self.totals.appended.messages;
+        let schema = self.writer.arrow_schema();
+        let records = record_batch(batch, self.epoch.producer, first_seq, schema)?;
+        for first in (0..rows).step_by(slice_rows) {
+            let slice = records.slice(first, slice_rows.min(rows - first));
+            self.writer.write(slice).await?;
+        }
+        let encoded_us = anchor.now_us();
+
+        let adds = self.writer.flush().await?;
+        let stamps = ProducerStamps {
+            handed_over,
+            sealed_us,
+            queued_us,
+            encoded_us,
+            stored_us: anchor.now_us(),
+        };
+        Ok((adds, stamps))
+    }
+
+    /// Commits `adds`, with one more field in the `commitInfo`. If the library gives up because it
+    /// keeps losing races, the commit is tried again.
+    async fn commit(&mut self, adds: &[Add], field: InfoField) -> Result<(), CoreError> {
+        let started_us = self.options.anchor.now_us();
+        let fields = [
+            (COMMIT_ID, json!(random::id())),
+            (COMMIT_SENT_US, json!(started_us)),
+            field,
+        ];
+        let properties = CommitProperties::default()
+            .with_metadata(fields.map(|(name, value)| (name.to_owned(), value)))
+            .with_max_retries(RETRIES)
+            .with_create_checkpoint(self.options.checkpoint_interval > 0);
+
+        let version = loop {
+            match self.try_commit(adds, properties.clone()).await {
+                Ok(version) => break version,
+                Err(error) if has_lost_all_races(&error) => {
+                    self.totals.appended.commit_retries += 1;
+                    self.totals.appended.conflicts += RETRIES as u64 + 1;
+                    self.catch_up().await?;
+                }
+                Err(error) => return Err(failed_call(&self.lake, "commit", &error)),
+            }
+        };
+
+        self.totals.appended.commits += 1;
+        self.totals.appended.last_version = Some(version);
+        let took_us = Some(self.options.anchor.now_us() - started_us);
+        notify(
+            &self.options.notices,
+            Notice::Committed { version, took_us },
+        );
+        Ok(())
+    }
+
+    /// Runs one commit of the library, and returns its version.
+    async fn try_commit(&mut self, adds: &[Add], properties: CommitProperties) -> DeltaResult<u64> {
+        let operation = DeltaOperation::Write {
+            mode: SaveMode::Append,
+            partition_by: None,
+            predicate: None,
+        };
+        let prepared = CommitBuilder::from(properties)
+            .with_actions(adds.iter().cloned().map(Action::Add).collect())
+            .build(
+                Some(self.table.snapshot()?),
+                self.table.log_store(),
+                operation,
+            )
+            .into_prepared_commit_future()
+            .await?;
+        let committed = prepared.await?;
+        let version = committed.version;
+
+        // The library now updates its snapshot, and writes a checkpoint if one is due. The messages
+        // are committed even if that fails. The next commit then catches up from the old snapshot.
+        match committed.await {
+            Ok(finalized) => {
+                self.totals.appended.conflicts += finalized.metrics.num_retries;
+                self.totals.checkpoints += u64::from(finalized.metrics.new_checkpoint_created);
+                self.table.state = Some(finalized.snapshot);
+            }
+            Err(error) => tracing::warn!(
+                "deltalake has committed version {version} of {}, but failed to update its \
+                 snapshot or to write a checkpoint: {}",
+                self.lake.describe(),
+                one_line(&error)
+            ),
+        }
+        Ok(version)
+    }
+
+    /// Reads the versions that other producers have committed. The library would otherwise check
+    /// each of them for conflicts again.
+    async fn catch_up(&mut self) -> Result<(), CoreError> {
+        let updated = self.table.update_state().await;
+        updated.map_err(|error| failed_call(&self.lake, "update", &error))
+    }
+}
+
+fn has_lost_all_races(error: &DeltaTableError) -> bool {
+    matches!(
+        error,
+        DeltaTableError::Transaction {
+            source: TransactionError::MaxCommitAttempts(_)
+        }
+    )
+}
+
+/// The number of rows in a file that the library has written.
+fn rows_of(add: &Add) -> Result<u64, CoreError> {
+    match add.get_stats() {
+        Ok(Some(stats)) => Ok(stats.num_records as u64),
+        _ => Err(CoreError::Batch(format!(
+            "was written to {} without a count of its rows",
+            add.path
+        ))),
+    }
+}

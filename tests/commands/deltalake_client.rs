@@ -1,0 +1,246 @@
+//! Benches and roles with `--client deltalake`. The library starts threads of its own, so these
+//! tests can't be simulated.
+
+use std::fs;
+
+use object_store::ObjectStoreExt;
+use object_store::path::Path;
+use serde_json::Value;
+
+use crate::support::benches::toml_file;
+use crate::support::common::{TestStore, fresh_path};
+use crate::support::harness::{Finished, s3mq};
+use crate::support::store::Store;
+use crate::support::tables::{objects, put_all, s3mq_on};
+
+on_every_store!(
+    a_deleted_or_damaged_data_file_is_a_loss_for_either_consumer,
+    a_missing_log_entry_is_a_loss_and_not_an_idle_table,
+);
+
+const CLIENTS: [&str; 2] = ["s3mq", "deltalake"];
+const BENCH: &str = "bench --client deltalake --rate 200 --duration 1s --commit-interval 100ms";
+
+/// Sends 100 messages with `client`, and returns the producer's summary.
+#[track_caller]
+fn produce(store: &Store, client: &str, arguments: &str) -> Value {
+    let schedule = "--rate 200 --messages 100 --commit-interval 50ms";
+    let command = format!("producer --client {client} {schedule} {arguments}");
+    store.s3mq(&command).run().exits(0).event("produced")
+}
+
+fn consume(store: &Store, client: &str, arguments: &str) -> Finished {
+    let command = format!("consumer --client {client} --commit-interval 50ms {arguments}");
+    store.s3mq(&command).run()
+}
+
+/// A store that applies one fault rule to the PUTs of keys like `key`.
+fn store_with_fault(key: &str, rule: &str) -> Store {
+    let (_directory, path) = toml_file(&format!("[[rule]]\nmethod = 'PUT'\nkey = '{key}'\n{rule}"));
+    Store::with(&format!("--faults {}", path.display()))
+}
+
+#[test]
+fn either_consumer_measures_either_producer() {
+    let store = Store::start();
+    for producer in CLIENTS {
+        produce(
+            &store,
+            producer,
+            &format!("--lake-path {producer} --keys 5"),
+        );
+
+        for consumer in CLIENTS {
+            let finished = consume(&store, consumer, &format!("--lake-path {producer}"));
+
+            let consumed = finished.exits(0).event("consumed");
+            assert_eq!(consumed["ended"], "end_of_stream", "{consumed}");
+            assert_eq!(consumed["received"], 100, "{consumed}");
+            assert_eq!(consumed["latency"]["count"], 100, "{consumed}");
+            // The last of the stages needs the stamps of both sides.
+            assert_eq!(consumed["stages"][9]["count"], 100, "{consumed}");
+        }
+    }
+}
+
+#[test]
+fn the_library_writes_the_files_the_commits_and_the_checkpoints() {
+    let store = Store::start();
+
+    let produced = produce(&store, "deltalake", "--lake-path t --checkpoint-interval 2");
+
+    let mut files = store.keys();
+    files.retain(|key| key.starts_with("t/part-00000-"));
+    assert_eq!(produced["files"], files.len());
+    assert!(store.read("00001.json").contains("delta-rs"));
+    let mut checkpoints = store.keys();
+    checkpoints.retain(|key| key.ends_with(".checkpoint.parquet"));
+    // The log also has version 0.
+    let versions = produced["commits"].as_u64().unwrap() + 1;
+    assert_eq!(checkpoints.len() as u64, versions / 2);
+    assert_eq!(produced["checkpoints"]["made"], checkpoints.len());
+}
+
+#[test]
+fn a_large_batch_is_one_commit_of_several_files_in_order() {
+    let store = Store::start();
+    let burst = "--rate 200 --messages 200 --arrival burst --message-size 100KB";
+    let command = format!("producer --client deltalake --lake-path t {burst} --commit-interval 1h");
+
+    let produced = store.s3mq(&command).run().exits(0).event("produced");
+
+    assert_eq!(produced["files"], 3, "{produced}");
+    // The second commit ends the stream.
+    assert_eq!(produced["commits"], 2, "{produced}");
+    for consumer in CLIENTS {
+        let finished = consume(&store, consumer, "--lake-path t");
+        assert_eq!(finished.exits(0).event("consumed")["received"], 200);
+    }
+}
+
+#[test]
+fn a_batch_that_the_library_commits_twice_is_reported_as_duplicates() {
+    // The first PUT creates the table.
+    let lost_answer = "[[rule]]\nmethod = 'PUT'\nkey = '*/_delta_log/*.json'\nnth = [2]\n\
+                       action = 'apply-then-reset'";
+    let (_directory, path) = toml_file(lost_answer);
+
+    let finished = s3mq(BENCH).arg("--faults").arg(&path).run();
+
+    let result = finished.exits(3).result(200)["result"].take();
+    assert_eq!(result["producer"]["committed"], 200);
+    let counts = &result["consumer"]["integrity"]["streams"][0];
+    assert_eq!(counts["lost"], 0, "{counts}");
+    assert!(counts["duplicated"].as_u64() > Some(0), "{counts}");
+}
+
+#[test]
+fn a_commit_that_the_library_gives_up_is_tried_again_and_counted() {
+    // The library tries 16 times. The first PUT creates the table.
+    let attempts: Vec<_> = (2..2 + 16 + 3).collect();
+    let rule = format!("nth = {attempts:?}\naction = 'status'\nstatus = 412");
+    let store = store_with_fault("*/_delta_log/*.json", &rule);
+
+    let produced = produce(&store, "deltalake", "--lake-path t");
+
+    assert_eq!(produced["commit_retries"], 1, "{produced}");
+    assert_eq!(produced["conflicts"], 16 + 3, "{produced}");
+    let finished = consume(&store, "deltalake", "--lake-path t");
+    assert_eq!(finished.exits(0).event("consumed")["received"], 100);
+}
+
+#[test]
+fn a_failed_checkpoint_does_not_repeat_its_commit() {
+    let store = store_with_fault("*.checkpoint.parquet", "action = 'status'\nstatus = 403");
+
+    let produced = produce(&store, "deltalake", "--lake-path t --checkpoint-interval 2");
+
+    assert_eq!(produced["checkpoints"]["made"], 0, "{produced}");
+    let finished = consume(&store, "deltalake", "--lake-path t");
+    assert_eq!(finished.exits(0).event("consumed")["received"], 100);
+}
+
+#[test]
+fn the_client_writes_only_to_tables_that_were_created_for_it() {
+    let store = Store::start();
+    produce(&store, "s3mq", "--lake-path ours");
+    produce(
+        &store,
+        "deltalake",
+        "--lake-path other --checkpoint-interval 7",
+    );
+    let before = store.keys();
+    let producer = "producer --client deltalake --rate 100 --messages 1 --lake-path";
+
+    let on_ours = store.s3mq(producer).arg("ours").run();
+    let on_other = store.s3mq(producer).arg("other").run();
+
+    on_ours.exits(1).complains(&["created for it"]);
+    on_other.exits(1).complains(&["checkpoint interval of 7"]);
+    assert_eq!(store.keys(), before);
+}
+
+#[test]
+fn a_bench_combines_with_other_settings_and_leaves_nothing() {
+    let store = Store::start();
+    let many = "--producers 4 --tables 2 --consumers 2 --preload-versions 3 --keys 5";
+    let bench = store.s3mq(&format!(
+        "{BENCH} {many} --payload-file mine --data-compression zstd"
+    ));
+    fs::write(bench.path("mine"), "first\nsecond\n").unwrap();
+
+    let finished = bench.run();
+
+    assert_eq!(finished.exits(0).received("200"), 2 * 200);
+    assert_eq!(store.keys(), Vec::<String>::new());
+    let run = finished.result(200)["run"].take();
+    assert_eq!(run["client"], "deltalake");
+    assert_eq!(run["poll"], "fixed");
+    for feature in ["notifications", "hedging", "group_commit"] {
+        assert_eq!(run[feature], false, "{feature}");
+    }
+}
+
+#[test]
+fn a_paused_consumer_goes_on_where_it_stopped() {
+    let store = Store::start();
+    // The pause begins with the second batch, so there have to be two.
+    for _ in 0..2 {
+        produce(&store, "deltalake", "--lake-path t");
+    }
+    let pause = "--producers 2 --pause-after-seconds 0.000001 --pause-seconds 0.01";
+
+    let finished = consume(&store, "deltalake", &format!("--lake-path t {pause}"));
+
+    let consumed = finished.exits(0).event("consumed");
+    assert_eq!(consumed["received"], 200, "{consumed}");
+    assert!(consumed["pause"].is_object(), "{consumed}");
+}
+
+/// Commits 100 messages in one data file, and returns the path of their new table.
+fn table_with_one_file(store: &TestStore) -> String {
+    let path = fresh_path("deltalake");
+    let burst = "--rate 100 --messages 100 --arrival burst --commit-interval 1h";
+    let producer = format!("producer --client deltalake --checkpoint-interval 1 {burst}");
+    let producer = s3mq_on(store, &producer).args(["--lake-path", &path]);
+    producer.run().exits(0);
+    path
+}
+
+async fn delete(store: &TestStore, key: &str) {
+    let objects = store.store.objects();
+    objects.delete(&Path::from(key)).await.unwrap();
+}
+
+async fn a_deleted_or_damaged_data_file_is_a_loss_for_either_consumer(store: &TestStore) {
+    for is_deleted in [true, false] {
+        let path = table_with_one_file(store);
+        let mut keys = objects(store, &path).await.into_keys();
+        let file = keys.find(|key| key.contains("/part-")).unwrap();
+        if is_deleted {
+            delete(store, &file).await;
+        } else {
+            put_all(store, [file]).await;
+        }
+
+        for client in CLIENTS {
+            let consumer = format!("consumer --client {client} --lake-path {path}");
+            let finished = s3mq_on(store, &consumer).run();
+
+            let consumed = finished.exits(3).event("consumed");
+            let stream = &consumed["integrity"]["streams"][0];
+            assert_eq!(stream["lost"], 100, "{consumed}");
+            assert_eq!(consumed["received"], 0, "{consumed}");
+        }
+    }
+}
+
+async fn a_missing_log_entry_is_a_loss_and_not_an_idle_table(store: &TestStore) {
+    let path = table_with_one_file(store);
+    delete(store, &format!("{path}/_delta_log/{:020}.json", 1)).await;
+
+    let consumer = format!("consumer --client deltalake --commit-interval 50ms --lake-path {path}");
+    let finished = s3mq_on(store, &consumer).run();
+
+    finished.exits(3).complains(&["gap", "version 1 "]);
+}
