@@ -1,9 +1,11 @@
 //! The command line: turns flags and environment variables into the validated configuration of the
-//! layer below, and its result into lines and an exit code. `parsing` reads the options, `commands`
-//! has a module for each command, and `flags` has the flags that several commands share.
+//! layer below, and its result into lines and an exit code. `declarations` says where each option
+//! applies, `parsing` reads the options, `commands` has a module for each command, and `flags` has
+//! the flags that several commands share.
 
 mod bench_child;
 mod commands;
+mod declarations;
 mod failure;
 mod flags;
 pub(crate) mod fuzz;

@@ -37,7 +37,6 @@ pub enum BackendArg {
 
 /// The store, for every command that needs one.
 #[derive(Clone, Debug, Args)]
-#[command(next_help_heading = "Store")]
 pub struct StorageArgs {
     /// Kind of store [default: minio if MINIO_S3_ENDPOINT is set, s3 if a bucket is given. A bench
     /// with neither starts the embedded store]

@@ -236,7 +236,6 @@ pub struct PercentileArgs {
 
 /// How a consumer polls.
 #[derive(Clone, Debug, Args, Serialize, Deserialize, JsonSchema)]
-#[command(next_help_heading = "Polling")]
 pub struct PollArgs {
     /// How consumers find new versions
     #[arg(long, value_enum, default_value = "auto")]

@@ -13,7 +13,6 @@ pub(crate) const JOIN_TIMEOUT: Seconds = Seconds::whole(300);
 
 /// The options of a leader.
 #[derive(Clone, Debug, Args)]
-#[command(next_help_heading = "Fleet")]
 pub(crate) struct FleetArgs {
     /// Run the producers and consumers on the hosts where `s3mq worker --run` was started with this
     /// path, and store a copy of the results under it. Each bench needs a new path [default: they

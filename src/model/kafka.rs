@@ -13,7 +13,6 @@ use crate::model::units::count;
 
 /// Which cluster is used, and how.
 #[derive(Clone, Debug, Default, Args)]
-#[command(next_help_heading = "Kafka")]
 pub(crate) struct KafkaArgs {
     /// Brokers to connect to first [default: bootstrap.servers of --kafka-properties]
     #[arg(long, value_name = "HOST:PORT,...")]

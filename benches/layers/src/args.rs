@@ -98,10 +98,10 @@ pub(super) struct Args {
     #[arg(long)]
     pub(super) quiet: bool,
 
-    #[command(flatten)]
+    #[command(flatten, next_help_heading = "Messages")]
     pub(super) message: MessageArgs,
 
-    #[command(flatten)]
+    #[command(flatten, next_help_heading = "Store")]
     pub(super) storage: StorageArgs,
 }
 

@@ -4,6 +4,7 @@ use crate::model::units::count;
 use clap::Args as ClapArgs;
 use s3mq_queue::Remedy;
 
+use crate::cli::declarations::declared;
 use crate::cli::flags::transport::TransportArgs;
 use crate::cli::interrupt::unless_interrupted;
 use crate::cli::parsing::given_options::GivenOptions;
@@ -57,7 +58,7 @@ pub(super) async fn run(args: Args, given: &GivenOptions) -> Result<Exit, Failur
 
     // The store is skipped only for Kafka flags on the command line. If the cluster is named in an
     // environment variable or a `--config` file, the store is still checked.
-    let is_only_for_kafka = given.has_flag(|flag| flag.starts_with("kafka-"))
+    let is_only_for_kafka = given.has_flag(|flag| declared(flag).is_only_for_kafka())
         && args.storage.bucket.is_none()
         && args.storage.endpoint.is_none();
     let has_store = args.transport.has_delta()

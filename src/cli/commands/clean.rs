@@ -7,6 +7,7 @@ use futures::future::select_all;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
+use crate::cli::declarations::declared;
 use crate::cli::flags::transport::TransportArgs;
 use crate::cli::interrupt::unless_interrupted;
 use crate::cli::parsing::given_options::GivenOptions;
@@ -70,8 +71,8 @@ async fn clean(
     let has_place = has_tables || args.run.is_some();
     // If the user names a table or a run, cleaning Kafka as well requires an explicit flag. An
     // environment variable must not widen the deletion.
-    let may_clean_kafka =
-        !has_place || given.has_flag(|flag| flag == "transport" || flag.starts_with("kafka-"));
+    let may_clean_kafka = !has_place
+        || given.has_flag(|flag| flag == "transport" || declared(flag).is_only_for_kafka());
     let cluster = if may_clean_kafka {
         args.transport.clone().with_implied_kafka(given).cluster()?
     } else {

@@ -5,6 +5,7 @@ use clap::Args as ClapArgs;
 use super::bench::{ObjectiveArgs, Purpose, RunFlags, RunLength, Setup, SetupArgs};
 use crate::analysis::{Assertion, RunContext, interval_name};
 use crate::bench::{duration, tune};
+use crate::cli::declarations::declared;
 use crate::cli::parsing::given_options::{GivenOptions, OptionOrigin};
 use crate::exit::{Exit, Failure};
 use crate::model::config::{CommitInterval, defaults};
@@ -168,23 +169,10 @@ fn bench_command(
 
 /// Whether the printed bench command repeats this option as the user gave it.
 fn is_passed_to_bench(name: &str) -> bool {
-    // A config file may have Kafka's options. Without Kafka, only the replication factor matters,
-    // for the cost estimate.
-    if name.starts_with("kafka-") {
-        return name == "kafka-replication-factor";
+    // A config file may have Kafka's options. Without Kafka, only its cost estimate needs any.
+    let option = declared(name);
+    if option.is_only_for_kafka() {
+        return option.prices_kafka;
     }
-    let only_for_tuning = [
-        "rate",
-        "slo",
-        "assert",
-        "commit-intervals",
-        "group-commit",
-        "duration",
-        "max-seconds",
-        "quiet",
-        "json",
-        "output-dir",
-        "run",
-    ];
-    !only_for_tuning.contains(&name)
+    option.is_taken_by("bench") && !option.is_own_to_tune
 }

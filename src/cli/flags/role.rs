@@ -18,7 +18,6 @@ use s3mq_queue::storage::{self, LakePath, Needs};
 
 /// What the roles share.
 #[derive(Clone, Debug, ClapArgs)]
-#[command(next_help_heading = "Process")]
 pub(crate) struct RoleArgs {
     /// Skip the check at the start that the store can carry a queue
     #[arg(long)]
@@ -46,7 +45,6 @@ pub(crate) struct RoleArgs {
 
 /// What a producer or a consumer prints.
 #[derive(Clone, Copy, Debug, ClapArgs)]
-#[command(next_help_heading = "Output")]
 pub(crate) struct ProgressArgs {
     /// Show live progress and a summary on standard error, and print no JSON events
     #[arg(long)]

@@ -8,7 +8,6 @@ use crate::exit::Failure;
 use crate::model::workload::{KeyColumn, RowTable};
 
 #[derive(Clone, Debug, clap::Args)]
-#[command(next_help_heading = "Messages")]
 pub(crate) struct SchemaArgs {
     /// Send the JSON objects of --payload-file as rows of a table with this schema, in Delta's JSON
     /// form. The table also gets the column `due_us`, and `key` with --keys. Kafka gets the JSON

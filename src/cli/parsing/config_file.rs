@@ -11,12 +11,13 @@ use toml::{Spanned, Value};
 
 use super::given_options::{GivenOptions, OptionValues, option_values};
 use super::options::{
-    conflict, is_given, is_on_command_line, is_repeatable, is_switch, name_in, option_named,
-    override_each_other,
+    conflict, has_properties, is_given, is_on_command_line, is_repeatable, is_switch, name_in,
+    option_named, override_each_other,
 };
 use super::values::{is_boolean, is_switched_off, parse_switch, trim_choice};
 use super::{mistakes, secrets};
 use crate::cli::commands::bench::CommitIntervals;
+use crate::cli::declarations::{ValueKind, declaration_of, declared};
 use crate::cli::given_file;
 use crate::exit::Failure;
 use crate::input;
@@ -27,16 +28,6 @@ use s3mq_server::read_toml;
 
 pub(crate) const CONFIG: &str = "config";
 pub(crate) const PRINT_CONFIG: &str = "print-config";
-pub(crate) const KAFKA_CONFIG: &str = "kafka-config";
-/// The options whose conditions decide the exit code. Overriding the file's value for such an
-/// option causes a warning, because checks would otherwise be dropped unnoticed.
-const GATES: [&str; 3] = ["assert", "slo", "fail-on"];
-const HEADING: &str = "Configuration file";
-
-/// Whether a command takes `--config` and `--print-config`.
-pub(crate) fn is_taken_by(command: &Command) -> bool {
-    ["bench", "plan", "capacity", "tune", "check"].contains(&command.get_name())
-}
 
 /// The definitions of `--config` and `--print-config`.
 pub(crate) fn options() -> [Arg; 2] {
@@ -50,7 +41,7 @@ pub(crate) fn options() -> [Arg; 2] {
         .help(
             "Print the current options as a file for --config, with defaults as comments, and exit",
         );
-    [config, print].map(|option| option.help_heading(HEADING))
+    [config, print]
 }
 
 /// The options of a `--config` file.
@@ -180,7 +171,7 @@ impl<'a> ConfigFile<'a> {
             return Ok(Vec::new());
         };
         let is_overridden = self.is_overridden(option);
-        if is_overridden && option.get_long() != Some(KAFKA_CONFIG) {
+        if is_overridden && !has_properties(option) {
             self.warn_of_replaced_gate(name, option);
             return Ok(Vec::new());
         }
@@ -212,8 +203,7 @@ impl<'a> ConfigFile<'a> {
         Ok(flags)
     }
 
-    /// Whether the command is `tune`, and must skip this entry of a bench's file. It chooses the
-    /// commit interval itself, and of two transports it runs only Delta.
+    /// Whether the command is `tune`, and must skip this entry of a bench's file.
     fn is_only_for_benches(&self, name: &str, value: &Value) -> bool {
         if self.command.get_name() != "tune" {
             return false;
@@ -222,11 +212,7 @@ impl<'a> ConfigFile<'a> {
             let bench = self.definition.find_subcommand("bench");
             return bench.is_some_and(|bench| option_named(bench, name).is_some());
         };
-        match option.get_long() {
-            Some("commit-interval") => true,
-            Some("transport") => value.to_string().to_lowercase().contains("delta"),
-            _ => false,
-        }
+        declaration_of(option).is_skipped_by(self.command.get_name(), &value.to_string())
     }
 
     /// Refuses a key unless some command that takes `--config` has such an option. Those commands
@@ -235,7 +221,7 @@ impl<'a> ConfigFile<'a> {
         let commands: Vec<&Command> = self
             .definition
             .get_subcommands()
-            .filter(|command| is_taken_by(command))
+            .filter(|command| declared(CONFIG).is_taken_by(command.get_name()))
             .collect();
         if commands
             .iter()
@@ -272,10 +258,11 @@ impl<'a> ConfigFile<'a> {
         one == other || conflict(self.command, one, other)
     }
 
-    /// Warns if the overridden option, whose key is `name`, is one of the [`GATES`].
+    /// Warns if the overridden option, whose key is `name`, has conditions that decide the exit
+    /// code. Those checks would otherwise be dropped unnoticed.
     fn warn_of_replaced_gate(&self, name: &str, option: &Arg) {
         if let Some(gate) = option.get_long()
-            && GATES.contains(&gate)
+            && declared(gate).value == ValueKind::Conditions
         {
             eprint_warning(&format!(
                 "--{gate} replaces the whole list `{name}` of {}; repeat the conditions that \
@@ -304,7 +291,7 @@ fn error_at_key(text: &str, key: &Spanned<String>, problem: &str) -> String {
 /// the same key.
 fn merge_properties(flags: &mut Vec<String>, option: &Arg, given: &ArgMatches) {
     let id = option.get_id().as_str();
-    let prefix = format!("--{KAFKA_CONFIG}=");
+    let prefix = format!("--{}=", option.get_long().unwrap_or_default());
     let raw_values = given.get_raw(id).into_iter().flatten();
     let properties: Vec<_> = raw_values.map(|value| value.to_string_lossy()).collect();
 
@@ -430,7 +417,7 @@ pub(super) fn printed(given: &GivenOptions) -> Option<String> {
     let mut text = String::new();
     for OptionValues { option, values } in option_values(matches, command) {
         let key = option.get_long().unwrap_or_default();
-        if key != KAFKA_CONFIG && given.varied.iter().any(|name| name == key) {
+        if !has_properties(option) && given.varied.iter().any(|name| name == key) {
             continue;
         }
         let values: Vec<_> = values

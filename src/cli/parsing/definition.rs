@@ -8,6 +8,7 @@ use clap::{Arg, CommandFactory, Id};
 
 use super::options::{command_in, name_in, option_named, override_each_other};
 use super::{config_file, help, secrets, values};
+use crate::cli::declarations::{declaration_of, declared};
 use crate::cli::{Cli, storage};
 use crate::compat::names::with_earlier_options;
 use crate::model::units;
@@ -30,7 +31,7 @@ impl Cli {
 
 /// Adds `--config` and `--print-config` to the commands that take them.
 fn with_config_file(command: clap::Command) -> clap::Command {
-    if config_file::is_taken_by(&command) {
+    if declared(config_file::CONFIG).is_taken_by(command.get_name()) {
         command.args(config_file::options())
     } else {
         command
@@ -139,25 +140,22 @@ fn with_unit_in_help(option: Arg) -> Arg {
     option
 }
 
-/// Makes `send`, `receive` and `check` ignore environment variables that users export for their
-/// benches, such as `S3MQ_GROUP_COMMIT`, `S3MQ_METRICS_LISTEN` and `S3MQ_CONFIG`.
+/// Makes a command ignore the environment variables that users export for their benches, such as
+/// `S3MQ_GROUP_COMMIT` for `send`.
 fn without_variables_of_benches(command: clap::Command) -> clap::Command {
-    let ignored: &[&str] = match command.get_name() {
-        "send" => &["group_commit", "metrics_listen"],
-        "receive" => &["metrics_listen"],
-        "check" => &["config", "print-config"],
-        _ => &[],
-    };
-    without_variables(command, |id| ignored.contains(&id.as_str()))
+    let name = command.get_name().to_owned();
+    without_variables(command, |option| {
+        !declaration_of(option).reads_variable_in(&name)
+    })
 }
 
-/// Disables the environment variable of each option whose id satisfies `is_chosen`.
+/// Disables the environment variable of each option that satisfies `is_chosen`.
 pub(super) fn without_variables(
     command: clap::Command,
-    is_chosen: impl Fn(&Id) -> bool,
+    is_chosen: impl Fn(&Arg) -> bool,
 ) -> clap::Command {
     command.mut_args(|option| {
-        if is_chosen(option.get_id()) {
+        if is_chosen(&option) {
             option.env(None::<&str>)
         } else {
             option
@@ -180,7 +178,7 @@ pub(crate) fn without_overridden_variables(
     }
     let name = command.get_name().to_owned();
     definition.mut_subcommand(name, |command| {
-        without_variables(command, |id| overridden.contains(id))
+        without_variables(command, |option| overridden.contains(option.get_id()))
     })
 }
 

@@ -8,17 +8,16 @@ use super::definition::variable_of;
 use super::given_options::{GivenOptions, option_values};
 use super::options::{is_switch, option_named};
 use super::vary::{VARY, split_axis};
+use crate::cli::declarations::commands::RUNS;
+use crate::cli::declarations::{self, IfUnused};
 use crate::cli::storage::variable;
 use crate::model::variant::{COMMIT_INTERVAL, VariedOption};
-
-/// The options that a search doesn't take, although a reader might believe that they held.
-const BENCH_OPTIONS: [&str; 3] = ["repeat", "baseline", "fail-on"];
 
 /// A clause for each dropped setting.
 pub(super) fn dropped_settings(given: &GivenOptions, file: &FileOptions) -> Vec<String> {
     let command = given.command.get_name();
     let mut clauses = Vec::new();
-    if !matches!(command, "bench" | "plan" | "capacity" | "tune") {
+    if !RUNS.contains(&command) {
         return clauses;
     }
 
@@ -30,9 +29,13 @@ pub(super) fn dropped_settings(given: &GivenOptions, file: &FileOptions) -> Vec<
         clauses.extend(dropped_axis(&axis, &vary_variable, given));
     }
 
-    for name in BENCH_OPTIONS {
+    for option in declarations::all() {
+        if option.if_unused != IfUnused::Warn || option.is_taken_by(command) {
+            continue;
+        }
+        let name = option.name;
         let is_set = file.value_of(name).is_some() || variable(&variable_of(name)).is_some();
-        if is_set && option_named(&given.command, name).is_none() {
+        if is_set {
             clauses.push(format!("`{name}` is ignored, since only a bench takes it"));
         }
     }

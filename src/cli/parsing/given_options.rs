@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Command};
 
-use super::config_file::{CONFIG, KAFKA_CONFIG, PRINT_CONFIG};
-use super::options::{is_given, is_on_command_line, is_switch, option_named};
+use super::config_file::{CONFIG, PRINT_CONFIG};
+use super::options::{has_properties, is_given, is_on_command_line, is_switch, option_named};
 use super::secrets::redact_value;
 use super::vary::Combination;
 use crate::model::kafka::Property;
@@ -154,7 +154,7 @@ pub(crate) fn option_values<'a>(
         let mut values: Vec<String> = raw_values
             .map(|value| redact_value(option, &value.to_string_lossy()))
             .collect();
-        if name == KAFKA_CONFIG {
+        if has_properties(option) {
             values.retain(|property| Property::from(property.as_str()).is_safe_to_print());
         }
         options.push(OptionValues { option, values });

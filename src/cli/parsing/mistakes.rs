@@ -11,8 +11,8 @@ use super::definition::{RENAMED_OPTIONS, variable_of};
 use super::given_options::{GivenOptions, OptionOrigin, OptionValues, option_values};
 use super::options::{command_in, name_in, option_named};
 use super::values::is_destination;
-use super::vary::{VARY, can_vary, takes_a_list};
 use crate::analysis::Assertion;
+use crate::cli::declarations::{ValueKind, declared};
 use crate::cli::storage;
 use crate::model::units::{parse_count, parse_number};
 use crate::model::variant::distinct;
@@ -109,8 +109,8 @@ fn option_for_list(error: &clap::Error, command: &Command) -> Option<String> {
     if option_named(command, &plural).is_some() {
         return Some(format!("--{plural}"));
     }
-    option_named(command, VARY)?;
-    let needs_vary = can_vary(option_named(command, name)?) && !takes_a_list(name);
+    let option = declared(name);
+    let needs_vary = option.can_vary_in(command.get_name()) && option.value != ValueKind::Variants;
     needs_vary.then(|| format!("--vary {name}={value}"))
 }
 

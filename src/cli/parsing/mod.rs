@@ -9,6 +9,7 @@ pub(super) mod help;
 pub(super) mod mistakes;
 pub(super) mod options;
 pub(super) mod secrets;
+mod transports;
 pub(super) mod values;
 pub(super) mod vary;
 
@@ -18,7 +19,6 @@ use clap::FromArgMatches;
 
 use self::given_options::GivenOptions;
 use self::vary::{Combination, Variation};
-use super::flags::transport;
 use super::{Cli, Job};
 use crate::exit::{Exit, Failure};
 use crate::output::{advice, console};
@@ -63,7 +63,7 @@ pub(super) fn parse_command(typed: &[OsString]) -> Result<Job, Failure> {
     mistakes::warn_of_reversed_objectives(&given.matches);
     mistakes::warn_of_short_retention(&given);
     advice::remember_options(given.flags_by_option());
-    transport::refuse_unused(&given)?;
+    transports::refuse_unused(&given)?;
     if let Some(file) = config_file::printed(&given) {
         console::print_verbatim(file.trim_end());
         return Ok(Job::Done(Exit::Ok));

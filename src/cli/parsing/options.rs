@@ -6,6 +6,7 @@ use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 
 use super::config_file::CONFIG;
+use crate::cli::declarations::{ValueKind, declaration_of};
 
 /// Looks up the subcommand that the first argument of a command line names.
 pub(crate) fn command_in<'a>(line: &[OsString], definition: &'a Command) -> Option<&'a Command> {
@@ -46,6 +47,11 @@ pub(crate) fn is_repeatable(option: &Arg) -> bool {
 
 pub(crate) fn is_switch(option: &Arg) -> bool {
     matches!(option.get_action(), ArgAction::SetTrue)
+}
+
+/// Whether each value of the option is a setting of its own, as in `--kafka-config linger.ms=5`.
+pub(crate) fn has_properties(option: &Arg) -> bool {
+    declaration_of(option).value == ValueKind::Properties
 }
 
 /// Whether an option is given by a flag or a variable.

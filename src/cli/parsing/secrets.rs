@@ -5,17 +5,15 @@ use std::error::Error;
 use clap::Arg;
 use clap::error::{ContextKind, ErrorKind};
 
+use crate::cli::declarations::{ValueKind, declaration_of};
 use s3mq_queue::command::user_text::{
     ends_with_secret_name, printable, redact_address, redact_refused, redact_secrets,
     trim_file_marks,
 };
 
-/// The options that name a server or a bucket.
-const ADDRESSES: [&str; 4] = ["bucket", "endpoint", "kafka-bootstrap", "proxy"];
-
 /// An option's value without credentials.
 pub(crate) fn redact_value(option: &Arg, value: &str) -> String {
-    if ADDRESSES.contains(&option.get_long().unwrap_or_default()) {
+    if declaration_of(option).value == ValueKind::Address {
         redact_address(value)
     } else {
         redact_secrets(value)

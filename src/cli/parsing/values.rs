@@ -11,24 +11,12 @@ use clap::{Arg, Command, CommandFactory};
 use super::definition::variable_of;
 use super::options::is_switch;
 use crate::cli::Cli;
+use crate::cli::declarations::{ValueKind, declaration_of};
 use crate::cli::storage::variable;
 use crate::model::units::parse_count;
 use s3mq_queue::StartAt;
 use s3mq_queue::command::user_text;
 use s3mq_queue::storage::{LakePath, Prefix};
-
-/// The options that name a file or a directory to write.
-const OUTPUTS: [&str; 9] = [
-    "chart",
-    "data-dir",
-    "hlog-output-path",
-    "output",
-    "output-dir",
-    "output-path",
-    "raw-output-path",
-    "rejected",
-    "save-payloads",
-];
 
 /// Gives an option the value parser and the parsing rules that all options of its type share.
 pub(crate) fn with_common_parser(mut option: Arg) -> Arg {
@@ -60,7 +48,7 @@ pub(crate) fn is_destination(option: &Arg) -> bool {
 }
 
 fn is_output(option: &Arg) -> bool {
-    has_type::<PathBuf>(option) && OUTPUTS.contains(&option.get_long().unwrap_or_default())
+    has_type::<PathBuf>(option) && declaration_of(option).value == ValueKind::OutputPath
 }
 
 fn has_type<T: 'static>(option: &Arg) -> bool {

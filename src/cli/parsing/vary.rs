@@ -8,39 +8,19 @@ use std::path::Path;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 use toml::Value;
 
-use super::config_file::{
-    CONFIG, FileOptions, KAFKA_CONFIG, flags_of_value, resolve_beside_config,
-};
+use super::config_file::{CONFIG, FileOptions, flags_of_value, resolve_beside_config};
 use super::definition::without_variables;
 use super::given_options::{GivenOptions, OptionOrigin};
-use super::options::{command_in, conflict, name_in, option_named};
+use super::options::{command_in, conflict, has_properties, name_in, option_named};
 use super::{mistakes, with_flags};
+use crate::cli::declarations::{ValueKind, declaration_of};
 use crate::exit::Failure;
 use crate::model::kafka::Property;
-use crate::model::variant::{COMMIT_INTERVAL, TRANSPORT, Variant, VariedOption};
+use crate::model::variant::{Variant, VariedOption};
 
 pub(super) const VARY: &str = "vary";
 /// More combinations are probably a mistake, and would fit no table or chart.
 const MAX_VARIANTS: usize = 64;
-
-/// The options under these headings of `--help` can vary, except for [`FIXED_OPTIONS`].
-const VARIABLE_HEADINGS: [&str; 6] = [
-    "Workload",
-    "Messages",
-    "Table",
-    "Subscription",
-    "Polling",
-    "Timeouts",
-];
-const FIXED_OPTIONS: [&str; 3] = ["prefix", "keep-data", VARY];
-/// The options under other headings that can vary.
-const VARIABLE_OPTIONS: [&str; 5] = [
-    TRANSPORT,
-    KAFKA_CONFIG,
-    "kafka-partitions",
-    "kafka-replication-factor",
-    "no-hedging",
-];
 
 /// The definition of `--vary`.
 pub(crate) fn option() -> Arg {
@@ -54,20 +34,7 @@ pub(crate) fn option() -> Arg {
         .value_name("OPTION=LIST")
         .action(ArgAction::Append)
         .hide_env_values(true)
-        .help_heading("Workload")
         .help(help)
-}
-
-/// Whether the option takes a list itself, and the bench makes a variant of each item.
-pub(super) fn takes_a_list(name: &str) -> bool {
-    matches!(name, COMMIT_INTERVAL | TRANSPORT)
-}
-
-pub(super) fn can_vary(option: &Arg) -> bool {
-    let name = option.get_long().unwrap_or_default();
-    let heading = option.get_help_heading().unwrap_or_default();
-    VARIABLE_OPTIONS.contains(&name)
-        || (VARIABLE_HEADINGS.contains(&heading) && !FIXED_OPTIONS.contains(&name))
 }
 
 /// Splits `OPTION=LIST` into the option's name, without dashes, and the list.
@@ -149,7 +116,7 @@ impl Variation {
         }
 
         // A varied property of Kafka comes in addition to the other properties.
-        if name != KAFKA_CONFIG {
+        if !has_properties(option) {
             if given.origin(name) > given.origin(VARY) {
                 return Ok(());
             }
@@ -189,9 +156,7 @@ impl Variation {
             return definition;
         }
         definition.mut_subcommands(|command| {
-            without_variables(command, |id| {
-                self.overridden.iter().any(|option| option.get_id() == id)
-            })
+            without_variables(command, |option| self.overridden.contains(option))
         })
     }
 
@@ -244,9 +209,7 @@ fn variable_option<'a>(command: &'a Command, name: &str) -> Result<&'a Arg, Stri
     if matches!(option.get_long(), Some("rate" | "rates")) {
         return Err("give several rates as --rates 1k,10k".to_owned());
     }
-    // A bench runs on one store, but a plan needs none.
-    let is_planned_price = command.get_name() == "plan" && option.get_long() == Some("prices");
-    if !can_vary(option) && !is_planned_price {
+    if !declaration_of(option).can_vary_in(command.get_name()) {
         return Err(format!(
             "`{name}` can't vary, since all variants share it; run a bench for each value, and \
              name their directories in `s3mq report`"
@@ -276,10 +239,10 @@ fn choices_of(option: &Arg, list: &str, given: &GivenOptions) -> Result<Vec<Choi
         ));
     }
     for value in &values {
-        check_item(name, value)?;
+        check_item(option, value)?;
     }
     mistakes::warn_of_varied_list(name, list);
-    if takes_a_list(name) {
+    if declaration_of(option).value == ValueKind::Variants {
         let flags = flags_of_value(option, &Value::from(values))?;
         return Ok(vec![Choice {
             flags,
@@ -309,14 +272,14 @@ fn choices_of(option: &Arg, list: &str, given: &GivenOptions) -> Result<Vec<Choi
 }
 
 /// Refuses a value that the option's own parser would accept, but that can't be in a list.
-fn check_item(name: &str, value: &str) -> Result<(), &'static str> {
+fn check_item(option: &Arg, value: &str) -> Result<(), &'static str> {
     match value.as_bytes() {
         [] => Err("has an empty value; write the list like 1,4,16"),
         // A leading zero shows that the comma was meant to group digits, as in `10,000`.
         [b'0', b'0'..=b'9', ..] => Err(
             "has a value with a leading zero, and a comma always separates values here; write 10k or 10000",
         ),
-        _ if name == KAFKA_CONFIG && !Property::from(value).is_safe_to_print() => {
+        _ if has_properties(option) && !Property::from(value).is_safe_to_print() => {
             Err("takes whole properties without secrets, such as linger.ms=0,linger.ms=5")
         }
         _ => Ok(()),
@@ -328,13 +291,13 @@ mod tests {
     use super::*;
     use crate::cli::Cli;
 
-    /// An option that lands under a heading by accident would vary without any effect.
+    /// An option that isn't a setting of a run would vary without any effect.
     #[test]
     fn only_settings_of_a_run_can_vary() {
         let definition = Cli::definition();
         let options = definition.find_subcommand("bench").unwrap().get_arguments();
         let names: Vec<_> = options
-            .filter(|option| can_vary(option))
+            .filter(|option| declaration_of(option).can_vary_in("bench"))
             .filter_map(Arg::get_long)
             .collect();
         insta::assert_snapshot!(names.join("\n"));

@@ -37,25 +37,24 @@ pub(crate) struct FlowArgs {
         long,
         value_name = "COUNT",
         default_value_t = ConsumerSettings::default().max_inflight_messages as u64,
-        value_parser = count::<u64>(1..),
-        help_heading = "Flow"
+        value_parser = count::<u64>(1..)
     )]
     pub(crate) max_inflight_messages: u64,
 
     /// Most bytes of data files that a consumer fetches ahead of delivering them. The same limit
     /// applies to their decoded size [default: 64 MiB, and up to 320 MiB of fetched files while
     /// more raises the throughput]
-    #[arg(long, value_name = "BYTES", value_parser = parse_bytes, help_heading = "Flow")]
+    #[arg(long, value_name = "BYTES", value_parser = parse_bytes)]
     pub(crate) max_inflight_bytes: Option<u64>,
 
     /// Skip each version that deletes, updates or restores rows, with a warning, instead of
     /// stopping. No row is delivered twice, but new rows of such a version are left out too.
     /// Overrides --ignore-removes
-    #[arg(long, help_heading = "Flow")]
+    #[arg(long)]
     pub(crate) skip_change_commits: bool,
 
     /// Continue past a version that removes rows, instead of stopping. The rows that such a version
     /// rewrites are delivered again
-    #[arg(long, help_heading = "Flow")]
+    #[arg(long)]
     pub(crate) ignore_removes: bool,
 }

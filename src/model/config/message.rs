@@ -17,7 +17,6 @@ use s3mq_queue::{DataCompression, DataEncoding, DataFormat, OptionalColumn};
 
 /// What a message is.
 #[derive(Clone, Debug, Args, Serialize, Deserialize, JsonSchema)]
-#[command(next_help_heading = "Messages")]
 pub struct MessageArgs {
     /// Size of a message, at least 17 [default: 17, the timestamp alone]
     #[arg(long, value_name = "BYTES", value_parser = parse_message_size)]
@@ -152,7 +151,6 @@ fn message_bytes<S: Serializer>(size: &Option<usize>, serializer: S) -> Result<S
 
 /// How well generated messages compress. The released [`MessageArgs`] can't take another field.
 #[derive(Clone, Copy, Debug, Args)]
-#[command(next_help_heading = "Messages")]
 pub(crate) struct CompressibilityArgs {
     /// Pad messages so that compression shrinks them by this factor, such as 4. `s3mq profile`
     /// measures the factor of a Kafka topic. To turn compression on, also give --data-compression
@@ -178,7 +176,6 @@ fn parse_ratio(text: &str) -> Result<f64, String> {
 
 /// Messages of the user's own.
 #[derive(Clone, Debug, Args)]
-#[command(next_help_heading = "Messages")]
 pub struct PayloadFileArgs {
     /// Send the records of this file, pipe or s3://BUCKET/KEY in a loop. It holds lines or a JSON
     /// array, plain or gzip. Each producer keeps it in memory, so the limit is 1 GiB. Timestamps go

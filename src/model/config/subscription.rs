@@ -204,7 +204,7 @@ impl FromArgMatches for SubscriptionArgs {
     }
 }
 
-/// Begins the help's section on subscriptions, and adds `--subscription` to it.
+/// Adds `--subscription`, and the group of all these options.
 fn with_name_option(command: Command) -> Command {
     let help = "Consume this subscription, which is created if there is none. Its messages are \
                 measured, acknowledged and discarded: no other consumer of it gets them \
@@ -217,7 +217,6 @@ fn with_name_option(command: Command) -> Command {
         .action(ArgAction::Set)
         .help(help);
     command
-        .next_help_heading("Subscription")
         .group(ArgGroup::new(GROUP).multiple(true))
         .arg(option)
 }

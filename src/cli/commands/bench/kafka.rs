@@ -2,6 +2,7 @@
 
 use super::setup::VariantSetup;
 use crate::analysis::Assertion;
+use crate::cli::declarations::declared;
 use crate::exit::Failure;
 use crate::model::result::{RunInfo, TransportKind};
 use crate::transport::Transport;
@@ -44,7 +45,7 @@ impl VariantSetup {
         let options = &self.config.info.variant.options;
         if !options
             .iter()
-            .any(|option| option.name.starts_with("kafka-"))
+            .any(|option| declared(&option.name).is_only_for_kafka())
         {
             return Ok(None);
         }

@@ -23,8 +23,7 @@ pub(crate) struct ObjectiveArgs {
     #[arg(
         long,
         value_name = "FIGURE<LIMIT",
-        value_parser = parse_objective,
-        help_heading = "Objective"
+        value_parser = parse_objective
     )]
     slo: Vec<Assertion>,
 
@@ -33,11 +32,7 @@ pub(crate) struct ObjectiveArgs {
     /// Unlike --slo, a condition can be for a single rate, such as 10k above. It also doesn't make
     /// a bench require that the rate is sustained: add `--assert sustained` for that. With several
     /// variants, each of them must meet the condition. May be repeated
-    #[arg(
-        long = "assert",
-        value_name = "FIGURE<LIMIT|sustained",
-        help_heading = "Objective"
-    )]
+    #[arg(long = "assert", value_name = "FIGURE<LIMIT|sustained")]
     assertions: Vec<Assertion>,
 }
 

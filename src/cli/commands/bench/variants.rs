@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use clap::FromArgMatches;
 
 use super::SetupArgs;
-use crate::cli::flags::transport::applies_to;
+use crate::cli::declarations::declared;
 use crate::cli::parsing::given_options::GivenOptions;
 use crate::cli::parsing::vary;
 use crate::exit::Failure;
@@ -51,7 +51,7 @@ impl SetupArgs {
             // Each transport runs only once for all values of the other's options.
             variant
                 .options
-                .retain(|option| applies_to(transport, &option.name));
+                .retain(|option| declared(&option.name).multiplies_runs_on(transport));
             variant.options.push(VariedOption::transport(transport));
         }
         VariantArgs {

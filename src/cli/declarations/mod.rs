@@ -1,0 +1,311 @@
+//! Each option is declared once, in `options.rs`: the commands and transports that take it, its
+//! place in the help, and whether it can vary. The help, the refusals, `--vary` and `--config` read
+//! these declarations.
+//!
+//! The option's field in an `Args` type only parses and describes its value. Several of those types
+//! are released, or belong to layers that know nothing of commands. A test checks that the fields
+//! and the declarations agree.
+
+pub(super) mod commands;
+mod options;
+
+use std::sync::LazyLock;
+
+use clap::Arg;
+
+use self::commands::{Commands, SWEEPS, includes};
+use crate::model::result::TransportKind;
+
+static DECLARATIONS: LazyLock<Vec<Declaration>> = LazyLock::new(options::all);
+
+/// The declaration of the option called `name`. Another program's options get the defaults.
+pub(super) fn declared(name: &str) -> &'static Declaration {
+    static UNDECLARED: Declaration = Declaration::new("");
+    let found = DECLARATIONS.iter().find(|option| option.name == name);
+    found.unwrap_or(&UNDECLARED)
+}
+
+pub(super) fn declaration_of(option: &Arg) -> &'static Declaration {
+    declared(option.get_long().unwrap_or_default())
+}
+
+pub(super) fn all() -> &'static [Declaration] {
+    &DECLARATIONS
+}
+
+/// What holds for an option, besides how its value is parsed.
+pub(super) struct Declaration {
+    /// The option's usual name, without dashes in front.
+    pub(super) name: &'static str,
+    listings: Vec<Listing>,
+    summaries: Vec<Summary>,
+    pub(super) transports: Transports,
+    /// Whether the option goes into the estimate of Kafka's cost, whichever transport runs.
+    pub(super) prices_kafka: bool,
+    /// The commands whose `--vary` takes the option.
+    varying: Commands,
+    pub(super) value: ValueKind,
+    pub(super) if_unused: IfUnused,
+    skips: Vec<Skip>,
+    /// The commands that ignore the option's variable, since users export it for their benches.
+    without_variable: Commands,
+    /// Whether the bench command that `tune` prints leaves out the value that `tune` was given.
+    pub(super) is_own_to_tune: bool,
+}
+
+/// Some commands that take an option, and its heading in their `--help`.
+struct Listing {
+    commands: Commands,
+    heading: Heading,
+}
+
+/// The line that describes an option in the `-h` of some commands.
+struct Summary {
+    commands: Commands,
+    text: &'static str,
+}
+
+/// The values of an option that some commands skip in a `--config` file, as meant for a bench.
+struct Skip {
+    commands: Commands,
+    has_value: fn(&str) -> bool,
+}
+
+/// A heading of `--help`.
+#[derive(Clone, Copy, PartialEq, strum::IntoStaticStr)]
+pub(super) enum Heading {
+    /// The first section, which clap calls "Options".
+    General,
+    Objective,
+    Workload,
+    Messages,
+    Table,
+    Subscription,
+    Polling,
+    Flow,
+    Measurement,
+    Timeouts,
+    Output,
+    Cost,
+    #[strum(serialize = "Embedded store")]
+    Embedded,
+    Kafka,
+    Fleet,
+    Store,
+    Process,
+    #[strum(serialize = "Configuration file")]
+    File,
+}
+
+/// The transports that take an option.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Transports {
+    Both,
+    /// If Kafka runs too, the option applies to the Delta side.
+    Delta,
+    /// Delta, and a fleet with either transport, since its hosts meet in the store.
+    DeltaOrFleet,
+    /// Delta without Kafka beside it, since the two sides would do different work.
+    DeltaAlone,
+    Kafka,
+}
+
+/// The kinds of value that have rules of their own.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum ValueKind {
+    Plain,
+    /// A file or a directory to write.
+    OutputPath,
+    /// A server or a bucket, which a user may give with credentials.
+    Address,
+    /// Conditions that decide the exit code.
+    Conditions,
+    /// A list, of which a bench makes one variant for each item.
+    Variants,
+    /// Properties as `KEY=VALUE`, each of which is a setting of its own.
+    Properties,
+}
+
+/// What a command does with an option of a `--config` file that it has no use for.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum IfUnused {
+    Skip,
+    /// A command that lacks the option warns, since a reader might believe that it held.
+    Warn,
+    /// A transport that lacks the option refuses it, since the results would mislead.
+    Refuse,
+}
+
+impl Declaration {
+    pub(super) fn is_taken_by(&self, command: &str) -> bool {
+        self.heading_in(command).is_some()
+    }
+
+    /// `None` if the command doesn't take the option.
+    pub(super) fn heading_in(&self, command: &str) -> Option<Heading> {
+        let mut listings = self.listings.iter();
+        let listing = listings.find(|listing| includes(listing.commands, command))?;
+        Some(listing.heading)
+    }
+
+    /// `None` if the command's `-h` doesn't show the option.
+    pub(super) fn summary_in(&self, command: &str) -> Option<&'static str> {
+        let mut summaries = self.summaries.iter();
+        let summary = summaries.find(|summary| includes(summary.commands, command))?;
+        Some(summary.text)
+    }
+
+    pub(super) fn can_vary_in(&self, command: &str) -> bool {
+        includes(self.varying, command)
+    }
+
+    pub(super) fn reads_variable_in(&self, command: &str) -> bool {
+        !includes(self.without_variable, command)
+    }
+
+    /// Whether the command skips this `value` in a `--config` file.
+    pub(super) fn is_skipped_by(&self, command: &str, value: &str) -> bool {
+        self.skips
+            .iter()
+            .any(|skip| includes(skip.commands, command) && (skip.has_value)(value))
+    }
+
+    pub(super) fn is_only_for_kafka(&self) -> bool {
+        self.transports == Transports::Kafka
+    }
+
+    /// Whether a bench of both transports runs `transport` again for each value of the option.
+    pub(super) fn multiplies_runs_on(&self, transport: TransportKind) -> bool {
+        match self.transports {
+            Transports::Both | Transports::DeltaAlone => true,
+            Transports::Kafka => transport == TransportKind::Kafka,
+            Transports::Delta | Transports::DeltaOrFleet => {
+                let changes_kafkas_cost = self.prices_kafka && self.can_vary_in("bench");
+                transport == TransportKind::Delta || changes_kafkas_cost
+            }
+        }
+    }
+}
+
+/// Declares an option that these `commands` take, with both transports. It can't vary.
+fn option(name: &'static str, heading: Heading, commands: Commands) -> Declaration {
+    Declaration::new(name).also(heading, commands)
+}
+
+// The clauses of a declaration.
+impl Declaration {
+    const fn new(name: &'static str) -> Self {
+        Self {
+            name,
+            listings: Vec::new(),
+            summaries: Vec::new(),
+            transports: Transports::Both,
+            prices_kafka: false,
+            varying: &[],
+            value: ValueKind::Plain,
+            if_unused: IfUnused::Skip,
+            skips: Vec::new(),
+            without_variable: &[],
+            is_own_to_tune: false,
+        }
+    }
+
+    /// Adds commands that have the option under another heading.
+    fn also(mut self, heading: Heading, commands: Commands) -> Self {
+        self.listings.push(Listing { commands, heading });
+        self
+    }
+
+    /// Shows the option in the `-h` of these commands.
+    fn summary(mut self, commands: Commands, text: &'static str) -> Self {
+        self.summaries.push(Summary { commands, text });
+        self
+    }
+
+    fn only(mut self, transports: Transports) -> Self {
+        self.transports = transports;
+        self
+    }
+
+    fn prices_kafka(mut self) -> Self {
+        self.prices_kafka = true;
+        self
+    }
+
+    fn varies(self) -> Self {
+        self.varies_in(&[SWEEPS])
+    }
+
+    fn varies_in(mut self, commands: Commands) -> Self {
+        self.varying = commands;
+        self
+    }
+
+    fn value(mut self, kind: ValueKind) -> Self {
+        self.value = kind;
+        self
+    }
+
+    fn if_unused(mut self, action: IfUnused) -> Self {
+        self.if_unused = action;
+        self
+    }
+
+    fn skipped_by(mut self, commands: Commands, has_value: fn(&str) -> bool) -> Self {
+        self.skips.push(Skip {
+            commands,
+            has_value,
+        });
+        self
+    }
+
+    fn own_to_tune(mut self) -> Self {
+        self.is_own_to_tune = true;
+        self
+    }
+
+    fn without_variable_in(mut self, commands: Commands) -> Self {
+        self.without_variable = commands;
+        self
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+    use crate::cli::Cli;
+
+    #[test]
+    fn the_declarations_name_exactly_the_options_of_each_command() {
+        let mut mistakes = Vec::new();
+        for command in Cli::definition().get_subcommands() {
+            let parsed: BTreeSet<_> = command.get_arguments().filter_map(Arg::get_long).collect();
+            let command = command.get_name();
+            for name in &parsed {
+                if !declared(name).is_taken_by(command) {
+                    mistakes.push(format!("declare --{name} for `{command}`"));
+                }
+            }
+            for option in all() {
+                let is_named = option.is_taken_by(command) || option.summary_in(command).is_some();
+                if is_named && !parsed.contains(option.name) {
+                    mistakes.push(format!("`{command}` has no field for --{}", option.name));
+                }
+            }
+        }
+        assert!(
+            mistakes.is_empty(),
+            "see src/cli/declarations/options.rs: {mistakes:#?}"
+        );
+    }
+
+    #[test]
+    fn no_option_is_declared_twice() {
+        let mut names = BTreeSet::new();
+        for option in all() {
+            assert!(names.insert(option.name), "--{}", option.name);
+        }
+    }
+}

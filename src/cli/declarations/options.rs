@@ -1,0 +1,446 @@
+//! The declarations of all options. Their order has no effect.
+
+use super::Heading::{
+    Cost, Embedded, File, Fleet, Flow, General, Kafka, Measurement, Messages, Objective, Output,
+    Polling, Process, Store, Subscription, Table, Timeouts, Workload,
+};
+use super::Transports::{self, Delta, DeltaAlone, DeltaOrFleet};
+use super::ValueKind::{Address, Conditions, OutputPath, Properties, Variants};
+use super::commands::{
+    BENCH, CAPACITY, CHECK, CHECKPOINT, CLEAN, COMPARE, CONSUMER, Commands, MAINTAIN, PIPES, PLAN,
+    PRELOAD, PRODUCER, PROFILE, RECEIVE, REPORT, ROLES, RUNS, SCHEMA, SEARCHES, SEND, SERVE, STATS,
+    SUBSCRIPTION, SWEEPS, TOOLS, TUNE, UPKEEP, WORKER,
+};
+use super::{Declaration, IfUnused, option};
+
+pub(super) fn all() -> Vec<Declaration> {
+    let topics = [
+        rates(),
+        objective(),
+        workload(),
+        messages(),
+        table(),
+        consuming(),
+        subscription(),
+        measurement(),
+        output(),
+        cost(),
+        embedded_store(),
+        store(),
+        kafka(),
+        fleet(),
+        process(),
+        send_and_receive(),
+        upkeep(),
+    ];
+    topics.into_iter().flatten().collect()
+}
+
+fn rates() -> Vec<Declaration> {
+    vec![
+        option("rate", General, &[SWEEPS, TUNE, PRODUCER])
+            .own_to_tune()
+            .summary(&[SWEEPS, TUNE], "Messages a second: 500, 20k, 2M")
+            .summary(&[PRODUCER], "Messages a second: 500, 20k, or max"),
+        option("rates", General, &[SWEEPS]).summary(&[SWEEPS], "Several rates: 10k,30k,70k"),
+        option("range-start", General, &[SWEEPS]).summary(&[SWEEPS], "First rate of a sweep"),
+        option("range-end", General, &[SWEEPS]).summary(&[SWEEPS], "Last rate of a sweep"),
+        option("range-step", General, &[SWEEPS]).summary(&[SWEEPS], "Step between rates"),
+        option("repeat", General, &[SWEEPS]).if_unused(IfUnused::Warn),
+        option("resume", General, &[SWEEPS]),
+        option("dry-run", General, &[SWEEPS, MAINTAIN])
+            .only(Delta)
+            .if_unused(IfUnused::Refuse)
+            .summary(&[BENCH], "Only estimate the time, requests and storage")
+            .summary(&[MAINTAIN], "Only say what would expire"),
+        option("max-rate", General, &[CAPACITY]).summary(&[CAPACITY], "Highest rate to try"),
+        option("max-seconds", General, &[SEARCHES])
+            .summary(&[CAPACITY], "Time limit of the search")
+            .summary(&[TUNE], "Time limit of each confirming run"),
+        option("commit-intervals", General, &[TUNE]).summary(&[TUNE], "What to try"),
+    ]
+}
+
+fn objective() -> Vec<Declaration> {
+    vec![
+        option("slo", Objective, &[RUNS])
+            .own_to_tune()
+            .value(Conditions)
+            .summary(&[BENCH, SEARCHES], "The objective: 'p99<1s', 'cost<50'"),
+        option("assert", Objective, &[RUNS])
+            .own_to_tune()
+            .value(Conditions)
+            .summary(&[BENCH], "Exit with 4 unless this holds: 'p99<1s'"),
+        option("baseline", Objective, &[SWEEPS]).if_unused(IfUnused::Warn),
+        option("fail-on", Objective, &[SWEEPS])
+            .also(General, &[COMPARE])
+            .value(Conditions)
+            .if_unused(IfUnused::Warn)
+            .summary(&[COMPARE], "Exit with 4 if a figure got worse: 'p99>10%'"),
+        option("force", General, &[COMPARE])
+            .summary(&[COMPARE], "Also compare runs with different settings"),
+    ]
+}
+
+fn workload() -> Vec<Declaration> {
+    vec![
+        option("vary", Workload, &[SWEEPS])
+            .summary(&[SWEEPS], "Try several values: producers=1,4,16"),
+        option("duration", Workload, &[RUNS, PRODUCER])
+            .own_to_tune()
+            .varies()
+            .summary(&[RUNS, PRODUCER], "Length of a run"),
+        option("messages", Workload, &[PRODUCER])
+            .summary(&[PRODUCER], "How many to send, instead of a duration"),
+        option("producers", Workload, &[RUNS, CONSUMER])
+            .also(General, &[PRELOAD])
+            .varies()
+            .summary(&[RUNS], "Producer processes")
+            .summary(&[CONSUMER], "Or after this many producers have ended")
+            .summary(&[PRELOAD], "Imitate this many producers"),
+        option("consumers", Workload, &[RUNS])
+            .varies()
+            .summary(&[RUNS], "Consumer processes"),
+        option("tables", Workload, &[RUNS]).varies(),
+        option("arrival", Workload, &[RUNS, PRODUCER]).varies(),
+        option("seed", Workload, &[RUNS, PRODUCER]).varies(),
+        option("consumer-pause", Workload, &[RUNS]).varies(),
+        option("schedule-share", Workload, &[PRODUCER]),
+        option("start-on-stdin", General, &[PRODUCER]),
+        option("producer-id", General, &[PRODUCER]),
+        option("grace-seconds", Timeouts, &[PRODUCER]),
+    ]
+}
+
+fn messages() -> Vec<Declaration> {
+    let message = |name| option(name, Messages, &[RUNS, PRODUCER]).varies();
+    vec![
+        message("message-size").summary(&[RUNS, PRODUCER], "Size of a message: 300B, 1KiB"),
+        message("payload"),
+        message("payload-file").summary(&[RUNS, PRODUCER], "Send your own messages, one a line"),
+        message("payload-format"),
+        message("compression-ratio").summary(&[PLAN], "How well your messages compress: 4"),
+        message("keys").summary(&[PRODUCER], "Give messages one of this many keys"),
+        message("key-distribution"),
+        message("partition-by"),
+        message("schema")
+            .also(General, &[SEND])
+            .summary(
+                &[RUNS, PRODUCER],
+                "Send your messages as rows of this schema",
+            )
+            .summary(&[SEND], "Create a queue of rows with these columns"),
+    ]
+}
+
+fn table() -> Vec<Declaration> {
+    let table = |name, commands| option(name, Table, commands).only(Delta);
+    vec![
+        option("lake-path", General, &[ROLES, PIPES, UPKEEP, CHECKPOINT])
+            .only(Delta)
+            .summary(
+                &[ROLES, PIPES, UPKEEP],
+                "The queue: s3://BUCKET/PATH, or PATH",
+            ),
+        table("prefix", &[RUNS])
+            .also(General, &[CHECK, CLEAN])
+            .summary(&[BENCH], "Path in the bucket")
+            .summary(&[CHECK], "Where to write test objects")
+            .summary(&[CLEAN], "Delete all queues in this prefix, real ones too"),
+        option("client", Table, &[RUNS, ROLES]).varies(),
+        // `tune` chooses the interval itself.
+        table("commit-interval", &[RUNS, ROLES, SEND])
+            .varies()
+            .value(Variants)
+            .skipped_by(&[TUNE], is_any)
+            .summary(&[SWEEPS, CAPACITY, PRODUCER, SEND], "Time between commits")
+            .summary(&[CONSUMER], "The producers' time between commits"),
+        table("group-commit", &[RUNS, PRODUCER, SEND])
+            .also(General, &[PRELOAD])
+            .own_to_tune()
+            .varies()
+            .without_variable_in(&[SEND])
+            .summary(&[PLAN], "Let one producer commit for all")
+            .summary(&[SEND], "Share commits with other senders"),
+        table("checkpoint-interval", &[RUNS, PRODUCER])
+            .also(General, &[PRELOAD])
+            .varies(),
+        table("retention", &[RUNS, PRODUCER])
+            .also(General, &[MAINTAIN])
+            .prices_kafka()
+            .varies()
+            .summary(&[RUNS, MAINTAIN], "How long messages are kept: 1h, 7d"),
+        option("keep-unacknowledged", General, &[PRODUCER, MAINTAIN])
+            .summary(&[MAINTAIN], "Keep what a subscription hasn't acknowledged"),
+        table("preload-versions", &[RUNS]).varies(),
+        table("append-to-existing", &[PRODUCER, SEND]).also(General, &[PRELOAD, CHECKPOINT]),
+        table("data-encoding", &[RUNS, PRODUCER]).varies(),
+        table("data-compression", &[RUNS, PRODUCER, SEND])
+            .varies()
+            .summary(&[PLAN, SEND], "none, lz4 or zstd"),
+        option("keep-data", Table, &[RUNS]),
+    ]
+}
+
+fn consuming() -> Vec<Declaration> {
+    let flow = |name| option(name, Flow, &[CONSUMER]).only(Delta);
+    let polling = |name| option(name, Polling, &[RUNS, CONSUMER]).only(Delta);
+    vec![
+        option("start", General, &[CONSUMER, RECEIVE]).summary(
+            &[CONSUMER, RECEIVE],
+            "earliest, latest, snapshot, version, time",
+        ),
+        option("expected-messages", General, &[CONSUMER])
+            .summary(&[CONSUMER], "Stop after this many messages"),
+        option("pause-seconds", General, &[CONSUMER]),
+        option("pause-after-seconds", General, &[CONSUMER]),
+        option("wait-timeout-seconds", Timeouts, &[CONSUMER]),
+        option("drain-timeout-seconds", Timeouts, &[RUNS, CONSUMER]).varies(),
+        polling("poll").also(General, &[PRODUCER]).varies(),
+        polling("poll-interval-ms").varies(),
+        flow("max-inflight-messages"),
+        flow("max-inflight-bytes"),
+        flow("skip-change-commits").also(General, &[RECEIVE]),
+        flow("ignore-removes").also(General, &[RECEIVE]),
+    ]
+}
+
+fn subscription() -> Vec<Declaration> {
+    let common = |name| option(name, Subscription, &[RUNS, CONSUMER]).varies();
+    let delivery = |name| common(name).only(Delta);
+    let handler = |name| common(name).only(DeltaAlone).if_unused(IfUnused::Refuse);
+    vec![
+        common("subscription")
+            .also(General, &[RECEIVE, STATS, SUBSCRIPTION])
+            .summary(&[RUNS], "A consumer group; may be repeated")
+            .summary(
+                &[CONSUMER],
+                "Acknowledge and discard this subscription's messages",
+            )
+            .summary(&[RECEIVE], "Read and acknowledge as this subscription")
+            .summary(&[STATS], "Show only this subscription")
+            .summary(&[SUBSCRIPTION], "The subscription to move or delete"),
+        delivery("subscription-type").also(General, &[RECEIVE]),
+        delivery("ack-interval-ms").also(General, &[RECEIVE]),
+        delivery("lease-seconds").also(General, &[RECEIVE]),
+        delivery("receiver-queue-size"),
+        delivery("max-entries"),
+        delivery("max-read-bytes"),
+        delivery("max-ack-holes"),
+        handler("receivers"),
+        handler("work-time-us"),
+        handler("ack-timeout-seconds"),
+        handler("nack-rate"),
+        handler("nack-delay-ms"),
+        handler("max-redeliveries"),
+    ]
+}
+
+fn measurement() -> Vec<Declaration> {
+    vec![
+        option("interval-seconds", Measurement, &[RUNS, ROLES]),
+        option("percentiles", Measurement, &[RUNS, CONSUMER]),
+        option("warmup-seconds", Measurement, &[RUNS, CONSUMER]),
+        option("log-frequency", Measurement, &[CONSUMER]),
+        option("measured-seconds", General, &[CONSUMER]),
+        option("round-trips", General, &[CHECK]).only(Delta),
+    ]
+}
+
+fn output() -> Vec<Declaration> {
+    let path = |name, heading, commands| option(name, heading, commands).value(OutputPath);
+    vec![
+        path("output-dir", Output, &[RUNS])
+            .own_to_tune()
+            .summary(&[BENCH, SEARCHES], "Where results go"),
+        path("output-path", Output, &[CONSUMER])
+            .summary(&[CONSUMER], "Write latency percentiles to this CSV file"),
+        path("raw-output-path", Output, &[CONSUMER]),
+        path("hlog-output-path", Output, &[CONSUMER]),
+        path("output", General, &[REPORT])
+            .summary(&[REPORT], "The file to write: .html, .svg or .md"),
+        path("chart", General, &[PLAN]).summary(&[PLAN], "Draw the cost against the throughput"),
+        path("save-payloads", General, &[PROFILE]),
+        option("raw-output", Output, &[RUNS]),
+        option("tag", Output, &[RUNS]),
+        option("json", Output, &[RUNS])
+            .also(General, &[STATS])
+            .own_to_tune()
+            .summary(&[STATS], "Print a line of JSON for each subscription"),
+        option("markdown", General, &[REPORT, COMPARE])
+            .summary(&[REPORT, COMPARE], "Print Markdown for a pull request"),
+        option("verbose", Output, &[RUNS]).also(General, &[WORKER]),
+        option("quiet", Output, &[RUNS, ROLES, SEND])
+            .also(Process, &[PRELOAD])
+            .own_to_tune(),
+        option("progress", Output, &[ROLES])
+            .summary(&[ROLES], "Show progress and a summary instead of JSON"),
+    ]
+}
+
+fn cost() -> Vec<Declaration> {
+    vec![
+        option("average-rate", Cost, &[RUNS])
+            .summary(&[RUNS], "Average rate, for storage and cost"),
+        // A bench runs on one store, but a plan needs none.
+        option("prices", Cost, &[RUNS])
+            .only(Delta)
+            .prices_kafka()
+            .varies_in(&[PLAN])
+            .summary(&[RUNS], "The store's prices"),
+        option("broker-cost-per-month", Cost, &[RUNS])
+            .summary(&[RUNS], "What a broker would cost instead"),
+    ]
+}
+
+fn embedded_store() -> Vec<Declaration> {
+    let embedded = |name| {
+        option(name, Embedded, &[RUNS])
+            .also(General, &[SERVE])
+            .only(Delta)
+    };
+    vec![
+        embedded("data-dir").value(OutputPath),
+        embedded("store-model").if_unused(IfUnused::Refuse).summary(
+            &[BENCH, SEARCHES],
+            "Imitate s3-standard, s3-express or minio-lan",
+        ),
+        embedded("faults").if_unused(IfUnused::Refuse),
+        embedded("delay").if_unused(IfUnused::Refuse),
+        option("listen", General, &[SERVE]),
+        option("max-object-mib", General, &[SERVE]),
+        option("max-memory-mib", General, &[SERVE]),
+        option("proxy", General, &[SERVE]).value(Address),
+    ]
+}
+
+fn store() -> Vec<Declaration> {
+    const SHOWING: Commands = &[BENCH, SEARCHES, ROLES, PIPES, UPKEEP, CHECK, WORKER];
+    let store = |name| option(name, Store, &[RUNS, ROLES, PIPES, UPKEEP, TOOLS]).only(DeltaOrFleet);
+    let timeout = |name| {
+        option(name, Timeouts, &[RUNS, ROLES, PIPES])
+            .also(Store, &[UPKEEP, TOOLS])
+            .only(DeltaOrFleet)
+            .varies()
+    };
+    vec![
+        store("s3-backend"),
+        store("endpoint")
+            .value(Address)
+            .summary(SHOWING, "URL of MinIO or another S3-compatible server"),
+        store("bucket")
+            .also(General, &[SERVE])
+            .value(Address)
+            .summary(SHOWING, "Your bucket"),
+        store("region"),
+        store("addressing"),
+        store("ca-cert"),
+        store("insecure"),
+        store("create-bucket").summary(&[CHECK], "Create the bucket if it doesn't exist"),
+        store("no-hedging").only(Delta).varies(),
+        timeout("request-timeout-seconds"),
+        timeout("retry-timeout-seconds"),
+        timeout("stall-timeout-seconds"),
+    ]
+}
+
+fn kafka() -> Vec<Declaration> {
+    const SHOWING: Commands = &[BENCH, CAPACITY, CHECK];
+    let kafka =
+        |name| option(name, Kafka, &[RUNS, ROLES, CHECK, CLEAN, WORKER]).only(Transports::Kafka);
+    let profiled = |name| kafka(name).also(General, &[PROFILE]);
+    vec![
+        // Of two transports, `tune` runs only Delta.
+        option("transport", Kafka, &[RUNS, ROLES, CHECK, CLEAN])
+            .varies()
+            .value(Variants)
+            .skipped_by(&[TUNE], includes_delta)
+            .summary(SHOWING, "delta, kafka, or both: delta,kafka"),
+        profiled("kafka-bootstrap")
+            .value(Address)
+            .summary(SHOWING, "Kafka's brokers"),
+        profiled("kafka-topic"),
+        profiled("kafka-properties"),
+        profiled("kafka-config").value(Properties).varies(),
+        kafka("kafka-partitions").varies(),
+        kafka("kafka-replication-factor").prices_kafka().varies(),
+    ]
+}
+
+fn fleet() -> Vec<Declaration> {
+    vec![
+        option("run", Fleet, &[RUNS])
+            .also(General, &[WORKER, CLEAN])
+            .own_to_tune()
+            .summary(&[WORKER], "The path that the bench was given")
+            .summary(&[CLEAN], "Delete what a bench with workers has left"),
+        option("workers", Fleet, &[RUNS]),
+        option("join-timeout-seconds", Fleet, &[RUNS]).also(General, &[WORKER]),
+        option("role", General, &[WORKER])
+            .summary(&[WORKER], "Take only this role: producer or consumer"),
+        option("name", General, &[WORKER]).summary(&[WORKER], "Name of this worker in results"),
+    ]
+}
+
+fn process() -> Vec<Declaration> {
+    let process = |name| option(name, Process, &[ROLES, PRELOAD]);
+    let file = |name| option(name, File, &[RUNS, CHECK]).without_variable_in(&[CHECK]);
+    vec![
+        process("no-preflight").only(Delta),
+        process("metrics-listen")
+            .also(General, &[PIPES])
+            .without_variable_in(&[PIPES]),
+        process("clock-anchor"),
+        process("exit-on-stdin-eof").also(General, &[CHECKPOINT, MAINTAIN, SERVE]),
+        file("config").summary(&[RUNS, CHECK], "Read options from a TOML file"),
+        file("print-config"),
+    ]
+}
+
+fn send_and_receive() -> Vec<Declaration> {
+    vec![
+        option("format", General, &[PIPES, SCHEMA])
+            .summary(&[SEND], "lines or length-prefixed")
+            .summary(&[RECEIVE], "lines, length-prefixed or json"),
+        option("key-delimiter", General, &[PIPES])
+            .summary(&[SEND], "Split each message into key and data here")
+            .summary(&[RECEIVE], "Print keys too, followed by this delimiter"),
+        option("key", General, &[PIPES]),
+        option("add-columns", General, &[SEND])
+            .summary(&[SEND], "Add the columns that the queue lacks"),
+        option("rejected", General, &[SEND])
+            .value(OutputPath)
+            .summary(&[SEND], "Save lines that don't fit here, and go on"),
+        option("count", General, &[RECEIVE]).summary(&[RECEIVE], "Stop after this many messages"),
+        option("follow", General, &[RECEIVE]).summary(&[RECEIVE], "Wait for new messages"),
+        option("rows", General, &[RECEIVE]),
+    ]
+}
+
+fn upkeep() -> Vec<Declaration> {
+    vec![
+        option("watch", General, &[STATS]).summary(&[STATS], "Print the figures every second"),
+        option("to", General, &[SUBSCRIPTION])
+            .summary(&[SUBSCRIPTION], "earliest, latest, snapshot, version, time"),
+        option("compact", General, &[MAINTAIN])
+            .summary(&[MAINTAIN], "Merge small data files, for faster queries"),
+        option("every", General, &[MAINTAIN])
+            .summary(&[MAINTAIN], "Keep running, with this pause between rounds"),
+        option("deleted-file-retention", General, &[MAINTAIN]),
+        option("clear-append-only", General, &[MAINTAIN]),
+        option("yes", General, &[CLEAN]).summary(&[CLEAN], "Don't prompt for confirmation"),
+        option("results", General, &[CLEAN]),
+        option("versions", General, &[PRELOAD]).summary(&[PRELOAD], "How many versions to add"),
+        option("columns", General, &[PRELOAD]),
+        option("at-version", General, &[CHECKPOINT]),
+        option("requests-at-once", General, &[CHECKPOINT]),
+    ]
+}
+
+fn is_any(_value: &str) -> bool {
+    true
+}
+
+fn includes_delta(transports: &str) -> bool {
+    transports.to_lowercase().contains("delta")
+}
