@@ -37,6 +37,7 @@ mod merge;
 mod messages;
 mod metadata_service;
 mod mistakes;
+mod options;
 mod oracle;
 mod output;
 mod pause;

@@ -11,7 +11,7 @@ use toml::{Spanned, Value};
 
 use super::given_options::{GivenOptions, OptionValues, option_values};
 use super::options::{
-    conflict, has_properties, is_given, is_on_command_line, is_repeatable, is_switch, name_in,
+    clash, has_properties, is_given, is_on_command_line, is_repeatable, is_switch, name_in,
     option_named, override_each_other,
 };
 use super::values::{is_boolean, is_switched_off, parse_switch, trim_choice};
@@ -192,7 +192,10 @@ impl<'a> ConfigFile<'a> {
         }
 
         if !flags.is_empty() && !is_repeatable(option) {
-            if let Some(earlier) = used_keys.iter().find(|key| self.clash(option, key.option)) {
+            if let Some(earlier) = used_keys
+                .iter()
+                .find(|key| clash(self.command, option, key.option))
+            {
                 return Err(format!(
                     "conflicts with `{}`; remove one of them",
                     earlier.name
@@ -253,11 +256,6 @@ impl<'a> ConfigFile<'a> {
             .any(|other| option == other || override_each_other(self.command, option, other))
     }
 
-    /// Whether two options are the same, or conflict.
-    fn clash(&self, one: &Arg, other: &Arg) -> bool {
-        one == other || conflict(self.command, one, other)
-    }
-
     /// Warns if the overridden option, whose key is `name`, has conditions that decide the exit
     /// code. Those checks would otherwise be dropped unnoticed.
     fn warn_of_replaced_gate(&self, name: &str, option: &Arg) {
@@ -311,7 +309,7 @@ fn merge_properties(flags: &mut Vec<String>, option: &Arg, given: &ArgMatches) {
 }
 
 /// The key in `KEY=VALUE`.
-fn property_key(text: &str) -> Option<String> {
+pub(super) fn property_key(text: &str) -> Option<String> {
     Property::from(text).split().map(|(key, _)| key.to_owned())
 }
 

@@ -5,8 +5,8 @@ use clap::Arg;
 
 use super::config_file::FileOptions;
 use super::definition::variable_of;
-use super::given_options::{GivenOptions, option_values};
-use super::options::{is_switch, option_named};
+use super::given_options::{FILE_SOURCE, GivenOptions, option_values};
+use super::options::{clash, is_switch, option_named};
 use super::vary::{VARY, split_axis};
 use crate::cli::declarations::commands::RUNS;
 use crate::cli::declarations::{self, IfUnused};
@@ -23,7 +23,7 @@ pub(super) fn dropped_settings(given: &GivenOptions, file: &FileOptions) -> Vec<
 
     let vary_variable = variable_of(VARY);
     for axis in file.texts_of(VARY) {
-        clauses.extend(dropped_axis(axis, "the --config file", given));
+        clauses.extend(dropped_axis(axis, FILE_SOURCE, given));
     }
     if let Some(axis) = variable(&vary_variable) {
         clauses.extend(dropped_axis(&axis, &vary_variable, given));
@@ -71,13 +71,27 @@ fn dropped_axis(axis: &str, source: &str, given: &GivenOptions) -> Option<String
     ))
 }
 
+/// Whether each of the `values` of the option called `name` is in the `list`, in any spelling.
+pub(super) fn includes_all(name: &str, list: &str, values: &str) -> bool {
+    let listed = values_of(name, list);
+    values_of(name, values)
+        .iter()
+        .all(|value| listed.contains(value))
+}
+
 fn values_of(name: &str, list: &str) -> Vec<VariedOption> {
     list.split(',')
         .map(|value| VariedOption::new(name, value.trim()))
         .collect()
 }
 
+/// The option's value in this command, or the option that takes its place.
 fn used_value(option: &Arg, given: &GivenOptions) -> String {
+    for other in given.values() {
+        if other.option != option && clash(&given.command, option, other.option) {
+            return other.flags().join(" ");
+        }
+    }
     for own in option_values(&given.matches, &given.command) {
         if own.option == option && !own.values.is_empty() {
             if is_switch(option) {

@@ -12,6 +12,9 @@ use super::vary::Combination;
 use crate::model::kafka::Property;
 use crate::output::advice::quoted;
 
+/// What messages call the file of `--config`.
+pub(super) const FILE_SOURCE: &str = "the --config file";
+
 /// Where an option has its value from. A later origin overrides an earlier one.
 #[derive(Clone, Copy, Debug, PartialEq, PartialOrd)]
 pub(crate) enum OptionOrigin {
@@ -70,6 +73,32 @@ impl GivenOptions {
         }
     }
 
+    /// The file or the variable that gives the option; `None` for a flag or a default.
+    pub(super) fn source_of(&self, option: &Arg) -> Option<String> {
+        match self.origin(option.get_long()?) {
+            OptionOrigin::File => Some(FILE_SOURCE.to_owned()),
+            OptionOrigin::Variable => Some(option.get_env()?.to_string_lossy().into_owned()),
+            OptionOrigin::Default | OptionOrigin::Flag => None,
+        }
+    }
+
+    /// The options that a flag, a variable or the file gives. Secrets are redacted.
+    pub(super) fn values(&self) -> Vec<OptionValues<'_>> {
+        let mut options = option_values(&self.matches, &self.command);
+        options.retain(|own| is_given(&self.matches, own.option));
+        options
+    }
+
+    /// The values of an option with their secrets, which must not be printed.
+    pub(super) fn raw_values(&self, option: &Arg) -> Vec<String> {
+        let values = self.matches.get_raw(option.get_id().as_str());
+        values
+            .into_iter()
+            .flatten()
+            .map(|value| value.to_string_lossy().into_owned())
+            .collect()
+    }
+
     /// Whether the command line itself has an option whose name `is_wanted` accepts.
     pub(crate) fn has_flag(&self, is_wanted: impl Fn(&str) -> bool) -> bool {
         let mut names = self.command.get_arguments().filter_map(Arg::get_long);
@@ -95,10 +124,8 @@ impl GivenOptions {
         for name in self.command.get_arguments().filter_map(Arg::get_long) {
             flags.insert(name.to_owned(), Vec::new());
         }
-        for given in option_values(&self.matches, &self.command) {
-            if is_given(&self.matches, given.option) {
-                flags.insert(given.name().to_owned(), given.flags());
-            }
+        for given in self.values() {
+            flags.insert(given.name().to_owned(), given.flags());
         }
         flags
     }
@@ -111,7 +138,7 @@ pub(crate) struct OptionValues<'a> {
 }
 
 impl OptionValues<'_> {
-    fn name(&self) -> &str {
+    pub(super) fn name(&self) -> &str {
         self.option.get_long().unwrap_or_default()
     }
 

@@ -53,8 +53,9 @@ pub(super) fn parse_command(typed: &[OsString]) -> Result<Job, Failure> {
     given.varied = variation.names();
     given.combinations = combinations;
     given.dropped = dropped::dropped_settings(&given, &file);
+    given.dropped.extend_from_slice(&variation.dropped);
 
-    for clause in &given.dropped {
+    for clause in given.dropped.iter().chain(&variation.replaced) {
         console::eprint_warning(clause);
     }
     mistakes::warn_of_misreadings(typed, &definition);

@@ -14,9 +14,14 @@ pub(crate) fn command_in<'a>(line: &[OsString], definition: &'a Command) -> Opti
 }
 
 /// Whether either option is declared to conflict with the other.
-pub(crate) fn conflict(command: &Command, one: &Arg, other: &Arg) -> bool {
+fn conflict(command: &Command, one: &Arg, other: &Arg) -> bool {
     command.get_arg_conflicts_with(one).contains(&other)
         || command.get_arg_conflicts_with(other).contains(&one)
+}
+
+/// Whether two options are the same, or conflict.
+pub(crate) fn clash(command: &Command, one: &Arg, other: &Arg) -> bool {
+    one == other || conflict(command, one, other)
 }
 
 /// Whether giving one of these options more directly, as a flag for example, discards the other.

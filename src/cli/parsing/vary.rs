@@ -8,11 +8,13 @@ use std::path::Path;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 use toml::Value;
 
-use super::config_file::{CONFIG, FileOptions, flags_of_value, resolve_beside_config};
+use super::config_file::{
+    CONFIG, FileOptions, flags_of_value, property_key, resolve_beside_config,
+};
 use super::definition::without_variables;
-use super::given_options::{GivenOptions, OptionOrigin};
-use super::options::{command_in, conflict, has_properties, name_in, option_named};
-use super::{mistakes, with_flags};
+use super::given_options::{GivenOptions, OptionOrigin, OptionValues};
+use super::options::{clash, command_in, has_properties, name_in, option_named};
+use super::{dropped, mistakes, with_flags};
 use crate::cli::declarations::{ValueKind, declaration_of};
 use crate::exit::Failure;
 use crate::model::kafka::Property;
@@ -78,6 +80,14 @@ pub(super) struct Variation {
     axes: Vec<Axis>,
     /// The options that lose their values from variables and from the `--config` file.
     overridden: Vec<Arg>,
+    /// The properties of a variable, as flags. clap ignores the variable of an option that is
+    /// varied, since the varied values are flags.
+    kept_properties: Vec<String>,
+    /// A clause for each option of the file or of a variable that a varied option excludes.
+    pub(super) dropped: Vec<String>,
+    /// A clause for each value that the varied values of the same option replace. The answer needs
+    /// no such clause, since it names the varied values.
+    pub(super) replaced: Vec<String>,
 }
 
 impl Variation {
@@ -115,9 +125,15 @@ impl Variation {
             ));
         }
 
-        // A varied property of Kafka comes in addition to the other properties.
-        if !has_properties(option) {
-            if given.origin(name) > given.origin(VARY) {
+        if has_properties(option) {
+            self.keep_properties(option, list, given);
+        } else {
+            let mut displaced = given.values();
+            displaced.retain(|other| clash(command, option, other.option));
+            let is_overridden = displaced
+                .iter()
+                .any(|other| given.origin(other.name()) > given.origin(VARY));
+            if is_overridden {
                 return Ok(());
             }
             if given.origin(name) == OptionOrigin::Flag {
@@ -127,8 +143,11 @@ impl Variation {
             }
             let clashing = command
                 .get_arguments()
-                .filter(|&other| other == option || conflict(command, option, other));
+                .filter(|other| clash(command, option, other));
             self.overridden.extend(clashing.cloned());
+            for other in displaced {
+                self.note_displaced(&other, name, list, given);
+            }
         }
 
         let choices =
@@ -138,6 +157,52 @@ impl Variation {
             choices,
         });
         Ok(())
+    }
+
+    /// Notes that the `list` of the varied option `name` takes the place of `other`.
+    fn note_displaced(
+        &mut self,
+        other: &OptionValues,
+        name: &str,
+        list: &str,
+        given: &GivenOptions,
+    ) {
+        // clap refuses a flag that conflicts with the varied option.
+        let Some(source) = given.source_of(other.option) else {
+            return;
+        };
+
+        let flags = other.flags().join(" ");
+        let clause = format!("{source} gives {flags}, but this command varies {name} instead");
+        if other.name() != name {
+            self.dropped.push(clause);
+        } else if !dropped::includes_all(name, list, &other.values.join(",")) {
+            self.replaced.push(clause);
+        }
+    }
+
+    /// Keeps the given properties beside the `list` of varied ones, and names those that lose their
+    /// value to a varied property.
+    fn keep_properties(&mut self, option: &Arg, list: &str, given: &GivenOptions) {
+        let name = option.get_long().unwrap_or_default();
+        let properties = given.raw_values(option);
+        if given.origin(name) == OptionOrigin::Variable {
+            for property in &properties {
+                self.kept_properties.push(format!("--{name}={property}"));
+            }
+        }
+
+        let varied_keys: Vec<_> = list.split(',').filter_map(property_key).collect();
+        for property in &properties {
+            if let Some(key) = property_key(property)
+                && varied_keys.contains(&key)
+                && !dropped::includes_all(name, list, property)
+            {
+                self.replaced.push(format!(
+                    "--{name} sets {key}, but this command varies that property instead"
+                ));
+            }
+        }
     }
 
     pub(super) fn names(&self) -> Vec<String> {
@@ -162,7 +227,10 @@ impl Variation {
 
     /// Every combination of the values. The first option changes most slowly.
     pub(super) fn choices(&self) -> Vec<Choice> {
-        let mut combined = vec![Choice::default()];
+        let mut combined = vec![Choice {
+            flags: self.kept_properties.clone(),
+            ..Choice::default()
+        }];
         for axis in &self.axes {
             for earlier in std::mem::take(&mut combined) {
                 for choice in &axis.choices {

@@ -1,0 +1,176 @@
+//! The rules that hold for every option and command. The tests walk clap's definition, so they
+//! cover new options too.
+
+use std::fs;
+
+use clap::error::{ContextKind, ContextValue};
+use clap::{Arg, CommandFactory};
+use s3mq::cli::Cli;
+
+use crate::support::harness::{Finished, s3mq};
+
+/// An option of a command, with two values that it takes.
+struct Sample {
+    name: String,
+    values: [String; 2],
+    /// The flags without which the option is refused.
+    required: Vec<String>,
+}
+
+impl Sample {
+    fn all_of(command: &str) -> Vec<Self> {
+        let definition = Cli::command();
+        let options = definition.find_subcommand(command).unwrap().get_arguments();
+        options.map(|option| Self::new(command, option)).collect()
+    }
+
+    fn new(command: &str, option: &Arg) -> Self {
+        let long = option.get_long().unwrap();
+        let values = two_values(option);
+        let required = required_flags(command, &format!("--{long}={}", values[1]));
+        let name = match long {
+            "seconds-to-stream" => "duration",
+            "autocommit-duration-ms" => "commit-interval",
+            other => other,
+        };
+        Self {
+            name: name.to_owned(),
+            values,
+            required,
+        }
+    }
+
+    fn variable(&self) -> String {
+        format!("S3MQ_{}", self.name.to_uppercase().replace('-', "_"))
+    }
+
+    /// The option with its first value, as a line of a `--config` file.
+    fn entry(&self) -> String {
+        format!("{} = '{}'", self.name, self.values[0])
+    }
+}
+
+fn two_values(option: &Arg) -> [String; 2] {
+    if let [first, second, ..] = option.get_possible_values().as_slice() {
+        return [first, second].map(|value| value.get_name().to_owned());
+    }
+    let values = match option.get_long().unwrap() {
+        _ if !option.get_action().takes_values() => ["true", "false"],
+        "slo" | "assert" => ["p99<1s", "p99<2s"],
+        "fail-on" => ["p99>10%", "p99>20%"],
+        "kafka-config" | "tag" => ["linger.ms=1", "linger.ms=2"],
+        "nack-rate" => ["0.1", "0.2"],
+        "compression-ratio" => ["2", "3"],
+        "delay" => ["list=1ms", "list=2ms"],
+        "vary" => ["seed=1,2", "seed=3,4"],
+        _ => ["70", "80"],
+    };
+    values.map(str::to_owned)
+}
+
+/// Asks clap which other flags a `flag` needs.
+fn required_flags(command: &str, flag: &str) -> Vec<String> {
+    let Err(error) = Cli::command().try_get_matches_from(["s3mq", command, flag]) else {
+        return Vec::new();
+    };
+    let Some(ContextValue::Strings(missing)) = error.get(ContextKind::InvalidArg) else {
+        return Vec::new();
+    };
+    let names = missing.iter().filter_map(|usage| usage.split(' ').next());
+    names.map(|name| format!("{name}=70")).collect()
+}
+
+/// Prints the options of a command `line` whose `--config` file has this text.
+fn with_file(line: &str, text: &str) -> Finished {
+    let command = s3mq(&format!("{line} --config a.toml --print-config"));
+    fs::write(command.path("a.toml"), text).unwrap();
+    command.run()
+}
+
+fn with_variable(line: &str, name: &str, value: &str) -> Finished {
+    s3mq(&format!("{line} --print-config"))
+        .env(name, value)
+        .run()
+}
+
+fn assert_warns(finished: &Finished, words: &str) {
+    finished.exits(0);
+    finished.check(finished.stderr.contains(words), words);
+}
+
+#[test]
+#[ignore = "slow"]
+fn varying_any_option_names_the_value_that_it_replaces() {
+    let mut varied = 0;
+    for sample in Sample::all_of("plan") {
+        let Sample { name, values, .. } = &sample;
+        let mut line = format!("plan --vary {name}={}", values[1]);
+        if name == "transport" {
+            line = "bench --vary transport=kafka".to_owned();
+        } else if name.starts_with("kafka-") {
+            line += " --transport delta,kafka";
+        }
+        for flag in &sample.required {
+            line += &format!(" {flag}");
+        }
+
+        let from_file = with_file(&line, &sample.entry());
+        if from_file.stderr.starts_with("error: --vary: ") {
+            continue;
+        }
+        varied += 1;
+        let from_variable = with_variable(&line, &sample.variable(), &values[0]);
+        for finished in [from_file, from_variable] {
+            assert_warns(&finished, &format!("--{name}"));
+        }
+    }
+    assert!(varied > 45, "{varied}");
+}
+
+#[test]
+fn varying_an_option_names_the_options_that_it_excludes() {
+    for (axis, name, value) in [
+        ("message-size=100,200", "payload-file", "mine"),
+        ("payload-file=a,b", "message-size", "100"),
+        ("payload=text,random", "compression-ratio", "3"),
+    ] {
+        let line = format!("bench --vary {axis}");
+        let variable = format!("S3MQ_{}", name.to_uppercase().replace('-', "_"));
+
+        let from_file = with_file(&line, &format!("{name} = '{value}'"));
+        let from_variable = with_variable(&line, &variable, value);
+
+        assert_warns(&from_file, &format!("file gives --{name} {value}, but"));
+        assert_warns(&from_variable, &format!("{variable} gives --{name}"));
+    }
+}
+
+#[test]
+fn a_value_that_is_among_the_varied_ones_gets_no_warning() {
+    let bench = with_file("bench --vary message-size=1KB,2KB", "message-size = 1000");
+    assert_eq!(bench.exits(0).stderr, "");
+}
+
+#[test]
+fn a_varied_property_of_kafka_joins_that_of_the_variable() {
+    let line = "bench --transport kafka --vary kafka-config=linger.ms=0,linger.ms=5";
+
+    let bench = with_variable(line, "S3MQ_KAFKA_CONFIG", "compression.type=lz4");
+
+    bench.exits(0);
+    bench.check(bench.stdout.contains("compression.type=lz4"), "the codec");
+}
+
+#[test]
+fn a_flag_or_a_variable_overrides_a_conflicting_option_that_the_file_varies() {
+    let file = "vary = ['message-size=100,200']";
+    let with_flag = with_file("bench --payload-file mine", file);
+    let with_variable = s3mq("bench --config a.toml --print-config")
+        .env("S3MQ_PAYLOAD_FILE", "mine")
+        .in_directory_of(&with_flag)
+        .run();
+
+    for bench in [&with_flag, &with_variable] {
+        assert_warns(bench, "but this command uses --payload-file mine");
+    }
+}
