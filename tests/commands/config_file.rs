@@ -165,18 +165,22 @@ fn a_flag_that_replaces_the_conditions_of_a_file_gets_a_warning() {
 }
 
 #[test]
-fn tune_leaves_the_directory_of_a_bench_alone() {
-    for (line, is_used) in [
-        ("commit-interval = '500ms'", false),
-        ("transport = ['delta', 'kafka']", false),
-        ("repeat = 2", false),
-        ("", true),
+fn a_search_leaves_the_directory_of_a_bench_alone() {
+    for (command, line, is_used) in [
+        ("tune --rate 200", "commit-interval = '500ms'", false),
+        ("tune --rate 200", "transport = ['delta', 'kafka']", false),
+        ("tune --rate 200", "repeat = 2", false),
+        ("tune --rate 200", "", true),
+        ("capacity", "rates = [100, 200]", false),
+        ("capacity", "commit-interval = '500ms'", true),
     ] {
-        let tune = s3mq("tune --rate 200 --config topic.toml --print-config");
+        let search = s3mq(&format!("{command} --config topic.toml --print-config"));
         let file = format!("output_dir = 'precious'\n{line}");
-        fs::write(tune.path("topic.toml"), file).unwrap();
-        let tune = tune.run();
-        assert_eq!(tune.exits(0).stdout.contains("precious"), is_used, "{line}");
+        fs::write(search.path("topic.toml"), file).unwrap();
+        let search = search.run();
+        search.exits(0);
+        assert_eq!(search.stdout.contains("precious"), is_used, "{line}");
+        assert_eq!(search.stderr.contains("`output-dir`"), !is_used, "{line}");
     }
 }
 

@@ -174,3 +174,85 @@ fn a_flag_or_a_variable_overrides_a_conflicting_option_that_the_file_varies() {
         assert_warns(bench, "but this command uses --payload-file mine");
     }
 }
+
+/// The commands that share a `--config` file.
+const SHARING: [&str; 5] = ["bench", "plan", "capacity", "tune --rate 70", "check"];
+
+#[test]
+#[ignore = "slow"]
+fn every_command_takes_a_file_with_any_option_of_another() {
+    let mut samples = Vec::new();
+    for command in ["plan", "capacity", "tune", "check"] {
+        samples.extend(Sample::all_of(command));
+    }
+    samples.sort_by_key(|sample| sample.name.clone());
+    samples.dedup_by_key(|sample| sample.name.clone());
+
+    for sample in samples {
+        let mut required = String::new();
+        for flag in &sample.required {
+            required += &format!("{}\n", flag.trim_start_matches('-'));
+        }
+        let plain = format!("{required}{}", sample.entry());
+        for command in SHARING {
+            with_file(command, &plain).exits(0);
+        }
+
+        let axis = format!("{}={}", sample.name, sample.values.join(","));
+        let varying = format!("{required}vary = ['{axis}']");
+        let plan = with_file("plan --transport delta,kafka", &varying);
+        if !plan.stderr.starts_with("error: --vary: ") {
+            for command in SHARING {
+                with_file(command, &varying).exits(0);
+            }
+        }
+    }
+}
+
+#[test]
+fn a_command_says_what_it_uses_instead_of_a_value_for_others() {
+    for (line, file, warning) in [
+        ("bench", "vary = ['prices=r2,s3-express']", "varies prices"),
+        ("plan", "vary = ['kafka-partitions=1,2']", "no such option"),
+        (
+            "bench --transport kafka",
+            "vary = ['poll=auto,fixed']",
+            "no such option",
+        ),
+        (
+            "capacity",
+            "commit-interval = ['100ms', '2s']",
+            "uses --commit-interval 1000",
+        ),
+        (
+            "capacity",
+            "seconds_to_stream = 'auto'",
+            "uses --duration 20",
+        ),
+        ("tune --rate 70", "REPEAT = 2", "only a bench takes it"),
+    ] {
+        assert_warns(&with_file(line, file), warning);
+    }
+}
+
+#[test]
+fn a_file_that_varies_the_transport_may_vary_the_options_of_both() {
+    let file = "vary = ['kafka-partitions=1,2', 'poll=auto,fixed', 'transport=delta,kafka']";
+    assert_eq!(with_file("bench", file).exits(0).stderr, "");
+}
+
+#[test]
+fn a_search_skips_an_option_that_needs_a_varied_one() {
+    let file = "key-distribution = 'zipf'\nvary = ['keys=5,50']";
+    for command in ["capacity", "tune --rate 70"] {
+        assert_warns(&with_file(command, file), "`key-distribution` is ignored");
+
+        let with_keys = with_file(&format!("{command} --keys 5"), file);
+        with_keys.check(with_keys.stdout.contains("zipf"), "the distribution");
+    }
+}
+
+#[test]
+fn a_plan_needs_no_baseline_for_the_limits_of_a_file() {
+    with_file("plan", "fail-on = 'p99>10%'").exits(0);
+}

@@ -8,6 +8,7 @@
 
 pub(super) mod commands;
 mod options;
+mod values;
 
 use std::sync::LazyLock;
 
@@ -69,6 +70,7 @@ struct Summary {
 struct Skip {
     commands: Commands,
     has_value: fn(&str) -> bool,
+    warns: bool,
 }
 
 /// A heading of `--help`.
@@ -159,15 +161,28 @@ impl Declaration {
         includes(self.varying, command)
     }
 
+    pub(super) fn can_vary_anywhere(&self) -> bool {
+        !self.varying.is_empty()
+    }
+
     pub(super) fn reads_variable_in(&self, command: &str) -> bool {
         !includes(self.without_variable, command)
     }
 
     /// Whether the command skips this `value` in a `--config` file.
     pub(super) fn is_skipped_by(&self, command: &str, value: &str) -> bool {
+        self.skip_of(command, value).is_some()
+    }
+
+    /// Whether the command skips this `value`, and has to say what it uses instead.
+    pub(super) fn is_replaced_by(&self, command: &str, value: &str) -> bool {
+        self.skip_of(command, value).is_some_and(|skip| skip.warns)
+    }
+
+    fn skip_of(&self, command: &str, value: &str) -> Option<&Skip> {
         self.skips
             .iter()
-            .any(|skip| includes(skip.commands, command) && (skip.has_value)(value))
+            .find(|skip| includes(skip.commands, command) && (skip.has_value)(value))
     }
 
     pub(super) fn is_only_for_kafka(&self) -> bool {
@@ -255,6 +270,17 @@ impl Declaration {
         self.skips.push(Skip {
             commands,
             has_value,
+            warns: false,
+        });
+        self
+    }
+
+    /// Like [`Self::skipped_by`], for commands that run with another value and must say so.
+    fn replaced_by(mut self, commands: Commands, has_value: fn(&str) -> bool) -> Self {
+        self.skips.push(Skip {
+            commands,
+            has_value,
+            warns: true,
         });
         self
     }

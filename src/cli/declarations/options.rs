@@ -11,6 +11,7 @@ use super::commands::{
     PRELOAD, PRODUCER, PROFILE, RECEIVE, REPORT, ROLES, RUNS, SCHEMA, SEARCHES, SEND, SERVE, STATS,
     SUBSCRIPTION, SWEEPS, TOOLS, TUNE, UPKEEP, WORKER,
 };
+use super::values::{includes_delta, is_any, is_auto, is_list_of_intervals};
 use super::{Declaration, IfUnused, option};
 
 pub(super) fn all() -> Vec<Declaration> {
@@ -72,10 +73,12 @@ fn objective() -> Vec<Declaration> {
             .value(Conditions)
             .summary(&[BENCH], "Exit with 4 unless this holds: 'p99<1s'"),
         option("baseline", Objective, &[SWEEPS]).if_unused(IfUnused::Warn),
+        // A plan compares nothing, and so must not ask for the --baseline that these limits need.
         option("fail-on", Objective, &[SWEEPS])
             .also(General, &[COMPARE])
             .value(Conditions)
             .if_unused(IfUnused::Warn)
+            .skipped_by(&[PLAN], is_any)
             .summary(&[COMPARE], "Exit with 4 if a figure got worse: 'p99>10%'"),
         option("force", General, &[COMPARE])
             .summary(&[COMPARE], "Also compare runs with different settings"),
@@ -89,6 +92,7 @@ fn workload() -> Vec<Declaration> {
         option("duration", Workload, &[RUNS, PRODUCER])
             .own_to_tune()
             .varies()
+            .replaced_by(&[CAPACITY], is_auto)
             .summary(&[RUNS, PRODUCER], "Length of a run"),
         option("messages", Workload, &[PRODUCER])
             .summary(&[PRODUCER], "How many to send, instead of a duration"),
@@ -153,6 +157,7 @@ fn table() -> Vec<Declaration> {
             .varies()
             .value(Variants)
             .skipped_by(&[TUNE], is_any)
+            .replaced_by(&[CAPACITY], is_list_of_intervals)
             .summary(&[SWEEPS, CAPACITY, PRODUCER, SEND], "Time between commits")
             .summary(&[CONSUMER], "The producers' time between commits"),
         table("group-commit", &[RUNS, PRODUCER, SEND])
@@ -435,12 +440,4 @@ fn upkeep() -> Vec<Declaration> {
         option("at-version", General, &[CHECKPOINT]),
         option("requests-at-once", General, &[CHECKPOINT]),
     ]
-}
-
-fn is_any(_value: &str) -> bool {
-    true
-}
-
-fn includes_delta(transports: &str) -> bool {
-    transports.to_lowercase().contains("delta")
 }

@@ -12,11 +12,13 @@ use toml::{Spanned, Value};
 use super::given_options::{GivenOptions, OptionValues, option_values};
 use super::options::{
     clash, has_properties, is_given, is_on_command_line, is_repeatable, is_switch, name_in,
-    option_named, override_each_other,
+    option_named, override_each_other, required_with,
 };
 use super::values::{is_boolean, is_switched_off, parse_switch, trim_choice};
+use super::vary::{VARY, split_axis};
 use super::{mistakes, secrets};
 use crate::cli::commands::bench::CommitIntervals;
+use crate::cli::declarations::commands::SEARCHES;
 use crate::cli::declarations::{ValueKind, declaration_of, declared};
 use crate::cli::given_file;
 use crate::exit::Failure;
@@ -52,14 +54,21 @@ pub(super) struct FileOptions {
     /// The names of the options that only the file gives.
     pub(super) names: Vec<String>,
     /// All entries of the file, including those that this command doesn't use.
-    entries: BTreeMap<String, Value>,
+    pub(super) entries: BTreeMap<String, Value>,
 }
 
 impl FileOptions {
     pub(super) fn value_of(&self, name: &str) -> Option<&Value> {
-        self.entries
-            .get(name)
-            .or(self.entries.get(&name.replace('-', "_")))
+        let mut entries = self.entries.iter();
+        let (_, value) =
+            entries.find(|(key, _)| key.replace('_', "-").eq_ignore_ascii_case(name))?;
+        Some(value)
+    }
+
+    /// Keeps the option called `name` from the command.
+    pub(super) fn remove(&mut self, name: &str) {
+        self.flags.retain(|flag| name_in(flag) != Some(name));
+        self.names.retain(|other| other != name);
     }
 
     /// The strings of an entry that has one string or a list.
@@ -108,11 +117,15 @@ pub(super) fn read(line: &[OsString], definition: &Command) -> Result<FileOption
         .filter_map(|flag| name_in(flag))
         .map(str::to_owned)
         .collect();
-    Ok(FileOptions {
+    let mut options = FileOptions {
         flags,
         names,
         entries,
-    })
+    };
+    if !declared(VARY).is_taken_by(name) {
+        file.skip_dependents_of_varied(&mut options);
+    }
+    Ok(options)
 }
 
 /// A `--config` file, and the command line that it adds options to.
@@ -139,13 +152,23 @@ impl<'a> ConfigFile<'a> {
         let mut entries: Vec<_> = table.iter().collect();
         entries.sort_by_key(|(key, _)| key.span().start);
 
-        // In the directory of a bench, `tune` would replace that bench's report.
-        if table
+        // In the directory of a bench, a search would replace that bench's report.
+        let is_of_a_bench = table
             .iter()
-            .any(|(key, value)| self.is_only_for_benches(key.get_ref(), value))
+            .any(|(key, value)| self.is_only_for_benches(key.get_ref(), value));
+        if is_of_a_bench
+            && SEARCHES.contains(&self.command.get_name())
+            && let Some(output_dir) = option_named(self.command, "output-dir")
         {
-            let output_dir = option_named(self.command, "output-dir");
-            entries.retain(|(key, _)| option_named(self.command, key.get_ref()) != output_dir);
+            entries
+                .retain(|(key, _)| option_named(self.command, key.get_ref()) != Some(output_dir));
+            if entries.len() < table.len() && !self.is_overridden(output_dir) {
+                eprint_warning(&format!(
+                    "`output-dir` is ignored, since {} describes a bench; give --output-dir to \
+                     choose the directory",
+                    self.path.display()
+                ));
+            }
         }
 
         let mut flags = Vec::new();
@@ -176,11 +199,16 @@ impl<'a> ConfigFile<'a> {
             return Ok(Vec::new());
         }
 
-        let resolved_path = resolve_beside_config(self.path, option, value);
-        let mut flags = flags_of_value(option, resolved_path.as_ref().unwrap_or(value))?;
-        if self.is_only_for_benches(name, value) {
+        if let Some(of_bench) = self.option_of_bench(name)
+            && self.is_only_for_benches(name, value)
+        {
+            // A mistake is reported by whichever command reads the file first.
+            flags_of_value(of_bench, value)?;
             return Ok(Vec::new());
         }
+
+        let resolved_path = resolve_beside_config(self.path, option, value);
+        let mut flags = flags_of_value(option, resolved_path.as_ref().unwrap_or(value))?;
         let values: Vec<&str> = flags
             .iter()
             .filter_map(|flag| flag.split_once('='))
@@ -206,16 +234,51 @@ impl<'a> ConfigFile<'a> {
         Ok(flags)
     }
 
-    /// Whether the command is `tune`, and must skip this entry of a bench's file.
-    fn is_only_for_benches(&self, name: &str, value: &Value) -> bool {
-        if self.command.get_name() != "tune" {
-            return false;
+    /// Removes the options that require an option which the file only varies, such as
+    /// `key-distribution` beside `vary = ["keys=5,50"]`. This is for a command that ignores `vary`.
+    fn skip_dependents_of_varied(&self, options: &mut FileOptions) {
+        let mut only_varied = Vec::new();
+        for axis in options.texts_of(VARY) {
+            if let Some((name, _)) = split_axis(axis)
+                && let Some(option) = option_named(self.command, name)
+                && let Some(name) = option.get_long()
+                && !is_given(self.given, option)
+                && !options.names.iter().any(|other| other == name)
+            {
+                only_varied.push(name);
+            }
         }
-        let Some(option) = option_named(self.command, name) else {
-            let bench = self.definition.find_subcommand("bench");
-            return bench.is_some_and(|bench| option_named(bench, name).is_some());
-        };
-        declaration_of(option).is_skipped_by(self.command.get_name(), &value.to_string())
+        if only_varied.is_empty() {
+            return;
+        }
+
+        for flag in options.flags.clone() {
+            let required = required_with(self.command, &flag);
+            if let Some(varied) = required
+                .iter()
+                .find(|name| only_varied.contains(&name.as_str()))
+                && let Some(name) = name_in(&flag)
+            {
+                eprint_warning(&format!(
+                    "`{name}` is ignored, since it needs `{varied}`, which the file only varies"
+                ));
+                options.remove(name);
+            }
+        }
+    }
+
+    /// Whether the command must skip this entry, which a bench would use.
+    fn is_only_for_benches(&self, name: &str, value: &Value) -> bool {
+        match option_named(self.command, name) {
+            Some(option) => {
+                declaration_of(option).is_skipped_by(self.command.get_name(), &list_text(value))
+            }
+            None => self.option_of_bench(name).is_some(),
+        }
+    }
+
+    fn option_of_bench(&self, name: &str) -> Option<&'a Arg> {
+        option_named(self.definition.find_subcommand("bench")?, name)
     }
 
     /// Refuses a key unless some command that takes `--config` has such an option. Those commands
@@ -383,6 +446,14 @@ fn text_of(value: &Value) -> Result<String, &'static str> {
         Value::String(text) => Ok(trim_file_marks(text).to_owned()),
         Value::Integer(_) | Value::Float(_) | Value::Boolean(_) => Ok(value.to_string()),
         _ => Err("must be a text, a number, true or false, or a list of them"),
+    }
+}
+
+/// A value or a list of them as one text. It is empty if no option takes such a value.
+pub(super) fn list_text(value: &Value) -> String {
+    match value {
+        Value::Array(items) => Vec::from_iter(items.iter().map(list_text)).join(", "),
+        single => text_of(single).unwrap_or_default(),
     }
 }
 

@@ -3,13 +3,14 @@
 
 use clap::Arg;
 
-use super::config_file::FileOptions;
+use super::config_file::{FileOptions, list_text};
 use super::definition::variable_of;
 use super::given_options::{FILE_SOURCE, GivenOptions, option_values};
-use super::options::{clash, is_switch, option_named};
-use super::vary::{VARY, split_axis};
+use super::options::{clash, is_given, is_switch, option_named};
+use super::transports::TransportChoice;
+use super::vary::{VARY, split_axis, varied_list};
 use crate::cli::declarations::commands::RUNS;
-use crate::cli::declarations::{self, IfUnused};
+use crate::cli::declarations::{self, IfUnused, declaration_of};
 use crate::cli::storage::variable;
 use crate::model::variant::{COMMIT_INTERVAL, VariedOption};
 
@@ -29,6 +30,10 @@ pub(super) fn dropped_settings(given: &GivenOptions, file: &FileOptions) -> Vec<
         clauses.extend(dropped_axis(&axis, &vary_variable, given));
     }
 
+    for (key, value) in &file.entries {
+        clauses.extend(replaced_entry(key, &list_text(value), given));
+    }
+
     for option in declarations::all() {
         if option.if_unused != IfUnused::Warn || option.is_taken_by(command) {
             continue;
@@ -42,6 +47,19 @@ pub(super) fn dropped_settings(given: &GivenOptions, file: &FileOptions) -> Vec<
     clauses
 }
 
+/// Says what the command uses instead of a `value` in the file that only a bench takes.
+fn replaced_entry(key: &str, value: &str, given: &GivenOptions) -> Option<String> {
+    let option = option_named(&given.command, key)?;
+    let is_replaced = declaration_of(option).is_replaced_by(given.command.get_name(), value);
+    if !is_replaced || is_given(&given.matches, option) {
+        return None;
+    }
+    let used = used_value(option, given);
+    Some(format!(
+        "{FILE_SOURCE} has `{key} = {value}` for a bench, but this command uses {used}"
+    ))
+}
+
 /// Says what the command uses instead of an `OPTION=LIST`; `None` if it uses that list.
 fn dropped_axis(axis: &str, source: &str, given: &GivenOptions) -> Option<String> {
     let (name, list) = split_axis(axis)?;
@@ -49,15 +67,18 @@ fn dropped_axis(axis: &str, source: &str, given: &GivenOptions) -> Option<String
     let name = option.get_long()?;
 
     if given.varied.iter().any(|varied| varied == name) {
-        let axes = given.matches.get_many::<String>(VARY)?;
-        let (_, used) = axes
-            .filter_map(|axis| split_axis(axis))
-            .find(|(other, _)| option_named(&given.command, other) == Some(option))?;
+        let used = varied_list(name, given)?;
         if values_of(name, used) == values_of(name, list) {
             return None;
         }
         return Some(format!(
             "{source} varies {name}, but this command uses other values: {used}"
+        ));
+    }
+
+    if TransportChoice::new(given).skips(declaration_of(option)) {
+        return Some(format!(
+            "{source} varies {name}, but this command's transport has no such option"
         ));
     }
 

@@ -2,6 +2,7 @@
 
 use std::ffi::OsString;
 
+use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 
@@ -32,6 +33,24 @@ pub(crate) fn override_each_other(command: &Command, one: &Arg, other: &Arg) -> 
     let mut names = [one.get_long(), other.get_long()];
     names.sort_unstable();
     names == [Some("repeat"), Some("resume")] || conflict(command, one, other)
+}
+
+/// The names of the options that a command line with only this `flag` lacks. clap tells what an
+/// option requires only in an error.
+pub(crate) fn required_with(command: &Command, flag: &str) -> Vec<String> {
+    let Err(error) = command.clone().try_get_matches_from(["s3mq", flag]) else {
+        return Vec::new();
+    };
+    let mut names = Vec::new();
+    if error.kind() == ErrorKind::MissingRequiredArgument
+        && let Some(ContextValue::Strings(usages)) = error.get(ContextKind::InvalidArg)
+    {
+        for usage in usages {
+            let name = usage.split(' ').next().and_then(name_in);
+            names.extend(name.map(str::to_owned));
+        }
+    }
+    names
 }
 
 /// The option's name in `--NAME` or `--NAME=VALUE`.

@@ -1,6 +1,6 @@
 //! Refuses the options that the chosen transports don't take.
 
-use clap::ArgMatches;
+use clap::ValueEnum;
 
 use super::given_options::{GivenOptions, OptionOrigin};
 use super::options::is_on_command_line;
@@ -24,7 +24,7 @@ pub(super) fn refuse_unused(given: &GivenOptions) -> Result<(), Failure> {
         return Ok(());
     }
 
-    let choice = TransportChoice::new(command.get_name(), matches);
+    let choice = TransportChoice::new(given);
     choice.check_command()?;
     for option in command.get_arguments() {
         if is_on_command_line(matches, option)
@@ -38,7 +38,7 @@ pub(super) fn refuse_unused(given: &GivenOptions) -> Result<(), Failure> {
 }
 
 /// The transports that a command was told to use.
-struct TransportChoice<'a> {
+pub(super) struct TransportChoice<'a> {
     command: &'a str,
     has_delta: bool,
     has_kafka: bool,
@@ -48,16 +48,30 @@ struct TransportChoice<'a> {
 }
 
 impl<'a> TransportChoice<'a> {
-    fn new(command: &'a str, matches: &ArgMatches) -> Self {
-        let chosen: Vec<TransportKind> = match matches.get_many(TRANSPORT) {
-            Some(transports) => transports.copied().collect(),
-            None => Vec::new(),
+    pub(super) fn new(given: &'a GivenOptions) -> Self {
+        let chosen: Vec<TransportKind> = match given.matches.try_get_many(TRANSPORT) {
+            Ok(Some(transports)) => transports.copied().collect(),
+            _ => Vec::new(),
         };
+        Self::of(&chosen, given)
+    }
+
+    /// The transports of a `list` that `--vary` has. Parsing refuses an unknown item later.
+    pub(super) fn varied(list: &str, given: &'a GivenOptions) -> Self {
+        let chosen: Vec<_> = list
+            .split(',')
+            .filter_map(|item| <TransportKind as ValueEnum>::from_str(item.trim(), true).ok())
+            .collect();
+        Self::of(&chosen, given)
+    }
+
+    fn of(chosen: &[TransportKind], given: &'a GivenOptions) -> Self {
+        let command = given.command.get_name();
         Self {
             command,
             has_delta: chosen.is_empty() || chosen.contains(&Delta),
             has_kafka: chosen.contains(&Kafka),
-            has_fleet: matches.try_contains_id(FLEET_RUN).unwrap_or(false),
+            has_fleet: given.matches.try_contains_id(FLEET_RUN).unwrap_or(false),
             may_imply_kafka: chosen.is_empty() && matches!(command, "check" | "clean"),
         }
     }
@@ -84,8 +98,7 @@ impl<'a> TransportChoice<'a> {
 
     /// Why the option is refused; `None` if it is accepted.
     fn problem_with(&self, option: &Declaration, origin: OptionOrigin) -> Option<&'static str> {
-        let may_skip = origin == OptionOrigin::File && option.if_unused != IfUnused::Refuse;
-        if may_skip || self.takes(option) {
+        if self.takes(option) || (origin == OptionOrigin::File && self.skips(option)) {
             return None;
         }
         if option.is_only_for_kafka() {
@@ -95,6 +108,11 @@ impl<'a> TransportChoice<'a> {
         } else {
             Some("has no meaning on Kafka; leave it out")
         }
+    }
+
+    /// Whether the option has no effect on these transports, and may be in a shared file anyway.
+    pub(super) fn skips(&self, option: &Declaration) -> bool {
+        !self.takes(option) && option.if_unused != IfUnused::Refuse
     }
 
     fn takes(&self, option: &Declaration) -> bool {

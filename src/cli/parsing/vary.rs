@@ -13,12 +13,13 @@ use super::config_file::{
 };
 use super::definition::without_variables;
 use super::given_options::{GivenOptions, OptionOrigin, OptionValues};
-use super::options::{clash, command_in, has_properties, name_in, option_named};
+use super::options::{clash, command_in, has_properties, option_named};
+use super::transports::TransportChoice;
 use super::{dropped, mistakes, with_flags};
 use crate::cli::declarations::{ValueKind, declaration_of};
 use crate::exit::Failure;
 use crate::model::kafka::Property;
-use crate::model::variant::{Variant, VariedOption};
+use crate::model::variant::{TRANSPORT, Variant, VariedOption};
 
 pub(super) const VARY: &str = "vary";
 /// More combinations are probably a mistake, and would fit no table or chart.
@@ -43,6 +44,16 @@ pub(crate) fn option() -> Arg {
 pub(super) fn split_axis(text: &str) -> Option<(&str, &str)> {
     let (name, list) = text.split_once('=')?;
     Some((name.trim().trim_start_matches('-'), list))
+}
+
+/// The list that the `--vary` in force has for the option called `name`.
+pub(super) fn varied_list<'a>(name: &str, given: &'a GivenOptions) -> Option<&'a str> {
+    let option = option_named(&given.command, name)?;
+    let axes = given.matches.get_many::<String>(VARY)?;
+    let (_, list) = axes
+        .filter_map(|axis| split_axis(axis))
+        .find(|(other, _)| option_named(&given.command, other) == Some(option))?;
+    Some(list)
 }
 
 /// Fails if `--vary` gives too many variants.
@@ -111,11 +122,15 @@ impl Variation {
         Ok(variation)
     }
 
-    /// Adds one `OPTION=LIST`, unless a flag or a variable overrides it.
+    /// Adds one `OPTION=LIST`, unless it is for other commands, or a flag or a variable overrides
+    /// it.
     fn add(&mut self, text: &str, given: &GivenOptions) -> Result<(), String> {
         let Some((name, list)) = split_axis(text) else {
             return Err("give an option and its values, such as producers=1,4".to_owned());
         };
+        if is_for_other_commands(name, given) {
+            return Ok(());
+        }
         let command = &given.command;
         let option = variable_option(command, name)?;
         let name = option.get_long().unwrap_or_default();
@@ -211,8 +226,7 @@ impl Variation {
 
     pub(super) fn override_file(&self, file: &mut FileOptions) {
         for name in self.overridden.iter().filter_map(Arg::get_long) {
-            file.flags.retain(|flag| name_in(flag) != Some(name));
-            file.names.retain(|other| other != name);
+            file.remove(name);
         }
     }
 
@@ -260,6 +274,27 @@ fn parse_leniently(
         .try_get_matches_from(with_flags(typed, &file.flags))
         .ok()?;
     GivenOptions::new(definition, &matches, &file.names)
+}
+
+/// Whether a file or a variable varies this option only for another command or transport.
+fn is_for_other_commands(name: &str, given: &GivenOptions) -> bool {
+    if given.origin(VARY) == OptionOrigin::Flag {
+        return false;
+    }
+    let Some(option) = option_named(&given.command, name).map(declaration_of) else {
+        return false;
+    };
+    if !option.can_vary_in(given.command.get_name()) {
+        return option.can_vary_anywhere();
+    }
+
+    let transports = match varied_list(TRANSPORT, given) {
+        Some(list) if given.origin(TRANSPORT) <= given.origin(VARY) => {
+            TransportChoice::varied(list, given)
+        }
+        _ => TransportChoice::new(given),
+    };
+    transports.skips(option)
 }
 
 /// The option called `name`, if it can vary.
