@@ -105,8 +105,8 @@ fn varying_any_option_names_the_value_that_it_replaces() {
     for sample in Sample::all_of("plan") {
         let Sample { name, values, .. } = &sample;
         let mut line = format!("plan --vary {name}={}", values[1]);
-        if name == "transport" {
-            line = "bench --vary transport=kafka".to_owned();
+        if name == "transport" || name == "client" {
+            line = line.replace("plan", "bench");
         } else if name.starts_with("kafka-") {
             line += " --transport delta,kafka";
         }
@@ -201,7 +201,8 @@ fn every_command_takes_a_file_with_any_option_of_another() {
         let axis = format!("{}={}", sample.name, sample.values.join(","));
         let varying = format!("{required}vary = ['{axis}']");
         let plan = with_file("plan --transport delta,kafka", &varying);
-        if !plan.stderr.starts_with("error: --vary: ") {
+        // Only a bench takes the client deltalake.
+        if !plan.stderr.starts_with("error: --vary: ") && sample.name != "client" {
             for command in SHARING {
                 with_file(command, &varying).exits(0);
             }
@@ -255,4 +256,121 @@ fn a_search_skips_an_option_that_needs_a_varied_one() {
 #[test]
 fn a_plan_needs_no_baseline_for_the_limits_of_a_file() {
     with_file("plan", "fail-on = 'p99>10%'").exits(0);
+}
+
+/// The flags that the client `deltalake` refuses, each with a command that has it.
+const OWN_CLIENT: [(&str, &str); 19] = [
+    ("bench", "--subscription s"),
+    ("bench", "--group-commit=true"),
+    ("bench", "--retention 1h"),
+    ("bench", "--schema s.json --payload-file p"),
+    ("bench", "--average-rate 5"),
+    ("bench", "--poll ADAPTIVE"),
+    ("bench", "--duration auto"),
+    ("bench", "--slo cost<50 --slo p99<1s"),
+    ("bench", "--assert 70:cost>=1"),
+    ("bench", "--fail-on cost>10% --baseline b"),
+    ("producer", "--append-to-existing"),
+    ("producer", "--retention 1h --keep-unacknowledged"),
+    ("producer", "--group-commit"),
+    ("consumer", "--subscription s --nack-rate 0.1"),
+    ("consumer", "--start snapshot"),
+    ("consumer", "--max-inflight-messages 5"),
+    ("consumer", "--max-inflight-bytes 5MB"),
+    ("consumer", "--skip-change-commits"),
+    ("consumer", "--ignore-removes"),
+];
+
+#[test]
+fn the_deltalake_client_refuses_what_needs_our_queue() {
+    snapshot!(OWN_CLIENT.map(|(command, flags)| {
+        let required = match command {
+            "bench" => "--rate 70",
+            "producer" => "--rate 70 --messages 1 --lake-path t",
+            _ => "--lake-path t",
+        };
+        let line = format!("{command} {required} --client deltalake {flags}");
+        s3mq(&line).run().refusal()
+    }));
+}
+
+/// The list shows whether a new option of the bench was considered for that client.
+#[test]
+#[ignore = "slow"]
+fn the_deltalake_client_takes_the_other_options_of_a_bench() {
+    let mut taken = Vec::new();
+    for sample in Sample::all_of("bench") {
+        let line = format!("bench --client deltalake {}", sample.required.join(" "));
+        let bench = with_file(line.trim_end(), &sample.entry());
+        if !bench.stderr.contains("doesn't go with --client deltalake") {
+            bench.exits(0);
+            taken.push(sample.name);
+        }
+    }
+    taken.sort();
+    snapshot!([taken.join("\n")]);
+}
+
+#[test]
+fn the_deltalake_client_refuses_an_option_from_any_source_in_any_variant() {
+    let both = "bench --vary client=s3mq,deltalake";
+    let refusals = [
+        with_file(both, "retention = '7d'"),
+        with_variable(both, "S3MQ_RETENTION", "7d"),
+        with_file(&format!("{both} --vary group-commit=false,true"), ""),
+        with_file("bench --subscription s", "client = 'deltalake'"),
+        with_file("bench --client deltalake", "vary = ['poll=auto,adaptive']"),
+        with_file("bench --client deltalake --transport kafka", ""),
+    ];
+    snapshot!(refusals.map(|bench| bench.exits(2).errors()));
+}
+
+#[test]
+fn the_deltalake_client_takes_the_other_values() {
+    for flags in [
+        "--group-commit=false",
+        "--poll fixed --poll-interval-ms 5",
+        "--commit-interval auto",
+        "--slo p99<1s --baseline b --fail-on p99>10%",
+        "--transport delta,kafka --dry-run",
+    ] {
+        with_file(&format!("bench --client deltalake {flags}"), "").exits(0);
+    }
+    let only_kafka = "bench --transport kafka --subscription s";
+    with_file(only_kafka, "client = 'deltalake'").exits(0);
+    with_file("check", "client = 'deltalake'").exits(0);
+}
+
+#[test]
+fn kafka_runs_once_beside_both_clients() {
+    // These are 63 variants. With a run on Kafka for each client they would be too many.
+    let seeds: Vec<_> = (1..=21).map(|seed| seed.to_string()).collect();
+    let line = format!(
+        "bench --rate 70 --dry-run --transport delta,kafka --vary client=s3mq,deltalake \
+         --vary seed={}",
+        seeds.join(",")
+    );
+    s3mq(&line).run().exits(0);
+}
+
+#[test]
+fn a_command_that_predicts_refuses_the_deltalake_client_from_any_source() {
+    let axis = "client=s3mq,deltalake";
+    for command in ["plan", "capacity", "tune --rate 70"] {
+        let varying = format!("vary = ['{axis}']");
+        for finished in [
+            with_file(&format!("{command} --client deltalake"), ""),
+            with_file(command, "client = 'deltalake'"),
+            with_file(command, &varying),
+            with_variable(command, "S3MQ_CLIENT", "deltalake"),
+            with_variable(command, "S3MQ_VARY", axis),
+        ] {
+            finished.exits(2).complains(&["log grows", "`s3mq bench`"]);
+        }
+
+        with_file(command, "client = 's3mq'").exits(0);
+        with_file(&format!("{command} --client s3mq"), &varying).exits(0);
+        let help = s3mq(&format!("{command} --help")).run();
+        help.check(!help.stdout.contains("--client"), "no --client");
+    }
 }

@@ -295,6 +295,11 @@ impl Assertion {
         self.condition != Condition::Sustained
     }
 
+    pub(crate) fn is_about_cost(&self) -> bool {
+        self.limit()
+            .is_some_and(|limit| limit.figure == Figure::Cost)
+    }
+
     fn limit(&self) -> Option<FigureLimit> {
         match self.condition {
             Condition::Limit(limit) => Some(limit),

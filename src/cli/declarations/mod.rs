@@ -1,6 +1,6 @@
-//! Each option is declared once, in `options.rs`: the commands and transports that take it, its
-//! place in the help, and whether it can vary. The help, the refusals, `--vary` and `--config` read
-//! these declarations.
+//! Each option is declared once, in `options.rs`: the commands, transports and clients that take
+//! it, its place in the help, and whether it can vary. The help, the refusals, `--vary` and
+//! `--config` read these declarations.
 //!
 //! The option's field in an `Args` type only parses and describes its value. Several of those types
 //! are released, or belong to layers that know nothing of commands. A test checks that the fields
@@ -40,7 +40,10 @@ pub(super) struct Declaration {
     pub(super) name: &'static str,
     listings: Vec<Listing>,
     summaries: Vec<Summary>,
+    /// The commands that don't offer the option, and parse it only to refuse some of its values.
+    hidden: Commands,
     pub(super) transports: Transports,
+    own_client: Option<OwnClient>,
     /// Whether the option goes into the estimate of Kafka's cost, whichever transport runs.
     pub(super) prices_kafka: bool,
     /// The commands whose `--vary` takes the option.
@@ -71,6 +74,13 @@ struct Skip {
     commands: Commands,
     has_value: fn(&str) -> bool,
     warns: bool,
+}
+
+/// The values of an option that only our own client takes.
+struct OwnClient {
+    has_value: fn(&str) -> bool,
+    /// A relative clause about the client `deltalake`.
+    reason: &'static str,
 }
 
 /// A heading of `--help`.
@@ -157,6 +167,16 @@ impl Declaration {
         Some(summary.text)
     }
 
+    pub(super) fn is_hidden_in(&self, command: &str) -> bool {
+        includes(self.hidden, command)
+    }
+
+    /// `None` if the client `deltalake` takes this `value`.
+    pub(super) fn why_deltalake_lacks(&self, value: &str) -> Option<&'static str> {
+        let OwnClient { has_value, reason } = self.own_client.as_ref()?;
+        if has_value(value) { Some(reason) } else { None }
+    }
+
     pub(super) fn can_vary_in(&self, command: &str) -> bool {
         includes(self.varying, command)
     }
@@ -202,7 +222,8 @@ impl Declaration {
     }
 }
 
-/// Declares an option that these `commands` take, with both transports. It can't vary.
+/// Declares an option that these `commands` take, with both transports and both clients. It can't
+/// vary.
 fn option(name: &'static str, heading: Heading, commands: Commands) -> Declaration {
     Declaration::new(name).also(heading, commands)
 }
@@ -214,7 +235,9 @@ impl Declaration {
             name,
             listings: Vec::new(),
             summaries: Vec::new(),
+            hidden: &[],
             transports: Transports::Both,
+            own_client: None,
             prices_kafka: false,
             varying: &[],
             value: ValueKind::Plain,
@@ -239,6 +262,22 @@ impl Declaration {
 
     fn only(mut self, transports: Transports) -> Self {
         self.transports = transports;
+        self
+    }
+
+    /// Makes the client `deltalake` refuse the option.
+    fn own_client(self, reason: &'static str) -> Self {
+        self.own_client_if(values::is_any, reason)
+    }
+
+    /// Makes the client `deltalake` refuse some values of the option.
+    fn own_client_if(mut self, has_value: fn(&str) -> bool, reason: &'static str) -> Self {
+        self.own_client = Some(OwnClient { has_value, reason });
+        self
+    }
+
+    fn hidden_in(mut self, commands: Commands) -> Self {
+        self.hidden = commands;
         self
     }
 

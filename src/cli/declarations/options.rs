@@ -11,8 +11,18 @@ use super::commands::{
     PRELOAD, PRODUCER, PROFILE, RECEIVE, REPORT, ROLES, RUNS, SCHEMA, SEARCHES, SEND, SERVE, STATS,
     SUBSCRIPTION, SWEEPS, TOOLS, TUNE, UPKEEP, WORKER,
 };
-use super::values::{includes_delta, is_any, is_auto, is_list_of_intervals};
+use super::values::{
+    asserts_cost, compares_cost, includes_delta, is_adaptive, is_any, is_auto,
+    is_list_of_intervals, is_on, is_snapshot,
+};
 use super::{Declaration, IfUnused, option};
+
+// Why the client `deltalake` refuses several options.
+const NO_FORECAST: &str =
+    "whose commits slow down as the log grows, so no run predicts its monthly cost";
+const NO_RETENTION: &str = "which expires no messages";
+const NO_SUBSCRIPTIONS: &str = "which has no subscriptions";
+const PLAIN_READER: &str = "which only reads the added files one after another";
 
 pub(super) fn all() -> Vec<Declaration> {
     let topics = [
@@ -65,10 +75,12 @@ fn rates() -> Vec<Declaration> {
 fn objective() -> Vec<Declaration> {
     vec![
         option("slo", Objective, &[RUNS])
+            .own_client_if(asserts_cost, NO_FORECAST)
             .own_to_tune()
             .value(Conditions)
             .summary(&[BENCH, SEARCHES], "The objective: 'p99<1s', 'cost<50'"),
         option("assert", Objective, &[RUNS])
+            .own_client_if(asserts_cost, NO_FORECAST)
             .own_to_tune()
             .value(Conditions)
             .summary(&[BENCH], "Exit with 4 unless this holds: 'p99<1s'"),
@@ -76,6 +88,7 @@ fn objective() -> Vec<Declaration> {
         // A plan compares nothing, and so must not ask for the --baseline that these limits need.
         option("fail-on", Objective, &[SWEEPS])
             .also(General, &[COMPARE])
+            .own_client_if(compares_cost, NO_FORECAST)
             .value(Conditions)
             .if_unused(IfUnused::Warn)
             .skipped_by(&[PLAN], is_any)
@@ -90,6 +103,7 @@ fn workload() -> Vec<Declaration> {
         option("vary", Workload, &[SWEEPS])
             .summary(&[SWEEPS], "Try several values: producers=1,4,16"),
         option("duration", Workload, &[RUNS, PRODUCER])
+            .own_client_if(is_auto, "whose latency rises as long as a run lasts")
             .own_to_tune()
             .varies()
             .replaced_by(&[CAPACITY], is_auto)
@@ -129,6 +143,7 @@ fn messages() -> Vec<Declaration> {
         message("partition-by"),
         message("schema")
             .also(General, &[SEND])
+            .own_client("which sends no typed rows")
             .summary(
                 &[RUNS, PRODUCER],
                 "Send your messages as rows of this schema",
@@ -151,7 +166,11 @@ fn table() -> Vec<Declaration> {
             .summary(&[BENCH], "Path in the bucket")
             .summary(&[CHECK], "Where to write test objects")
             .summary(&[CLEAN], "Delete all queues in this prefix, real ones too"),
-        option("client", Table, &[RUNS, ROLES]).varies(),
+        // A command that predicts has to read the option, or it would answer for another client.
+        table("client", &[RUNS, ROLES])
+            .hidden_in(&[PLAN, SEARCHES])
+            .varies()
+            .summary(&[ROLES], "s3mq, or the ordinary deltalake library"),
         // `tune` chooses the interval itself.
         table("commit-interval", &[RUNS, ROLES, SEND])
             .varies()
@@ -162,6 +181,7 @@ fn table() -> Vec<Declaration> {
             .summary(&[CONSUMER], "The producers' time between commits"),
         table("group-commit", &[RUNS, PRODUCER, SEND])
             .also(General, &[PRELOAD])
+            .own_client_if(is_on, "whose producers each commit alone")
             .own_to_tune()
             .varies()
             .without_variable_in(&[SEND])
@@ -172,13 +192,17 @@ fn table() -> Vec<Declaration> {
             .varies(),
         table("retention", &[RUNS, PRODUCER])
             .also(General, &[MAINTAIN])
+            .own_client(NO_RETENTION)
             .prices_kafka()
             .varies()
             .summary(&[RUNS, MAINTAIN], "How long messages are kept: 1h, 7d"),
         option("keep-unacknowledged", General, &[PRODUCER, MAINTAIN])
+            .own_client(NO_RETENTION)
             .summary(&[MAINTAIN], "Keep what a subscription hasn't acknowledged"),
         table("preload-versions", &[RUNS]).varies(),
-        table("append-to-existing", &[PRODUCER, SEND]).also(General, &[PRELOAD, CHECKPOINT]),
+        table("append-to-existing", &[PRODUCER, SEND])
+            .also(General, &[PRELOAD, CHECKPOINT])
+            .own_client("which writes only to its own tables"),
         table("data-encoding", &[RUNS, PRODUCER]).varies(),
         table("data-compression", &[RUNS, PRODUCER, SEND])
             .varies()
@@ -188,20 +212,29 @@ fn table() -> Vec<Declaration> {
 }
 
 fn consuming() -> Vec<Declaration> {
-    let flow = |name| option(name, Flow, &[CONSUMER]).only(Delta);
+    let flow = |name| {
+        option(name, Flow, &[CONSUMER])
+            .only(Delta)
+            .own_client(PLAIN_READER)
+    };
     let polling = |name| option(name, Polling, &[RUNS, CONSUMER]).only(Delta);
     vec![
-        option("start", General, &[CONSUMER, RECEIVE]).summary(
-            &[CONSUMER, RECEIVE],
-            "earliest, latest, snapshot, version, time",
-        ),
+        option("start", General, &[CONSUMER, RECEIVE])
+            .own_client_if(is_snapshot, PLAIN_READER)
+            .summary(
+                &[CONSUMER, RECEIVE],
+                "earliest, latest, snapshot, version, time",
+            ),
         option("expected-messages", General, &[CONSUMER])
             .summary(&[CONSUMER], "Stop after this many messages"),
         option("pause-seconds", General, &[CONSUMER]),
         option("pause-after-seconds", General, &[CONSUMER]),
         option("wait-timeout-seconds", Timeouts, &[CONSUMER]),
         option("drain-timeout-seconds", Timeouts, &[RUNS, CONSUMER]).varies(),
-        polling("poll").also(General, &[PRODUCER]).varies(),
+        polling("poll")
+            .also(General, &[PRODUCER])
+            .own_client_if(is_adaptive, "which polls at fixed times")
+            .varies(),
         polling("poll-interval-ms").varies(),
         flow("max-inflight-messages"),
         flow("max-inflight-bytes"),
@@ -211,7 +244,11 @@ fn consuming() -> Vec<Declaration> {
 }
 
 fn subscription() -> Vec<Declaration> {
-    let common = |name| option(name, Subscription, &[RUNS, CONSUMER]).varies();
+    let common = |name| {
+        option(name, Subscription, &[RUNS, CONSUMER])
+            .own_client(NO_SUBSCRIPTIONS)
+            .varies()
+    };
     let delivery = |name| common(name).only(Delta);
     let handler = |name| common(name).only(DeltaAlone).if_unused(IfUnused::Refuse);
     vec![
@@ -286,6 +323,7 @@ fn output() -> Vec<Declaration> {
 fn cost() -> Vec<Declaration> {
     vec![
         option("average-rate", Cost, &[RUNS])
+            .own_client(NO_FORECAST)
             .summary(&[RUNS], "Average rate, for storage and cost"),
         // A bench runs on one store, but a plan needs none.
         option("prices", Cost, &[RUNS])

@@ -1,7 +1,12 @@
 //! Recognizes the values for which a declaration makes an exception.
 
+use clap::ValueEnum;
+
+use crate::analysis::{Assertion, Limit};
 use crate::cli::commands::bench::{CommitIntervals, RunLength};
-use crate::model::config::CommitInterval;
+use crate::cli::parsing::values::{parse_start, parse_switch};
+use crate::model::config::{CommitInterval, PollPolicy};
+use s3mq_queue::StartAt;
 
 pub(super) fn is_any(_value: &str) -> bool {
     true
@@ -18,4 +23,25 @@ pub(super) fn is_auto(duration: &str) -> bool {
 /// A comma alone makes no list, since it may group the digits of one interval.
 pub(super) fn is_list_of_intervals(text: &str) -> bool {
     text.parse::<CommitInterval>().is_err() && text.parse::<CommitIntervals>().is_ok()
+}
+
+pub(super) fn is_on(switch: &str) -> bool {
+    parse_switch(switch) == Ok(true)
+}
+
+pub(super) fn is_adaptive(poll: &str) -> bool {
+    PollPolicy::from_str(poll, true) == Ok(PollPolicy::Adaptive)
+}
+
+pub(super) fn is_snapshot(start: &str) -> bool {
+    matches!(parse_start(start), Ok(StartAt::Snapshot))
+}
+
+pub(super) fn asserts_cost(condition: &str) -> bool {
+    let assertion = condition.parse::<Assertion>();
+    assertion.is_ok_and(|assertion| assertion.is_about_cost())
+}
+
+pub(super) fn compares_cost(limit: &str) -> bool {
+    limit.parse().is_ok_and(Limit::is_about_cost)
 }

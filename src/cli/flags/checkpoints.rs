@@ -8,8 +8,9 @@ use crate::model::units::count;
 #[derive(Clone, Debug, Args)]
 pub(crate) struct CheckpointFlags {
     /// Write a checkpoint after this many versions, or after 5 % of the table's versions if that is
-    /// more. 0 disables checkpoints. They are written in the background [default: 1000, and extra
-    /// checkpoints if the table has retention]
+    /// more. 0 disables checkpoints. They are written in the background. The client deltalake
+    /// writes one at exactly this interval, within the commit [default: 1000, and extra checkpoints
+    /// if the table has retention; 100 for deltalake]
     #[arg(long, value_name = "VERSIONS", value_parser = count::<u64>(0..))]
     pub(crate) checkpoint_interval: Option<u64>,
 }

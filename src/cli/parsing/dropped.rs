@@ -8,7 +8,7 @@ use super::definition::variable_of;
 use super::given_options::{FILE_SOURCE, GivenOptions, option_values};
 use super::options::{clash, is_given, is_switch, option_named};
 use super::transports::TransportChoice;
-use super::vary::{VARY, split_axis, varied_list};
+use super::vary::{shared_axes, split_axis, varied_list};
 use crate::cli::declarations::commands::RUNS;
 use crate::cli::declarations::{self, IfUnused, declaration_of};
 use crate::cli::storage::variable;
@@ -22,12 +22,8 @@ pub(super) fn dropped_settings(given: &GivenOptions, file: &FileOptions) -> Vec<
         return clauses;
     }
 
-    let vary_variable = variable_of(VARY);
-    for axis in file.texts_of(VARY) {
-        clauses.extend(dropped_axis(axis, FILE_SOURCE, given));
-    }
-    if let Some(axis) = variable(&vary_variable) {
-        clauses.extend(dropped_axis(&axis, &vary_variable, given));
+    for axis in shared_axes(file) {
+        clauses.extend(dropped_axis(&axis.text, &axis.source, given));
     }
 
     for (key, value) in &file.entries {

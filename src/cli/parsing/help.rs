@@ -248,7 +248,7 @@ fn page_of(command: &Command) -> Option<&'static Page> {
 /// Groups the options of a command and adds its examples.
 pub(crate) fn arranged(command: Command) -> Command {
     let name = command.get_name().to_owned();
-    let command = command.mut_args(|option| with_heading(option, &name));
+    let command = command.mut_args(|option| placed(option, &name));
     let Some(page) = page_of(&command) else {
         return command;
     };
@@ -266,8 +266,13 @@ pub(crate) fn arranged(command: Command) -> Command {
         .after_long_help(examples)
 }
 
-fn with_heading(option: Arg, command: &str) -> Arg {
-    match declaration_of(&option).heading_in(command) {
+/// Puts an option under its heading in the command's help, or hides it.
+fn placed(option: Arg, command: &str) -> Arg {
+    let declaration = declaration_of(&option);
+    if declaration.is_hidden_in(command) {
+        return option.hide(true);
+    }
+    match declaration.heading_in(command) {
         Some(Heading::General) | None => option,
         Some(heading) => option.help_heading(<&str>::from(heading)),
     }

@@ -1,5 +1,6 @@
 //! Turns the command line, the environment and a `--config` file into the options of a command.
 
+mod clients;
 pub(super) mod config_file;
 pub(super) mod definition;
 mod dropped;
@@ -52,6 +53,7 @@ pub(super) fn parse_command(typed: &[OsString]) -> Result<Job, Failure> {
     };
     given.varied = variation.names();
     given.combinations = combinations;
+    clients::refuse_unsupported(&given, &file)?;
     given.dropped = dropped::dropped_settings(&given, &file);
     given.dropped.extend_from_slice(&variation.dropped);
 

@@ -40,7 +40,7 @@ pub(super) fn refuse_unused(given: &GivenOptions) -> Result<(), Failure> {
 /// The transports that a command was told to use.
 pub(super) struct TransportChoice<'a> {
     command: &'a str,
-    has_delta: bool,
+    pub(super) has_delta: bool,
     has_kafka: bool,
     has_fleet: bool,
     /// Whether a `--kafka-*` option selects Kafka even without `--transport`.

@@ -11,12 +11,13 @@ use toml::Value;
 use super::config_file::{
     CONFIG, FileOptions, flags_of_value, property_key, resolve_beside_config,
 };
-use super::definition::without_variables;
-use super::given_options::{GivenOptions, OptionOrigin, OptionValues};
+use super::definition::{variable_of, without_variables};
+use super::given_options::{FILE_SOURCE, GivenOptions, OptionOrigin, OptionValues};
 use super::options::{clash, command_in, has_properties, option_named};
 use super::transports::TransportChoice;
 use super::{dropped, mistakes, with_flags};
 use crate::cli::declarations::{ValueKind, declaration_of};
+use crate::cli::storage::variable;
 use crate::exit::Failure;
 use crate::model::kafka::Property;
 use crate::model::variant::{TRANSPORT, Variant, VariedOption};
@@ -44,6 +45,35 @@ pub(crate) fn option() -> Arg {
 pub(super) fn split_axis(text: &str) -> Option<(&str, &str)> {
     let (name, list) = text.split_once('=')?;
     Some((name.trim().trim_start_matches('-'), list))
+}
+
+/// An `OPTION=LIST` of the `--config` file or of the variable.
+pub(super) struct SharedAxis {
+    pub(super) text: String,
+    pub(super) origin: OptionOrigin,
+    /// What messages call the file or the variable.
+    pub(super) source: String,
+}
+
+/// All that the file and the variable vary, whether or not the command uses it.
+pub(super) fn shared_axes(file: &FileOptions) -> Vec<SharedAxis> {
+    let mut axes = Vec::new();
+    for text in file.texts_of(VARY) {
+        axes.push(SharedAxis {
+            text: text.to_owned(),
+            origin: OptionOrigin::File,
+            source: FILE_SOURCE.to_owned(),
+        });
+    }
+    let name = variable_of(VARY);
+    if let Some(text) = variable(&name) {
+        axes.push(SharedAxis {
+            text,
+            origin: OptionOrigin::Variable,
+            source: name,
+        });
+    }
+    axes
 }
 
 /// The list that the `--vary` in force has for the option called `name`.

@@ -283,6 +283,10 @@ pub(crate) struct RunCount<'a> {
 }
 
 impl Limit {
+    pub(crate) fn is_about_cost(self) -> bool {
+        self.figure == Figure::Cost
+    }
+
     /// Tests whether the new runs of a rate are worse than this limit allows.
     fn test(self, runs: &RateRuns) -> Result<LimitTest, NotComparable> {
         let samples = runs.samples(self.figure)?;
