@@ -5,6 +5,7 @@ use std::time::Duration;
 use crate::analysis::{Answer, Kind, RateResult, ResultSet, RunContext, Sweep};
 use crate::cost::plan::{Plan, RatePlan};
 use crate::measure::{Bounds, Integrity, Latencies, Percentiles};
+use crate::model::client::Client;
 use crate::model::cost::{Cost, Prices, Usage};
 use crate::model::events::{
     Consumed, ConsumerSummary, PauseSummary, Produced, ProducerEpoch, ProducerSummary, Requests,
@@ -36,6 +37,7 @@ pub(crate) fn nothing_measured() -> StepReport {
     StepReport {
         rate: "1".parse().unwrap(),
         transport: TransportKind::Delta,
+        client: Client::S3mq,
         fleet: None,
         verdict: Verdict {
             outcome: Outcome::Collapsed,

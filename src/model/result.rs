@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use strum::IntoStaticStr;
 
 use super::cause::Cause;
+use super::client::Client;
 use super::config::RecordStats;
 use super::hosts::{WorkerReport, WorkerSettings};
 use crate::measure::{Bounds, LatencySummary};
@@ -339,6 +340,14 @@ impl RunInfo {
         }
     }
 
+    /// The client of the tables; `None` for Kafka, which has no tables.
+    pub(crate) fn client(&self) -> Option<Client> {
+        match self.transport() {
+            TransportKind::Delta => Some(self.run.client),
+            TransportKind::Kafka => None,
+        }
+    }
+
     pub(crate) fn polls_at_fixed_times(&self) -> bool {
         self.poll == PollPolicy::Fixed
     }
@@ -421,6 +430,9 @@ pub(crate) struct StepReport {
     /// cost is `machines_usd_per_month`, which is 0 if it wasn't given.
     #[serde(default)]
     pub(crate) transport: TransportKind,
+    /// A copy of the run's client, for the rules that see only this result. A file has it in `run`.
+    #[serde(skip)]
+    pub(crate) client: Client,
     /// The hosts of the roles, if these ran on workers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) fleet: Option<FleetReport>,

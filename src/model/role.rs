@@ -262,6 +262,7 @@ impl Role {
                 flow: defaults(),
             },
             output: OutputSettings {
+                client: self.info.client(),
                 files: self.paths.results.clone(),
                 commit_interval: run.commit_interval,
                 poll: self.info.poll,

@@ -162,6 +162,8 @@ impl Default for ReceiverSettings {
 
 /// The files that a consumer writes, and the options of the run that its interval log records.
 pub(crate) struct OutputSettings {
+    /// The client that the files name; `None` for Kafka.
+    pub(crate) client: Option<Client>,
     pub(crate) files: ConsumerFiles,
     pub(crate) commit_interval: CommitInterval,
     pub(crate) poll: PollPolicy,
@@ -172,6 +174,7 @@ pub(crate) struct OutputSettings {
 impl OutputSettings {
     pub(crate) fn no_files() -> Self {
         Self {
+            client: None,
             files: ConsumerFiles::default(),
             commit_interval: CommitInterval::DEFAULT,
             poll: PollPolicy::Adaptive,

@@ -6,10 +6,12 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::client::Client;
 use super::config::CommitInterval;
 use super::result::TransportKind;
 use super::units::{Seconds, parse_bytes, parse_count, parse_ms, parse_number};
 
+pub(crate) const CLIENT: &str = "client";
 pub(crate) const COMMIT_INTERVAL: &str = "commit-interval";
 pub(crate) const GROUP_COMMIT: &str = "group-commit";
 pub(crate) const TRANSPORT: &str = "transport";
@@ -49,6 +51,10 @@ impl VariedOption {
 
     pub(crate) fn interval(interval: CommitInterval) -> Self {
         Self::new(COMMIT_INTERVAL, &interval.with_unit())
+    }
+
+    pub(crate) fn client(client: Client) -> Self {
+        Self::new(CLIENT, &client.to_string())
     }
 
     pub(crate) fn transport(transport: TransportKind) -> Self {
@@ -148,7 +154,8 @@ impl Variant {
     }
 
     /// The options that make this variant a workload of its own. Variants with the same workload
-    /// are alternatives: the user may choose any of them.
+    /// are alternatives: the user may choose any of them. Two clients are no alternatives, so each
+    /// has to meet the objective.
     pub(crate) fn workload(&self) -> Self {
         self.without(COMMIT_INTERVAL)
             .without(GROUP_COMMIT)

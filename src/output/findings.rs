@@ -13,6 +13,7 @@ use crate::analysis::{
     marked_requests,
 };
 use crate::cost::MonthlyCost;
+use crate::model::client::Client;
 use crate::model::record::ComparedFigure;
 use crate::model::result::{RunInfo, StepReport};
 use crate::model::variant::{COMMIT_INTERVAL, varied_names};
@@ -290,6 +291,12 @@ fn settings_line(name: &str, sweep: &Sweep, kind: &Kind) -> String {
         line.push_str(&format!(", commit interval: {interval}"));
     }
 
+    if let Some(client) = info.client() {
+        line.push_str(&format!(", client: {client}"));
+    }
+    if info.client() == Some(Client::Deltalake) {
+        line.push_str(&format!(" {}", info.deltalake_version));
+    }
     let begun = if info.begun.is_empty() {
         UNKNOWN
     } else {

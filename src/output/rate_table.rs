@@ -43,7 +43,7 @@ fn heading(info: &RunInfo, steps: &[StepReport]) -> String {
     let messages = describe_messages(info);
     let settings = match &info.kafka {
         Some(kafka) => kafka_settings(kafka),
-        None => describe_commits(info),
+        None => format!("{}, client {}", describe_commits(info), info.run.client),
     };
     format!("{store}, {messages}, {settings}, begun {}:\n", info.begun)
 }

@@ -14,12 +14,8 @@ use crate::model::variant::varied_names;
 
 /// The bytes of the file; empty if there are no steps.
 pub(crate) fn summary_csv(info: &RunInfo, steps: &[StepReport]) -> Vec<u8> {
-    csv_of(
-        steps
-            .iter()
-            .map(|step| SummaryRow::new(info, step))
-            .collect(),
-    )
+    let rows = steps.iter().map(|step| SummaryRow::of_sweep(info, step));
+    csv_of(rows.collect())
 }
 
 /// The finished runs of one sweep.
@@ -44,6 +40,7 @@ pub(crate) fn summary_of_variants(sweeps: &[&SummedSweep]) -> Vec<u8> {
                 let option = sweep.info.variant.get(name);
                 row.text(&column, option.map_or("", |option| &option.value));
             }
+            add_client(&mut row, &sweep.info);
             rows.push(row);
         }
     }
@@ -64,7 +61,7 @@ fn csv_of(rows: Vec<SummaryRow>) -> Vec<u8> {
 
 /// The row of a rate as a JSON object; a field is `null` if nothing was measured.
 pub(crate) fn summary_json(info: &RunInfo, step: &StepReport) -> Map<String, Value> {
-    let row = SummaryRow::new(info, step);
+    let row = SummaryRow::of_sweep(info, step);
     row.cells
         .into_iter()
         .map(|(name, cell)| (name, cell.json()))
@@ -110,7 +107,14 @@ struct SummaryRow {
 }
 
 impl SummaryRow {
-    /// Adds all columns, in the order of the file.
+    /// The whole row in the summary of one sweep.
+    fn of_sweep(info: &RunInfo, step: &StepReport) -> Self {
+        let mut row = Self::new(info, step);
+        add_client(&mut row, info);
+        row
+    }
+
+    /// Adds the columns with which both kinds of summary begin, in the order of the file.
     fn new(info: &RunInfo, step: &StepReport) -> Self {
         let mut row = Self::default();
         add_verdict_and_counts(&mut row, step);
@@ -196,6 +200,15 @@ impl SummaryRow {
         } else {
             self.empty(name);
         }
+    }
+}
+
+/// Adds the client, which Kafka doesn't have. It follows the columns of the variants, because those
+/// were released before it and keep their places.
+fn add_client(row: &mut SummaryRow, info: &RunInfo) {
+    match info.client() {
+        Some(client) => row.text("client", &client.to_string()),
+        None => row.empty("client"),
     }
 }
 

@@ -18,7 +18,7 @@ impl Body {
     pub(super) fn of_runs(focus: &Focus, runs: &[Sweep], lead: Lead) -> Self {
         let worst = focus.sweep.unlabelled();
         let step = focus.shown;
-        let name = worst.context.name(step);
+        let name = worst.context.subject(step);
         let so_far = if lead.decision == Some(Decision::Undecided) {
             " so far"
         } else {

@@ -43,7 +43,7 @@ impl Sweep {
     /// Says how one rate did: `MinIO sustains 1,000 messages/s`. The clause never contradicts the
     /// verdict in the rate's result.
     pub(super) fn verdict_at(&self, step: &StepReport) -> String {
-        let name = self.context.name(step);
+        let name = self.context.subject(step);
         if self.context.assess(step).is_inconclusive() {
             let rate = step.rate.grouped();
             return format!("this run doesn't show whether {name} sustains {rate} messages/s");

@@ -1,6 +1,7 @@
 //! Builds the sentences that every kind of answer has.
 
 use crate::analysis::{Decision, RunContext};
+use crate::model::client::Client;
 use crate::model::result::StepReport;
 use crate::model::units::grouped;
 
@@ -62,7 +63,9 @@ fn starts_with_name(clause: &str) -> bool {
     let mut words = clause.split(' ');
     let first = words.next().unwrap_or_default();
     let second = words.next().unwrap_or_default();
-    first.contains(|c: char| c.is_ascii_digit() || c == '=') || second.starts_with(['<', '>', '='])
+    first == Client::Deltalake.to_string()
+        || first.contains(|c: char| c.is_ascii_digit() || c == '=')
+        || second.starts_with(['<', '>', '='])
 }
 
 /// Says where these rates ran, and for how long: `Measured on MinIO, in a run of 30 s.`

@@ -295,7 +295,8 @@ fn arrange_transports(sweeps: &mut [Sweep]) {
     }
 
     for sweep in [store, kafka] {
-        sweep.name = sweep.context.label(sweep.first()).to_owned();
+        let subject = sweep.context.subject(sweep.first());
+        sweep.name = subject.trim_start_matches("the ").to_owned();
     }
 }
 

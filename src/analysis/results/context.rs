@@ -3,6 +3,7 @@
 use crate::analysis::results::workload::Workload;
 use crate::analysis::{Assertion, ExamplePrograms};
 use crate::cost::{Deployment, KafkaSide};
+use crate::model::client::Client;
 use crate::model::config::CommitInterval;
 use crate::model::kafka::KafkaInfo;
 use crate::model::result::{RunInfo, StepReport, TransportKind};
@@ -114,6 +115,16 @@ impl RunContext {
         match step.transport {
             TransportKind::Delta => self.store.kind.name(step.producer.store_server.as_deref()),
             TransportKind::Kafka => "Kafka",
+        }
+    }
+
+    /// What a verdict is about. The deltalake library is named before the store, because the
+    /// library may be what fails.
+    pub(crate) fn subject(&self, step: &StepReport) -> String {
+        let name = self.name(step);
+        match step.client {
+            Client::S3mq => name.to_owned(),
+            Client::Deltalake => format!("{} on {name}", step.client),
         }
     }
 

@@ -68,6 +68,7 @@ impl RateResult {
                 error,
             })?;
         rate.missing = missing;
+        rate.result.client = rate.run.run.client;
         rate.file = path.with_file_name(format!("{}.json", file.rate));
 
         // Older results lack these fields, but have everything to calculate them.

@@ -13,7 +13,19 @@ use crate::model::kafka::STICKY_MS;
 use crate::model::result::{Deadlines, RunInfo};
 use crate::model::store::{comparable_header, refitted_model};
 use crate::model::units::Seconds;
+use crate::model::variant::distinct;
 use crate::system::machine::Machine;
+
+/// The settings that a client fixes, or for which each client has its own default.
+const SETTINGS_OF_A_CLIENT: [&str; 7] = [
+    "checkpoint_interval",
+    "group_commit",
+    "hedging",
+    "names_default_checkpoint_interval",
+    "notifications",
+    "poll",
+    "poll_interval_ms",
+];
 
 /// The fields that an older result doesn't record. They hold placeholders, which are neither shown
 /// nor compared.
@@ -55,6 +67,7 @@ impl Settings {
         info.variant = Default::default();
         let workers = info.worker_settings.take();
         let mut json = serde_json::to_value(info).unwrap_or_default();
+        json["client"] = serde_json::json!(self.info.client());
 
         if let Some(rows) = &self.info.rows {
             // A summary stands for the rows. Their schema is too long to show, and their sizes
@@ -266,6 +279,10 @@ pub(crate) fn differing_settings(runs: &[Settings], retain: fn(&mut Settings)) -
         if values_by_run.iter().any(|run| run.get(name) != first_value) {
             differing.insert(name.clone());
         }
+    }
+    // Between two clients these settings always differ, and would hide the difference that matters.
+    if distinct(runs.iter().filter_map(|run| run.info.client())).len() > 1 {
+        differing.retain(|name| !SETTINGS_OF_A_CLIENT.contains(&name.as_str()));
     }
     differing
 }

@@ -1,7 +1,8 @@
 //! The settings that every answer states, because its figures mean nothing without them: the size
-//! of the messages, and how long they are batched.
+//! of the messages, how long they are batched, and the client.
 
 use crate::analysis::interval_name;
+use crate::model::client::Client;
 use crate::model::config::CommitInterval;
 use crate::model::result::RunInfo;
 use crate::model::units::grouped;
@@ -15,6 +16,8 @@ pub(crate) struct Workload {
     /// The commit interval; `None` for Kafka.
     interval: Option<CommitInterval>,
     has_group_commit: bool,
+    /// `None` for Kafka.
+    client: Option<Client>,
     /// The `linger.ms` of Kafka's client; `None` for Delta.
     linger_ms: Option<String>,
 }
@@ -25,6 +28,7 @@ impl Workload {
             bytes: info.mean_message_bytes().round() as u64,
             is_rows: info.rows.is_some(),
             has_group_commit: info.run.has_group_commit,
+            client: info.client(),
             ..Self::default()
         };
         match &info.kafka {
@@ -34,8 +38,16 @@ impl Workload {
         workload
     }
 
+    /// The workload of a plan, which is always for s3mq's own client and so doesn't name it.
+    pub(crate) fn planned(info: &RunInfo) -> Self {
+        Self {
+            client: None,
+            ..Self::new(info)
+        }
+    }
+
     /// Describes the workloads of the compared runs in one clause, such as
-    /// `messages of 100 bytes, commit interval 200 ms`.
+    /// `messages of 100 bytes, commit interval 200 ms, client s3mq`.
     pub(crate) fn in_words(sides: &[&Self]) -> String {
         let are_rows = sides.iter().all(|side| side.is_rows);
         let sizes = sides.iter().map(|side| grouped(side.bytes));
@@ -57,6 +69,11 @@ impl Workload {
             [_, _] => clause += ", partly with group commit",
             _ => {}
         }
+        let clients = sides.iter().filter_map(|side| side.client);
+        if let Some(client) = one_or_two(clients.map(|client| client.to_string())) {
+            clause += &format!(", client {client}");
+        }
+
         let lingers = sides.iter().filter_map(|side| side.linger_ms.clone());
         if let Some(linger_ms) = one_or_two(lingers) {
             clause += &format!(", Kafka's linger {linger_ms} ms");
@@ -86,11 +103,11 @@ mod tests {
         });
         assert_eq!(
             Workload::in_words(&[&a, &a]),
-            "messages of 777 bytes, commit interval 130 ms"
+            "messages of 777 bytes, commit interval 130 ms, client s3mq"
         );
         assert_eq!(
             Workload::in_words(&[&a, &b]),
-            "messages of 777 or 1,000 bytes, commit interval 130 ms or auto"
+            "messages of 777 or 1,000 bytes, commit interval 130 ms or auto, client s3mq"
         );
         assert!(Workload::in_words(&[&a, &b, &c]).starts_with("messages of several sizes"));
     }

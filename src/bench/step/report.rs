@@ -104,6 +104,7 @@ impl Step<'_> {
         let report = StepReport {
             rate: self.rate,
             transport: self.config.info.transport(),
+            client: run.client,
             verdict: Verdict::from_causes(&judgement.causes),
             causes: judgement.causes,
             lost_is_incomplete: consumer.lost_is_incomplete(),

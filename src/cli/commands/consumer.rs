@@ -83,7 +83,8 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
         Location::Kafka { cluster, topic } => {
             // Only Kafka's client batches the messages, so the producers have no commit interval.
             consumer.commit = CommitArgs::AUTO;
-            let settings = consumer.resolve(anchor)?;
+            let mut settings = consumer.resolve(anchor)?;
+            settings.output.client = None;
             let connect = Box::pin(async { cluster.topic(&topic) });
             let process = Process::standalone(role.process_options(output))?;
             process.consume(&settings, &topic, connect).await
@@ -202,6 +203,7 @@ impl ConsumerArgs {
                 flow: self.flow,
             },
             output: OutputSettings {
+                client: Some(self.client.client),
                 files: self.files,
                 commit_interval: self.commit.autocommit_duration_ms,
                 poll: self.poll.policy(),

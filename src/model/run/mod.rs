@@ -39,8 +39,10 @@ pub(crate) struct RunSettings {
     pub(crate) key_distribution: KeyDistribution,
     /// How the messages are divided among the producers.
     pub(crate) partition_by: PartitionBy,
-    /// The client that writes and reads the tables. Older results lack it, and mean `s3mq`.
-    #[serde(default)]
+    /// The client that writes and reads the tables. Older results lack it, and mean `s3mq`. It is
+    /// null for Kafka.
+    #[serde(default, deserialize_with = "null_as_default")]
+    #[schemars(with = "Option<Client>")]
     pub(crate) client: Client,
     /// How often each producer commits. A full data file is committed sooner.
     #[serde(rename = "autocommit_duration_ms")]
@@ -86,8 +88,8 @@ pub(crate) struct RunSettings {
     pub(crate) measured_seconds: f64,
 }
 
-/// Reads null as `false` or 0. A result that was written with the library's `report::step_json` has
-/// null for a flag that wasn't given.
+/// Reads null as the default, such as `false` or 0. A result that was written with the library's
+/// `report::step_json` has null for a flag that wasn't given.
 fn null_as_default<'de, D, T>(deserializer: D) -> Result<T, D::Error>
 where
     D: Deserializer<'de>,

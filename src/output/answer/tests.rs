@@ -550,7 +550,7 @@ fn markdown_has_what_the_short_answer_leaves_out() {
     let long = markdown::render_results(&study, &answer);
 
     assert!(
-        short.contains(" bytes, commit interval 100 ms, Kafka's linger 5 ms."),
+        short.contains(" bytes, commit interval 100 ms, client s3mq, Kafka's linger 5 ms."),
         "{short}"
     );
     assert_eq!(long.matches("verdict").count(), 1, "one table: {long}");

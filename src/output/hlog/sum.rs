@@ -14,6 +14,7 @@ use super::{
 };
 use crate::analysis::option_of_setting;
 use crate::measure::{Latencies, Pacing, Sections};
+use crate::model::client::Client;
 use crate::model::config::CommitInterval;
 use crate::model::result::{FORMAT_FIELD, readable_format};
 use crate::model::store::comparable_header;
@@ -252,6 +253,11 @@ fn comparable_run(log: &[u8]) -> Result<RunFields, ParseError> {
     }
     if let Some(Value::String(header)) = run.get_mut("store_server") {
         *header = comparable_header(header);
+    }
+    // An older log names no client. If it names a store, its client was s3mq.
+    if run.get("store_server").is_some_and(Value::is_string) {
+        let client = Client::S3mq.to_string();
+        run.entry("client".to_owned()).or_insert(client.into());
     }
     Ok(run)
 }

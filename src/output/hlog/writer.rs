@@ -16,6 +16,7 @@ use super::{
     tag_order,
 };
 use crate::measure::{Latencies, Sample, Stage};
+use crate::model::client::Client;
 use crate::model::config::{CommitInterval, PollPolicy};
 
 /// The properties of a run that must be equal in logs that are added up. Fields are named as in
@@ -27,6 +28,8 @@ pub(crate) struct HlogRun {
     /// The store's `Server` header. The embedded store's header also names the store model and says
     /// if faults are injected.
     pub(crate) store_server: Option<String>,
+    /// The consumer's client; `None` for Kafka. Older logs lack the field, and mean `s3mq`.
+    pub(crate) client: Option<Client>,
     /// Bytes of the first message; 0 if the messages come from the user's file.
     pub(crate) message_bytes: usize,
     /// The producers' commit interval, as given to the consumer.

@@ -85,6 +85,7 @@ impl<Batch: Delivery> Files<Batch> {
             run: HlogRun {
                 format_version: FORMAT_VERSION,
                 store_server: None,
+                client: output.client,
                 message_bytes: 0,
                 commit_interval: output.commit_interval,
                 poll: output.poll,

@@ -118,7 +118,7 @@ impl<'a> PlannedRate<'a> {
     pub(super) fn settings(self) -> String {
         let info = &self.plan.info;
         let deployment = &self.rate.costs.store.deployment;
-        let workload = Workload::in_words(&[&Workload::new(info)]);
+        let workload = Workload::in_words(&[&Workload::planned(info)]);
         let storage = storage_in_words(&deployment.topic, deployment.retention_seconds());
         format!("{workload}, {storage}; {}", roles_in_words(info))
     }

@@ -8,7 +8,7 @@ use crate::analysis::judge::figure::Figure;
 use crate::analysis::{Decision, Sweep};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;
-use crate::model::variant::{COMMIT_INTERVAL, TRANSPORT, distinct};
+use crate::model::variant::{CLIENT, COMMIT_INTERVAL, TRANSPORT, distinct};
 
 /// A headline lists at most this many cases. If there are more, only the table has them all.
 const MAX_LISTED: usize = 3;
@@ -17,6 +17,8 @@ const MAX_LISTED: usize = 3;
 fn noun_for(sweep: &Sweep) -> &'static str {
     if sweep.context.variant.has_only(COMMIT_INTERVAL) {
         "interval"
+    } else if sweep.context.variant.without(TRANSPORT).has_only(CLIENT) {
+        "client"
     } else if sweep.context.variant.get(TRANSPORT).is_some() {
         // Kafka's variants are only a reference, and aren't ranked.
         "variant of the store"
@@ -37,14 +39,19 @@ pub(super) fn objective_clause(contests: &[Contest], sweeps: &[Sweep]) -> String
         return cheapest_clause(contests, sweeps);
     }
 
+    let noun = if contests[0].workload.has_only(CLIENT) {
+        "client"
+    } else {
+        "workload"
+    };
     let objective = objective_name(contests, sweeps);
     let decisions = contests.iter().map(|contest| contest.decision);
     let decision = decisions.min().unwrap_or(Decision::Met);
     if decision == Decision::Met {
         if contests.iter().any(|contest| contest.alternatives > 1) {
-            return format!("every workload has a variant that meets {objective}");
+            return format!("every {noun} has a variant that meets {objective}");
         }
-        return format!("every workload meets {objective}");
+        return format!("every {noun} meets {objective}");
     }
 
     let worst: Vec<_> = contests
@@ -70,7 +77,7 @@ pub(super) fn objective_clause(contests: &[Contest], sweeps: &[Sweep]) -> String
     if count == 1 {
         return format!("{outcome} with {first}");
     }
-    format!("{outcome} for {count} of {workloads} workloads, first with {first}")
+    format!("{outcome} for {count} of {workloads} {noun}s, first with {first}")
 }
 
 /// Names the winner of each rate: `the cheapest interval that meets p99 < 2 s is 1000 ms from
@@ -127,7 +134,13 @@ fn objective_name(contests: &[Contest], sweeps: &[Sweep]) -> String {
 /// Says up to which rate each variant is sustained: `MinIO sustains 70,000 messages/s with 100 ms,
 /// and 250,000 messages/s (the highest rate tried) with 1000 ms`.
 pub(super) fn sustained_clause(sweeps: &[&Sweep]) -> String {
-    let store = sweeps[0].context.name(sweeps[0].first());
+    let first = sweeps[0];
+    let clients = distinct(sweeps.iter().map(|sweep| sweep.first().client));
+    let store = if clients.len() == 1 {
+        first.context.subject(first.first())
+    } else {
+        first.context.name(first.first()).to_owned()
+    };
 
     let is_tentative = sweeps
         .iter()

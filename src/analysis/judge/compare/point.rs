@@ -6,7 +6,7 @@ use crate::analysis::results::sweep::span_variants;
 use crate::model::result::RunInfo;
 use crate::model::units::Rate;
 use crate::model::variant::{
-    COMMIT_INTERVAL, TRANSPORT, Variant, VariedOption, distinct, varied_names,
+    CLIENT, COMMIT_INTERVAL, TRANSPORT, Variant, VariedOption, distinct, varied_names,
 };
 
 /// A rate of one variant. The variant is empty unless one of the sets has several.
@@ -49,13 +49,14 @@ pub(super) fn is_run_of(variant: &Variant, info: &RunInfo) -> bool {
     options.all(|option| value_in(info, &option.name).as_ref() == Some(option))
 }
 
-/// A run's value for an option. Its interval and its transport are known even if its own bench
-/// didn't vary them.
+/// A run's value for an option. Its interval, its client and its transport are known even if its
+/// own bench didn't vary them.
 fn value_in(info: &RunInfo, name: &str) -> Option<VariedOption> {
     match name {
         COMMIT_INTERVAL if info.kafka.is_none() => {
             Some(VariedOption::interval(info.run.commit_interval))
         }
+        CLIENT => info.client().map(VariedOption::client),
         TRANSPORT => Some(VariedOption::transport(info.transport())),
         _ => info.variant.get(name).cloned(),
     }
