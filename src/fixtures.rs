@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::analysis::{Answer, Kind, RateResult, ResultSet, RunContext, Sweep};
 use crate::cost::plan::{Plan, RatePlan};
-use crate::measure::{Bounds, Integrity, Latencies, Percentiles};
+use crate::measure::{Bounds, CommitHistory, Integrity, Latencies, Percentiles};
 use crate::model::client::Client;
 use crate::model::cost::{Cost, Prices, Usage};
 use crate::model::events::{
@@ -58,6 +58,7 @@ pub(crate) fn nothing_measured() -> StepReport {
         bandwidth_limit: None,
         client_limit: None,
         latency_shift: None,
+        aging: None,
         first_due_us: None,
         unsent: 1,
         timeline_start_us: None,
@@ -211,4 +212,15 @@ pub(crate) fn uncertain_fleet(uncertainty_ms: u64) -> FleetReport {
         requests: Requests::default(),
         uncertainty_us: uncertainty_ms * 1_000,
     }
+}
+
+/// Ten commits in each of these `seconds`. `commit_ms` gives their time in each second.
+pub(crate) fn commit_history(seconds: u64, commit_ms: impl Fn(u64) -> u64) -> CommitHistory {
+    let mut history = CommitHistory::default();
+    for second in 0..seconds {
+        let mut commit_times = Latencies::default();
+        commit_times.record(1_000 * commit_ms(second) as i64, 10);
+        history.add_interval(&commit_times);
+    }
+    history
 }

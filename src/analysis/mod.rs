@@ -6,6 +6,7 @@ mod answer;
 mod judge;
 pub(crate) mod results;
 
+pub(crate) use answer::aging::aging_clause;
 pub(crate) use answer::example_programs::ExamplePrograms;
 pub(crate) use answer::marks::{interval_in_words, latency_mark, marked_latency, marked_requests};
 pub(crate) use answer::notes::notes;

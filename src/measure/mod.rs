@@ -1,6 +1,7 @@
 //! Pure calculations: histograms, percentiles, and the counting of lost and duplicated messages.
 //! Nothing here uses a store, a file or a clock.
 
+mod aging;
 mod commit;
 mod confidence;
 mod fit;
@@ -16,6 +17,7 @@ mod shift;
 mod stages;
 mod trend;
 
+pub(crate) use aging::{Aging, CommitHistory};
 pub(crate) use commit::Commit;
 pub(crate) use confidence::{Bounds, CONFIDENCE, Sections};
 pub use latency::{Latencies, LatencySummary};

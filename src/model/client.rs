@@ -53,4 +53,10 @@ impl Client {
     pub(crate) fn is_our_own(self) -> bool {
         self == Self::S3mq
     }
+
+    /// Whether this client's commits slow down as the log grows. A run of such a client describes
+    /// only itself: it predicts neither a longer run nor a month's cost.
+    pub(crate) fn ages(self) -> bool {
+        self == Self::Deltalake
+    }
 }

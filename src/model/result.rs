@@ -15,7 +15,7 @@ use super::cause::Cause;
 use super::client::Client;
 use super::config::RecordStats;
 use super::hosts::{WorkerReport, WorkerSettings};
-use crate::measure::{Bounds, LatencySummary};
+use crate::measure::{Aging, Bounds, LatencySummary};
 use crate::model::bandwidth::{BandwidthLimit, ClientLimit};
 use crate::model::config::{CommitInterval, DeadlineArgs, FlagConflict, MessageArgs, PollPolicy};
 use crate::model::cost::bill::{Bill, Loads};
@@ -454,6 +454,10 @@ pub(crate) struct StepReport {
     /// times before and after it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) latency_shift: Option<LatencyShift>,
+    /// How the commits of the client `deltalake` changed as the log grew. `None` if the run was too
+    /// short to tell, and for other clients.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) aging: Option<Aging>,
     /// Whether the run was too short to tell `sustained` from `degrading`.
     #[serde(default)]
     pub(crate) tentative: bool,

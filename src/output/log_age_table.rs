@@ -4,6 +4,7 @@
 use super::cells::Percentile::{P50, P99};
 use super::cells::{marked_ms, or_dash, percentile_ms, stage_summary};
 use super::table::{Row, text_table};
+use crate::analysis::aging_clause;
 use crate::measure::Stage;
 use crate::model::events::CheckpointOutcome;
 use crate::model::result::StepReport;
@@ -21,6 +22,9 @@ pub(super) fn log_age_table(preload_versions: u64, steps: &[StepReport]) -> Stri
     text.push_str(&text_table(steps.iter().map(row), &[]));
     text.push_str("`open ms` and `RSS growth` show the producer first, then the consumer\n");
     for step in steps {
+        if step.client.ages() {
+            text.push_str(&format!("rate {}: {}\n", step.rate, aging_clause(step)));
+        }
         text.push_str(&missing_checkpoint_notes(step));
     }
     text

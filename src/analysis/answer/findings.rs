@@ -28,6 +28,8 @@ pub(super) struct Findings {
     /// The workload, and any reasons why the figures don't describe a real, healthy store. The
     /// short answer shows all of these conditions.
     pub(super) conditions: FindingList<String>,
+    /// A paragraph on how much the commits slowed, if a client ages.
+    pub(super) aging: Option<String>,
     pub(super) caveats: FindingList<Caveat>,
     pub(super) costs: Option<CostFinding>,
     /// The assumptions behind the cost of a run on Kafka, shown if `costs` is `None`.
@@ -46,7 +48,8 @@ pub(super) struct Findings {
 /// The findings formatted as sentences, grouped by where they are shown.
 #[derive(Debug)]
 pub(crate) struct Sentences {
-    /// One paragraph with the conditions, and one with the caveats. Both are always shown.
+    /// A paragraph each with the conditions, the caveats, and the slowdown of a client that ages.
+    /// All of them are always shown.
     pub(crate) caveats: Vec<String>,
     /// The other findings that matter most to the reader.
     pub(crate) remarks: Vec<String>,
@@ -79,6 +82,7 @@ impl Findings {
                 caveats.push(paragraph.join(" "));
             }
         }
+        caveats.extend(self.aging.clone());
         Sentences {
             caveats,
             remarks,

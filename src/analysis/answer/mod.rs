@@ -6,6 +6,7 @@
 //! headline. `explain` collects the findings about a sweep, and `findings` chooses those that the
 //! short answer shows.
 
+pub(super) mod aging;
 pub(super) mod blame;
 mod capacity;
 mod caveat;
@@ -177,6 +178,7 @@ impl ResultSet {
             findings.leave_saving_to_report();
         }
 
+        findings.add_aging(sweeps);
         findings.add_conclusion(&self.conclusion);
         if self.shows_worst_runs() {
             findings

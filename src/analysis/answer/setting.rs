@@ -1,5 +1,6 @@
 //! Says how all runs of a result set were made, for the caption of a chart.
 
+use super::aging::aging_paragraph;
 use super::explain::{SHORTER_THAN_INTERVAL, ended_within_first_interval, store_conditions};
 use super::finding_list::FindingList;
 use super::headline::caption_clauses;
@@ -10,7 +11,8 @@ use crate::model::amounts::counted;
 use crate::model::result::RunInfo;
 
 impl ResultSet {
-    /// A paragraph on where the runs were measured, and one on their workload.
+    /// A paragraph on where the runs were measured, and one on their workload. A client that ages
+    /// gets a third on its slowdown.
     pub(crate) fn setting(&self) -> Vec<String> {
         let mut runs = Vec::new();
         for sweep in &self.sweeps {
@@ -18,7 +20,9 @@ impl ResultSet {
         }
         let mut place = vec![place_and_duration(&runs)];
         place.extend(conditions(self));
-        vec![place.join(" "), workload(&self.sweeps)]
+        let mut paragraphs = vec![place.join(" "), workload(&self.sweeps)];
+        paragraphs.extend(aging_paragraph(&self.sweeps));
+        paragraphs
     }
 
     /// A sentence for each build and machine that made some of the runs.

@@ -6,7 +6,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::measure::{Latencies, LatencySummary, PercentileRow, Percentiles, Sections};
+use crate::measure::{
+    CommitHistory, Latencies, LatencySummary, PercentileRow, Percentiles, Sections,
+};
 use crate::model::events::{ReceivedInterval, SentInterval};
 use crate::model::groups::{Assignment, received_by_all};
 use crate::model::result::{BesidePause, PauseEffect};
@@ -68,6 +70,7 @@ pub(crate) struct Timeline {
     is_behind: bool,
     during_pause: PauseLatencies,
     outside_pause: PauseLatencies,
+    commits: CommitHistory,
     rows: Vec<TimelineRow>,
     cumulative: Vec<PercentileRow>,
 }
@@ -146,6 +149,7 @@ pub(crate) struct WholeTimeline {
     /// How pausing a consumer affected the other processes; `None` if no consumer paused.
     pub(crate) pause_effect: Option<PauseEffect>,
     pub(crate) sections: Sections,
+    pub(crate) commits: CommitHistory,
 }
 
 impl Timeline {
@@ -175,6 +179,7 @@ impl Timeline {
             is_behind: false,
             during_pause: PauseLatencies::default(),
             outside_pause: PauseLatencies::default(),
+            commits: CommitHistory::default(),
             rows: Vec::new(),
             cumulative: Vec::new(),
         }
@@ -286,6 +291,8 @@ impl Timeline {
         let mut row = self.next_row(&interval);
         row.is_paused = was_behind || self.is_behind;
         self.accumulate_latencies(&interval, &row);
+        self.commits
+            .add_interval(&interval.pause_latencies.commit_times);
         self.rows.push(row);
     }
 
@@ -399,6 +406,7 @@ impl Timeline {
             start_us,
             pause_effect,
             sections: self.sections,
+            commits: self.commits,
         }
     }
 }

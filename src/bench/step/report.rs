@@ -47,6 +47,9 @@ impl Step<'_> {
             report.latency_shift = latency_shift;
             report.confidence_intervals = confidence_intervals(&timeline, run);
         }
+        if run.client.ages() {
+            report.aging = timeline.commits.aging(run.preload_versions, run.tables);
+        }
         if let Some(cause) = report.kafka_limits.client_limit() {
             report.add_cause(cause);
         }
@@ -135,6 +138,7 @@ impl Step<'_> {
             fleet: None,
             round_trips_us: None,
             latency_shift: None,
+            aging: None,
             confidence_intervals: Vec::new(),
             machine_load: None,
             workers: Vec::new(),

@@ -37,6 +37,14 @@ pub(super) fn on_sets(before: &RunSet, after: &RunSet) -> Vec<String> {
         }
         notes.extend_from_slice(&set.notes);
     }
+    let mut steps = before.steps().chain(after.steps());
+    if let Some(step) = steps.find(|step| step.client.ages()) {
+        notes.push(format!(
+            "the commits of {} slow as its log grows, so its figures hold only for runs of this \
+             length",
+            step.client
+        ));
+    }
     notes.extend(on_kafka_defaults(before, after));
     notes.extend(on_costs(before, after).into_iter().map(str::to_owned));
 

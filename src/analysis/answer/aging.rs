@@ -1,0 +1,111 @@
+//! Says how much the commits of a client that ages have slowed during its runs. The sentences give
+//! what was measured, and predict nothing.
+
+use super::findings::Findings;
+use super::wording::sentence;
+use crate::analysis::{Sweep, latency};
+use crate::model::result::StepReport;
+use crate::model::units::grouped;
+
+const ADVICE: &str = "A longer log may be slower; measure one with --preload-versions.";
+const ON_COST: &str = "The cost of deltalake is that of this run's pace.";
+
+/// A run of a client that ages.
+struct AgingRun<'a> {
+    sweep: &'a Sweep,
+    step: &'a StepReport,
+}
+
+impl<'a> AgingRun<'a> {
+    fn all_in(sweeps: &'a [Sweep]) -> Vec<Self> {
+        let mut runs = Vec::new();
+        for sweep in sweeps {
+            for step in sweep.steps().filter(|step| step.client.ages()) {
+                runs.push(Self { sweep, step });
+            }
+        }
+        runs
+    }
+
+    /// A key that is highest for the run that slowed most. A run that can't tell comes last.
+    fn rank(&self) -> impl Ord + use<> {
+        let aging = self.step.aging.as_ref();
+        aging.map(|aging| (aging.has_slowed(), (aging.slowdown() * 1e3) as u64))
+    }
+
+    /// The rate, with the sweep's name if the client alone doesn't identify the sweep.
+    fn name(&self, sweeps: &[Sweep]) -> String {
+        let aging_sweeps = sweeps.iter().filter(|sweep| sweep.first().client.ages());
+        if aging_sweeps.count() == 1 {
+            return format!("{}/s", self.step.rate.grouped());
+        }
+        self.sweep.name_of_run(sweeps, self.step.rate)
+    }
+}
+
+impl Findings {
+    /// Gives the short answer the run that slowed most, and the report all runs.
+    pub(super) fn add_aging(&mut self, sweeps: &[Sweep]) {
+        let runs = AgingRun::all_in(sweeps);
+        let Some(first) = runs.first() else {
+            return;
+        };
+
+        self.aging = aging_paragraph(sweeps);
+        if first.sweep.context.shows_dollars()
+            && let Some(paragraph) = &mut self.aging
+        {
+            *paragraph += &format!(" {ON_COST}");
+        }
+
+        if runs.len() > 1 {
+            for run in &runs {
+                let clause = aging_clause(run.step);
+                self.details
+                    .add(format!("at {}, {clause}", run.name(sweeps)));
+            }
+        }
+        self.details.add(format!(
+            "the latencies of {} and their confidence intervals hold only for a log of this \
+             length, and its cost leaves out the storage of checkpoints",
+            first.step.client
+        ));
+    }
+}
+
+/// The sentences on the run that slowed most; `None` if no run has a client that ages.
+pub(super) fn aging_paragraph(sweeps: &[Sweep]) -> Option<String> {
+    let runs = AgingRun::all_in(sweeps);
+    let worst = runs.iter().max_by_key(|run| run.rank())?;
+    let mut clause = aging_clause(worst.step);
+    if runs.len() > 1 {
+        clause = format!("at {}, {clause}", worst.name(sweeps));
+    }
+    Some(format!("{} {ADVICE}", sentence(&clause)))
+}
+
+/// Says how the commits of one run changed, and at which length of the log.
+pub(crate) fn aging_clause(step: &StepReport) -> String {
+    let client = step.client;
+    let Some(aging) = &step.aging else {
+        let mut clause = format!("the run was too short to tell whether {client}'s commits slow");
+        if let Some(version) = step.consumer.last_version {
+            clause += &format!("; its log reached version {}", grouped(version));
+        }
+        return clause;
+    };
+
+    let change = if aging.has_slowed() {
+        format!("became {:.1} times as slow", aging.slowdown())
+    } else {
+        "didn't clearly slow".to_owned()
+    };
+    format!(
+        "the commits of {client} {change} during the run: the median took {} with a log of about \
+         {} versions, and {} with about {}",
+        latency(aging.early.commit_time.p50_us as f64 / 1e6),
+        grouped(aging.early.versions),
+        latency(aging.late.commit_time.p50_us as f64 / 1e6),
+        grouped(aging.late.versions),
+    )
+}
