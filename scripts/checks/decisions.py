@@ -85,7 +85,10 @@ def number(text):
 def results(directory):
     """The results of a sweep, lowest rate first."""
     files = [file for file in Path(directory).glob("*.json") if re.fullmatch(r"[0-9.]+", file.stem)]
-    return {float(file.stem): json.loads(file.read_text()) for file in sorted(files, key=lambda file: float(file.stem))}
+    found = {float(file.stem): json.loads(file.read_text()) for file in sorted(files, key=lambda file: float(file.stem))}
+    for document in found.values():
+        document["result"]["ages"] = document["run"].get("client") == "deltalake"
+    return found
 
 
 def usd_a_month(result):
@@ -99,7 +102,7 @@ def usd_with_all_commits(result):
 def high_usd(result: dict) -> float:
     """The bill with all commits, or that of an uneven run's dearest third, plus the polls."""
     usd, thirds = usd_with_all_commits(result), result.get("thirds_usd_per_month")
-    if thirds and result["verdict"]["outcome"] == "sustained" and result["cost"]["requests_usd_per_month"]:
+    if thirds and not result["ages"] and result["verdict"]["outcome"] == "sustained" and result["cost"]["requests_usd_per_month"]:
         ratios = [third / usd_a_month(result) for third in thirds]
         ratios.append((result["producer"]["achieved_rate"] or result["rate"]) / result["rate"])
         if max(thirds) > 1.1 * min(thirds) or any(abs(ratio - 1) > 0.08 for ratio in ratios):
@@ -117,7 +120,7 @@ def floor_ms(document: dict, percentile: float) -> float | None:
     """That share of the time between two data files, and the store's round trips."""
     run, result = document["run"], document["result"]
     producer, trips_us = result["producer"], result.get("round_trips_us")
-    if trips_us is None:
+    if trips_us is None or result["ages"]:
         return None
     if run["autocommit_duration_ms"] == "auto":
         return trips_us / 2e3
@@ -182,7 +185,7 @@ def report(compared, binary, directory):
         compared.close("achieved", number(row["achieved/s"]), result["producer"]["achieved_rate"], 0, 0.051)
         for name in ("p50", "p99", "max"):
             compared.close(name, number(row[f"{name} ms"]), latency[f"{name}_us"] / 1e3, 0, 0.051)
-        ends = (row.get("$ a month") or row["$ a month on S3"]).split(" to ")
+        ends = (row.get("$ a month") or row["$ a month on S3"]).removesuffix(" at this pace").split(" to ")
         for said, usd in ((ends[0], usd_a_month(result)), (ends[-1], high_usd(result))):
             compared.close("cost", number(said), usd, 0, 0.51 if usd >= 10 else 0.0051)
     head, *rest = tables["Answer"]
@@ -204,8 +207,10 @@ def report(compared, binary, directory):
             compared.same(f"{name} requests", number(row[name]), counts.get(purpose, 0))
     head, *bills = tables.get("Bill, $ a month", [[]])
     for row in (dict(zip(head, row)) for row in bills):
-        bill = found[number(row["run"])]["result"]["bill"]
-        compared.close("minimum cost", number(row["minimum cost"]), sum(bill["floor"].values()), 0.005, 0.0051)
+        result = found[number(row["run"])]["result"]
+        bill = result["bill"]
+        minimum = None if result["ages"] else sum(bill["floor"].values())
+        compared.close("minimum cost", number(row["minimum cost"]), minimum, 0.005, 0.0051)
         for part, usd in bill["parts"].items():
             compared.close(part, number(row.get(part.replace("_", " "), "0")), usd, 0.005, 0.0051)
     for result, row in rows("Stages, mean ms"):

@@ -18,12 +18,12 @@ mod workload;
 
 pub(crate) use bill::commits::COMMIT_TOLERANCE;
 pub(crate) use bill::doubt::{BillRange, CostDoubt, FILES_FOR_A_BILL};
-pub(crate) use bill::monthly::{MonthlyCost, PricedTraffic};
+pub(crate) use bill::monthly::{MonthlyCost, PricedTraffic, minimum_usd};
 pub(crate) use bill::saving::{Change, LatencyLimit, Saving};
 pub(crate) use comparison::cluster::{ClusterCost, ClusterName, ClusterSetup, SMALL_CLUSTER_USD};
 pub(crate) use comparison::kafka::{KafkaCost, KafkaSide};
 pub(crate) use comparison::{Cheaper, CostComparison, Obstacle};
-pub(crate) use run::{add_costs, add_unmeasured_costs, expense};
+pub(crate) use run::{Expense, add_costs, add_unmeasured_costs, expense};
 pub(crate) use time::retention_in_words;
 pub(crate) use traffic::Traffic;
 pub(crate) use traffic::footprint::{Footprint, Stored};

@@ -24,6 +24,11 @@ pub(crate) fn add_costs(
 
 /// Adds what the priced store would charge beyond the measured bill, unless `step` has that.
 pub(crate) fn add_unmeasured_costs(step: &mut StepReport, info: &RunInfo) {
+    // These additions are calculated from the requests that s3mq's own client would send.
+    if info.run.client.ages() {
+        return;
+    }
+
     let deployment = Deployment::new(info);
     let lacks_polls = deployment.bill_lacks_polls(step) && step.producer.files > 0;
     if step.polling_usd_per_month.is_none() && lacks_polls {

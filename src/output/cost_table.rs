@@ -2,7 +2,7 @@
 
 use super::cells::or_dash;
 use super::table::{Row, text_table};
-use crate::cost::{Deployment, Footprint, MonthlyCost, Stored};
+use crate::cost::{Deployment, Footprint, MonthlyCost, Stored, minimum_usd};
 use crate::model::config::DELETED_FILE_RETENTION;
 use crate::model::result::{RunInfo, StepReport};
 use crate::model::units::{Rate, Seconds};
@@ -12,9 +12,13 @@ pub(super) const NO_NAT: &str =
 
 /// A table of each rate's requests per second, and of the data it would store in production.
 pub(super) fn footprint_table(info: &RunInfo, steps: &[StepReport]) -> String {
+    let table = text_table(steps.iter().map(|step| footprint_row(info, step)), &[]);
+    if info.run.client.ages() {
+        return format!("at each run's pace:\n{table}");
+    }
+
     let retention_seconds = info.run.retention.map(Seconds::as_f64);
     let when = Stored::retention_phrase(retention_seconds);
-    let table = text_table(steps.iter().map(|step| footprint_row(info, step)), &[]);
     let note = billed_at(info.average_rate);
     format!("in production, {when}:\n{table}{note}\n")
 }
@@ -59,10 +63,15 @@ pub(super) fn cost_table(info: &RunInfo, steps: &[StepReport]) -> String {
 fn cost_heading(info: &RunInfo) -> String {
     let producers = info.run.producers;
     let consumers = info.run.all_consumers();
+    let pace = if info.run.client.ages() {
+        " at each run's pace,"
+    } else {
+        ""
+    };
     let plural = |count| if count == 1 { "" } else { "s" };
     format!(
-        "$/month at the prices of {} as of {}, without a NAT gateway, transfer out of the region \
-         and replication, {producers} producer{}, {consumers} consumer{}:\n",
+        "$/month{pace} at the prices of {} as of {}, without a NAT gateway, transfer out of the \
+         region and replication, {producers} producer{}, {consumers} consumer{}:\n",
         info.prices.name,
         info.prices.as_of,
         plural(producers),
@@ -87,7 +96,7 @@ fn cost_row(info: &RunInfo, step: &StepReport) -> Row {
     }
 
     let cost = MonthlyCost::of_run(step);
-    let minimum = step.bill.map(|bill| format!("{:.2}", bill.floor.total()));
+    let minimum = minimum_usd(step).map(|usd| format!("{usd:.2}"));
     let per_million = step
         .cost
         .requests_usd_per_million_messages

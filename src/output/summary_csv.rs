@@ -5,7 +5,7 @@ use serde_json::{Map, Value};
 
 use super::cells::{attempts_of_both_roles, stage_summary};
 use crate::analysis::{CatchUp, RunContext};
-use crate::cost::{ClusterName, MonthlyCost};
+use crate::cost::{ClusterName, MonthlyCost, minimum_usd};
 use crate::measure::Stage;
 use crate::model::config::{CommitInterval, value_name};
 use crate::model::events::Purpose;
@@ -401,7 +401,7 @@ fn add_bill_and_objective(
 
     let kafka_usd = kafka_usd(context, step, context.kafka_side.cluster.name);
     let bill_usd = step.bill.map(|bill| bill.usd_per_month);
-    let floor_usd = step.bill.map(|bill| bill.floor.total());
+    let floor_usd = minimum_usd(step);
     row.usd("kafka_estimate_usd_per_month", kafka_usd);
     row.usd("bill_usd_per_month", bill_usd);
     row.usd("bill_floor_usd_per_month", floor_usd);

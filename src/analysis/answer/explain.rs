@@ -215,7 +215,12 @@ impl Findings {
         }
         for &index in &contest.undecided_rivals {
             let rival = &sweeps[index];
-            let mut reason = format!("{} is cheaper, and may meet the objective", name(index));
+            let advantage = if rival.first().client.ages() {
+                "longer"
+            } else {
+                "cheaper"
+            };
+            let mut reason = format!("{} is {advantage}, and may meet the objective", name(index));
             if let Some(step) = rival.step(contest.rate)
                 && !rival.context.assess(step).is_left_open_by_clocks()
             {

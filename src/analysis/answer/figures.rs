@@ -8,7 +8,7 @@ use super::money::clusters;
 use crate::analysis::answer::marks::{interval, marked_latency, marked_requests};
 use crate::analysis::judge::figure::{Figure, latency};
 use crate::analysis::{CatchUp, RunContext};
-use crate::cost::{KafkaCost, MonthlyCost, Stored, Traffic};
+use crate::cost::{KafkaCost, MonthlyCost, Stored, Traffic, minimum_usd};
 use crate::model::amounts::dollars;
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::grouped;
@@ -201,8 +201,8 @@ impl KeyFigure {
         }
         if step.cost.requests_usd_per_month > 0.0 {
             note += &format!("; {}", request_cost_note(step, context));
-            if let Some(bill) = step.bill {
-                note += &format!("; minimum cost {}", dollars(bill.floor.total()));
+            if let Some(usd) = minimum_usd(step) {
+                note += &format!("; minimum cost {}", dollars(usd));
             }
         }
         if let Some(region) = &context.other_region {

@@ -118,7 +118,7 @@ impl Table {
         let mut rows = Vec::new();
         for (sweep, step) in steps {
             let mut row = columns.row(sweep, step);
-            row.push("choice", choice_cell(results, sweep, step).to_owned());
+            row.push("choice", choice_cell(results, sweep, step));
             rows.push(row);
         }
         Self::new(rows)
@@ -126,24 +126,25 @@ impl Table {
 }
 
 /// Marks a variant that is the cheapest of several to meet the objective.
-fn choice_cell(results: &ResultSet, sweep: &Sweep, step: &StepReport) -> &'static str {
+fn choice_cell(results: &ResultSet, sweep: &Sweep, step: &StepReport) -> String {
     let conclusion = &results.conclusion;
     let has_loss = conclusion
         .lead
         .is_some_and(|lead| lead.theme == Theme::Loss);
     if !matches!(results.kind, Kind::Variants) || sweep.context.objective.is_empty() || has_loss {
-        return "";
+        return String::new();
     }
     let is_winner = conclusion.contests.iter().any(|contest| {
         let winner = contest.winner.map(|index| &results.sweeps[index].name);
         contest.alternatives > 1 && contest.rate == step.rate && winner == Some(&sweep.name)
     });
+    let best = sweep.context.word_for_winner();
     if !is_winner {
-        ""
+        String::new()
     } else if sweep.context.kafka_runs.is_empty() {
-        "cheapest"
+        best.to_owned()
     } else {
-        "the store's cheapest"
+        format!("the store's {best}")
     }
 }
 

@@ -1,10 +1,11 @@
 //! The choice among the alternatives of one workload at one rate. Benches and `tune` choose their
 //! winners here, and the exit code asks here whether any alternative passes.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use crate::analysis::{Assertion, Decision, Sweep};
-use crate::cost::expense;
+use crate::cost::{Expense, expense};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;
 use crate::model::variant::{Variant, distinct};
@@ -47,6 +48,17 @@ impl Entrant<'_> {
 
     fn decision(&self) -> Decision {
         self.sweep.context.assess(self.step).decision()
+    }
+
+    /// A key that is lowest for the cheaper of two runs. A client that ages seems cheaper the more
+    /// it has slowed, so its runs are ranked by their commit interval, the longest first.
+    fn price_rank(&self) -> (Reverse<Option<u64>>, Expense) {
+        let interval_ms = if self.step.client.ages() {
+            self.sweep.context.interval_ms
+        } else {
+            None
+        };
+        (Reverse(interval_ms), expense(self.step))
     }
 
     /// Whether the run was interrupted before it had lasted as long as any finished one. A
@@ -126,7 +138,7 @@ impl Contest {
             counts_for_mark: context.objective.contains(&Assertion::SUSTAINED),
         };
 
-        let rank = |entrant: &Entrant| (entrant.is_cut_short(&entrants), expense(entrant.step));
+        let rank = |entrant: &Entrant| (entrant.is_cut_short(&entrants), entrant.price_rank());
         let passing = entrants.iter().filter(|entrant| entrant.passes());
         let winner = passing.reduce(|best, next| if rank(next) < rank(best) { next } else { best });
         if let Some(winner) = winner {
@@ -150,7 +162,7 @@ impl Contest {
                 self.decision = Decision::Undecided;
             }
             let is_sustained = rival.step.verdict.outcome == Outcome::Sustained;
-            let is_cheaper = expense(rival.step) < expense(winner.step);
+            let is_cheaper = rival.price_rank() < winner.price_rank();
             if is_sustained && is_cheaper && rival.decision() == Decision::Undecided {
                 self.undecided_rivals.push(rival.index);
             }

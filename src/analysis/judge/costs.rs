@@ -103,7 +103,8 @@ impl RunContext {
         limits.retain(|limit| limit.max_usd().is_none());
         let is_steady = step.verdict.outcome == Outcome::Sustained
             && step.has_steady_state()
-            && step.fewer_commits.is_none();
+            && step.fewer_commits.is_none()
+            && !step.client.ages();
         if step.bill.is_none() || !is_steady || !Assessment::new(&limits, step).passes() {
             return Vec::new();
         }

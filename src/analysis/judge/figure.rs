@@ -49,6 +49,8 @@ pub(crate) enum NoValue {
     PercentileNotChosen,
     #[error("it is unknown without --broker-cost-per-month")]
     UnknownBrokerCost,
+    #[error("deltalake's cost holds only at the pace of its run")]
+    AgingClient,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -145,6 +147,8 @@ impl Figure {
             Self::Max => Ok(measured_latency(step)?.max_us as f64 / 1e6),
             Self::Mean => Ok(measured_latency(step)?.mean_us / 1e6),
             Self::Achieved => step.producer.achieved_rate.ok_or(NoValue::NothingSent),
+            // Such a client seems cheaper the more it slows, so its cost decides nothing.
+            Self::Cost if step.client.ages() => Err(NoValue::AgingClient),
             Self::Cost => match MonthlyCost::if_known(step) {
                 Some(cost) => Ok(cost.ranked_usd()),
                 None => Err(NoValue::UnknownBrokerCost),

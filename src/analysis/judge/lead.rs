@@ -121,7 +121,12 @@ impl Lead {
 
     /// Every workload needs a winner at every rate. Returns `None` if all sweeps are Kafka's.
     fn of_variants(sweeps: &[Sweep], contests: &[Contest]) -> Option<Self> {
-        let highest_won = contests.iter().rfind(|contest| contest.winner.is_some());
+        // At the same rate, a client that doesn't age is preferred, since its cost can be compared.
+        let won = contests.iter().filter(|contest| contest.winner.is_some());
+        let highest_won = won.max_by_key(|contest| {
+            let client = sweeps[contest.entrants[0]].first().client;
+            (contest.rate, !client.ages())
+        });
         let shown = highest_won.or(contests.first())?;
         let mut lead = Self::about(shown.winner.unwrap_or(shown.entrants[0]), shown.rate);
 

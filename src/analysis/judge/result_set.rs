@@ -12,7 +12,8 @@ use crate::analysis::results::naming::name_by_settings;
 use crate::analysis::results::settings::{Settings, differing_settings, is_same_workload};
 use crate::analysis::results::sweep::span_variants;
 use crate::analysis::{
-    Comparison, Conclusion, Experiment, Figures, Finder, Found, ReadError, RunSet, Sweep, Upgrade,
+    Assertion, Comparison, Conclusion, Experiment, Figures, Finder, Found, ReadError, RunSet,
+    Sweep, Upgrade,
 };
 use crate::model::record::CommandKind;
 use crate::model::variant::{TRANSPORT, distinct};
@@ -98,6 +99,11 @@ fn are_two_transports(sweeps: &[Sweep]) -> bool {
 
 /// Whether the sweeps all ran the same single rate, and differ only in how they commit.
 fn are_tuning_candidates(sweeps: &[Sweep]) -> bool {
+    // A tuning chooses the cheapest candidate, which the cost of a client that ages can't tell.
+    if sweeps.iter().any(|sweep| sweep.first().client.ages()) {
+        return false;
+    }
+
     let intervals: BTreeSet<_> = sweeps
         .iter()
         .map(|sweep| sweep.context.commits_name())
@@ -152,7 +158,7 @@ impl ResultSet {
     /// Reads the results in these directories, or in their subdirectories.
     ///
     /// # Errors
-    /// If a directory has no results, or they can't be read.
+    /// If a directory has no results, they can't be read, or their objective can't be judged.
     pub(crate) fn read(given: &[PathBuf], upgrade: Upgrade) -> Result<Self, ReadError> {
         let finder = Finder {
             figures: Figures::AlsoPartial,
@@ -163,7 +169,9 @@ impl ResultSet {
             sets.push(finder.require(directory)?);
         }
         let sets: Vec<_> = sets.iter().map(Vec::as_slice).collect();
-        Ok(Self::new(given, &sets))
+        let results = Self::new(given, &sets);
+        refuse_cost_of_aging_client(&results.sweeps)?;
+        Ok(results)
     }
 
     /// The results of one command.
@@ -240,6 +248,16 @@ impl ResultSet {
     pub(crate) fn shows_worst_runs(&self) -> bool {
         self.sweeps.iter().any(|sweep| sweep.has_worst_runs)
     }
+}
+
+fn refuse_cost_of_aging_client(sweeps: &[Sweep]) -> Result<(), ReadError> {
+    for sweep in sweeps {
+        let limits_cost = sweep.context.objective.iter().any(Assertion::is_about_cost);
+        if limits_cost && sweep.first().client.ages() {
+            return Err(ReadError::CostOfAgingClient(sweep.directory.clone()));
+        }
+    }
+    Ok(())
 }
 
 /// The sweeps of each set that have figures, named after their directories.

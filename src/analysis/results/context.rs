@@ -174,6 +174,15 @@ impl RunContext {
             .map_or(CommitInterval::Auto, CommitInterval::Ms)
     }
 
+    /// The word for the alternative that wins a contest.
+    pub(crate) fn word_for_winner(&self) -> &'static str {
+        if self.deployment.client.ages() {
+            "longest"
+        } else {
+            "cheapest"
+        }
+    }
+
     pub(crate) fn has_group_commit(&self) -> bool {
         self.deployment.has_group_commit
     }

@@ -36,6 +36,11 @@ pub(crate) enum ReadError {
         "these results are of Delta and of Kafka; compare their directories `delta`, or `kafka`"
     )]
     MixedTransports,
+    #[error(
+        "the objective of {0} limits the cost, but the cost of the client deltalake holds only at \
+         the pace of its run; measure again without that limit"
+    )]
+    CostOfAgingClient(PathBuf),
 }
 
 impl ReadError {

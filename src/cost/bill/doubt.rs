@@ -35,7 +35,7 @@ pub(super) fn cost_doubts(step: &StepReport) -> Vec<CostDoubt> {
     doubts.extend(step.fewer_commits.map(CostDoubt::FewerCommits));
     if is_short(step) {
         doubts.push(CostDoubt::TooShort);
-    } else if is_uneven(step) {
+    } else if is_unexpectedly_uneven(step) {
         doubts.push(CostDoubt::Uneven(range_of_thirds(step)));
     }
     doubts
@@ -78,6 +78,12 @@ pub(crate) fn is_uneven(step: &StepReport) -> bool {
     has_uneven_third || do_thirds_differ || misses_rate
 }
 
+/// Whether a run was uneven, although a repetition may be steady. A client that ages slows down in
+/// every run.
+fn is_unexpectedly_uneven(step: &StepReport) -> bool {
+    is_uneven(step) && !step.client.ages()
+}
+
 /// A range of monthly bills, in dollars.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct BillRange {
@@ -95,7 +101,7 @@ fn range_of_thirds(step: &StepReport) -> Option<BillRange> {
 /// The bill of the most expensive third of an uneven run; `None` for a steady run. That third
 /// counts, because a stalled store gets fewer requests and so seems cheaper.
 pub(super) fn dearest_third_usd(step: &StepReport) -> Option<f64> {
-    if !pays_for_requests(step) || !is_uneven(step) {
+    if !pays_for_requests(step) || !is_unexpectedly_uneven(step) {
         return None;
     }
     range_of_thirds(step).map(|range| range.highest)

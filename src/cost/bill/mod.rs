@@ -10,6 +10,7 @@ pub(super) mod saving;
 
 use super::time::{HOURS_A_MONTH, MONTH_SECONDS};
 use super::{Deployment, Stored, Traffic};
+use crate::model::client::Client;
 use crate::model::config::DELETED_FILE_RETENTION;
 use crate::model::cost::bill::{Bill, Charges};
 use crate::model::cost::{GIGABYTE, Load};
@@ -125,7 +126,7 @@ impl Deployment {
     /// The minimum cost of this traffic's data files, as [`Bill::floor`] defines it.
     fn floor(&self, traffic: &Traffic, rate: Rate) -> Charges {
         let with_group_commit = Self {
-            has_group_commit: true,
+            has_group_commit: self.client == Client::S3mq,
             ..self.clone()
         };
         let group_commits = with_group_commit.writes_per_second(rate).commits;
@@ -181,9 +182,13 @@ impl Deployment {
 
     /// The requests a second of all consumers while nothing is sent.
     pub(crate) fn idle_load(&self) -> Load {
+        let lists = match self.client {
+            Client::S3mq => self.all_followers() / IDLE_LIST_INTERVAL.as_secs_f64(),
+            Client::Deltalake => 0.0,
+        };
         let polls = Load {
             gets: self.idle_polls(),
-            lists: self.all_followers() / IDLE_LIST_INTERVAL.as_secs_f64(),
+            lists,
             ..Load::default()
         };
         polls + self.idle_subscription_load()
@@ -192,6 +197,10 @@ impl Deployment {
     /// The checkpoints that the store holds after a full retention period, or after a month if no
     /// retention is set. Each checkpoint lists all data files.
     pub(crate) fn checkpoints(&self, traffic: &Traffic) -> Stored {
+        // The sizes and intervals below are those of s3mq's own checkpoints.
+        if self.client.ages() {
+            return Stored::default();
+        }
         match self.retention {
             Some(retention) => self.checkpoints_at_retention(traffic, retention),
             None => self.checkpoints_after_a_month(traffic),

@@ -25,6 +25,8 @@ pub(crate) struct MonthlyCost {
     /// What the most expensive third of an uneven run adds.
     unevenness_usd: f64,
     pub(crate) doubts: Vec<CostDoubt>,
+    /// Whether the cost holds only at the pace of its run, because the client ages.
+    is_at_run_pace: bool,
 }
 
 impl MonthlyCost {
@@ -40,6 +42,7 @@ impl MonthlyCost {
             polling_usd: step.polling_usd_per_month.unwrap_or(0.0),
             unevenness_usd: (dearest_usd - all_commits_usd).max(0.0),
             doubts: cost_doubts(step),
+            is_at_run_pace: step.client.ages(),
         }
     }
 
@@ -100,12 +103,26 @@ impl MonthlyCost {
     }
 }
 
-/// Formats the cost as `$288`, or as `~$147 to $293`.
+/// Formats the cost as `$288`, `~$147 to $293` or `$288 at this pace`.
 impl fmt::Display for MonthlyCost {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let range = dollars_between(self.low_usd, self.high_usd());
-        write!(f, "{}{range}", self.mark())
+        let pace = if self.is_at_run_pace {
+            " at this pace"
+        } else {
+            ""
+        };
+        write!(f, "{}{range}{pace}", self.mark())
     }
+}
+
+/// The minimum cost of a run; `None` if it has no bill, or if its client ages and so has no steady
+/// number of commits.
+pub(crate) fn minimum_usd(step: &StepReport) -> Option<f64> {
+    if step.client.ages() {
+        return None;
+    }
+    Some(step.bill?.floor.total())
 }
 
 /// The bill of the requests that a run has sent. An older result has only its `cost`.

@@ -34,6 +34,8 @@ pub(crate) enum Cheaper {
 /// Why two costs can't tell which side is cheaper.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Obstacle {
+    /// The store's cost holds only at the pace of its run.
+    AgingClient,
     /// The store isn't on AWS, so only Kafka would pay for AWS's network.
     OutsideAws,
     /// Generated padding was compressed.
@@ -58,6 +60,9 @@ impl CostComparison {
 
     pub(crate) fn obstacle(&self) -> Option<Obstacle> {
         let deployment = &self.store.deployment;
+        if deployment.client.ages() {
+            return Some(Obstacle::AgingClient);
+        }
         if deployment.price_origin() == PriceOrigin::OutsideAws && !self.kafka.is_described() {
             return Some(Obstacle::OutsideAws);
         }

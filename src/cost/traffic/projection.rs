@@ -26,9 +26,13 @@ impl Deployment {
 
 impl Traffic {
     /// The traffic that the bill is based on: the measured traffic, scaled down to the average rate
-    /// if that is below the step's rate.
+    /// if that is below the step's rate. A client that ages is billed for exactly what it sent.
     pub(crate) fn billed(step: &StepReport, deployment: &Deployment) -> Self {
         let mut measured = Self::measured(step);
+        if deployment.client.ages() {
+            return measured;
+        }
+
         // A bench's log entries carry the times of its messages, which can make them ten times as
         // large as those of production. So their size is calculated, as in a plan.
         measured.entries = deployment.log_entries(measured.files, measured.entries.objects);

@@ -10,6 +10,7 @@ use s3mq_queue::SubscriptionType;
 use s3mq_queue::command::{ConsumerSettings, SubscriptionSettings};
 
 use self::topic::Topic;
+use crate::model::client::Client;
 use crate::model::config::CommitInterval;
 use crate::model::cost::{Load, PRICED_REGION, Prices};
 use crate::model::result::{RunInfo, StepReport};
@@ -43,6 +44,7 @@ pub(crate) enum PriceOrigin {
 /// store's prices.
 #[derive(Clone, Debug)]
 pub(crate) struct Deployment {
+    pub(crate) client: Client,
     pub(crate) topic: Topic,
     pub(crate) arrival: Arrival,
     /// The keys by which messages are partitioned; `None` if the producers take turns.
@@ -100,7 +102,15 @@ impl Deployment {
             PartitionBy::RoundRobin => None,
         };
 
+        // Only a model can bill a run at another rate, and a client that ages has none.
+        let average_rate = if run.client.ages() {
+            None
+        } else {
+            info.average_rate
+        };
+
         Self {
+            client: run.client,
             arrival: run.arrival,
             partition_keys,
             shares: producer_shares(partition_keys, run.producers),
@@ -118,7 +128,7 @@ impl Deployment {
             checkpoint_interval: run.checkpoint_interval,
             makes_extra_checkpoints: run.given_checkpoint_interval().is_none(),
             retention: run.retention,
-            average_rate: info.average_rate,
+            average_rate,
             prices: info.prices.clone(),
             priced_store: info.priced_store,
             kms_per_million: info.kms_per_million,

@@ -5,7 +5,7 @@ use maud::{Markup, html};
 use super::chart::colour;
 use super::tables::share_cell;
 use crate::analysis::Sweep;
-use crate::cost::MonthlyCost;
+use crate::cost::{MonthlyCost, minimum_usd};
 use crate::model::amounts::three_digits;
 use crate::model::cost::bill::{Bill, Charges};
 use crate::model::result::{Outcome, StepReport};
@@ -110,7 +110,7 @@ fn row(sweeps: &[Sweep], rate: &BilledRate, columns: &[Column]) -> Markup {
         tr class={ "c" (colour(sweep)) } {
             th scope="row" { (sweep.name_of_run(sweeps, step.rate)) }
             td { (MonthlyCost::of_run(step)) }
-            td { (three_digits(bill.floor.total())) }
+            td { (minimum_usd(step).map(three_digits).unwrap_or_default()) }
             @for column in columns {
                 @let usd = column.usd_in(bill);
                 (share_cell(&three_digits(usd), usd / bill.usd_per_month))

@@ -44,7 +44,10 @@ pub(super) fn cost_assumptions(sweeps: &[Sweep]) -> Option<String> {
 }
 
 fn store_line(sweeps: &[Sweep], sweep: &Sweep, rates: &[Rate]) -> Line {
-    let name = sweep.name_of(sweeps, &format!("on {}", sweep.context.prices));
+    let mut name = sweep.name_of(sweeps, &format!("on {}", sweep.context.prices));
+    if sweep.first().client.ages() {
+        name += ", at each run's pace";
+    }
     let mut line = Line::solid(name, colour(sweep), vec![None; rates.len()]);
     for (index, &rate) in rates.iter().enumerate() {
         let Some(cost) = sustained_step(sweep, rate).map(MonthlyCost::of_run) else {

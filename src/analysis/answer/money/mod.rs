@@ -202,6 +202,9 @@ impl CostFinding {
 /// Says why no side is called cheaper, and what would allow a comparison.
 pub(super) fn obstacle_clause(obstacle: Obstacle) -> &'static str {
     match obstacle {
+        Obstacle::AgingClient => {
+            "no side is called cheaper, since deltalake's cost changes as its log grows"
+        }
         Obstacle::OutsideAws => {
             "Kafka's estimate has AWS's prices, and this store doesn't. To compare the costs, give \
              --broker-cost-per-month, or a --prices file with the store's prices and a [kafka] \

@@ -84,7 +84,9 @@ pub(super) fn objective_clause(contests: &[Contest], sweeps: &[Sweep]) -> String
 /// 10,000 to 30,000/s, and none at 70,000/s`.
 fn cheapest_clause(contests: &[Contest], sweeps: &[Sweep]) -> String {
     let objective = objective_name(contests, sweeps);
-    let noun = noun_for(&sweeps[contests[0].entrants[0]]);
+    let first = &sweeps[contests[0].entrants[0]];
+    let noun = noun_for(first);
+    let best = first.context.word_for_winner();
     if contests.iter().all(|contest| contest.winner.is_none()) {
         return format!("no {noun} meets {objective}");
     }
@@ -103,14 +105,14 @@ fn cheapest_clause(contests: &[Contest], sweeps: &[Sweep]) -> String {
     if stretches.len() > MAX_LISTED {
         if let Some(lost) = contests.iter().find(|contest| contest.winner.is_none()) {
             return format!(
-                "no {noun} meets {objective} at {}/s; the table marks the cheapest elsewhere",
+                "no {noun} meets {objective} at {}/s; the table marks the {best} elsewhere",
                 lost.rate.grouped()
             );
         }
-        return format!("the table marks the cheapest {noun} that meets {objective} at each rate");
+        return format!("the table marks the {best} {noun} that meets {objective} at each rate");
     }
     let winners = listed(&stretches);
-    format!("the cheapest {noun} that meets {objective} is {winners}")
+    format!("the {best} {noun} that meets {objective} is {winners}")
 }
 
 /// The limits in words if they are the same at all rates, and otherwise "the objective".

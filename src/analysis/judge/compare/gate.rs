@@ -363,6 +363,21 @@ impl Limit {
         Err(CompareError::TooFewRuns { shortfalls })
     }
 
+    /// Refuses a limit on the cost if one of the `sets` has a client that ages.
+    pub(super) fn refuse_cost_of_aging_client(
+        limits: &[Self],
+        sets: [&RunSet; 2],
+    ) -> Result<(), CompareError> {
+        let Some(limit) = limits.iter().find(|limit| limit.figure == Figure::Cost) else {
+            return Ok(());
+        };
+        let mut steps = sets.into_iter().flat_map(RunSet::steps);
+        if steps.any(|step| step.client.ages()) {
+            return Err(CompareError::CostOfAgingClient(*limit));
+        }
+        Ok(())
+    }
+
     /// Whether the limit is for a percentile that isn't among `percentiles`.
     pub(crate) fn lacks(&self, percentiles: &Percentiles) -> bool {
         let Figure::Percentile(percentile) = self.figure else {

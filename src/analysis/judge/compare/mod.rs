@@ -44,6 +44,11 @@ pub(crate) enum CompareError {
     #[error("the two sets have no variant in common; give the directory of one variant of each")]
     NoCommonVariant,
     #[error(
+        "--fail-on '{0}' can't be checked, because the cost of the client deltalake holds only at \
+         the pace of its run; leave that limit out"
+    )]
+    CostOfAgingClient(Limit),
+    #[error(
         "--fail-on needs at least {MIN_RUNS} runs a side, but {}; use --repeat {MIN_RUNS}",
         .shortfalls.join(" and ")
     )]
@@ -181,12 +186,13 @@ impl Comparison {
     /// Compares the rates that both sets have. `limits` come from `--fail-on`.
     ///
     /// # Errors
-    /// If the sets have no rate or no variant in common.
+    /// If the sets have no rate or no variant in common, or a limit doesn't apply to their client.
     pub(crate) fn new(
         before: &RunSet,
         after: &RunSet,
         limits: &[Limit],
     ) -> Result<Self, CompareError> {
+        Limit::refuse_cost_of_aging_client(limits, [before, after])?;
         if !before.has_variant_of(after) || !after.has_variant_of(before) {
             return Err(CompareError::NoCommonVariant);
         }
