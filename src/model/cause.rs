@@ -7,6 +7,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use strum::EnumDiscriminants;
 
 use super::bandwidth::{BandwidthLimit, ClientLimit};
+use super::client::Client;
 use super::lease::{LeaseLoss, LeaseLossCause};
 use super::result::{Outcome, StepReport, Verdict};
 use super::units::grouped;
@@ -38,6 +39,8 @@ pub(crate) enum Cause {
     TooShort { p50_seconds: f64, run_seconds: f64 },
     /// These consumers had not caught up by the drain deadline.
     Undrained { processes: Vec<String> },
+    /// A role that ran the deltalake library used this `share` of a core.
+    BusyLibrary { process: String, share: f64 },
     /// The measuring machine may have been the bottleneck.
     Machine(MachineSign),
     /// Kafka's client kept messages beyond `linger.ms`.
@@ -82,7 +85,8 @@ impl Cause {
             | Self::GrowingBacklog { .. }
             | Self::Lag { .. }
             | Self::TooShort { .. } => Outcome::Degrading,
-            Self::Machine(_)
+            Self::BusyLibrary { .. }
+            | Self::Machine(_)
             | Self::KafkaClient { .. }
             | Self::Client { .. }
             | Self::Recorded { .. } => Outcome::Sustained,
@@ -129,6 +133,15 @@ impl StepReport {
         self.verdict = Verdict::from_causes(&self.causes);
     }
 
+    /// What a verdict calls s3mq and its machine, if they may have limited the run. Beside another
+    /// library, "slow client" would seem to mean that library.
+    pub(crate) fn harness_remark(&self) -> &'static str {
+        match self.client {
+            Client::S3mq => "slow client",
+            Client::Deltalake => "slow machine",
+        }
+    }
+
     /// The verdict as people see it everywhere: `sustained (tentative)`.
     pub(crate) fn verdict_in_words(&self) -> String {
         let mut remarks = Vec::new();
@@ -138,7 +151,7 @@ impl StepReport {
             remarks.push("tentative".to_owned());
         }
         if self.verdict.harness_bound {
-            remarks.push("slow client".to_owned());
+            remarks.push(self.harness_remark().to_owned());
         }
 
         let outcome: &str = self.verdict.outcome.into();
@@ -218,6 +231,11 @@ impl fmt::Display for Cause {
                 f,
                 "the {} had not caught up within --drain-timeout-seconds",
                 processes.join(", the ")
+            ),
+            Self::BusyLibrary { process, share } => write!(
+                f,
+                "with deltalake, the {process} used {:.0} % of a core",
+                100.0 * share
             ),
             Self::Machine(sign) => write!(f, "{sign}"),
             Self::KafkaClient { held_back_ms } => write!(

@@ -4,6 +4,7 @@ use super::cells::{Percentile, UNSURE_MARK, latency_ms, one_decimal, or_dash, pe
 use super::table::{Row, text_table};
 use crate::analysis::notes;
 use crate::measure::LatencySummary;
+use crate::model::client::Client;
 use crate::model::config::CommitInterval;
 use crate::model::events::{PauseSummary, Purpose};
 use crate::model::kafka::KafkaInfo;
@@ -28,7 +29,10 @@ pub(super) fn rate_table(info: &RunInfo, steps: &[StepReport]) -> String {
             text.push_str(&format!("rate {}: {note}\n", step.rate));
         }
     }
-    if let Some(line) = discovery_line(steps) {
+    // Only s3mq's own client can use notifications.
+    if info.run.client == Client::S3mq
+        && let Some(line) = discovery_line(steps)
+    {
         text.push_str(&line);
     }
     text

@@ -4,6 +4,7 @@
 use std::fmt;
 
 use crate::measure::{Stage, StageSummary};
+use crate::model::client::Client;
 use crate::model::result::StepReport;
 
 use crate::analysis::judge::figure::latency;
@@ -44,6 +45,9 @@ pub(crate) enum Blame {
     /// Messages waited for the commit interval to end. The value is the fraction of the mean
     /// latency that this caused.
     Interval(f64),
+    /// The deltalake library's mean commit outlasts the commit interval. Its time includes the
+    /// library's own work, so it says nothing about the store.
+    LibraryCommits { mean_us: f64 },
 }
 
 /// Finds the main causes of a step's latency. `interval_us` is the commit interval, or 0 for
@@ -51,6 +55,9 @@ pub(crate) enum Blame {
 pub(crate) fn blame(step: &StepReport, interval_us: f64, may_shorten: bool) -> Vec<Blame> {
     if !has_enough_samples(step) {
         return Vec::new();
+    }
+    if step.client == Client::Deltalake {
+        return Vec::from_iter(blame_library(step, interval_us));
     }
     let stages = &step.consumer.stages;
     let Some(sealed) = stages.iter().find(|stage| stage.stage == Stage::Sealed) else {
@@ -94,6 +101,16 @@ pub(crate) fn blame(step: &StepReport, interval_us: f64, may_shorten: bool) -> V
         causes.push(Blame::Interval(waiting_us / mean_us));
     }
     causes
+}
+
+/// The only cause that is named for the deltalake library. Its stages can't tell the store's time
+/// from its own, and a shorter interval would make its log grow faster.
+fn blame_library(step: &StepReport, interval_us: f64) -> Option<Blame> {
+    let mean_us = step.producer.commit_time.as_ref()?.mean_us;
+    if interval_us == 0.0 || mean_us <= interval_us {
+        return None;
+    }
+    Some(Blame::LibraryCommits { mean_us })
 }
 
 /// The mean or the p99 of a rate's latency.
@@ -150,6 +167,12 @@ impl fmt::Display for Blame {
                 cause(stage),
                 latency(stage_us / 1e6),
                 <&str>::from(stage)
+            ),
+            Self::LibraryCommits { mean_us } => write!(
+                f,
+                "deltalake takes {} for a commit on average, which is longer than the commit \
+                 interval, so messages wait for earlier commits",
+                latency(mean_us / 1e6)
             ),
             Self::HeldOpen(share) => {
                 write!(

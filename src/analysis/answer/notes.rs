@@ -6,6 +6,7 @@ use s3mq_queue::storage::advice_on_slow_gets;
 use crate::analysis::answer::blame::has_enough_samples;
 use crate::analysis::judge::figure::latency;
 use crate::measure::Stage;
+use crate::model::client::Client;
 use crate::model::events::ConsumerSummary;
 use crate::model::hosts::delaying_pause_seconds;
 use crate::model::result::{LatencyShift, StepReport};
@@ -106,7 +107,8 @@ fn idle_wait(consumer: &ConsumerSummary) -> Option<String> {
 
 /// Returns advice if fetching a data file is suspiciously slow, compared with storing it.
 fn slow_gets(step: &StepReport) -> Option<String> {
-    if !has_enough_samples(step) {
+    // Only s3mq's own client is known to spend these stages on one request each.
+    if step.client != Client::S3mq || !has_enough_samples(step) {
         return None;
     }
     let stages = &step.consumer.stages;

@@ -19,7 +19,8 @@ impl Body {
         let findings = &mut body.findings;
         on_kafka.explain(findings);
         add_differences(findings, &on_store, kafka);
-        if store.highest_passed().is_none() {
+        // `tune` refuses a client that ages.
+        if store.highest_passed().is_none() && !on_store.shown.client.ages() {
             findings
                 .hints
                 .add("`s3mq tune` tries other commit intervals");

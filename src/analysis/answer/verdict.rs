@@ -92,7 +92,8 @@ fn failure_phrase(step: &StepReport, context: &RunContext) -> Option<String> {
     } else if assessment.has_slow_handlers() && !is_cost_limit {
         format!("misses {limit:#} at {rate} messages/s with slow handlers ({reason})")
     } else if has_slow_client && !is_cost_limit {
-        format!("misses {limit:#} at {rate} messages/s with a slow client ({reason})")
+        let remark = step.harness_remark();
+        format!("misses {limit:#} at {rate} messages/s with a {remark} ({reason})")
     } else {
         format!("misses {limit:#} at {rate} messages/s ({reason})")
     };

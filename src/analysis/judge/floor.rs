@@ -3,6 +3,7 @@
 
 use crate::analysis::RunContext;
 use crate::measure::Stage;
+use crate::model::client::Client;
 use crate::model::result::StepReport;
 
 /// Messages count as spread over the commit interval only if the mean data file has this many.
@@ -37,6 +38,15 @@ pub(crate) fn overlapped_us(round_trips_us: u64) -> f64 {
     round_trips_us as f64 / 2.0
 }
 
+/// The part of a run's floor that is for requests; `None` if its round trips weren't measured. The
+/// deltalake library has no such floor, because its requests don't overlap and its commits age.
+fn requests_floor_us(step: &StepReport) -> Option<f64> {
+    match step.client {
+        Client::S3mq => step.round_trips_us.map(overlapped_us),
+        Client::Deltalake => None,
+    }
+}
+
 impl RunContext {
     /// The time between two data files of a producer, in seconds: the commit interval, or less if
     /// files were full earlier.
@@ -56,7 +66,7 @@ impl RunContext {
     /// round trips allow, in seconds. Returns `None` if the round trips weren't measured, or if
     /// messages aren't spread evenly over the interval.
     pub(crate) fn floor_seconds(&self, step: &StepReport, percentile: f64) -> Option<f64> {
-        let requests_seconds = overlapped_us(step.round_trips_us?) / 1e6;
+        let requests_seconds = requests_floor_us(step)? / 1e6;
         if self.interval_ms.is_none() {
             return Some(requests_seconds);
         }
@@ -73,7 +83,7 @@ impl RunContext {
     pub(crate) fn mean_floor_us(&self, step: &StepReport) -> Option<f64> {
         let interval_us = self.interval_ms.unwrap_or(0) as f64 * 1e3;
         let wait_us = waiting_us(step, interval_us)?;
-        let requests_us = overlapped_us(step.round_trips_us?);
+        let requests_us = requests_floor_us(step)?;
         Some(wait_us + requests_us)
     }
 }

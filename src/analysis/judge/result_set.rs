@@ -100,7 +100,7 @@ fn are_two_transports(sweeps: &[Sweep]) -> bool {
 /// Whether the sweeps all ran the same single rate, and differ only in how they commit.
 fn are_tuning_candidates(sweeps: &[Sweep]) -> bool {
     // A tuning chooses the cheapest candidate, which the cost of a client that ages can't tell.
-    if sweeps.iter().any(|sweep| sweep.first().client.ages()) {
+    if has_aging_client(sweeps) {
         return false;
     }
 
@@ -227,7 +227,10 @@ impl ResultSet {
     /// Labels and judges the arranged `sweeps`, which come from the experiments of `sets`.
     pub(crate) fn concluded(kind: Kind, mut sweeps: Vec<Sweep>, sets: &[&[Experiment]]) -> Self {
         let is_alone = sweeps.len() == 1;
+        // A bench refuses `--duration auto` if even one of its variants has a client that ages.
+        let has_aging_client = has_aging_client(&sweeps);
         for sweep in &mut sweeps {
+            sweep.context.may_run_auto &= !has_aging_client;
             sweep.label = match kind {
                 Kind::Tuning => Some(sweep.context.commits_name()),
                 _ if is_alone => None,
@@ -248,6 +251,10 @@ impl ResultSet {
     pub(crate) fn shows_worst_runs(&self) -> bool {
         self.sweeps.iter().any(|sweep| sweep.has_worst_runs)
     }
+}
+
+fn has_aging_client(sweeps: &[Sweep]) -> bool {
+    sweeps.iter().any(|sweep| sweep.first().client.ages())
 }
 
 fn refuse_cost_of_aging_client(sweeps: &[Sweep]) -> Result<(), ReadError> {

@@ -4,6 +4,7 @@
 
 mod hosts;
 mod interruption;
+mod library;
 mod preload;
 mod report;
 mod state;

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::hosts::add_hosts;
+use super::library::attribute_busy_cores;
 use super::state::StepState;
 use super::{Measurement, Step};
 use crate::analysis::results::timeline::WholeTimeline;
@@ -13,6 +14,7 @@ use crate::cost::add_costs;
 use crate::measure::{Bounds, CONFIDENCE, Stage};
 use crate::model::bandwidth::{BandwidthLimit, ClientLimit, Direction};
 use crate::model::cause::Cause;
+use crate::model::client::Client;
 use crate::model::cost::Cost;
 use crate::model::events::{CheckpointOutcome, ConsumerSummary, Mark, ProducerSummary};
 use crate::model::hosts::{RateHosts, delaying_pause_seconds};
@@ -58,12 +60,15 @@ impl Step<'_> {
             report.verdict.outcome,
             Outcome::Degrading | Outcome::Collapsed
         ) {
-            record_bottleneck(
-                &mut report,
-                run.commit_interval.as_duration(),
-                &bandwidth_limits,
-                window_limit,
-            );
+            match run.client {
+                Client::S3mq => record_bottleneck(
+                    &mut report,
+                    run.commit_interval.as_duration(),
+                    &bandwidth_limits,
+                    window_limit,
+                ),
+                Client::Deltalake => attribute_busy_cores(&mut report),
+            }
         }
         add_costs(&mut report, info, loads_in_thirds);
         Some(Measurement { report, timeline })
