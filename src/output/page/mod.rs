@@ -161,8 +161,8 @@ fn further_findings(sentences: &[String]) -> Markup {
 fn in_production(examples: &ExamplePrograms) -> Markup {
     html! {
         h2 { "In production" }
-        p { (examples.introduction()) }
-        @for (index, (language, program)) in examples.programs().into_iter().enumerate() {
+        p { (examples.introduction) }
+        @for (index, (language, program)) in examples.programs.iter().enumerate() {
             details open[index == 0] {
                 summary { (language) }
                 pre.code { (program) }

@@ -1,9 +1,11 @@
 //! Example programs for the report. Each sends a message and receives it, with the options that a
 //! bench has measured, so that a user can get the same figures in production.
 
+mod deltalake;
 mod library;
 mod shell;
 
+use crate::model::client::Client;
 use crate::model::result::RunInfo;
 use crate::model::workload::RowsInfo;
 use s3mq_queue::DataEncoding;
@@ -15,10 +17,41 @@ const TABLE: &str = "orders";
 const SCHEMA_FILE: &str = "schema.json";
 const ROW_FILE: &str = "row.json";
 
-/// One program in three languages: shell, Python and Rust. It sets the commit interval, and every
-/// non-default option.
+/// The programs for the client that ran.
 #[derive(Clone, Debug)]
 pub(crate) struct ExamplePrograms {
+    /// The paragraph that precedes the programs, and explains how to run them.
+    pub(crate) introduction: String,
+    /// The name of each language, with its program.
+    pub(crate) programs: Vec<(&'static str, String)>,
+}
+
+impl ExamplePrograms {
+    pub(crate) fn new(info: &RunInfo) -> Self {
+        match info.run.client {
+            Client::S3mq => {
+                let queue = QueuePrograms::new(info);
+                Self {
+                    introduction: queue.introduction(),
+                    programs: vec![
+                        ("Shell", queue.shell),
+                        ("Python", queue.python),
+                        ("Rust", queue.rust),
+                    ],
+                }
+            }
+            Client::Deltalake => Self {
+                introduction: deltalake::introduction(),
+                programs: vec![("Rust", deltalake::program(info))],
+            },
+        }
+    }
+}
+
+/// One program for s3mq's queue, in three languages: shell, Python and Rust. It sets the
+/// commit interval, and every non-default option.
+#[derive(Clone, Debug)]
+struct QueuePrograms {
     shell: String,
     python: String,
     rust: String,
@@ -89,8 +122,8 @@ impl Subscription {
     }
 }
 
-impl ExamplePrograms {
-    pub(crate) fn new(info: &RunInfo) -> Self {
+impl QueuePrograms {
+    fn new(info: &RunInfo) -> Self {
         let subscriptions = Subscription::all_of(info);
         let message = Message::new(info);
         let program = library::program(info, &message, &subscriptions);
@@ -109,8 +142,7 @@ impl ExamplePrograms {
         }
     }
 
-    /// The paragraph that precedes the example programs, and explains how to run them.
-    pub(crate) fn introduction(&self) -> String {
+    fn introduction(&self) -> String {
         let mut text = format!(
             "With the options of this run, each program sends a message to the table {TABLE} in \
              the bucket of your store's variables, and receives it. With --follow, s3mq receive \
@@ -128,15 +160,6 @@ impl ExamplePrograms {
         }
         text
     }
-
-    /// The name of each language, with its program.
-    pub(crate) fn programs(&self) -> [(&'static str, &str); 3] {
-        [
-            ("Shell", &self.shell),
-            ("Python", &self.python),
-            ("Rust", &self.rust),
-        ]
-    }
 }
 
 #[cfg(test)]
@@ -145,8 +168,8 @@ mod tests {
     use crate::model::tests::{info_of, rows_of};
     use crate::model::workload::KeyColumn;
 
-    fn programs_for(flags: &str) -> ExamplePrograms {
-        ExamplePrograms::new(&info_of(flags))
+    fn programs_for(flags: &str) -> QueuePrograms {
+        QueuePrograms::new(&info_of(flags))
     }
 
     #[track_caller]
@@ -228,7 +251,7 @@ mod tests {
     #[test]
     fn rows_are_sent_with_the_schema_and_a_key_column_of_the_user() {
         let keyed = |column| {
-            ExamplePrograms::new(&RunInfo {
+            QueuePrograms::new(&RunInfo {
                 rows: Some(rows_of(column, KeyColumn::Added)),
                 ..info_of("--keys 5")
             })
