@@ -24,9 +24,15 @@ const EXTRA_DAY: &str = "Data files are stored a day longer than the retention, 
                          readers of older versions can finish.";
 const NEEDS_WORKERS: &str = "The bench has too many processes for one host, so it needs --workers.";
 
+const ON_AGING: &str = "The requests and the cost of the client deltalake depend on how much its \
+                        commits slow, so only the bench can tell them. Its log and its checkpoints \
+                        take further space.";
+
 pub(crate) struct DryRun<'a> {
-    /// A plan for each variant.
+    /// A plan for each variant whose requests can be calculated.
     pub(crate) plans: &'a [Plan],
+    /// The plans of a client that ages. Only their time and their bytes hold.
+    pub(crate) aging_plans: &'a [Plan],
     pub(crate) repeat: u16,
     pub(crate) is_embedded: bool,
     /// Whether the messages stay in the store after the bench.
@@ -36,22 +42,12 @@ pub(crate) struct DryRun<'a> {
 
 impl fmt::Display for DryRun<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for plan in self.plans {
-            plan.write_resources(f, &self.variant_note(plan))?;
-            if self.shows_dollars {
-                plan.write_bills(f, &self.variant_note(plan))?;
-            }
-        }
-        // The average rate can't be varied, so any plan has it.
-        let average_rate = self.plans.first().and_then(|plan| plan.info.average_rate);
-        write_wrapped(f, &billed_at(average_rate))?;
-        writeln!(f)?;
-
-        if self.shows_dollars {
-            self.write_notes_on_costs(f)?;
-        }
+        self.write_production(f)?;
         write_wrapped(f, &self.bench_sentence())?;
-        if self.plans.iter().any(Plan::lacks_workers) {
+        if !self.aging_plans.is_empty() {
+            write_wrapped(f, ON_AGING)?;
+        }
+        if self.all_plans().any(Plan::lacks_workers) {
             write_wrapped(f, NEEDS_WORKERS)?;
         }
         Ok(())
@@ -59,6 +55,31 @@ impl fmt::Display for DryRun<'_> {
 }
 
 impl DryRun<'_> {
+    fn all_plans(&self) -> impl Iterator<Item = &Plan> {
+        self.plans.iter().chain(self.aging_plans)
+    }
+
+    /// Writes what the rates would need and cost in production.
+    fn write_production(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Some(first) = self.plans.first() else {
+            return Ok(());
+        };
+        for plan in self.plans {
+            plan.write_resources(f, &self.variant_note(plan))?;
+            if self.shows_dollars {
+                plan.write_bills(f, &self.variant_note(plan))?;
+            }
+        }
+
+        // The average rate can't be varied, so any plan has it.
+        write_wrapped(f, &billed_at(first.info.average_rate))?;
+        writeln!(f)?;
+        if self.shows_dollars {
+            self.write_notes_on_costs(f)?;
+        }
+        Ok(())
+    }
+
     fn write_notes_on_costs(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write_wrapped(f, MINIMUM_COST)?;
         if self
@@ -92,12 +113,11 @@ impl DryRun<'_> {
         let min_usd = self.sum_over_runs(|plan, rate| rate.usd[0] + plan.preload_usd());
         let max_usd = self.sum_over_runs(|plan, rate| rate.usd[1] + plan.preload_usd());
         let peak_bytes = self
-            .plans
-            .iter()
+            .all_plans()
             .map(|plan| self.peak_bytes(plan))
             .max()
             .unwrap_or(0);
-        let cost = if self.shows_dollars {
+        let cost = if self.shows_dollars && self.aging_plans.is_empty() {
             let usd = range(format!("${min_usd:.2}"), " to ", format!("${max_usd:.2}"));
             format!(", {usd} for requests,")
         } else {
@@ -128,7 +148,7 @@ impl DryRun<'_> {
     /// Adds up a figure over all variants, rates and repeats.
     fn sum_over_runs(&self, figure: impl Fn(&Plan, &RatePlan) -> f64) -> f64 {
         let mut sum = 0.0;
-        for plan in self.plans {
+        for plan in self.all_plans() {
             let one_sweep: f64 = plan.rates.iter().map(|rate| figure(plan, rate)).sum();
             sum += one_sweep * f64::from(self.repeat);
         }

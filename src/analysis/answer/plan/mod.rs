@@ -13,6 +13,7 @@ use super::wording::{mark, opening, paragraph, sentence};
 use crate::analysis::{Assertion, Decision, latency};
 use crate::cost::plan::Plan;
 use crate::cost::{Cheaper, PriceOrigin};
+use crate::model::variant::CLIENT;
 
 pub(crate) use rate::PlannedRate;
 
@@ -56,8 +57,9 @@ impl<'a> PlanAnswer<'a> {
         self.ranked[0]
     }
 
+    /// Whether the sentences must name their variant. A dry run of both clients plans only one.
     fn has_variants(&self) -> bool {
-        self.plans.len() > 1
+        self.plans.len() > 1 || self.plans[0].variant.get(CLIENT).is_some()
     }
 
     /// The forecast that decides the mark. Variants get a mark only if even the best isn't viable.

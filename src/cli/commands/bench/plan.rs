@@ -49,7 +49,18 @@ pub(crate) fn plan(args: PlanArgs, given: &GivenOptions) -> Result<Exit, Failure
     }
     let setup = resolve(&args, given)?;
     let objective = args.objective.all();
-    let plans = plan_each(&setup, &objective)?;
+    let mut plans = plan_each(&setup, &objective)?;
+    let aging_plans: Vec<_> = plans
+        .extract_if(.., |plan| plan.info.run.client.ages())
+        .collect();
+    if setup.config().output.json {
+        console::reserve_stdout_for_json();
+        print_times_and_bytes(&aging_plans);
+    }
+    if args.dry_run && plans.is_empty() && !aging_plans.is_empty() {
+        print_dry_run(&args, &setup, &plans, &aging_plans);
+        return Ok(Exit::Ok);
+    }
     let Some(mut answer) = PlanAnswer::new(&plans, &objective) else {
         return Err(Failure::usage(
             "a plan is about Delta tables; give --transport delta",
@@ -63,7 +74,6 @@ pub(crate) fn plan(args: PlanArgs, given: &GivenOptions) -> Result<Exit, Failure
     }
 
     if setup.config().output.json {
-        console::reserve_stdout_for_json();
         for planned in PlannedRate::all(&plans, &objective) {
             console::print_json(&JsonLine {
                 rate: planned.rate,
@@ -74,7 +84,8 @@ pub(crate) fn plan(args: PlanArgs, given: &GivenOptions) -> Result<Exit, Failure
     }
     if args.dry_run {
         answer.shows_dollars = bench_shows_dollars(&setup);
-        print_dry_run(&args, &setup, &plans);
+        print_dry_run(&args, &setup, &plans, &aging_plans);
+        print_verbatim("");
     }
     print_verbatim(&plan_answer(&answer));
     if let Some(file) = &chart {
@@ -158,9 +169,26 @@ fn write_chart(file: &Path, answer: &PlanAnswer, setup: &Setup) -> Result<(), Fa
         .map_err(|error| Failure::runtime(format!("cannot write the chart: {error}")))
 }
 
-fn print_dry_run(args: &Args, setup: &Setup, plans: &[Plan]) {
+/// Prints a JSON line for each rate of a client that ages, with the only fields that hold for it.
+fn print_times_and_bytes(plans: &[Plan]) {
+    for plan in plans {
+        for rate in &plan.rates {
+            console::print_json(&serde_json::json!({
+                "rate": rate.rate,
+                "messages": rate.messages,
+                "seconds": rate.seconds,
+                "file_bytes": rate.file_bytes,
+                "client": plan.info.run.client,
+                "variant": plan.info.variant.to_text(),
+            }));
+        }
+    }
+}
+
+fn print_dry_run(args: &Args, setup: &Setup, plans: &[Plan], aging_plans: &[Plan]) {
     let details = DryRun {
         plans,
+        aging_plans,
         repeat: args.repeat,
         is_embedded: setup.args().is_embedded(),
         keeps_data: setup.config().output.keep_data,
@@ -177,7 +205,6 @@ fn print_dry_run(args: &Args, setup: &Setup, plans: &[Plan]) {
     if setup.args().transport.has_kafka() {
         print_wrapped("this plan covers only the Delta side; the runs on Kafka take as long again");
     }
-    print_verbatim("");
 }
 
 /// Whether the answer of this bench would give its costs in dollars.
