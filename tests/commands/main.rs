@@ -16,6 +16,7 @@ mod advice;
 mod architecture;
 mod assertions;
 mod checkpoints;
+mod client_answers;
 mod clocks;
 mod compare;
 mod config_file;
