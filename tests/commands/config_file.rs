@@ -165,13 +165,13 @@ fn a_flag_that_replaces_the_conditions_of_a_file_gets_a_warning() {
 }
 
 #[test]
-fn a_search_leaves_the_directory_of_a_bench_alone() {
+fn only_tune_leaves_the_directory_of_a_bench_alone() {
     for (command, line, is_used) in [
         ("tune --rate 200", "commit-interval = '500ms'", false),
         ("tune --rate 200", "transport = ['delta', 'kafka']", false),
         ("tune --rate 200", "repeat = 2", false),
         ("tune --rate 200", "", true),
-        ("capacity", "rates = [100, 200]", false),
+        ("capacity", "rates = [100, 200]", true),
         ("capacity", "commit-interval = '500ms'", true),
     ] {
         let search = s3mq(&format!("{command} --config topic.toml --print-config"));

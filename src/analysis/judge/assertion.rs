@@ -333,11 +333,6 @@ impl Assertion {
         }
     }
 
-    pub(crate) fn is_about_cost(&self) -> bool {
-        self.limit()
-            .is_some_and(|limit| limit.figure == Figure::Cost)
-    }
-
     /// The highest cost that the assertion allows, in dollars a month.
     pub(crate) fn max_usd(&self) -> Option<f64> {
         let limit = self.upper_limit()?;

@@ -25,7 +25,7 @@ pub(super) const SEND: CommandSet = &["send"];
 pub(super) const SERVE: CommandSet = &["serve"];
 pub(super) const STATS: CommandSet = &["stats"];
 pub(super) const SUBSCRIPTION: CommandSet = &["subscription"];
-pub(super) const TUNE: CommandSet = &["tune"];
+pub(crate) const TUNE: CommandSet = &["tune"];
 pub(super) const WORKER: CommandSet = &["worker"];
 
 /// The commands that run or plan rates.

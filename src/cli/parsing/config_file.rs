@@ -18,7 +18,7 @@ use super::values::{is_boolean, is_switched_off, parse_switch, trim_choice};
 use super::vary::{VARY, split_axis};
 use super::{mistakes, secrets};
 use crate::cli::commands::bench::CommitIntervals;
-use crate::cli::declarations::commands::SEARCHES;
+use crate::cli::declarations::commands::TUNE;
 use crate::cli::declarations::{ValueKind, declaration_of, declared};
 use crate::cli::given_file;
 use crate::exit::Failure;
@@ -152,12 +152,13 @@ impl<'a> ConfigFile<'a> {
         let mut entries: Vec<_> = table.iter().collect();
         entries.sort_by_key(|(key, _)| key.span().start);
 
-        // In the directory of a bench, a search would replace that bench's report.
+        // In the directory of a bench, `tune` would replace that bench's report. `capacity` keeps the
+        // directory, because scripts for its releases look for the results there.
         let is_of_a_bench = table
             .iter()
             .any(|(key, value)| self.is_only_for_benches(key.get_ref(), value));
         if is_of_a_bench
-            && SEARCHES.contains(&self.command.get_name())
+            && TUNE.contains(&self.command.get_name())
             && let Some(output_dir) = option_named(self.command, "output-dir")
         {
             entries

@@ -368,7 +368,7 @@ impl Limit {
         limits: &[Self],
         sets: [&RunSet; 2],
     ) -> Result<(), CompareError> {
-        let Some(limit) = limits.iter().find(|limit| limit.figure == Figure::Cost) else {
+        let Some(limit) = limits.iter().find(|limit| limit.is_about_cost()) else {
             return Ok(());
         };
         let mut steps = sets.into_iter().flat_map(RunSet::steps);
