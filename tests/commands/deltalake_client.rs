@@ -81,6 +81,22 @@ fn the_library_writes_the_files_the_commits_and_the_checkpoints() {
     assert_eq!(produced["checkpoints"]["made"], checkpoints.len());
 }
 
+/// A table that is never loaded anew makes the library several times slower within minutes.
+#[test]
+fn the_producer_loads_its_table_anew_after_each_checkpoint() {
+    // Only a new load reads the checkpoint that has just been written.
+    let refusal = "[[rule]]\nmethod = 'GET'\nkey = '*.checkpoint.parquet'\naction = 'status'\n\
+                   status = 403";
+    let (_directory, path) = toml_file(refusal);
+    let store = Store::with(&format!("--faults {}", path.display()));
+    let producer = "producer --client deltalake --lake-path t --rate 100 --messages 1";
+
+    let finished = store.s3mq(producer).arg("--checkpoint-interval=3").run();
+
+    let has_warned = finished.exits(0).stderr.contains("loading a new one failed");
+    finished.check(has_warned, "it didn't try to load the table");
+}
+
 #[test]
 fn a_large_batch_is_one_commit_of_several_files_in_order() {
     let store = Store::start();

@@ -1,5 +1,5 @@
 //! Explains why the deltalake library didn't sustain a rate. The bottlenecks of s3mq's own client
-//! don't apply, because the library has no windows, and makes one transfer at a time.
+//! don't apply, because the library has neither windows nor a pipeline.
 
 use crate::model::cause::{Cause, MachineSign};
 use crate::model::result::{StepReport, Verdict};

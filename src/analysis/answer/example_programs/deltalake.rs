@@ -18,7 +18,13 @@ pub(super) fn introduction() -> String {
 }
 
 pub(super) fn program(info: &RunInfo) -> String {
-    let checkpoint_interval = info.run.checkpoint_interval;
+    let has_checkpoints = info.run.checkpoint_interval > 0;
+    // The library refuses an interval of 0, even if it makes no checkpoints.
+    let versions = if has_checkpoints {
+        info.run.checkpoint_interval
+    } else {
+        i32::MAX as u64
+    };
     let commit_ms = info.run.commit_interval.as_duration().as_millis();
     let poll_us = info.polling().interval().as_micros();
     let compression = match info.message.data_compression {
@@ -32,7 +38,6 @@ pub(super) fn program(info: &RunInfo) -> String {
         .replace("{table}", TABLE)
         .replace("{commit_ms}", &commit_ms.to_string())
         .replace("{poll_us}", &poll_us.to_string())
-        .replace("{checkpoints}", &(checkpoint_interval > 0).to_string())
-        // The library refuses an interval of 0, even if it makes no checkpoints.
-        .replace("{versions}", &checkpoint_interval.max(1).to_string())
+        .replace("{checkpoints}", &has_checkpoints.to_string())
+        .replace("{versions}", &versions.to_string())
 }

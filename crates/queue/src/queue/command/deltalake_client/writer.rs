@@ -52,6 +52,10 @@ pub(super) struct TableWriter {
     options: ProducerOptions,
     table: DeltaTable,
     writer: RecordBatchWriter,
+    /// The version of this producer's last commit, or else the one at which the table was opened.
+    last_version: u64,
+    /// Whether another producer has committed between this producer's last two commits.
+    has_rivals: bool,
     pub epoch: ProducerEpoch,
     /// How long the library took to load the table.
     pub cold_open: Duration,
@@ -76,6 +80,8 @@ impl TableWriter {
             epoch: ProducerEpoch::begin(options.producer_id, options.anchor.now_us()),
             cold_open: started.elapsed(),
             totals: Totals::default(),
+            last_version: table.version().unwrap_or(0),
+            has_rivals: false,
             lake,
             options,
             table,
@@ -174,6 +180,9 @@ impl TableWriter {
             .with_max_retries(RETRIES)
             .with_create_checkpoint(self.options.checkpoint_interval > 0);
 
+        if self.has_rivals {
+            self.catch_up().await?;
+        }
         let version = loop {
             match self.try_commit(adds, properties.clone()).await {
                 Ok(version) => break version,
@@ -188,6 +197,13 @@ impl TableWriter {
 
         self.totals.appended.commits += 1;
         self.totals.appended.last_version = Some(version);
+
+        if self.has_passed_a_checkpoint(version) {
+            self.reload().await;
+        }
+        self.has_rivals = version > self.last_version + 1;
+        self.last_version = version;
+
         let took_us = Some(self.options.anchor.now_us() - started_us);
         notify(
             &self.options.notices,
@@ -233,8 +249,29 @@ impl TableWriter {
         Ok(version)
     }
 
-    /// Reads the versions that other producers have committed. The library would otherwise check
-    /// each of them for conflicts again.
+    /// Whether a checkpoint was due since this producer's last commit, up to its new `version`. The
+    /// library writes one whenever the number of versions is a multiple of the interval.
+    fn has_passed_a_checkpoint(&self, version: u64) -> bool {
+        let interval = self.options.checkpoint_interval;
+        interval > 0 && (version + 1) / interval > (self.last_version + 1) / interval
+    }
+
+    /// Loads the table anew. The library's snapshot gains an Arrow batch with each commit, and the
+    /// library goes through all of them after every commit. A new snapshot has only a few.
+    async fn reload(&mut self) {
+        let mut table = DeltaTable::new(self.table.log_store());
+        match table.load().await {
+            Ok(()) => self.table = table,
+            Err(error) => tracing::warn!(
+                "deltalake goes on with its old snapshot of {}, since loading a new one failed: {}",
+                self.lake.describe(),
+                one_line(&error)
+            ),
+        }
+    }
+
+    /// Reads the versions that other producers have committed. That is quicker than leaving them to
+    /// the commit, which checks them for conflicts one after the other.
     async fn catch_up(&mut self) -> Result<(), CoreError> {
         let updated = self.table.update_state().await;
         updated.map_err(|error| failed_call(&self.lake, "update", &error))
