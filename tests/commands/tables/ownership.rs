@@ -33,6 +33,7 @@ on_every_store!(
     no_command_removes_anything_foreign,
     clean_deletes_tables_of_ours_and_leaves_the_rest,
     files_of_delta_rs_are_deleted_only_with_a_table_that_was_made_for_it,
+    what_another_program_adds_to_a_table_of_the_deltalake_client_stays,
 );
 
 /// A bench of one rate.
@@ -586,7 +587,7 @@ async fn files_of_delta_rs_are_deleted_only_with_a_table_that_was_made_for_it(st
     let prefix = fresh_path("deltalake");
     for client in ["deltalake", "s3mq"] {
         let place = format!("--client {client} --lake-path {prefix}/{client}");
-        let producer = format!("producer --rate max --messages 5 --quiet {place}");
+        let producer = format!("producer --rate max --messages 5 --checkpoint-interval 2 {place}");
         run(s3mq_on(store, &producer), 0);
     }
     let mut foreign = foreign_table(store, &format!("{prefix}/theirs")).await;
@@ -603,4 +604,24 @@ async fn files_of_delta_rs_are_deleted_only_with_a_table_that_was_made_for_it(st
 
     let left: Vec<_> = objects(store, &prefix).await.into_keys().collect();
     assert_eq!(left, foreign);
+}
+
+async fn what_another_program_adds_to_a_table_of_the_deltalake_client_stays(store: &TestStore) {
+    let prefix = fresh_path("deltalake");
+    let table = format!("{prefix}/500");
+    let producer = format!("producer --client deltalake --rate 5 --messages 1 --lake-path {table}");
+    run(s3mq_on(store, &producer), 0);
+    // The producer has committed its message and the end of its stream.
+    let entry = Path::from(format!("{table}/_delta_log/{:020}.json", 3));
+    let name = format!("part-00000-{}-c000.zstd.parquet", Uuid::new_v4());
+    let file = format!("{table}/{name}");
+    put_all(store, [file.clone()]).await;
+    put(store, &entry, &add(&name, 1)).await;
+    let before = objects(store, &prefix).await;
+
+    run(bench(store, &prefix, "500"), 2);
+    assert_eq!(objects(store, &prefix).await, before);
+
+    run(s3mq_on(store, &format!("clean --yes --prefix {prefix}")), 0);
+    assert!(objects(store, &prefix).await.contains_key(&file));
 }

@@ -5,8 +5,8 @@ use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, future};
 
 use super::commit::TIP_MAY_BE_STALE;
-use super::key_forms::{MARKER, directory_of_deltalake_file, is_of_this_directory};
-use super::maker::Maker;
+use super::key_forms::{MARKER, OwnFiles};
+use super::maker::{is_made_by_s3mq, own_files};
 use super::marker::mark_as_deleting;
 use super::objects::{delete_all, delete_one, list};
 use super::ownership::{Directory, inspect_directory};
@@ -25,8 +25,8 @@ pub(crate) fn empty_directory(lake: &Lake) -> BoxFuture<'_, Result<Option<Foreig
         let Directory::Ours { foreign } = inspect_directory(lake).await? else {
             return Ok(None);
         };
-        let maker = Maker::of(lake).await?;
-        delete_all_but_the_marker(lake, maker).await?;
+        let files = own_files(lake).await?;
+        delete_all_but_the_marker(lake, files).await?;
         delete_marker(lake).await?;
         Ok(foreign)
     })
@@ -37,13 +37,13 @@ pub(crate) fn delete_tables(tables: &[Lake]) -> BoxFuture<'_, Result<(), CoreErr
     Box::pin(async move {
         let mut in_use = Vec::new();
         for lake in tables {
-            // Ask for the maker first, since `inspect_directory` lists the whole table.
-            let maker = Maker::of(lake).await?;
-            if maker != Maker::Other
+            // Try `is_made_by_s3mq` first, since `inspect_directory` lists the whole table.
+            if is_made_by_s3mq(lake).await?
                 || matches!(inspect_directory(lake).await?, Directory::Ours { .. })
             {
-                delete_all_but_the_marker(lake, maker).await?;
-                in_use.push((lake, maker));
+                let files = own_files(lake).await?;
+                delete_all_but_the_marker(lake, files).await?;
+                in_use.push((lake, files));
             }
         }
         for _ in 0..MAX_PASSES {
@@ -53,10 +53,10 @@ pub(crate) fn delete_tables(tables: &[Lake]) -> BoxFuture<'_, Result<(), CoreErr
             // Give writers time to notice the deletion. A writer that has committed nothing for
             // this long checks its table before it commits again.
             tokio::time::sleep(TIP_MAY_BE_STALE * 5 / 4).await;
-            for (lake, maker) in std::mem::take(&mut in_use) {
+            for (lake, files) in std::mem::take(&mut in_use) {
                 let is_made_anew = lake.read_entry(0).await?.is_some();
-                if !is_made_anew && delete_new_objects(lake, maker).await? {
-                    in_use.push((lake, maker));
+                if !is_made_anew && delete_new_objects(lake, files).await? {
+                    in_use.push((lake, files));
                 } else {
                     delete_marker(lake).await?;
                 }
@@ -71,10 +71,10 @@ pub(crate) fn delete_tables(tables: &[Lake]) -> BoxFuture<'_, Result<(), CoreErr
 }
 
 /// Deletes our objects that were written since the last pass. Returns whether there were any.
-async fn delete_new_objects(lake: &Lake, maker: Maker) -> Result<bool, CoreError> {
+async fn delete_new_objects(lake: &Lake, files: OwnFiles) -> Result<bool, CoreError> {
     // List twice, since a listing may lack an object that is being written.
     for _ in 0..2 {
-        if delete_where(lake, maker, |_| true).await? > 0 {
+        if delete_where(lake, files, |_| true).await? > 0 {
             return Ok(true);
         }
     }
@@ -85,18 +85,18 @@ async fn delete_new_objects(lake: &Lake, maker: Maker) -> Result<bool, CoreError
 ///
 /// After an interruption, something must still prove that the directory is ours. Usually the marker
 /// does. If the store has no room for a marker, the log is the proof, so it is deleted last.
-async fn delete_all_but_the_marker(lake: &Lake, maker: Maker) -> Result<(), CoreError> {
+async fn delete_all_but_the_marker(lake: &Lake, files: OwnFiles) -> Result<(), CoreError> {
     let marked = lake
         .store()
-        .unless_full(mark_as_deleting(lake, maker))
+        .unless_full(mark_as_deleting(lake, files))
         .await;
     let is_store_full = marked.transpose()?.is_none();
     if is_store_full {
-        delete_where(lake, maker, |key| !key.starts_with("_delta_log/")).await?;
+        delete_where(lake, files, |key| !key.starts_with("_delta_log/")).await?;
         let first = lake.relative(&lake.entry_key(0));
-        delete_where(lake, maker, move |key| key != first).await?;
+        delete_where(lake, files, move |key| key != first).await?;
     }
-    delete_where(lake, maker, |_| true).await?;
+    delete_where(lake, files, |_| true).await?;
     // Delete version 0 by name: a listing may lack it, and it would then look like the start of a
     // new table.
     delete_one(lake, lake.entry_key(0)).await
@@ -106,7 +106,7 @@ async fn delete_all_but_the_marker(lake: &Lake, maker: Maker) -> Result<(), Core
 /// many were deleted.
 async fn delete_where(
     lake: &Lake,
-    maker: Maker,
+    files: OwnFiles,
     should_delete: impl Fn(&str) -> bool + Send + 'static,
 ) -> Result<u64, CoreError> {
     let owned_lake = lake.clone();
@@ -114,15 +114,9 @@ async fn delete_where(
         .map_ok(|object| object.location)
         .try_filter(move |key| {
             let key = owned_lake.relative(key);
-            future::ready(is_ours(&key, maker) && key != MARKER && should_delete(&key))
+            future::ready(files.include(&key) && key != MARKER && should_delete(&key))
         });
     delete_all(lake, keys.boxed()).await
-}
-
-/// Whether a relative key has a form that is written in a directory of this `maker`.
-fn is_ours(key: &str, maker: Maker) -> bool {
-    let is_deltalake_file = directory_of_deltalake_file(key) == Some("");
-    is_of_this_directory(key) || (maker == Maker::S3mqForDeltalake && is_deltalake_file)
 }
 
 async fn delete_marker(lake: &Lake) -> Result<(), CoreError> {
@@ -147,8 +141,8 @@ mod tests {
         let file = "part-00000-3f0e9a52-8c1e-4a57-9d3c-0b7a3f0e9a52-c000.parquet";
         lake.write_file(file, "PAR1".into()).await.unwrap();
         // The deletion stops once the log is gone.
-        let maker = Maker::of(&lake).await.unwrap();
-        mark_as_deleting(&lake, maker).await.unwrap();
+        let files = own_files(&lake).await.unwrap();
+        mark_as_deleting(&lake, files).await.unwrap();
         delete_one(&lake, lake.entry_key(0)).await.unwrap();
 
         assert_eq!(empty_directory(&lake).await.unwrap(), None);

@@ -25,6 +25,22 @@ pub(super) enum Form<'a> {
     Foreign,
 }
 
+/// Which names the data files have that s3mq may delete from a directory of its own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum OwnFiles {
+    OfS3mq,
+    /// Also the names that delta-rs gives, since only the deltalake client has written such files.
+    AlsoOfDeltalake,
+}
+
+impl OwnFiles {
+    /// Whether a key, relative to the directory, is ours.
+    pub(super) fn include(self, key: &str) -> bool {
+        let is_deltalake_file = directory_of_deltalake_file(key) == Some("");
+        form_of(key) == Form::Ours("") || (self == Self::AlsoOfDeltalake && is_deltalake_file)
+    }
+}
+
 /// The form of a key, which is relative to the surveyed prefix.
 pub(super) fn form_of(key: &str) -> Form<'_> {
     let (directory, name) = split_last_segment(key);
@@ -81,11 +97,6 @@ fn is_state_object(name: &str) -> bool {
 
 fn is_number(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
-}
-
-/// Whether a relative key has a form that s3mq writes in a table's own directory.
-pub(crate) fn is_of_this_directory(key: &str) -> bool {
-    form_of(key) == Form::Ours("")
 }
 
 /// Whether a key, relative to a table's directory, is that of one of our data files.

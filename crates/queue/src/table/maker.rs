@@ -1,67 +1,81 @@
-//! Finds out who made a directory, from its table or from the remains of one.
+//! Finds out whether s3mq made a directory, and which of its data files are ours. The evidence is the
+//! directory's table, or the remains of one.
 
 use super::access::{is_created_by_s3mq, is_for_deltalake};
+use super::identity::metadata_of_broken_log;
+use super::key_forms::{OwnFiles, directory_of_deltalake_file};
+use super::live_files::{TimedFile, fold_live_files};
 use super::marker::Marker;
 use super::open::{metadata_of_checkpoint, open};
 use crate::error::CoreError;
-use crate::log::entry::{Entry, Metadata};
+use crate::log::entry::Entry;
 use crate::log::lake::Lake;
 
 /// An upper bound on the number of entries that a producer commits before it notices that its table
 /// was deleted.
 const MAX_STRAY_ENTRIES: usize = 10_000;
 
-/// Who made a directory. That decides which of its objects s3mq may delete.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Maker {
-    S3mq,
-    /// s3mq made the directory for the deltalake client, whose data files have the library's names.
-    S3mqForDeltalake,
-    Other,
-}
-
-impl Maker {
-    /// Who made the table in the directory of `lake`. If there is no table, the directory is ours
-    /// if it has our marker, or if s3mq wrote all that is left of a log.
-    pub(super) async fn of(lake: &Lake) -> Result<Self, CoreError> {
-        if let Some(entry) = lake.read_entry(0).await? {
-            let metadata = Entry::parse(&entry).ok().and_then(|entry| entry.metadata);
-            return Ok(metadata.as_ref().map_or(Self::Other, Self::of_table));
-        }
-        // If the log was cleaned, its last checkpoint has the `metaData`.
-        match open(lake).await {
-            Ok(opened) => return Ok(Self::of_table(&opened.metadata)),
-            Err(error) if error.is_broken_table() => {}
-            Err(error) => return Err(error),
-        }
-        // The table can't be opened, perhaps because a stray entry has left a gap after the
-        // checkpoint. So read the checkpoint directly.
-        if let Some(metadata) = metadata_of_checkpoint(lake).await?
-            && is_created_by_s3mq(&metadata)
-        {
-            return Ok(Self::of_table(&metadata));
-        }
-        let maker = Marker::read(lake).await?.maker();
-        if maker == Self::Other && has_only_stray_entries(lake).await? {
-            return Ok(Self::S3mq);
-        }
-        Ok(maker)
-    }
-
-    fn of_table(metadata: &Metadata) -> Self {
-        if is_for_deltalake(metadata) {
-            Self::S3mqForDeltalake
-        } else if is_created_by_s3mq(metadata) {
-            Self::S3mq
-        } else {
-            Self::Other
-        }
-    }
-}
-
-/// Whether s3mq made the directory of `lake`, for either client.
+/// Whether s3mq made the table in the directory of `lake`. If there is no table, the directory is
+/// ours if it has our marker, or if s3mq wrote all that is left of a log.
 pub(super) async fn is_made_by_s3mq(lake: &Lake) -> Result<bool, CoreError> {
-    Ok(Maker::of(lake).await? != Maker::Other)
+    if let Some(entry) = lake.read_entry(0).await? {
+        let metadata = Entry::parse(&entry).ok().and_then(|entry| entry.metadata);
+        return Ok(metadata.is_some_and(|metadata| is_created_by_s3mq(&metadata)));
+    }
+    // If the log was cleaned, its last checkpoint has the `metaData`.
+    match open(lake).await {
+        Ok(opened) => return Ok(is_created_by_s3mq(&opened.metadata)),
+        Err(error) if error.is_broken_table() => {}
+        Err(error) => return Err(error),
+    }
+    // The table can't be opened, perhaps because a stray entry has left a gap after the checkpoint.
+    // So read the checkpoint directly.
+    if let Some(metadata) = metadata_of_checkpoint(lake).await?
+        && is_created_by_s3mq(&metadata)
+    {
+        return Ok(true);
+    }
+    let marker = Marker::read(lake).await?;
+    Ok(marker.is_created_by_s3mq() || has_only_stray_entries(lake).await?)
+}
+
+/// Which data files are ours in the directory of `lake`. Those of delta-rs are ours only if s3mq
+/// made the table for the deltalake client, and no other program has added such a file to it.
+pub(super) async fn own_files(lake: &Lake) -> Result<OwnFiles, CoreError> {
+    let metadata = metadata_of_broken_log(lake).await?;
+    if metadata
+        .as_ref()
+        .is_some_and(|table| !is_for_deltalake(table))
+    {
+        return Ok(OwnFiles::OfS3mq);
+    }
+    // A deletion that has begun may have removed the entries which show another program's files.
+    let marker = Marker::read(lake).await?;
+    let has_deltalake_files = if metadata.is_none() || marker.is_deleting() {
+        marker.is_for_deltalake()
+    } else {
+        !has_deltalake_files_of_others(lake).await?
+    };
+    if has_deltalake_files {
+        Ok(OwnFiles::AlsoOfDeltalake)
+    } else {
+        Ok(OwnFiles::OfS3mq)
+    }
+}
+
+/// Whether the table has a file that is named by delta-rs, and lacks the tags of our producers.
+async fn has_deltalake_files_of_others(lake: &Lake) -> Result<bool, CoreError> {
+    let version = match open(lake).await {
+        Ok(opened) => opened.version,
+        // No program can read a broken table. A killed preload or a lost entry leaves one.
+        Err(error) if error.is_broken_table() => return Ok(false),
+        Err(error) => return Err(error),
+    };
+    let note = |has_others: &mut bool, file: TimedFile| {
+        let is_deltalake_file = directory_of_deltalake_file(&file.add.path).is_some();
+        *has_others |= is_deltalake_file && file.add.origin.is_none();
+    };
+    fold_live_files(lake, version, note).await
 }
 
 /// Whether the log has a few commits of ours and nothing else. A producer leaves such a log if it

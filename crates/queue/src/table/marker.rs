@@ -4,8 +4,7 @@
 use serde_json::{Value, json};
 
 use super::access::DELTALAKE;
-use super::key_forms::MARKER;
-use super::maker::Maker;
+use super::key_forms::{MARKER, OwnFiles};
 use crate::error::CoreError;
 use crate::log::entry::ENGINE_INFO;
 use crate::log::lake::Lake;
@@ -29,15 +28,14 @@ impl Marker {
         self.0["deleting"] == true
     }
 
-    pub(super) fn maker(&self) -> Maker {
+    pub(super) fn is_created_by_s3mq(&self) -> bool {
         let creator = self.0["createdBy"].as_str().unwrap_or_default();
-        if !creator.starts_with("s3mq/") {
-            Maker::Other
-        } else if self.0["client"] == DELTALAKE {
-            Maker::S3mqForDeltalake
-        } else {
-            Maker::S3mq
-        }
+        creator.starts_with("s3mq/")
+    }
+
+    /// Whether the deletion that wrote this marker takes the data files of delta-rs too.
+    pub(super) fn is_for_deltalake(&self) -> bool {
+        self.is_created_by_s3mq() && self.0["client"] == DELTALAKE
     }
 }
 
@@ -48,10 +46,10 @@ pub(crate) async fn mark_directory(lake: &Lake) -> Result<(), CoreError> {
 }
 
 /// Marks the directory of `lake` as made by s3mq, and its table as being deleted. The marker
-/// remembers the table's `maker`, because it may outlive the log.
-pub(super) async fn mark_as_deleting(lake: &Lake, maker: Maker) -> Result<(), CoreError> {
+/// also remembers which `files` are ours, because it outlives the log that shows this.
+pub(super) async fn mark_as_deleting(lake: &Lake, files: OwnFiles) -> Result<(), CoreError> {
     let mut marker = json!({ "createdBy": ENGINE_INFO, "deleting": true });
-    if maker == Maker::S3mqForDeltalake {
+    if files == OwnFiles::AlsoOfDeltalake {
         marker["client"] = json!(DELTALAKE);
     }
     lake.write_file(MARKER, marker.to_string().into()).await

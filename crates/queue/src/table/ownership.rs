@@ -10,8 +10,8 @@ use object_store::ObjectMeta;
 
 use super::access::{Access, is_created_by_s3mq};
 use super::identity::has_table;
-use super::key_forms::{Form, MAINTAINER, directory_of_deltalake_file, form_of};
-use super::maker::{Maker, is_made_by_s3mq};
+use super::key_forms::{Form, MAINTAINER, OwnFiles, directory_of_deltalake_file, form_of};
+use super::maker::{is_made_by_s3mq, own_files};
 use super::marker::Marker;
 use super::objects;
 use crate::error::{CoreError, Foreign};
@@ -232,7 +232,7 @@ struct Survey {
     /// Paths of empty objects that an S3 console or another client created as folders, without the
     /// trailing slash of their keys.
     folders: Vec<String>,
-    /// The directories with data files of delta-rs that s3mq made for the deltalake client.
+    /// The directories whose data files of delta-rs are ours.
     for_deltalake: BTreeSet<String>,
     /// The other directories with such files.
     not_for_deltalake: BTreeSet<String>,
@@ -248,8 +248,8 @@ impl Survey {
         foreign
     }
 
-    /// Whether s3mq made `directory` for the deltalake client. Finding that out takes requests, so
-    /// the answer is no once many directories have turned out to be those of other programs.
+    /// Whether the data files of delta-rs in `directory` are ours. Finding that out takes requests,
+    /// so the answer is no once many directories have turned out to be those of other programs.
     async fn is_for_deltalake(&mut self, lake: &Lake, directory: &str) -> Result<bool, CoreError> {
         if self.for_deltalake.contains(directory) {
             return Ok(true);
@@ -261,7 +261,7 @@ impl Survey {
         }
         // A directory that can't be examined isn't known to be ours.
         let is_ours = match lake.below(directory) {
-            Ok(table) => Maker::of(&table).await? == Maker::S3mqForDeltalake,
+            Ok(table) => own_files(&table).await? == OwnFiles::AlsoOfDeltalake,
             Err(_) => false,
         };
         if is_ours {
