@@ -5,10 +5,12 @@ use std::fs;
 
 use object_store::ObjectStoreExt;
 use object_store::path::Path;
+use rustix::process::Signal;
 use serde_json::Value;
 
 use crate::support::benches::toml_file;
 use crate::support::common::{TestStore, fresh_path};
+use crate::support::fleet::{leader, worker};
 use crate::support::harness::{Finished, s3mq};
 use crate::support::store::Store;
 use crate::support::tables::{objects, put_all, s3mq_on};
@@ -93,7 +95,10 @@ fn the_producer_loads_its_table_anew_after_each_checkpoint() {
 
     let finished = store.s3mq(producer).arg("--checkpoint-interval=3").run();
 
-    let has_warned = finished.exits(0).stderr.contains("loading a new one failed");
+    let has_warned = finished
+        .exits(0)
+        .stderr
+        .contains("loading a new one failed");
     finished.check(has_warned, "it didn't try to load the table");
 }
 
@@ -255,8 +260,63 @@ async fn a_missing_log_entry_is_a_loss_and_not_an_idle_table(store: &TestStore) 
     let path = table_with_one_file(store);
     delete(store, &format!("{path}/_delta_log/{:020}.json", 1)).await;
 
-    let consumer = format!("consumer --client deltalake --commit-interval 50ms --lake-path {path}");
-    let finished = s3mq_on(store, &consumer).run();
+    // The first consumer checks the log because it is idle, and the second before it gives up.
+    for timing in [
+        "--commit-interval 50ms",
+        "--commit-interval 1h --wait-timeout-seconds 1",
+    ] {
+        let consumer = format!("consumer --client deltalake {timing} --lake-path {path}");
+        let finished = s3mq_on(store, &consumer).run();
 
-    finished.exits(3).complains(&["gap", "version 1 "]);
+        finished.exits(3).complains(&["gap", "version 1 "]);
+    }
+}
+
+/// Deletes the table at `path`, and makes a longer one of our own client there.
+fn replace_table(store: &Store, path: &str) {
+    let clean = store.s3mq("clean --yes --lake-path").arg(path).run();
+    clean.exits(0);
+    for _ in 0..3 {
+        let producer = store.s3mq("producer --rate max --messages 1 --lake-path");
+        producer.arg(path).run().exits(0);
+    }
+}
+
+#[test]
+fn neither_role_goes_on_with_a_table_that_has_replaced_its_own() {
+    let store = Store::start();
+    let roles = [
+        "producer --rate 100 --duration 1h --commit-interval 1h",
+        "consumer --commit-interval 50ms",
+    ];
+    let [producer, consumer] = roles.map(|role| {
+        let command = format!("{role} --client deltalake --lake-path t");
+        let mut running = store.s3mq(&command).spawn();
+        running.wait_for_event("ready", |_| true);
+        running
+    });
+    replace_table(&store, "t");
+    let before = store.keys();
+
+    // An interrupted producer commits what it has.
+    producer.signal(Signal::INT);
+
+    producer.finish();
+    consumer.finish().complains(&["made anew"]);
+    assert_eq!(store.keys(), before);
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_workers_of_a_fleet_run_the_client() {
+    let store = Store::start();
+    let workers = ["a", "b"].map(|name| worker(&store, name).spawn());
+
+    let finished = leader(&store, &format!("{BENCH} --keep-data")).run();
+
+    assert_eq!(finished.exits(0).received("200"), 200);
+    assert!(store.keys().iter().any(|key| key.contains("/part-00000-")));
+    for worker in workers {
+        worker.finish().exits(0);
+    }
 }

@@ -53,17 +53,15 @@ impl Consumer {
     pub(super) async fn receive(&mut self) -> Result<Option<Received>, Error> {
         match self {
             Self::S3mq(consumer) => consumer.receive_stamped().await,
-            Self::Deltalake(consumer) => consumer.receive().await.map(Some),
+            Self::Deltalake(consumer) => consumer.receive().await,
         }
     }
 
-    /// Starts a check of the log for a missing version. Returns false if the consumer makes no such
-    /// check on demand.
-    pub(super) fn check_log(&self) -> bool {
-        let Self::S3mq(consumer) = self else {
-            return false;
-        };
-        consumer.check_log();
-        true
+    /// Checks the log for a missing version now.
+    pub(super) fn check_log(&self) {
+        match self {
+            Self::S3mq(consumer) => consumer.check_log(),
+            Self::Deltalake(consumer) => consumer.check_log(),
+        }
     }
 }

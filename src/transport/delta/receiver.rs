@@ -137,10 +137,10 @@ impl Receiver for TableReceiver {
     }
 
     fn ask_for_more(&mut self) -> bool {
-        match &self.state {
-            State::Open(consumer) => consumer.check_log(),
-            State::Paused(_) => true,
+        if let State::Open(consumer) = &mut self.state {
+            consumer.check_log();
         }
+        true
     }
 
     async fn close(self: Box<Self>, _: Ended) -> Result<Closed, ReceiveError> {

@@ -10,6 +10,8 @@ use crate::data::stamps::ProducerStamps;
 
 /// The field of a `commitInfo` that marks a commit as ours, and tells it from any other.
 pub(crate) const COMMIT_ID: &str = "s3mq.commitId";
+/// The field of a `commitInfo` with the id of the table that its writer had opened.
+pub(crate) const TABLE_ID: &str = "s3mq.tableId";
 /// The field of a `commitInfo` with the time at which the commit began, in Unix microseconds.
 pub(crate) const COMMIT_SENT_US: &str = "s3mq.commitSentUs";
 /// The field of a `commitInfo` with the producer's stamps of each data file.
@@ -273,7 +275,7 @@ pub(crate) fn with_table_info(entry: Bytes, table_id: Option<&str>, appends_sinc
         return entry;
     };
     let id = json!(id);
-    let start = format!(r#"{START}"s3mq.tableId":{id},"s3mq.appendsSince":{appends_since},"#);
+    let start = format!(r#"{START}"{TABLE_ID}":{id},"s3mq.appendsSince":{appends_since},"#);
     [start.as_bytes(), rest].concat().into()
 }
 

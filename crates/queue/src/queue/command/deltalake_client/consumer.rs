@@ -8,7 +8,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream};
-use futures::{Stream, StreamExt, TryStreamExt};
+use futures::{StreamExt, TryStreamExt};
+use s3mq_clock::BootInstant;
+use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::data_file::DataFile;
@@ -21,7 +23,8 @@ use crate::error::CoreError;
 use crate::log::entry::{EndOfStream, Entry, Metadata, Protocol};
 use crate::log::lake::Lake;
 use crate::queue::{Error, Queue};
-use crate::table::access::Access;
+use crate::table::access::{Access, creator_of};
+use crate::table::identity::{IdentityCheck, check_entry};
 use crate::table::open::open_if_there;
 
 /// How many files of one version are read at the same time. They are delivered in order.
@@ -38,7 +41,8 @@ pub struct DeltalakeConsumer {
     pub first_version: u64,
     /// The versions that the log no longer had, if the consumer starts at the earliest one.
     pub missing_history: Option<RangeInclusive<u64>>,
-    items: BoxStream<'static, Result<Received, CoreError>>,
+    items: BoxStream<'static, Result<Option<Received>, CoreError>>,
+    check_now: Arc<Notify>,
 }
 
 impl DeltalakeConsumer {
@@ -48,11 +52,12 @@ impl DeltalakeConsumer {
         queue: &Queue,
         options: ConsumerOptions,
     ) -> BoxFuture<'static, Result<Self, Error>> {
-        let lake = queue.lake.clone();
+        let lake = queue.lake.bound_to_one_table();
         Box::pin(async move {
             let start = options.start;
             let poller = Poller::open(lake, options).await?;
             let first_version = poller.next;
+            let check_now = poller.check_now.clone();
             let mut missing_history = None;
             if start == Start::Earliest && first_version > 0 {
                 missing_history = Some(0..=first_version - 1);
@@ -65,13 +70,20 @@ impl DeltalakeConsumer {
             Ok(Self {
                 first_version,
                 missing_history,
-                items: versions.map_ok(Version::read).try_flatten().boxed(),
+                items: versions.map_ok(items_of).try_flatten().boxed(),
+                check_now,
             })
         })
     }
 
-    /// Waits for the next batch, lost file or end of a stream. Cancel safe.
-    pub async fn receive(&mut self) -> Result<Received, Error> {
+    /// Checks the log for a missing version now, and not only after some idle seconds.
+    pub fn check_log(&self) {
+        self.check_now.notify_one();
+    }
+
+    /// Waits for the next batch, lost file or end of a stream. Returns `None` after
+    /// [`check_log`](Self::check_log) if nothing is left. Cancel safe.
+    pub async fn receive(&mut self) -> Result<Option<Received>, Error> {
         match self.items.next().await {
             Some(item) => Ok(item?),
             None => Err(CoreError::TaskEnded("the consumer has failed".to_owned()).into()),
@@ -85,16 +97,19 @@ struct Version {
     end: Option<EndOfStream>,
 }
 
-impl Version {
-    fn read(self) -> impl Stream<Item = Result<Received, CoreError>> {
-        let end = self.end.map(Received::End);
-        stream::iter(self.files)
-            .map(DataFile::read)
-            .buffered(FILES_AT_ONCE)
-            .map_ok(|items| stream::iter(items).map(Ok))
-            .try_flatten()
-            .chain(stream::iter(end).map(Ok))
-    }
+/// Reads what a `version` holds. Without a version, the only item is `None`.
+fn items_of(version: Option<Version>) -> BoxStream<'static, Result<Option<Received>, CoreError>> {
+    let Some(Version { files, end }) = version else {
+        return stream::iter([Ok(None)]).boxed();
+    };
+    stream::iter(files)
+        .map(DataFile::read)
+        .buffered(FILES_AT_ONCE)
+        .map_ok(|items| stream::iter(items).map(Ok))
+        .try_flatten()
+        .chain(stream::iter(end).map(Received::End).map(Ok))
+        .map_ok(Some)
+        .boxed()
 }
 
 /// Finds the versions of a table, one after the other.
@@ -107,6 +122,7 @@ struct Poller {
     opened: Option<u64>,
     protocol: Protocol,
     layout: Arc<Layout>,
+    check_now: Arc<Notify>,
 }
 
 impl Poller {
@@ -125,6 +141,7 @@ impl Poller {
             opened,
             protocol: Access::Read.widest_protocol(),
             layout: Arc::new(Layout::OURS),
+            check_now: Arc::default(),
         };
         if let Some(table) = table {
             poller.protocol = table.protocol;
@@ -141,11 +158,21 @@ impl Poller {
         Ok(())
     }
 
-    async fn next_version(&mut self) -> Result<Version, CoreError> {
-        let bytes = self.wait_for_entry().await?;
+    async fn next_version(&mut self) -> Result<Option<Version>, CoreError> {
+        let Some(bytes) = self.wait_for_entry().await? else {
+            return Ok(None);
+        };
         let discovered_us = self.options.anchor.now_us();
         let version = self.next;
         let entry = Entry::parse_version(version, &bytes)?;
+        if let Some(table) = &entry.metadata
+            && self.lake.table_id().is_none()
+        {
+            // The table didn't exist when the consumer was opened.
+            self.lake
+                .found_table(&table.id, creator_of(table), version)?;
+        }
+        check_entry(&self.lake, &entry).await?;
         self.check(&entry)?;
         self.lake.count_discovery(false);
         self.next += 1;
@@ -171,7 +198,7 @@ impl Poller {
             });
         }
         let end = entry.end.map(|end| EndOfStream { version, ..end });
-        Ok(Version { files, end })
+        Ok(Some(Version { files, end }))
     }
 
     /// Fails if the consumer can't follow the awaited `entry`, and takes over its schema.
@@ -198,21 +225,27 @@ impl Poller {
         }
     }
 
-    /// Polls until the awaited entry is there.
-    async fn wait_for_entry(&self) -> Result<Bytes, CoreError> {
+    /// Polls until the awaited entry is there. Returns `None` if `check_now` was notified, and the
+    /// log has nothing more.
+    async fn wait_for_entry(&self) -> Result<Option<Bytes>, CoreError> {
         let interval = self.options.poll.interval();
         let idle = MIN_IDLE.max(interval * IDLE_POLLS);
         let mut check_at = Instant::now() + idle;
         loop {
             let polled_at = Instant::now();
-            if let Some(entry) = self.poll().await? {
-                return Ok(entry);
-            }
-            if polled_at >= check_at {
-                self.refuse_gap().await?;
+            let mut entry = self.poll().await?;
+            if entry.is_none() && polled_at >= check_at {
+                entry = self.check_log().await?;
                 check_at = Instant::now() + idle;
             }
-            tokio::time::sleep_until(polled_at + interval).await;
+            if entry.is_some() {
+                return Ok(entry);
+            }
+            tokio::select! {
+                biased;
+                () = self.check_now.notified() => return self.check_log().await,
+                () = tokio::time::sleep_until(polled_at + interval) => {}
+            }
         }
     }
 
@@ -221,20 +254,25 @@ impl Poller {
         entry.map_err(|error| failed_call(&self.lake, "poll", &error))
     }
 
-    /// Fails if the log has a later version, but not the awaited one. Polls alone would wait for
-    /// such a version for ever, and its loss would look like an idle table.
-    async fn refuse_gap(&self) -> Result<(), CoreError> {
+    /// Lists the log, and returns the awaited entry if it is there by now. Fails if the table is
+    /// gone, or has a later version but not the awaited one. To polls, both look like an idle
+    /// table.
+    async fn check_log(&self) -> Result<Option<Bytes>, CoreError> {
         let later = self.lake.list_versions(Some(self.next), 1).await?;
-        let Some(&next) = later.first() else {
-            return Ok(());
-        };
-        // The awaited version may have been committed since the last poll.
-        if self.poll().await?.is_some() {
-            return Ok(());
+        if let Some(entry) = self.poll().await? {
+            return Ok(Some(entry));
         }
-        Err(CoreError::Gap {
-            missing: self.next..=next - 1,
-            next,
-        })
+        // The last entry that was read shows whether the table is still the same.
+        if let Some(last) = self.next.checked_sub(1) {
+            let mut identity = IdentityCheck::new(last, BootInstant::now());
+            identity.check(&self.lake).await?;
+        }
+        match later.first() {
+            Some(&next) => Err(CoreError::Gap {
+                missing: self.next..=next - 1,
+                next,
+            }),
+            None => Ok(None),
+        }
     }
 }

@@ -43,7 +43,9 @@ impl DeltalakeProducer {
         queue: &Queue,
         options: ProducerOptions,
     ) -> BoxFuture<'static, Result<Self, Error>> {
-        let queue = queue.clone().for_deltalake(options.checkpoint_interval);
+        let queue = queue
+            .bound_to_one_table()
+            .for_deltalake(options.checkpoint_interval);
         Box::pin(async move {
             let writer = TableWriter::open(queue.lake, options).await?;
             Ok(Self::start(writer))

@@ -50,8 +50,8 @@ pub(super) async fn prepare(lake: &Lake, options: &ProducerOptions) -> Result<()
 
     let metadata = open(lake).await?.metadata;
     if !is_for_deltalake(&metadata) {
-        let reason = "the deltalake client writes only to tables that were created for it; use \
-                      another path";
+        let reason = "the deltalake client writes only to tables that were created for it; use a \
+                      new path, where it creates one";
         return Err(Access::Write.refused(lake, reason));
     }
     check_columns(lake, &metadata, &options.columns)?;

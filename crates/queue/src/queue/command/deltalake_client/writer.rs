@@ -8,8 +8,10 @@ use std::time::Duration;
 use deltalake::kernel::transaction::{CommitBuilder, CommitProperties, TransactionError};
 use deltalake::kernel::{Action, Add};
 use deltalake::protocol::{DeltaOperation, SaveMode};
+use deltalake::table::state::DeltaTableState;
 use deltalake::writer::{DeltaWriter, RecordBatchWriter};
 use deltalake::{DeltaResult, DeltaTable, DeltaTableError};
+use s3mq_clock::BootInstant;
 use s3mq_seam::random;
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -18,16 +20,20 @@ use super::{failed_call, table};
 use crate::data::batch::Batch;
 use crate::data::parquet_file::for_deltalake::{record_batch, writer_properties};
 use crate::data::stamps::ProducerStamps;
-use crate::error::CoreError;
+use crate::error::{CoreError, shortened};
 use crate::log::entry::{
-    COMMIT_ID, COMMIT_SENT_US, END, EndOfStream, Origin, ProducerEpoch, STAMPS, tags_of_origin,
+    COMMIT_ID, COMMIT_SENT_US, END, EndOfStream, Origin, ProducerEpoch, STAMPS, TABLE_ID,
+    tags_of_origin,
 };
-use crate::log::lake::Lake;
+use crate::log::lake::{Creator, Lake};
 use crate::produce::cadence::Cadence;
 use crate::produce::notice::{Notice, notify};
 use crate::produce::options::ProducerOptions;
 use crate::produce::progress::Appended;
 use crate::storage::one_line;
+use crate::table::commit::TIP_MAY_BE_STALE;
+use crate::table::identity::IdentityCheck;
+use crate::table::open::open;
 
 /// How often the library tries the next version after it has lost a race. This is its default.
 const RETRIES: usize = 15;
@@ -52,6 +58,9 @@ pub(super) struct TableWriter {
     options: ProducerOptions,
     table: DeltaTable,
     writer: RecordBatchWriter,
+    identity: IdentityCheck,
+    /// When the table was last known to be the one that was opened.
+    confirmed_at: BootInstant,
     /// The version of this producer's last commit, or else the one at which the table was opened.
     last_version: u64,
     /// Whether another producer has committed between this producer's last two commits.
@@ -65,6 +74,7 @@ pub(super) struct TableWriter {
 impl TableWriter {
     /// Opens the table, and creates it if there is none.
     pub(super) async fn open(lake: Lake, options: ProducerOptions) -> Result<Self, CoreError> {
+        let confirmed_at = BootInstant::now();
         table::prepare(&lake, &options).await?;
 
         let started = Instant::now();
@@ -76,11 +86,14 @@ impl TableWriter {
             .with_writer_properties(writer_properties(options.data_format))
             // The files of a large batch are uploaded at the same time.
             .with_target_file_size(Cadence::MAX_BATCH_BYTES as u64);
+        let version = table.version().unwrap_or(0);
         Ok(Self {
             epoch: ProducerEpoch::begin(options.producer_id, options.anchor.now_us()),
             cold_open: started.elapsed(),
             totals: Totals::default(),
-            last_version: table.version().unwrap_or(0),
+            identity: IdentityCheck::new(version, confirmed_at),
+            confirmed_at,
+            last_version: version,
             has_rivals: false,
             lake,
             options,
@@ -91,6 +104,7 @@ impl TableWriter {
 
     /// Writes the data files of a batch, and commits them.
     pub(super) async fn append(&mut self, batch: Batch) -> Result<(), CoreError> {
+        self.confirm_table().await?;
         let messages = batch.len() as u64;
         let data_bytes = batch.bytes() as u64;
         let flushed = self.flush(batch).await;
@@ -137,6 +151,17 @@ impl TableWriter {
         self.commit(&[], (END, json!(end))).await
     }
 
+    /// Fails if the table was deleted or replaced during a pause. The library would commit to any
+    /// table at the path. After a shorter pause no check is needed, because deleting a table takes
+    /// longer than that.
+    async fn confirm_table(&mut self) -> Result<(), CoreError> {
+        if self.confirmed_at.elapsed() > TIP_MAY_BE_STALE {
+            self.identity.check(&self.lake).await?;
+            self.confirmed_at = BootInstant::now();
+        }
+        Ok(())
+    }
+
     /// Encodes and uploads a batch. Returns its files in the order of their messages.
     async fn flush(&mut self, mut batch: Batch) -> DeltaResult<(Vec<Add>, ProducerStamps)> {
         let anchor = &self.options.anchor;
@@ -169,9 +194,11 @@ impl TableWriter {
     /// Commits `adds`, with one more field in the `commitInfo`. If the library gives up because it
     /// keeps losing races, the commit is tried again.
     async fn commit(&mut self, adds: &[Add], field: InfoField) -> Result<(), CoreError> {
+        self.confirm_table().await?;
         let started_us = self.options.anchor.now_us();
         let fields = [
             (COMMIT_ID, json!(random::id())),
+            (TABLE_ID, json!(self.lake.table_id())),
             (COMMIT_SENT_US, json!(started_us)),
             field,
         ];
@@ -191,7 +218,7 @@ impl TableWriter {
                     self.totals.appended.conflicts += RETRIES as u64 + 1;
                     self.catch_up().await?;
                 }
-                Err(error) => return Err(failed_call(&self.lake, "commit", &error)),
+                Err(error) => return Err(self.failure("commit", error).await),
             }
         };
 
@@ -199,8 +226,9 @@ impl TableWriter {
         self.totals.appended.last_version = Some(version);
 
         if self.has_passed_a_checkpoint(version) {
-            self.reload().await;
+            self.reload().await?;
         }
+        self.confirmed_at = BootInstant::now();
         self.has_rivals = version > self.last_version + 1;
         self.last_version = version;
 
@@ -243,7 +271,7 @@ impl TableWriter {
                 "deltalake has committed version {version} of {}, but failed to update its \
                  snapshot or to write a checkpoint: {}",
                 self.lake.describe(),
-                one_line(&error)
+                shortened(&one_line(&error))
             ),
         }
         Ok(version)
@@ -258,23 +286,46 @@ impl TableWriter {
 
     /// Loads the table anew. The library's snapshot gains an Arrow batch with each commit, and the
     /// library goes through all of them after every commit. A new snapshot has only a few.
-    async fn reload(&mut self) {
-        let mut table = DeltaTable::new(self.table.log_store());
-        match table.load().await {
-            Ok(()) => self.table = table,
+    async fn reload(&mut self) -> Result<(), CoreError> {
+        let version = self.last_version;
+        match DeltaTableState::try_new(&self.table.log_store(), None).await {
+            Ok(state) => {
+                let id = state.metadata().id();
+                self.lake.found_table(id, Creator::S3mq, version)?;
+                self.table.state = Some(state);
+            }
             Err(error) => tracing::warn!(
                 "deltalake goes on with its old snapshot of {}, since loading a new one failed: {}",
                 self.lake.describe(),
-                one_line(&error)
+                shortened(&one_line(&error))
             ),
         }
+        Ok(())
     }
 
     /// Reads the versions that other producers have committed. That is quicker than leaving them to
     /// the commit, which checks them for conflicts one after the other.
     async fn catch_up(&mut self) -> Result<(), CoreError> {
-        let updated = self.table.update_state().await;
-        updated.map_err(|error| failed_call(&self.lake, "update", &error))
+        match self.table.update_state().await {
+            Ok(()) => Ok(()),
+            Err(error) => Err(self.failure("update", error).await),
+        }
+    }
+
+    /// The error for a failed call that has read the log. If the log has a gap or is gone, our own
+    /// error is used, since that of the library is a dump of its types.
+    async fn failure(&mut self, what: &str, error: DeltaTableError) -> CoreError {
+        let failure = failed_call(&self.lake, what, &error);
+        if matches!(failure, CoreError::Stalled { .. }) {
+            return failure;
+        }
+        if let Err(gone @ CoreError::MadeAnew { .. }) = self.identity.check(&self.lake).await {
+            return gone;
+        }
+        match open(&self.lake).await {
+            Err(broken) if broken.is_broken_table() => broken,
+            _ => failure,
+        }
     }
 }
 
