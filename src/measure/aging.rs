@@ -10,8 +10,8 @@ use super::{Latencies, LatencySummary};
 /// number is even, because sections are merged in pairs.
 const MAX_SECTIONS: usize = 40;
 
-/// Each end of a run takes one in this many sections, rounded up.
-const SECTIONS_PER_END: usize = 5;
+/// Each end of a run is about one of this many parts of its commits.
+const PARTS: u64 = 5;
 
 /// The median of fewer commits depends too much on chance.
 const MIN_COMMITS: u64 = 10;
@@ -19,7 +19,8 @@ const MIN_COMMITS: u64 = 10;
 /// A median that grows by a smaller factor doesn't count as slower.
 const MIN_SLOWDOWN: f64 = 1.1;
 
-/// The commits at both ends of a run. Each end covers about a fifth of the run.
+/// The commits at both ends of a run. Each end has about a fifth of the commits, in whole
+/// checkpoint intervals.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Aging {
     /// The first commits, including those of the warm-up.
@@ -49,6 +50,16 @@ impl Aging {
         let is_beyond_scatter = self.late.commit_time.p50_us > self.early.commit_time.p75_us;
         is_beyond_scatter && self.slowdown() >= MIN_SLOWDOWN
     }
+}
+
+/// The logs that a run's commits were spread over.
+#[derive(Clone, Copy)]
+pub(crate) struct Logs {
+    pub(crate) tables: u16,
+    /// The length of each log before the run.
+    pub(crate) preloaded_versions: u64,
+    /// The number of versions between two checkpoints; 0 for no checkpoints.
+    pub(crate) checkpoint_interval: u64,
 }
 
 /// The times of a run's commits, in consecutive sections.
@@ -101,22 +112,23 @@ impl CommitHistory {
         self.intervals_per_section *= 2;
     }
 
-    /// The commits at both ends of the run; `None` if either end has too few. The commits were
-    /// spread over `tables`, each of which had `preloaded_versions` before the run.
-    pub(crate) fn aging(&self, preloaded_versions: u64, tables: u16) -> Option<Aging> {
-        let count = self.sections.len();
-        if count < SECTIONS_PER_END {
-            return None;
-        }
-        let sections_per_end = count.div_ceil(SECTIONS_PER_END);
-        let early = merged(&self.sections[..sections_per_end]).commit_times;
-        let late = merged(&self.sections[count - sections_per_end..]).commit_times;
-        if early.count() < MIN_COMMITS || late.count() < MIN_COMMITS {
-            return None;
-        }
-
+    /// The commits at both ends of the run; `None` if the run has too few.
+    ///
+    /// Commits also slow down from one checkpoint to the next, and then get quick again. So each
+    /// end has whole checkpoint intervals, or its median would show its place between two
+    /// checkpoints.
+    pub(crate) fn aging(&self, logs: Logs) -> Option<Aging> {
         let all_commits = merged(&self.sections).commit_times.count();
-        let versions_after = |commits: u64| preloaded_versions + commits / u64::from(tables);
+        let tables = u64::from(logs.tables);
+        let cycle = logs.checkpoint_interval.saturating_mul(tables).max(1);
+        let commits_per_end = (all_commits / PARTS / cycle).max(1) * cycle;
+        if !(MIN_COMMITS..=all_commits / 2).contains(&commits_per_end) {
+            return None;
+        }
+        let early = first_commits(self.sections.iter(), commits_per_end);
+        let late = first_commits(self.sections.iter().rev(), commits_per_end);
+
+        let versions_after = |commits: u64| logs.preloaded_versions + commits / tables;
         Some(Aging {
             early: CommitsAtLength {
                 versions: versions_after(early.count() / 2),
@@ -130,6 +142,18 @@ impl CommitHistory {
     }
 }
 
+/// The commits of the first `sections` whose number is nearest to `wanted`.
+fn first_commits<'a>(sections: impl Iterator<Item = &'a Section>, wanted: u64) -> Latencies {
+    let mut sum = Latencies::default();
+    for section in sections {
+        if sum.count() + section.commit_times.count() / 2 > wanted {
+            break;
+        }
+        sum.merge(&section.commit_times);
+    }
+    sum
+}
+
 fn merged(sections: &[Section]) -> Section {
     let mut sum = Section::default();
     for section in sections {
@@ -141,14 +165,37 @@ fn merged(sections: &[Section]) -> Section {
 
 #[cfg(test)]
 mod tests {
+    use super::*;
     use crate::fixtures::commit_history;
+
+    const NEW_LOG: Logs = Logs {
+        tables: 1,
+        preloaded_versions: 0,
+        checkpoint_interval: 0,
+    };
+
+    #[test]
+    fn the_rise_between_two_checkpoints_is_no_slowdown() {
+        let logs = Logs {
+            checkpoint_interval: 100,
+            ..NEW_LOG
+        };
+        for seconds in 1..120 {
+            let history = commit_history(seconds, |second| 7 + 3 * (second % 10));
+
+            match history.aging(logs) {
+                Some(aging) => assert!(!aging.has_slowed(), "{seconds} s: {aging:?}"),
+                None => assert!(seconds < 20, "{seconds} s"),
+            }
+        }
+    }
 
     #[test]
     fn each_end_has_the_time_of_the_commit_at_its_length_of_the_log() {
         // Each commit takes a millisecond longer than those of the second before.
         for seconds in [20, 45, 300, 3_000] {
             let history = commit_history(seconds, |second| 100 + second);
-            let aging = history.aging(0, 1).unwrap();
+            let aging = history.aging(NEW_LOG).unwrap();
 
             assert!(aging.has_slowed());
             assert!(aging.early.versions < 2 * seconds && aging.late.versions > 8 * seconds);
@@ -162,7 +209,12 @@ mod tests {
 
     #[test]
     fn the_length_is_that_of_one_table_with_its_preloaded_versions() {
-        let aging = commit_history(20, |_| 10).aging(10_000, 2).unwrap();
+        let logs = Logs {
+            tables: 2,
+            preloaded_versions: 10_000,
+            ..NEW_LOG
+        };
+        let aging = commit_history(20, |_| 10).aging(logs).unwrap();
 
         assert_eq!(aging.early.versions, 10_010);
         assert_eq!(aging.late.versions, 10_090);
@@ -171,20 +223,20 @@ mod tests {
     #[test]
     fn neither_a_stall_nor_scatter_is_a_slowdown() {
         let stalled = commit_history(40, |second| if second == 38 { 5_000 } else { 10 });
-        assert!(!stalled.aging(0, 1).unwrap().has_slowed());
+        assert!(!stalled.aging(NEW_LOG).unwrap().has_slowed());
 
         let scattered = commit_history(40, |second| match second {
             0..4 => 10,
             4..8 => 30,
             _ => 20,
         });
-        assert!(!scattered.aging(0, 1).unwrap().has_slowed());
+        assert!(!scattered.aging(NEW_LOG).unwrap().has_slowed());
     }
 
     #[test]
     fn a_short_run_shows_nothing() {
         for seconds in [0, 4] {
-            assert_eq!(commit_history(seconds, |_| 10).aging(0, 1), None);
+            assert_eq!(commit_history(seconds, |_| 10).aging(NEW_LOG), None);
         }
     }
 }

@@ -17,7 +17,7 @@ mod shift;
 mod stages;
 mod trend;
 
-pub(crate) use aging::{Aging, CommitHistory};
+pub(crate) use aging::{Aging, CommitHistory, Logs};
 pub(crate) use commit::Commit;
 pub(crate) use confidence::{Bounds, CONFIDENCE, Sections};
 pub use latency::{Latencies, LatencySummary};

@@ -65,6 +65,10 @@ impl Findings {
                     .add(format!("at {}, {clause}", run.name(sweeps)));
             }
         }
+        self.details.add(
+            "the producer loads its table anew after each checkpoint; a program that never does \
+             so slows down much sooner",
+        );
         self.details.add(format!(
             "the latencies of {} and their confidence intervals hold only for a log of this \
              length, and its cost leaves out the storage of checkpoints",
@@ -88,7 +92,10 @@ pub(super) fn aging_paragraph(sweeps: &[Sweep]) -> Option<String> {
 pub(crate) fn aging_clause(step: &StepReport) -> String {
     let client = step.client;
     let Some(aging) = &step.aging else {
-        let mut clause = format!("the run was too short to tell whether {client}'s commits slow");
+        let mut clause = format!(
+            "the run was too short to tell whether {client}'s commits slow, which takes two \
+             checkpoint intervals"
+        );
         if let Some(version) = step.consumer.last_version {
             clause += &format!("; its log reached version {}", grouped(version));
         }

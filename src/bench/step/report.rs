@@ -11,7 +11,7 @@ use crate::bench::growth::growth;
 use crate::bench::totals::{self, ConsumerTotals};
 use crate::bench::verdict::{Evidence, judge};
 use crate::cost::add_costs;
-use crate::measure::{Bounds, CONFIDENCE, Stage};
+use crate::measure::{Bounds, CONFIDENCE, Logs, Stage};
 use crate::model::bandwidth::{BandwidthLimit, ClientLimit, Direction};
 use crate::model::cause::Cause;
 use crate::model::client::Client;
@@ -50,7 +50,11 @@ impl Step<'_> {
             report.confidence_intervals = confidence_intervals(&timeline, run);
         }
         if run.client.ages() {
-            report.aging = timeline.commits.aging(run.preload_versions, run.tables);
+            report.aging = timeline.commits.aging(Logs {
+                tables: run.tables,
+                preloaded_versions: run.preload_versions,
+                checkpoint_interval: run.checkpoint_interval,
+            });
         }
         if let Some(cause) = report.kafka_limits.client_limit() {
             report.add_cause(cause);
