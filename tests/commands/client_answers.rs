@@ -33,7 +33,8 @@ fn as_deltalake(file: &mut Value) {
     let run = &mut file["run"];
     run["client"] = "deltalake".into();
     run["poll"] = "fixed".into();
-    run["poll_interval_ms"] = 10.into();
+    let commit_interval_ms = run["autocommit_duration_ms"].as_u64().unwrap();
+    run["poll_interval_ms"] = (commit_interval_ms / 10).into();
     run["notifications"] = false.into();
     run["hedging"] = false.into();
     run["checkpoint_interval"] = 100.into();

@@ -8,6 +8,7 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use serde_json::Value;
 
+use crate::model::client::Client;
 use crate::model::config::{CommitInterval, MAX_UNTIL_DECIDED, defaults};
 use crate::model::kafka::STICKY_MS;
 use crate::model::result::{Deadlines, RunInfo};
@@ -17,11 +18,9 @@ use crate::model::variant::distinct;
 use crate::system::machine::Machine;
 
 /// The settings that a client fixes, or for which each client has its own default.
-const SETTINGS_OF_A_CLIENT: [&str; 7] = [
+const SETTINGS_OF_A_CLIENT: [&str; 5] = [
     "checkpoint_interval",
-    "group_commit",
     "hedging",
-    "names_default_checkpoint_interval",
     "notifications",
     "poll",
     "poll_interval_ms",
@@ -280,11 +279,30 @@ pub(crate) fn differing_settings(runs: &[Settings], retain: fn(&mut Settings)) -
             differing.insert(name.clone());
         }
     }
-    // Between two clients these settings always differ, and would hide the difference that matters.
-    if distinct(runs.iter().filter_map(|run| run.info.client())).len() > 1 {
+    // The defaults of two clients differ, and would hide the difference that matters.
+    let clients = distinct(runs.iter().filter_map(|run| run.info.client()));
+    if clients.len() > 1 && runs.iter().all(|run| has_defaults_of_client(&run.info)) {
         differing.retain(|name| !SETTINGS_OF_A_CLIENT.contains(&name.as_str()));
     }
     differing
+}
+
+/// Whether the user has chosen none of the [`SETTINGS_OF_A_CLIENT`].
+fn has_defaults_of_client(info: &RunInfo) -> bool {
+    if info.run.given_checkpoint_interval().is_some() {
+        return false;
+    }
+    match info.client() {
+        Some(Client::S3mq) => info.notifications && info.hedging,
+        Some(Client::Deltalake) => {
+            let given_interval_ms = None;
+            info.polling()
+                == info
+                    .poll
+                    .polling(info.run.commit_interval, given_interval_ms)
+        }
+        None => true,
+    }
 }
 
 /// Returns a note if some runs used a built-in store model from before its refit, while other runs
