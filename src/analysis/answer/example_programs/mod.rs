@@ -2,6 +2,9 @@
 //! bench has measured, so that a user can get the same figures in production.
 
 mod deltalake;
+#[cfg(test)]
+#[expect(dead_code, reason = "the program is only compiled")]
+mod deltalake_program;
 mod library;
 mod shell;
 

@@ -2,42 +2,52 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use deltalake::arrow::array::{BinaryArray, RecordBatch};
-use deltalake::datafile::{DataFileReader, reader::ParquetFileReader};
-use deltalake::kernel::{Action, DataType, transaction::CommitProperties};
+use deltalake::kernel::{Action, DataType};
+use deltalake::logstore::object_store::ObjectStoreExt;
+use deltalake::parquet::arrow::arrow_reader::ParquetRecordBatchReader;
 use deltalake::parquet::{basic::Compression, file::properties::WriterProperties};
 use deltalake::protocol::SaveMode;
 use deltalake::writer::{DeltaWriter, RecordBatchWriter};
 use deltalake::{DeltaTableBuilder, TableProperty, ensure_table_uri, logstore};
-use futures::TryStreamExt;
+
+const TABLE: &str = "s3://BUCKET/orders";
+const CHECKPOINT_INTERVAL: u64 = 100;
+const POLL_INTERVAL: Duration = Duration::from_micros(100000);
+
+fn compression() -> Compression {
+    Compression::UNCOMPRESSED
+}
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let url = ensure_table_uri("s3://BUCKET/{table}")?;
+    let url = ensure_table_uri(TABLE)?;
+    let interval = CHECKPOINT_INTERVAL.to_string();
     let mut table: deltalake::DeltaTable = DeltaTableBuilder::from_url(url)?
         .build()?
         .create()
         .with_column("data", DataType::BINARY, true, None)
-        .with_configuration_property(TableProperty::CheckpointInterval, Some("{versions}"))
+        .with_configuration_property(TableProperty::CheckpointInterval, Some(interval))
         .with_configuration_property(TableProperty::DataSkippingNumIndexedCols, Some("0"))
         .with_configuration_property(TableProperty::EnableExpiredLogCleanup, Some("false"))
         .with_save_mode(SaveMode::Ignore)
         .await?;
     let next_version = table.snapshot()?.version() + 1;
 
-    // A producer keeps the table and the writer, and commits every {commit_ms} ms.
-    let commits = CommitProperties::default().with_create_checkpoint({checkpoints});
+    // A producer keeps the table and the writer, and commits once in each commit interval.
     let files = WriterProperties::builder()
-        .set_compression(Compression::{compression})
+        .set_compression(compression())
         .set_dictionary_enabled(false)
         .build();
     let mut writer = RecordBatchWriter::for_table(&table)?
-        .with_commit_properties(commits)
+        .with_target_file_size(8 << 20)
         .with_writer_properties(files);
     let messages = Arc::new(BinaryArray::from_vec(vec![b"paid"]));
-    writer.write(RecordBatch::try_new(writer.arrow_schema(), vec![messages])?).await?;
+    writer
+        .write(RecordBatch::try_new(writer.arrow_schema(), vec![messages])?)
+        .await?;
     let version = writer.flush_and_commit(&mut table).await?;
     // Each commit makes an open table slower, so load it anew after every checkpoint.
-    if (version + 1) % {versions} == 0 {
+    if (version + 1).is_multiple_of(CHECKPOINT_INTERVAL) {
         table = deltalake::DeltaTable::new(table.log_store());
         table.load().await?;
     }
@@ -46,15 +56,14 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let entry = loop {
         match table.log_store().read_commit_entry(next_version).await? {
             Some(entry) => break entry,
-            None => tokio::time::sleep(Duration::from_micros({poll_us})).await,
+            None => tokio::time::sleep(POLL_INTERVAL).await,
         }
     };
-    let reader = ParquetFileReader::new(table.object_store());
     for action in logstore::get_actions(next_version, &entry)? {
         if let Action::Add(add) = action {
-            let mut batches = reader.read_file(add.path.into()).await?;
-            while let Some(batch) = batches.try_next().await? {
-                println!("{:?}", batch.column(0));
+            let file = table.object_store().get(&add.path.into()).await?;
+            for batch in ParquetRecordBatchReader::try_new(file.bytes().await?, 8192)? {
+                println!("{:?}", batch?.column(0));
             }
         }
     }
