@@ -251,7 +251,7 @@ impl PollArgs {
     /// Replaces `auto` by the only policy of a client that has neither notifications nor aimed
     /// polls.
     pub(crate) fn for_client(mut self, client: Client) -> Self {
-        if self.poll == PollPolicy::Auto && !client.is_our_own() {
+        if self.poll == PollPolicy::Auto && client == Client::Deltalake {
             self.poll = PollPolicy::Fixed;
         }
         self

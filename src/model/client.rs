@@ -49,11 +49,6 @@ impl Client {
         }
     }
 
-    /// Whether the client has hedges, notifications, aimed polls and group commit.
-    pub(crate) fn is_our_own(self) -> bool {
-        self == Self::S3mq
-    }
-
     /// Whether this client's commits slow down as the log grows. A run of such a client describes
     /// only itself: it predicts neither a longer run nor a month's cost.
     pub(crate) fn ages(self) -> bool {

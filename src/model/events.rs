@@ -264,7 +264,8 @@ pub struct ProducerSummary {
     pub file_bytes: u64,
     /// Commits, the end of stream included.
     pub commits: u64,
-    /// PUTs of log entries that had to be sent again.
+    /// PUTs of log entries that had to be sent again. With the client `deltalake`, the commits that
+    /// the library gave up in a race, and that were tried again.
     pub commit_retries: u64,
     /// Commit PUTs that lost their version to another producer.
     pub conflicts: u64,

@@ -5,6 +5,7 @@ use super::caveat::Caveat;
 use super::explain::Focus;
 use crate::analysis::answer::notes::losses;
 use crate::model::cause::Cause;
+use crate::model::client::Client;
 
 impl Body {
     /// Reports a rate that lost, duplicated or reordered messages.
@@ -25,6 +26,11 @@ impl Body {
         let findings = &mut body.findings;
         for loss in losses(step) {
             findings.caveats.add(Caveat::Loss(loss));
+        }
+        if step.client == Client::Deltalake && step.consumer.has_only_duplicates() {
+            findings.reasons.add(
+                "deltalake commits a batch again if the answer to its commit is lost".to_owned(),
+            );
         }
 
         for cause in focus.sweep.context.assess(step).causes {

@@ -103,7 +103,7 @@ fn workload() -> Vec<Declaration> {
         option("vary", Workload, &[SWEEPS])
             .summary(&[SWEEPS], "Try several values: producers=1,4,16"),
         option("duration", Workload, &[RUNS, PRODUCER])
-            .own_client_if(is_auto, "whose latency rises as long as a run lasts")
+            .own_client_if(is_auto, "whose latency may rise as long as a run lasts")
             .own_to_tune()
             .varies()
             .replaced_by(&[CAPACITY], is_auto)

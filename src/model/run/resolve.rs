@@ -101,7 +101,7 @@ impl RunSettings {
         }
 
         let pays = group_commit_pays(producers_per_table, self.commit_interval.as_duration());
-        self.has_group_commit = self.client.is_our_own() && timing.group_commit.unwrap_or(pays);
+        self.has_group_commit = self.client == Client::S3mq && timing.group_commit.unwrap_or(pays);
         if self.has_group_commit {
             self.commit_interval.check_group_commit()?;
         }

@@ -94,7 +94,7 @@ impl Body {
             .details
             .add(format!("the key figures are those of {rate} messages/s"));
         findings.costs = CostFinding::of_run(chosen.shown, chosen.sweep);
-        if findings.costs.is_some() {
+        if findings.costs.is_some() && !chosen.shown.client.ages() {
             let name = &chosen.sweep.name;
             findings
                 .conditions

@@ -24,6 +24,7 @@ use crate::compat::flags::PollArgs;
 use crate::cost::sampled_compression_ratio;
 use crate::exit::Failure;
 use crate::input::{MAX_MESSAGE_BYTES, Rereadable};
+use crate::model::client::Client;
 use crate::model::config::{CompressibilityArgs, MessageArgs, OutputArgs, PayloadFileArgs};
 use crate::model::cost::StorePrices;
 use crate::model::fleet::FleetArgs;
@@ -158,7 +159,7 @@ impl SetupArgs {
         let run = self.run.resolve(first_transport)?;
         let polling = self.poll.clone().for_client(run.client);
         let poll = polling.resolve(run.commit_interval)?;
-        let hedging = run.client.is_our_own() && !self.storage.no_hedging;
+        let hedging = run.client == Client::S3mq && !self.storage.no_hedging;
         self.message.size().map_err(Failure::usage)?;
 
         let table = self.read_schema(first_transport, &mut inputs.texts)?;
