@@ -27,6 +27,7 @@ from . import (
     bills,
     calibration,
     catch_up,
+    clients,
     code_cost,
     confidence,
     copies,
@@ -39,7 +40,6 @@ from . import (
     many,
     old,
     pathway,
-    plain_deltalake,
     python,
     queries,
     schemes,
@@ -105,7 +105,9 @@ PARTS = {
     ),
     "sample": Part(small.sample, {README: small.render_sample}, {"seconds": 7}),
     "models": Part(small.models, {MEASUREMENTS: small.render_models}, {"seconds": 30}),
-    "deltalake": Part(plain_deltalake.measure, {MEASUREMENTS: plain_deltalake.render}, {"seconds": 20}),
+    "deltalake": Part(
+        clients.measure, {MEASUREMENTS: clients.render}, {"seconds": 300, "versions": 10_000}, {"versions": 50}
+    ),
     "pathway": Part(
         pathway.measure,
         {MEASUREMENTS: pathway.render},
