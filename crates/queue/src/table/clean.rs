@@ -6,10 +6,10 @@ use futures::{StreamExt, TryStreamExt, future};
 
 use super::commit::TIP_MAY_BE_STALE;
 use super::key_forms::{MARKER, OwnFiles};
-use super::maker::{is_made_by_s3mq, own_files};
 use super::marker::mark_as_deleting;
 use super::objects::{delete_all, delete_one, list};
 use super::ownership::{Directory, inspect_directory};
+use super::provenance::{is_made_by_s3mq, own_files};
 use crate::error::{CoreError, Foreign};
 use crate::log::lake::Lake;
 

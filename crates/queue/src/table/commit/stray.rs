@@ -27,10 +27,10 @@ use crate::log::entry::{Entry, LiveFile, StoredFile, Txn, commit_of_expired, com
 use crate::log::lake::{Creator, Lake};
 use crate::table::access::Access;
 use crate::table::identity::has_table;
-use crate::table::maker::is_made_by_s3mq;
 use crate::table::objects::{delete, delete_one};
 use crate::table::open::protocol_and_metadata_at;
 use crate::table::proposal::Fixed;
+use crate::table::provenance::is_made_by_s3mq;
 use crate::table::transaction::{TxnProposal, last_transactions};
 
 /// The longest gap that is filled. A stray entry that is further ahead is deleted before any reader
