@@ -607,21 +607,31 @@ async fn files_of_delta_rs_are_deleted_only_with_a_table_that_was_made_for_it(st
 }
 
 async fn what_another_program_adds_to_a_table_of_the_deltalake_client_stays(store: &TestStore) {
-    let prefix = fresh_path("deltalake");
-    let table = format!("{prefix}/500");
-    let producer = format!("producer --client deltalake --rate 5 --messages 1 --lake-path {table}");
-    run(s3mq_on(store, &producer), 0);
-    // The producer has committed its message and the end of its stream.
-    let entry = Path::from(format!("{table}/_delta_log/{:020}.json", 3));
     let name = format!("part-00000-{}-c000.zstd.parquet", Uuid::new_v4());
-    let file = format!("{table}/{name}");
-    put_all(store, [file.clone()]).await;
-    put(store, &entry, &add(&name, 1)).await;
-    let before = objects(store, &prefix).await;
+    let remove = format!(r#"{{"remove":{{"path":"{name}","dataChange":true}}}}"#);
+    // The producer commits its message and the end of its stream, so the next version is 3.
+    let in_the_table = vec![(3, add(&name, 1))];
+    let removed_again = vec![(3, add(&name, 1)), (4, remove)];
+    let behind_a_gap = vec![(4, add(&name, 1))];
 
-    run(bench(store, &prefix, "500"), 2);
-    assert_eq!(objects(store, &prefix).await, before);
+    for entries in [in_the_table, removed_again, behind_a_gap] {
+        let prefix = fresh_path("deltalake");
+        let table = format!("{prefix}/500");
+        let producer = "producer --client deltalake --rate 5 --messages 1 --lake-path";
+        run(s3mq_on(store, producer).arg(&table), 0);
+        let file = format!("{table}/{name}");
+        put_all(store, [file.clone()]).await;
+        for (version, entry) in &entries {
+            let key = Path::from(format!("{table}/_delta_log/{version:020}.json"));
+            put(store, &key, entry).await;
+        }
+        let before = objects(store, &prefix).await;
 
-    run(s3mq_on(store, &format!("clean --yes --prefix {prefix}")), 0);
-    assert!(objects(store, &prefix).await.contains_key(&file));
+        run(bench(store, &prefix, "500"), 2);
+        assert_eq!(objects(store, &prefix).await, before, "{entries:?}");
+
+        run(s3mq_on(store, &format!("clean --yes --prefix {prefix}")), 0);
+        let left = objects(store, &prefix).await;
+        assert!(left.contains_key(&file), "{entries:?}");
+    }
 }

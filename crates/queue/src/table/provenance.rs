@@ -4,7 +4,7 @@
 use super::access::{is_created_by_s3mq, is_for_deltalake};
 use super::identity::metadata_of_broken_log;
 use super::key_forms::{OwnFiles, directory_of_deltalake_file};
-use super::live_files::{TimedFile, fold_live_files};
+use super::live_files::has_untagged_or_removed_file;
 use super::marker::Marker;
 use super::open::{metadata_of_checkpoint, open};
 use crate::error::CoreError;
@@ -40,7 +40,8 @@ pub(super) async fn is_made_by_s3mq(lake: &Lake) -> Result<bool, CoreError> {
 }
 
 /// Which data files are ours in the directory of `lake`. Those of delta-rs are ours only if s3mq
-/// made the table for the deltalake client, and no other program has added such a file to it.
+/// made the table for the deltalake client, and its log shows that no other program has added
+/// such a file.
 pub(super) async fn own_files(lake: &Lake) -> Result<OwnFiles, CoreError> {
     let metadata = metadata_of_broken_log(lake).await?;
     if metadata
@@ -54,7 +55,7 @@ pub(super) async fn own_files(lake: &Lake) -> Result<OwnFiles, CoreError> {
     let has_deltalake_files = if metadata.is_none() || marker.is_deleting() {
         marker.is_for_deltalake()
     } else {
-        !has_deltalake_files_of_others(lake).await?
+        !may_have_deltalake_files_of_others(lake).await?
     };
     if has_deltalake_files {
         Ok(OwnFiles::AlsoOfDeltalake)
@@ -63,19 +64,19 @@ pub(super) async fn own_files(lake: &Lake) -> Result<OwnFiles, CoreError> {
     }
 }
 
-/// Whether the table has a file that is named by delta-rs, and lacks the tags of our producers.
-async fn has_deltalake_files_of_others(lake: &Lake) -> Result<bool, CoreError> {
-    let version = match open(lake).await {
-        Ok(opened) => opened.version,
-        // No program can read a broken table. A killed preload or a lost entry leaves one.
-        Err(error) if error.is_broken_table() => return Ok(false),
-        Err(error) => return Err(error),
+/// Whether another program on delta-rs may have written to the table. Our producers tag each file,
+/// and never remove one.
+async fn may_have_deltalake_files_of_others(lake: &Lake) -> Result<bool, CoreError> {
+    let is_deltalake_file = |path: &str| directory_of_deltalake_file(path).is_some();
+    let searched = match open(lake).await {
+        Ok(opened) => has_untagged_or_removed_file(lake, opened.version, is_deltalake_file).await,
+        Err(error) => Err(error),
     };
-    let note = |has_others: &mut bool, file: TimedFile| {
-        let is_deltalake_file = directory_of_deltalake_file(&file.add.path).is_some();
-        *has_others |= is_deltalake_file && file.add.origin.is_none();
-    };
-    fold_live_files(lake, version, note).await
+    match searched {
+        // The missing part of a broken log may have added any file.
+        Err(error) if error.is_broken_table() => Ok(true),
+        searched => searched,
+    }
 }
 
 /// Whether the log has a few commits of ours and nothing else. A producer leaves such a log if it
