@@ -143,9 +143,8 @@ impl Consumer {
         };
         if let Some(opened) = &opened {
             follower.tail.read_ahead(&cached_lake, opened.version);
-            follower.tail.protocol = opened.protocol.clone();
-            follower.tail.use_schema(&opened.metadata)?;
-            follower.replay = Replay::new(opened, &follower.tail.layout);
+            follower.tail.schema.begin(&follower.lake, opened)?;
+            follower.replay = Replay::new(opened, &follower.tail.schema.layout);
         }
         let is_at_end = follower.tail.is_at_end.subscribe();
         let mut follower_task = JoinSet::new();

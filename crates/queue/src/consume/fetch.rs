@@ -108,7 +108,7 @@ struct DecodedPart {
 }
 
 /// Checks a part of a producer's file against what the log says. The error describes the mismatch.
-pub(crate) fn check_origin(part: &Decoded, origin: Origin) -> Result<(), String> {
+fn check_origin(part: &Decoded, origin: Origin) -> Result<(), String> {
     // s3mq's producers write no rows without data.
     if part.nulls > 0 {
         return Err(format!("{} of its rows have no data", part.nulls));

@@ -289,7 +289,7 @@ impl LogFollower {
             }
 
             let earlier_layout = self.replay.as_ref().and_then(Replay::own_layout);
-            let layout = earlier_layout.unwrap_or(&self.tail.layout).clone();
+            let layout = earlier_layout.unwrap_or(&self.tail.schema.layout).clone();
             let fetch = FileFetch {
                 lake: self.lake.clone(),
                 anchor: self.anchor.clone(),

@@ -165,6 +165,23 @@ pub(crate) struct FileReservation {
 }
 
 impl FileReservation {
+    /// Room for a file that shares no limit with other files.
+    pub(crate) fn alone() -> Self {
+        let (_, before) = oneshot::channel();
+        let (next, _) = oneshot::channel();
+        Self {
+            permits: FilePermits::default(),
+            part_bytes: 0,
+            decoded_bytes: PermitPool::new(MAX_DECODED_AHEAD_BYTES),
+            decoded_ahead: PermitPool::new(MAX_DECODED_AHEAD_BYTES),
+            ahead_permit: None,
+            in_flight: None,
+            before,
+            next: Some(next),
+            is_waiting: Arc::default(),
+        }
+    }
+
     /// Waits for the file's turn, and then for room for `bytes` decoded bytes. If the size is
     /// unknown, the file takes all room.
     ///

@@ -37,6 +37,7 @@ mod left_out;
 pub(crate) mod options;
 pub(crate) mod position;
 pub(crate) mod received;
+pub(crate) mod schema;
 mod sequences;
 pub(crate) mod start_at;
 pub(crate) mod tail;

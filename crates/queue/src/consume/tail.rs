@@ -23,17 +23,15 @@ use tokio::time::Instant;
 
 use super::discovery::{PollSchedule, PrefetchedBytes, RequestTimes};
 use super::options::ConsumerOptions;
-use crate::data::columns::Layout;
+use super::schema::CurrentSchema;
 use crate::error::CoreError;
 use crate::log::backlog::{Backlog, MIN_BACKLOG};
 use crate::log::cleaned::held_no_message;
-use crate::log::entry::{Entry, Metadata, Protocol};
+use crate::log::entry::Entry;
 use crate::log::lake::Lake;
 use crate::log::requests::PolledEntry;
-use crate::table::access::{Access, creator_of};
 use crate::table::commit::{LONG_PAUSE, TIP_MAY_BE_STALE, skip_if_late};
-use crate::table::identity::{check_entry, has_table, refuse_replaced};
-use crate::table::reading::Reading;
+use crate::table::identity::{bind_to_new_table, check_entry, has_table, refuse_replaced};
 use s3mq_clock::monotonic_ns;
 
 #[derive(Debug)]
@@ -41,12 +39,7 @@ pub(crate) struct LogTail {
     lake: Lake,
     /// The latest version when the table was opened; `None` if it didn't exist yet.
     opened: Option<u64>,
-    /// The table's protocol at the version `opened`, or at the last version read if that is later.
-    pub protocol: Protocol,
-    /// The layout that follows from the table's schema, at the same version as `protocol`.
-    pub layout: Arc<Layout>,
-    reading: Reading,
-    with_keys: bool,
+    pub schema: CurrentSchema,
     /// The awaited version.
     next: u64,
     /// The version that was read last, and its entry.
@@ -126,7 +119,6 @@ impl LogTail {
         let &ConsumerOptions {
             poll,
             max_inflight_bytes,
-            with_keys,
             ..
         } = options;
         let idle_after = (poll.interval() * 10).max(Duration::from_secs(1));
@@ -139,10 +131,7 @@ impl LogTail {
             schedule: PollSchedule::new(&lake, poll, prefetch_bytes, &options.anchor),
             lake,
             opened,
-            protocol: Access::Read.widest_protocol(),
-            layout: Arc::new(Layout::OURS),
-            reading: options.reading.clone(),
-            with_keys,
+            schema: CurrentSchema::new(options),
             next,
             read: None,
             read_at: BootInstant::now(),
@@ -161,17 +150,6 @@ impl LogTail {
             is_at_end: watch::Sender::new(false),
             stops_at_removes: !options.ignore_removes && !options.skip_change_commits,
         }
-    }
-
-    /// Reads all later files with this schema. Fails if the schema isn't supported.
-    pub(crate) fn use_schema(&mut self, metadata: &Metadata) -> Result<(), CoreError> {
-        let layout = self.reading.layout(&self.lake, &self.protocol, metadata)?;
-        self.layout = Arc::new(if self.with_keys {
-            layout
-        } else {
-            layout.without_keys()
-        });
-        Ok(())
     }
 
     /// Starts to prefetch the entries up to `latest`, which must exist.
@@ -301,20 +279,7 @@ impl LogTail {
 
         let entry = Entry::parse_version(version, &bytes)?;
         self.check_table(version, &entry).await?;
-        // Only versions after `opened` can change the protocol and the schema. Both were checked
-        // when the table was opened, and an older schema may even lack the column `data`. If a
-        // `metaData` action has no schema yet, a later entry will bring it.
-        if self.opened.is_none_or(|opened| version > opened) {
-            if let Some(protocol) = &entry.protocol {
-                self.protocol = protocol.clone();
-            }
-            Access::Read.check(&self.lake, Some(&self.protocol), None)?;
-            if let Some(metadata) = &entry.metadata
-                && metadata.schema_string.is_some()
-            {
-                self.use_schema(metadata)?;
-            }
-        }
+        self.schema.follow(&self.lake, version, &entry)?;
         if entry.removes_rows && self.stops_at_removes {
             return Err(CoreError::RowsRemoved { version });
         }
@@ -361,13 +326,7 @@ impl LogTail {
     async fn check_table(&mut self, version: u64, entry: &Entry) -> Result<(), CoreError> {
         let pause = std::mem::replace(&mut self.read_at, BootInstant::now()).elapsed();
         if self.lake.table_id().is_none() {
-            // The table didn't exist when the consumer was opened.
-            match &entry.metadata {
-                Some(table) => self
-                    .lake
-                    .found_table(&table.id, creator_of(table), version)?,
-                None => drop(crate::table::open::open(&self.lake).await),
-            }
+            bind_to_new_table(&self.lake, version, entry).await?;
         } else if entry.table_id.is_none() && pause > TIP_MAY_BE_STALE {
             self.verify_last_entry().await?;
         }

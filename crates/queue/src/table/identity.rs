@@ -11,6 +11,7 @@ use bytes::Bytes;
 use s3mq_clock::BootInstant;
 use tokio::task::JoinSet;
 
+use super::access::creator_of;
 use super::key_forms::MARKER;
 use super::marker::mark_directory;
 use super::open::{metadata_of_checkpoint, open};
@@ -46,6 +47,21 @@ pub(crate) async fn metadata_of_broken_log(lake: &Lake) -> Result<Option<Metadat
         Some(first) => Ok(Entry::parse(&first).ok().and_then(|first| first.metadata)),
         None => metadata_of_checkpoint(lake).await,
     }
+}
+
+/// Binds a reader to a table that didn't exist when the reader was opened. `entry` is the first one
+/// that it has read.
+pub(crate) async fn bind_to_new_table(
+    lake: &Lake,
+    version: u64,
+    entry: &Entry,
+) -> Result<(), CoreError> {
+    if let Some(table) = &entry.metadata {
+        return lake.found_table(&table.id, creator_of(table), version);
+    }
+    // Opening binds the reader. If that fails, the next entry brings another try.
+    let _ = open(lake).await;
+    Ok(())
 }
 
 /// Fails if the next entry that was read belongs to a table which has replaced the bound one.

@@ -13,18 +13,19 @@ use s3mq_clock::BootInstant;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use super::data_file::DataFile;
-use super::failed_call;
+use super::{data_file, failed_call};
+use crate::consume::fetch::FileFetch;
+use crate::consume::inflight::FileReservation;
 use crate::consume::options::{ConsumerOptions, Start};
 use crate::consume::position::Position;
 use crate::consume::received::Received;
-use crate::data::columns::Layout;
+use crate::consume::schema::CurrentSchema;
 use crate::error::CoreError;
-use crate::log::entry::{EndOfStream, Entry, Metadata, Protocol};
+use crate::log::entry::{EndOfStream, Entry};
 use crate::log::lake::Lake;
 use crate::queue::{Error, Queue};
-use crate::table::access::{Access, creator_of};
-use crate::table::identity::{IdentityCheck, check_entry};
+use crate::table::access::Access;
+use crate::table::identity::{IdentityCheck, bind_to_new_table, check_entry};
 use crate::table::open::open_if_there;
 
 /// How many files of one version are read at the same time. They are delivered in order.
@@ -47,7 +48,7 @@ pub struct DeltalakeConsumer {
 
 impl DeltalakeConsumer {
     /// Opens a consumer, which waits for the table if there is none. Of the `options`, it uses only
-    /// the start, the interval of the polls and the clock.
+    /// the start, the interval of the polls, the columns to read and the clock.
     pub fn open(
         queue: &Queue,
         options: ConsumerOptions,
@@ -93,7 +94,7 @@ impl DeltalakeConsumer {
 
 /// What a version holds.
 struct Version {
-    files: Vec<DataFile>,
+    files: Vec<FileFetch>,
     end: Option<EndOfStream>,
 }
 
@@ -103,7 +104,7 @@ fn items_of(version: Option<Version>) -> BoxStream<'static, Result<Option<Receiv
         return stream::iter([Ok(None)]).boxed();
     };
     stream::iter(files)
-        .map(DataFile::read)
+        .map(data_file::read)
         .buffered(FILES_AT_ONCE)
         .map_ok(|items| stream::iter(items).map(Ok))
         .try_flatten()
@@ -118,10 +119,7 @@ struct Poller {
     options: ConsumerOptions,
     /// The awaited version.
     next: u64,
-    /// The latest version when the table was opened; `None` if it didn't exist yet.
-    opened: Option<u64>,
-    protocol: Protocol,
-    layout: Arc<Layout>,
+    schema: CurrentSchema,
     check_now: Arc<Notify>,
 }
 
@@ -134,28 +132,17 @@ impl Poller {
             Start::Latest => opened.map_or(0, |latest| latest + 1),
             Start::Version(version) => version,
         };
-        let mut poller = Self {
+        let mut schema = CurrentSchema::new(&options);
+        if let Some(table) = &table {
+            schema.begin(&lake, table)?;
+        }
+        Ok(Self {
             lake,
             options,
             next,
-            opened,
-            protocol: Access::Read.widest_protocol(),
-            layout: Arc::new(Layout::OURS),
+            schema,
             check_now: Arc::default(),
-        };
-        if let Some(table) = table {
-            poller.protocol = table.protocol;
-            poller.use_schema(&table.metadata)?;
-        }
-        Ok(poller)
-    }
-
-    /// Reads all later files with this schema. Fails if the schema isn't supported.
-    fn use_schema(&mut self, metadata: &Metadata) -> Result<(), CoreError> {
-        let reading = &mut self.options.reading;
-        let layout = reading.layout(&self.lake, &self.protocol, metadata)?;
-        self.layout = Arc::new(layout.without_keys());
-        Ok(())
+        })
     }
 
     async fn next_version(&mut self) -> Result<Option<Version>, CoreError> {
@@ -165,64 +152,63 @@ impl Poller {
         let discovered_us = self.options.anchor.now_us();
         let version = self.next;
         let entry = Entry::parse_version(version, &bytes)?;
-        if let Some(table) = &entry.metadata
-            && self.lake.table_id().is_none()
-        {
-            // The table didn't exist when the consumer was opened.
-            self.lake
-                .found_table(&table.id, creator_of(table), version)?;
+        if self.lake.table_id().is_none() {
+            bind_to_new_table(&self.lake, version, &entry).await?;
         }
         check_entry(&self.lake, &entry).await?;
-        self.check(&entry)?;
+        self.refuse_removed_rows(&entry)?;
+        self.schema.follow(&self.lake, version, &entry)?;
         self.lake.count_discovery(false);
         self.next += 1;
 
+        let end = entry.end.map(|end| EndOfStream { version, ..end });
+        let files = self.files_of(version, entry, discovered_us);
+        Ok(Some(Version { files, end }))
+    }
+
+    fn refuse_removed_rows(&self, entry: &Entry) -> Result<(), CoreError> {
+        if !entry.removes_rows {
+            return Ok(());
+        }
+        let reason = format!(
+            "version {} removes rows, and the deltalake client follows only appends; use the \
+             client s3mq",
+            self.next
+        );
+        Err(Access::Read.refused(&self.lake, reason))
+    }
+
+    fn files_of(&self, version: u64, entry: Entry, discovered_us: i64) -> Vec<FileFetch> {
         let mut files = Vec::new();
         for (file, mut add) in (0..).zip(entry.adds) {
             // Another client may add our files again, and copy their tags.
             if entry.is_foreign {
                 add.origin = None;
             }
-            files.push(DataFile {
+            add.origin = add.whole_origin();
+            files.push(FileFetch {
                 lake: self.lake.clone(),
                 anchor: self.options.anchor.clone(),
-                layout: self.layout.clone(),
-                position: Position {
+                next: Position {
                     version,
                     file,
                     message: 0,
                 },
-                add,
                 commit_sent_us: entry.commit_sent_us,
+                committed_ms: entry.committed_ms,
                 discovered_us,
+                is_backlog: false,
+                prefetched: Some(data_file::request(&self.lake, &add.path)),
+                add,
+                layout: self.schema.layout.clone(),
+                room: FileReservation::alone(),
+                rows_delivered: 0,
+                fetched_bytes: None,
+                download: None,
+                decoding: None,
             });
         }
-        let end = entry.end.map(|end| EndOfStream { version, ..end });
-        Ok(Some(Version { files, end }))
-    }
-
-    /// Fails if the consumer can't follow the awaited `entry`, and takes over its schema.
-    fn check(&mut self, entry: &Entry) -> Result<(), CoreError> {
-        if entry.removes_rows {
-            let reason = format!(
-                "version {} removes rows, and the deltalake client follows only appends; use the \
-                 client s3mq",
-                self.next
-            );
-            return Err(Access::Read.refused(&self.lake, reason));
-        }
-        // The schema that the table was opened with is newer than that of such an entry.
-        if self.opened.is_some_and(|opened| self.next <= opened) {
-            return Ok(());
-        }
-        if let Some(protocol) = &entry.protocol {
-            Access::Read.check(&self.lake, Some(protocol), None)?;
-            self.protocol = protocol.clone();
-        }
-        match &entry.metadata {
-            Some(metadata) if metadata.schema_string.is_some() => self.use_schema(metadata),
-            _ => Ok(()),
-        }
+        files
     }
 
     /// Polls until the awaited entry is there. Returns `None` if `check_now` was notified, and the
