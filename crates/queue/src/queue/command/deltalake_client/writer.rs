@@ -61,8 +61,8 @@ pub(super) struct TableWriter {
     identity: IdentityCheck,
     /// When the table was last known to be the one that was opened.
     confirmed_at: BootInstant,
-    /// The version of this producer's last commit, or else the one at which the table was opened.
-    last_version: u64,
+    /// The version at which the table was opened.
+    opened_version: u64,
     /// Whether another producer has committed between this producer's last two commits.
     has_rivals: bool,
     pub epoch: ProducerEpoch,
@@ -93,7 +93,7 @@ impl TableWriter {
             totals: Totals::default(),
             identity: IdentityCheck::new(version, confirmed_at),
             confirmed_at,
-            last_version: version,
+            opened_version: version,
             has_rivals: false,
             lake,
             options,
@@ -191,46 +191,21 @@ impl TableWriter {
         Ok((adds, stamps))
     }
 
-    /// Commits `adds`, with one more field in the `commitInfo`. If the library gives up because it
-    /// keeps losing races, the commit is tried again.
+    /// Commits `adds`, with one more field in the `commitInfo`.
     async fn commit(&mut self, adds: &[Add], field: InfoField) -> Result<(), CoreError> {
         self.confirm_table().await?;
         let started_us = self.options.anchor.now_us();
-        let fields = [
-            (COMMIT_ID, json!(random::id())),
-            (TABLE_ID, json!(self.lake.table_id())),
-            (COMMIT_SENT_US, json!(started_us)),
-            field,
-        ];
-        let properties = CommitProperties::default()
-            .with_metadata(fields.map(|(name, value)| (name.to_owned(), value)))
-            .with_max_retries(RETRIES)
-            .with_create_checkpoint(self.options.checkpoint_interval > 0);
+        let properties = self.commit_properties(started_us, field);
+        let version = self.commit_until_won(adds, properties).await?;
 
-        if self.has_rivals {
-            self.catch_up().await?;
-        }
-        let version = loop {
-            match self.try_commit(adds, properties.clone()).await {
-                Ok(version) => break version,
-                Err(error) if has_lost_all_races(&error) => {
-                    self.totals.appended.commit_retries += 1;
-                    self.totals.appended.conflicts += RETRIES as u64 + 1;
-                    self.catch_up().await?;
-                }
-                Err(error) => return Err(self.failure("commit", error).await),
-            }
-        };
-
+        let previous = self.last_version();
         self.totals.appended.commits += 1;
         self.totals.appended.last_version = Some(version);
-
-        if self.has_passed_a_checkpoint(version) {
+        self.has_rivals = version > previous + 1;
+        if self.is_checkpoint_between(previous, version) {
             self.reload().await?;
         }
         self.confirmed_at = BootInstant::now();
-        self.has_rivals = version > self.last_version + 1;
-        self.last_version = version;
 
         let took_us = Some(self.options.anchor.now_us() - started_us);
         notify(
@@ -238,6 +213,48 @@ impl TableWriter {
             Notice::Committed { version, took_us },
         );
         Ok(())
+    }
+
+    /// The version of this producer's last commit, or else the one at which the table was opened.
+    fn last_version(&self) -> u64 {
+        let committed = self.totals.appended.last_version;
+        committed.unwrap_or(self.opened_version)
+    }
+
+    fn commit_properties(&self, started_us: i64, field: InfoField) -> CommitProperties {
+        let fields = [
+            (COMMIT_ID, json!(random::id())),
+            (TABLE_ID, json!(self.lake.table_id())),
+            (COMMIT_SENT_US, json!(started_us)),
+            field,
+        ];
+        CommitProperties::default()
+            .with_metadata(fields.map(|(name, value)| (name.to_owned(), value)))
+            .with_max_retries(RETRIES)
+            .with_create_checkpoint(self.options.checkpoint_interval > 0)
+    }
+
+    /// Commits, and returns the version. If the library gives up because it keeps losing races, the
+    /// commit is tried again.
+    async fn commit_until_won(
+        &mut self,
+        adds: &[Add],
+        properties: CommitProperties,
+    ) -> Result<u64, CoreError> {
+        if self.has_rivals {
+            self.catch_up().await?;
+        }
+        loop {
+            match self.try_commit(adds, properties.clone()).await {
+                Ok(version) => return Ok(version),
+                Err(error) if has_lost_all_races(&error) => {
+                    self.totals.appended.commit_retries += 1;
+                    self.totals.appended.conflicts += RETRIES as u64 + 1;
+                    self.catch_up().await?;
+                }
+                Err(error) => return Err(self.failure("commit", error).await),
+            }
+        }
     }
 
     /// Runs one commit of the library, and returns its version.
@@ -277,17 +294,17 @@ impl TableWriter {
         Ok(version)
     }
 
-    /// Whether a checkpoint was due since this producer's last commit, up to its new `version`. The
-    /// library writes one whenever the number of versions is a multiple of the interval.
-    fn has_passed_a_checkpoint(&self, version: u64) -> bool {
+    /// Whether a checkpoint was due after the version `previous`, up to `version`. The library
+    /// writes one whenever the number of versions is a multiple of the interval.
+    fn is_checkpoint_between(&self, previous: u64, version: u64) -> bool {
         let interval = self.options.checkpoint_interval;
-        interval > 0 && (version + 1) / interval > (self.last_version + 1) / interval
+        interval > 0 && (version + 1) / interval > (previous + 1) / interval
     }
 
     /// Loads the table anew. The library's snapshot gains an Arrow batch with each commit, and the
     /// library goes through all of them after every commit. A new snapshot has only a few.
     async fn reload(&mut self) -> Result<(), CoreError> {
-        let version = self.last_version;
+        let version = self.last_version();
         match DeltaTableState::try_new(&self.table.log_store(), None).await {
             Ok(state) => {
                 let id = state.metadata().id();
