@@ -117,7 +117,7 @@ pub(crate) const AUTO_INTERVAL: Duration = s3mq_queue::Cadence::MIN_INTERVAL;
 #[derive(Clone, Debug, Args, Serialize, Deserialize, JsonSchema)]
 pub struct CommitArgs {
     /// How often each producer commits. With `auto`, a batch is committed as soon as the previous
-    /// one is, at most once a millisecond. A full data file (8 MiB) is committed sooner
+    /// one is, at most once a millisecond. A full batch is committed sooner
     #[arg(long, value_name = "MS|auto", default_value_t = CommitInterval::DEFAULT)]
     pub autocommit_duration_ms: CommitInterval,
 }

@@ -25,7 +25,7 @@ impl CommitIntervals {
     /// Makes the option take a single interval.
     pub(crate) fn without_lists(option: Arg) -> Arg {
         let help = "How often each producer commits. With `auto`, a batch is committed as soon as \
-                    the previous one is, at most once a millisecond. A full data file (8 MiB) is \
+                    the previous one is, at most once a millisecond. A full batch is \
                     committed sooner";
         option
             .value_parser(|text: &str| text.parse::<CommitInterval>().map(Self::from))

@@ -44,8 +44,8 @@ pub(crate) struct RunFlags {
     client: ClientFlags,
 
     /// How often each producer commits. With `auto`, a batch is committed as soon as the previous
-    /// one is, at most once a millisecond. A full data file (8 MiB) is committed sooner. With a
-    /// list such as 100ms,1s, each rate is run with each interval, and the results are in
+    /// one is, at most once a millisecond. A full batch is committed sooner. With a list such as
+    /// 100ms,1s, each rate is run with each interval, and the results are in
     /// OUTPUT_DIR/interval-100ms and so on
     #[arg(
         id = "autocommit_duration_ms",
