@@ -265,6 +265,22 @@ fn the_other_client_is_a_difference_in_settings() {
 }
 
 #[test]
+fn a_chosen_poll_interval_is_a_further_difference_between_two_clients() {
+    let command = s3mq("compare ours chosen");
+    copy_reference("delta", &command.path("ours"), |_| ());
+    copy_reference("delta", &command.path("default"), as_deltalake);
+    copy_reference("delta", &command.path("chosen"), |file| {
+        as_deltalake(file);
+        file["run"]["poll_interval_ms"] = 7.into();
+    });
+
+    let chosen = command.run();
+    let default = chosen.then("compare ours default");
+
+    snapshot!([default.failure(2), chosen.failure(2)]);
+}
+
+#[test]
 fn the_files_of_a_bench_name_its_client() {
     let bench = s3mq("bench --rate 100 --duration 1s --quiet --vary producers=1,2").run();
 

@@ -18,6 +18,7 @@ use crate::support::tables::{objects, put_all, s3mq_on};
 on_every_store!(
     a_deleted_or_damaged_data_file_is_a_loss_for_either_consumer,
     a_missing_log_entry_is_a_loss_and_not_an_idle_table,
+    a_producer_names_a_gap_in_the_log,
 );
 
 const CLIENTS: [&str; 2] = ["s3mq", "deltalake"];
@@ -133,6 +134,8 @@ fn a_batch_that_the_library_commits_twice_is_reported_as_duplicates() {
     let counts = &result["consumer"]["integrity"]["streams"][0];
     assert_eq!(counts["lost"], 0, "{counts}");
     assert!(counts["duplicated"].as_u64() > Some(0), "{counts}");
+    let reason = "commits a batch again";
+    finished.check(finished.stdout.contains(reason), reason);
 }
 
 #[test]
@@ -270,6 +273,24 @@ async fn a_missing_log_entry_is_a_loss_and_not_an_idle_table(store: &TestStore) 
 
         finished.exits(3).complains(&["gap", "version 1 "]);
     }
+}
+
+async fn a_producer_names_a_gap_in_the_log(store: &TestStore) {
+    let path = fresh_path("deltalake");
+    let producer = "producer --client deltalake --rate 100 --duration 1h --commit-interval 1h";
+    let mut producer = s3mq_on(store, producer)
+        .args(["--lake-path", &path])
+        .spawn();
+    producer.wait_for_event("ready", |_| true);
+    let key = Path::from(format!("{path}/_delta_log/{:020}.json", 3));
+    let objects = store.store.objects();
+    let entry = r#"{"commitInfo":{}}"#;
+    objects.put(&key, entry.into()).await.unwrap();
+
+    // An interrupted producer commits what it has.
+    producer.signal(Signal::INT);
+
+    producer.finish().complains(&["gap", "versions 1-2"]);
 }
 
 /// Deletes the table at `path`, and makes a longer one of our own client there.
