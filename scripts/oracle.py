@@ -458,6 +458,13 @@ def check_intervals(run):
         )
         check.same(f"{what} backlog", int(row["backlog"]), max(sent - had, 0))
         check.same(f"{what} lag", us(row["lag"]), max(lags, default=None))
+    # Little's law: the area under the backlog is the time that all messages together spent in it.
+    is_whole = len(run.consumers) == 1 and len(run.all.due_us) == sent
+    if is_whole and rows and "mean_backlog" in rows[0] and run.producer["send_delay"] and not run.result.get("fleet"):
+        area = sum(float(row["mean_backlog"]) for row in rows)
+        latencies, delays = run.all.latency_us.sum(), sent * run.producer["send_delay"]["mean_us"]
+        expected, margin = (latencies - delays) / run.interval_us, 0.002 * latencies / run.interval_us + 0.005 * len(rows)
+        check.holds(abs(area - expected) <= margin, f"the mean backlogs add up to {area}, and not to {expected}")
     # A checkpoint is in the interval in which it began; one that was skipped never did.
     begun = [mark for mark in run.result["marks"] if mark["outcome"] != "skipped"]
     for index, row in enumerate(rows):

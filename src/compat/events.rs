@@ -77,8 +77,8 @@ pub(super) fn report_if_released(event: Present, mut report: impl FnMut(Event)) 
             messages,
             unanswered_seconds,
         },
-        Present::Sent(interval) => Event::Sent(interval),
-        Present::Received(interval) => Event::Received(interval),
+        Present::Sent(sent) => Event::Sent(Box::new(sent.interval)),
+        Present::Received(received) => Event::Received(received.interval),
         Present::Mark(mark) => Event::Mark(mark),
         Present::Checkpointed { version, requests } => Event::Checkpointed { version, requests },
         Present::Preloaded {

@@ -38,9 +38,9 @@ pub(crate) enum Event {
         unanswered_seconds: f64,
     },
     /// An interval of a producer's timeline is over.
-    Sent(Box<SentInterval>),
+    Sent(Box<Averaged<SentInterval>>),
     /// An interval of a consumer's timeline is over.
-    Received(ReceivedInterval),
+    Received(Averaged<ReceivedInterval>),
     /// How late each commit so far has reached the consumer. A consumer in a bench reports this
     /// about once a second, and once more when it ends.
     Lateness { commits: Vec<Commit> },
@@ -124,6 +124,33 @@ impl Event {
 /// Creates the timer that ticks whenever a progress event is due.
 pub(crate) fn progress_ticks() -> Interval {
     tokio::time::interval(Duration::from_secs(1))
+}
+
+/// An interval of a timeline, which also says how early in the interval its messages came.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Averaged<T> {
+    #[serde(flatten)]
+    pub(crate) interval: T,
+    /// How many of the interval's messages had come, on average over the interval's time. A message
+    /// counts 1 if it came at the start, and 0 if it came at the end.
+    #[serde(default)]
+    pub(crate) mean_messages: f64,
+}
+
+impl<T> From<T> for Averaged<T> {
+    /// An interval in which no message came before the end.
+    fn from(interval: T) -> Self {
+        Self {
+            interval,
+            mean_messages: 0.0,
+        }
+    }
+}
+
+/// The share of the current interval that is left at a time, which is counted from the clock anchor.
+pub(crate) fn share_left(since_anchor_us: i64, interval_us: i64) -> f64 {
+    let left_us = interval_us - since_anchor_us.rem_euclid(interval_us);
+    left_us as f64 / interval_us as f64
 }
 
 /// One interval of a producer's timeline.

@@ -3,6 +3,8 @@
 //! group, and any other consumer is a group of one.
 
 use std::collections::BTreeMap;
+use std::iter::Sum;
+use std::ops::AddAssign;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -23,8 +25,11 @@ pub(crate) struct Assignment {
 
 /// The number of messages that every group has received, given the assignment and the message count
 /// of each consumer.
-pub(crate) fn received_by_all(consumers: impl Iterator<Item = (Assignment, u64)>) -> u64 {
-    let mut received_by_assignment: BTreeMap<Assignment, u64> = BTreeMap::new();
+pub(crate) fn received_by_all<Count>(consumers: impl Iterator<Item = (Assignment, Count)>) -> Count
+where
+    Count: Copy + Default + PartialOrd + AddAssign + Sum,
+{
+    let mut received_by_assignment: BTreeMap<Assignment, Count> = BTreeMap::new();
     for (assignment, messages) in consumers {
         *received_by_assignment.entry(assignment).or_default() += messages;
     }
@@ -33,9 +38,11 @@ pub(crate) fn received_by_all(consumers: impl Iterator<Item = (Assignment, u64)>
     let mut fewest_by_table = BTreeMap::new();
     for (assignment, messages) in received_by_assignment {
         let fewest = fewest_by_table.entry(assignment.table).or_insert(messages);
-        *fewest = messages.min(*fewest);
+        if messages < *fewest {
+            *fewest = messages;
+        }
     }
-    fewest_by_table.values().sum()
+    fewest_by_table.into_values().sum()
 }
 
 /// What the consumers of one subscription received together, on all tables.

@@ -80,6 +80,7 @@ fn cells(percentiles: &Percentiles, row: &TimelineRow) -> Vec<Cell> {
         Cell::new("checkpoints", row.checkpoints),
         Cell::memory("producer_rss_bytes", row.producer_rss_bytes),
         Cell::memory("consumer_rss_bytes", row.consumer_rss_bytes),
+        Cell::new("mean_backlog", format!("{:.2}", row.mean_backlog)),
     ]);
     cells
 }
@@ -95,6 +96,7 @@ mod tests {
             sent: 100,
             received: 120,
             backlog: 80,
+            mean_backlog: 45.5,
             lag_us: Some(300_000),
             checkpoints: 1,
             producer_rss_bytes: 5_000,
@@ -103,7 +105,7 @@ mod tests {
         let text = String::from_utf8(intervals_csv(&Percentiles::default(), &[row])).unwrap();
         assert_eq!(
             text.lines().nth(1),
-            Some("2.000000,100,120,,,,,,,80,0.300000,,,,1,5000,")
+            Some("2.000000,100,120,,,,,,,80,0.300000,,,,1,5000,,45.50")
         );
     }
 }

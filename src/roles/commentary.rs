@@ -42,7 +42,7 @@ impl Commentary {
 
     pub(super) fn observe(&mut self, event: &Event) {
         match event {
-            Event::Received(interval) => self.warn_of_older_messages(interval),
+            Event::Received(received) => self.warn_of_older_messages(&received.interval),
             Event::Produced(produced) if self.prints_summary => {
                 eprint_wrapped(&describe_producer(&produced.summary))
             }
@@ -75,8 +75,8 @@ impl Commentary {
 /// The times of an interval that has just ended, for the progress line.
 pub(super) fn describe_interval(event: &Event) -> Option<String> {
     let (subject, times) = match event {
-        Event::Sent(interval) => ("commit", &interval.commit_times),
-        Event::Received(interval) => ("latency", &interval.latencies),
+        Event::Sent(sent) => ("commit", &sent.interval.commit_times),
+        Event::Received(received) => ("latency", &received.interval.latencies),
         _ => return None,
     };
     let p50 = latency(times.percentile_us(50.0)? as f64 / 1e6);

@@ -47,9 +47,8 @@ pub(crate) struct Interval {
     /// The messages that some consumer had yet to receive at the end of the interval. If consumers
     /// share the messages, a message counts until one consumer has received it.
     pub(crate) backlog: u64,
-    /// The age of the last delivered message at the end of the interval, in seconds since its
-    /// scheduled send time.
-    pub(crate) lag: Option<f64>,
+    /// The backlog on average over the interval; `None` in results before 0.1.10.
+    pub(crate) mean_backlog: Option<f64>,
     /// Checkpoints that began in the interval.
     pub(crate) checkpoints: u64,
 }

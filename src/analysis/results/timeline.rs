@@ -9,7 +9,7 @@ use std::time::Duration;
 use crate::measure::{
     CommitHistory, Latencies, LatencySummary, PercentileRow, Percentiles, Sections,
 };
-use crate::model::events::{ReceivedInterval, SentInterval};
+use crate::model::events::{Averaged, ReceivedInterval, SentInterval};
 use crate::model::groups::{Assignment, received_by_all};
 use crate::model::result::{BesidePause, PauseEffect};
 
@@ -25,6 +25,9 @@ pub(crate) struct TimelineRow {
     /// The number of sent messages that at least one consumer group had not received by the end of
     /// the interval.
     pub(crate) backlog: u64,
+    /// The same backlog, on average over the interval's time. A backlog rises and falls with each
+    /// commit, so its value at one moment depends on where in a commit interval that moment lies.
+    pub(crate) mean_backlog: f64,
     /// Latencies of the messages delivered in the interval, without the warm-up.
     pub(crate) latency: Option<LatencySummary>,
     /// The latency at each percentile that the user chose, in microseconds; empty if nothing was
@@ -81,6 +84,8 @@ pub(crate) struct Timeline {
 struct Interval {
     /// The row, without the values that are computed when the interval is closed.
     row: TimelineRow,
+    /// The sum of the producers' [`Averaged::mean_messages`].
+    mean_sent: f64,
     send_delays: Latencies,
     latencies: Latencies,
     pause_latencies: PauseLatencies,
@@ -95,6 +100,7 @@ struct ConsumerReport {
     /// The consumer's index.
     consumer: usize,
     messages: u64,
+    mean_messages: f64,
     lag_us: Option<i64>,
 }
 
@@ -186,16 +192,17 @@ impl Timeline {
     }
 
     /// Adds an interval that a producer reported.
-    pub(crate) fn sent(&mut self, interval: SentInterval) {
+    pub(crate) fn sent(&mut self, sent: Averaged<SentInterval>) {
         let SentInterval {
             index,
             messages,
             send_delays,
             commit_times,
             rss_bytes,
-        } = interval;
+        } = sent.interval;
         let open = self.open.entry(index).or_default();
         open.has_producer_report = true;
+        open.mean_sent += sent.mean_messages;
         open.row.sent += messages;
         open.row.producer_rss_bytes = open.row.producer_rss_bytes.max(rss_bytes);
         open.send_delays.merge(&send_delays);
@@ -203,7 +210,7 @@ impl Timeline {
     }
 
     /// Adds an interval that a consumer reported. Consumers are counted from 0.
-    pub(crate) fn received(&mut self, consumer: usize, interval: ReceivedInterval) {
+    pub(crate) fn received(&mut self, consumer: usize, received: Averaged<ReceivedInterval>) {
         let ReceivedInterval {
             index,
             messages,
@@ -211,7 +218,7 @@ impl Timeline {
             lag_us,
             is_behind,
             rss_bytes,
-        } = interval;
+        } = received.interval;
         let open = self.open.entry(index).or_default();
         open.row.received += messages;
         open.row.consumer_rss_bytes = open.row.consumer_rss_bytes.max(rss_bytes);
@@ -224,6 +231,7 @@ impl Timeline {
         open.consumer_reports.push(ConsumerReport {
             consumer,
             messages,
+            mean_messages: received.mean_messages,
             lag_us,
         });
     }
@@ -283,12 +291,14 @@ impl Timeline {
     /// Closes the oldest open interval: appends its row to the timeline, and adds it to the
     /// cumulative figures.
     fn close(&mut self, interval: Interval) {
+        let mean_backlog = self.mean_backlog(&interval);
         self.sent += interval.row.sent;
         self.advance_consumers(&interval.consumer_reports);
         let was_behind = self.is_behind;
         self.is_behind = interval.is_behind.unwrap_or(was_behind);
 
         let mut row = self.next_row(&interval);
+        row.mean_backlog = mean_backlog;
         row.is_paused = was_behind || self.is_behind;
         self.accumulate_latencies(&interval, &row);
         self.commits
@@ -377,6 +387,21 @@ impl Timeline {
             .iter()
             .map(|consumer| (consumer.assignment, consumer.messages));
         self.sent.saturating_sub(received_by_all(received))
+    }
+
+    /// The mean backlog during the interval that is being closed. The cumulative message counts must
+    /// not include that interval yet.
+    fn mean_backlog(&self, interval: &Interval) -> f64 {
+        let mut received = Vec::new();
+        for consumer in &self.consumers {
+            received.push((consumer.assignment, consumer.messages as f64));
+        }
+        for report in &interval.consumer_reports {
+            let assignment = self.consumers[report.consumer].assignment;
+            received.push((assignment, report.mean_messages));
+        }
+        let sent = self.sent as f64 + interval.mean_sent;
+        (sent - received_by_all(received.into_iter())).max(0.0)
     }
 
     /// Closes all intervals and returns the timeline. `checkpoints` has the start of each
@@ -480,11 +505,11 @@ mod tests {
             received(11, 120, Some(300_000)),
             received(14, 130, Some(90_000)),
         ] {
-            timeline.received(0, interval);
+            timeline.received(0, interval.into());
         }
         timeline.close_through(9);
         for interval in [sent(10, 100), sent(11, 100), sent(12, 50)] {
-            timeline.sent(interval);
+            timeline.sent(interval.into());
         }
 
         let ended = timeline.end([11_500_000, 12_000_000, 12_999_999, 3].into_iter());
@@ -508,12 +533,12 @@ mod tests {
     fn the_backlog_is_that_of_the_slowest_consumer_of_each_table() {
         // Two consumers on each of two tables; the second of table 1 has nothing.
         let mut timeline = timeline(&[1, 2, 1, 2]);
-        timeline.sent(sent(0, 100));
-        timeline.sent(sent(0, 100));
+        timeline.sent(sent(0, 100).into());
+        timeline.sent(sent(0, 100).into());
         for (consumer, messages, lag_us) in [(0, 100, 10), (1, 90, 20), (2, 0, 0), (3, 70, 30)] {
             timeline.received(
                 consumer,
-                received(0, messages, (messages > 0).then_some(lag_us)),
+                received(0, messages, (messages > 0).then_some(lag_us)).into(),
             );
         }
         let rows = timeline.end(std::iter::empty()).rows;
@@ -523,7 +548,7 @@ mod tests {
     #[test]
     fn percentiles_come_from_merged_histograms() {
         let mut timeline = timeline(&[1, 1]);
-        timeline.sent(sent(0, 6));
+        timeline.sent(sent(0, 6).into());
         for (consumer, us) in [(0, [10, 20, 30]), (1, [500, 600, 700])] {
             let latencies = latencies(&us);
             timeline.received(
@@ -531,10 +556,11 @@ mod tests {
                 ReceivedInterval {
                     latencies,
                     ..received(0, 3, None)
-                },
+                }
+                .into(),
             );
         }
-        timeline.received(0, received(1, 0, None));
+        timeline.received(0, received(1, 0, None).into());
         let ended = timeline.end(std::iter::empty());
         // The latencies are 10, 20, 30, 500, 600 and 700.
         assert_eq!(ended.rows[0].percentiles_us, [30, 600, 700, 700, 700]);
@@ -552,10 +578,13 @@ mod tests {
         let mut timeline = timeline(&[1, 1]);
         for index in 0..9 {
             let us = 1_000 * (index + 1);
-            timeline.sent(SentInterval {
-                commit_times: latencies(&[us]),
-                ..sent(index, 10)
-            });
+            timeline.sent(
+                SentInterval {
+                    commit_times: latencies(&[us]),
+                    ..sent(index, 10)
+                }
+                .into(),
+            );
 
             // The consumer pauses in interval 2, reports nothing in 4, and has caught up in 6.
             let is_behind = (2..6).contains(&index);
@@ -565,7 +594,8 @@ mod tests {
                     ReceivedInterval {
                         is_behind,
                         ..received(index, 10, None)
-                    },
+                    }
+                    .into(),
                 );
             }
 
@@ -580,7 +610,8 @@ mod tests {
                 ReceivedInterval {
                     latencies,
                     ..received(index, 10, None)
-                },
+                }
+                .into(),
             );
         }
 
@@ -613,7 +644,7 @@ mod tests {
     fn a_closed_interval_holds_no_histogram() {
         let mut timeline = timeline(&[1]);
         for index in 0..1_000 {
-            timeline.sent(sent(index, 1));
+            timeline.sent(sent(index, 1).into());
             timeline.close_through(index);
             assert!(timeline.open.is_empty());
         }
@@ -630,7 +661,7 @@ mod tests {
     #[test]
     fn nothing_sent_has_no_timeline() {
         let mut timeline = timeline(&[1]);
-        timeline.received(0, received(3, 0, None));
+        timeline.received(0, received(3, 0, None).into());
 
         let ended = timeline.end(std::iter::empty());
 

@@ -147,14 +147,14 @@ impl StepState {
             Event::Failed {
                 error, exit_code, ..
             } => return Err(Problem::from_failure(error, exit_code)),
-            Event::Sent(interval) => {
-                process.interval = Some(interval.index);
-                self.timeline.sent(*interval);
+            Event::Sent(sent) => {
+                process.interval = Some(sent.interval.index);
+                self.timeline.sent(*sent);
             }
-            Event::Received(interval) => {
-                process.interval = Some(interval.index);
+            Event::Received(received) => {
+                process.interval = Some(received.interval.index);
                 self.timeline
-                    .received(usize::from(process.number - 1), interval);
+                    .received(usize::from(process.number - 1), received);
             }
             Event::Limited(limits) => self.kafka_limits = self.kafka_limits.merge(limits),
             Event::Loads(loads) => process.loads = Some(loads),

@@ -95,11 +95,13 @@ impl RoleMetrics {
                 self.set(catalog::MESSAGES, *messages as f64);
                 self.set(catalog::UNANSWERED, *unanswered_seconds);
             }
-            Event::Sent(interval) => {
+            Event::Sent(sent) => {
+                let interval = &sent.interval;
                 self.set_percentiles(SEND_DELAY, interval.send_delays.summary());
                 self.set_percentiles(COMMIT_TIME, interval.commit_times.summary());
             }
-            Event::Received(interval) => {
+            Event::Received(received) => {
+                let interval = &received.interval;
                 self.set_percentiles(LATENCY, interval.latencies.summary());
                 if let Some(age_us) = interval.lag_us {
                     let is_held_up = interval.is_behind || is_held_up_in_transport();

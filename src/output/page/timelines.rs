@@ -5,7 +5,7 @@ use maud::{Markup, html};
 use super::PageError;
 use super::axis::{Scale, number};
 use super::caption::Caption;
-use super::chart::{AxisUnit, Chart, GREY, Line, Mark, Place, colour};
+use super::chart::{AxisUnit, Chart, Line, Mark, Place, colour};
 use super::charts::all_rates;
 use super::palette::{CHECKPOINT, RETENTION, STALL};
 use crate::analysis::{Interval, Sweep};
@@ -92,7 +92,7 @@ impl<'a> RateTimelines<'a> {
         }
     }
 
-    /// The p99 of each sweep. A single sweep also shows its p50, its maximum and its lag.
+    /// The p99 of each sweep. A single sweep also shows its p50 and its maximum.
     pub(super) fn latency_chart(&self) -> Chart {
         let mut lines = Vec::new();
         for timeline in &self.timelines {
@@ -103,16 +103,13 @@ impl<'a> RateTimelines<'a> {
             }
             let p50 = self.line(timeline, "p50", |interval| in_ms(interval.p50));
             let max = self.line(timeline, "max", |interval| in_ms(interval.max));
-            let mut lag = self.line(timeline, "lag", lag_ms);
-            lag.colour = GREY;
-            lines.extend([p50, p99, max, lag]);
+            lines.extend([p50, p99, max]);
         }
         let title = format!("Latency, ms, at {}/s", self.rate.grouped());
         self.chart(title, Scale::Auto, lines)
     }
 
     fn backlog_chart(&self) -> Chart {
-        let backlog = |interval: &Interval| Some(interval.backlog as f64);
         let lines = self
             .timelines
             .iter()
@@ -160,12 +157,9 @@ fn in_ms(seconds: Option<f64>) -> Option<f64> {
     seconds.map(|seconds| seconds * 1e3)
 }
 
-/// The lag is shown only while there is a backlog, because it also grows while a consumer is idle.
-fn lag_ms(interval: &Interval) -> Option<f64> {
-    if interval.backlog == 0 {
-        return None;
-    }
-    in_ms(interval.lag)
+/// Older results have only the backlog at the end of each interval.
+fn backlog(interval: &Interval) -> Option<f64> {
+    Some(interval.mean_backlog.unwrap_or(interval.backlog as f64))
 }
 
 /// Downsamples a timeline into buckets of equal duration. Each bucket is one x position of a chart.

@@ -13,7 +13,7 @@ use super::pause::CatchUp;
 use super::recovery::Recovery;
 use crate::measure::{Follows, Ledger, Meter};
 use crate::model::events::{
-    Consumed, ConsumerSummary, Ended, Event, ProducerEpoch, ReceivedInterval,
+    Averaged, Consumed, ConsumerSummary, Ended, Event, ProducerEpoch, ReceivedInterval, share_left,
 };
 use crate::model::settings::ConsumerSettings;
 use crate::model::workload::{UNSTAMPED_PRODUCER, due_us};
@@ -33,6 +33,7 @@ pub(super) struct Tally<'a> {
     interval_us: i64,
     interval_index: i64,
     interval_messages: u64,
+    interval_mean_messages: f64,
     /// When the last delivered message was due, in Unix microseconds.
     last_due_us: Option<i64>,
     pub(super) meter: Meter,
@@ -72,6 +73,7 @@ impl<'a> Tally<'a> {
             interval_us,
             interval_index: current_interval(settings),
             interval_messages: 0,
+            interval_mean_messages: 0.0,
             last_due_us: None,
             meter: Meter::new(settings.window_us()),
             ledger: Ledger::new(follows),
@@ -331,8 +333,11 @@ impl<'a> Tally<'a> {
         }
         self.measure_run(run_start..index, run_due_us, received_us, stages);
 
-        self.received += index - first_index;
-        self.interval_messages += index - first_index;
+        let count = index - first_index;
+        let share_left = share_left(self.anchor.since_us(received_us), self.interval_us);
+        self.received += count;
+        self.interval_messages += count;
+        self.interval_mean_messages += count as f64 * share_left;
         Ok(())
     }
 
@@ -411,13 +416,17 @@ impl<'a> Tally<'a> {
         let start_us = self.anchor.origin_us() + self.interval_index * self.interval_us;
         let end_us = start_us + self.interval_us;
         let sample = self.meter.end_interval();
-        sink.report(Event::Received(ReceivedInterval {
+        let interval = ReceivedInterval {
             index: self.interval_index,
             messages: std::mem::take(&mut self.interval_messages),
             latencies: sample.latencies.clone(),
             lag_us: self.last_due_us.map(|due_us| end_us - due_us),
             is_behind: self.is_catching_up(),
             rss_bytes: rss_bytes(),
+        };
+        sink.report(Event::Received(Averaged {
+            interval,
+            mean_messages: std::mem::take(&mut self.interval_mean_messages),
         }));
         sink.interval(start_us, self.interval_us, &sample)
     }

@@ -4,7 +4,7 @@ use tokio::sync::mpsc::{self, UnboundedReceiver};
 use tokio::time::Interval;
 
 use crate::measure::Latencies;
-use crate::model::events::{Event, SentInterval, progress_ticks};
+use crate::model::events::{Averaged, Event, SentInterval, progress_ticks};
 use crate::transport::{Acknowledged, Batch, Sender, Traffic};
 
 /// Reports a producer's events, and collects the durations of its commits.
@@ -45,7 +45,7 @@ impl<Report: FnMut(Event)> Reporter<Report> {
         &mut self,
         sender: &mut S,
         mut batches: mpsc::Receiver<Batch>,
-        ended: &mut UnboundedReceiver<SentInterval>,
+        ended: &mut UnboundedReceiver<Averaged<SentInterval>>,
     ) -> Result<(), S::Error> {
         let mut messages = 0;
         let mut tick = progress_ticks();
@@ -105,12 +105,13 @@ impl<Report: FnMut(Event)> Reporter<Report> {
 
     /// Reports an interval that the pacer has completed, together with the durations of its
     /// commits.
-    pub(super) fn end_interval(&mut self, acknowledged: Acknowledged, interval: SentInterval) {
+    pub(super) fn end_interval(
+        &mut self,
+        acknowledged: Acknowledged,
+        mut sent: Averaged<SentInterval>,
+    ) {
         self.record(acknowledged);
-        let commit_times = std::mem::take(&mut self.interval_commit_times);
-        self.report(Event::Sent(Box::new(SentInterval {
-            commit_times,
-            ..interval
-        })));
+        sent.interval.commit_times = std::mem::take(&mut self.interval_commit_times);
+        self.report(Event::Sent(Box::new(sent)));
     }
 }

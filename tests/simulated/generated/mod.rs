@@ -7,6 +7,7 @@
 //! topics to price. `kinds` crosses the kinds of commands and of reports.
 
 mod agreement;
+mod backlog;
 mod chance;
 mod commands;
 mod costs;

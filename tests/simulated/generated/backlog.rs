@@ -1,0 +1,32 @@
+//! The backlog that the report draws depends on the run, and not on the timeline's phase.
+
+use rand::SeedableRng;
+use rand::rngs::SmallRng;
+
+use super::scenario::pick;
+use super::seeds;
+use crate::support::harness::s3mq;
+
+const RATE: f64 = 400.0;
+
+/// By Little's law, a steady backlog is the rate times the mean latency.
+#[test]
+fn seeds_the_mean_backlog_is_the_rate_times_the_latency() {
+    for seed in seeds(0..3) {
+        let random = &mut SmallRng::seed_from_u64(seed);
+        let interval = pick(random, &["100ms", "250ms", "1s"]);
+        let roles = pick(random, &["", "--producers 2 --tables 2", "--consumers 2"]);
+        let bench = s3mq(&format!(
+            "bench --rate {RATE} --duration 6s --commit-interval {interval} {roles}"
+        ))
+        .run();
+
+        let latency = &bench.exits(0).result(RATE)["result"]["consumer"]["latency"];
+        let expected = RATE * latency["mean_us"].as_f64().unwrap() / 1e6;
+        for row in &bench.rows("400.intervals.csv")[2..5] {
+            let backlog: f64 = row["mean_backlog"].parse().unwrap();
+            let is_close = (backlog / expected - 1.0).abs() < 0.1;
+            bench.check(is_close, format_args!("{backlog} is not {expected}"));
+        }
+    }
+}
