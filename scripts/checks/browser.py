@@ -6,7 +6,7 @@ DIR is the --output-dir of `s3mq bench`, `capacity` or `tune`.
 At the width of a phone and of a desk, light and dark: the page logs no error,
 fetches nothing, scrolls in one direction only, and axe-core finds nothing that keeps people out. At a desk, no table is cut off,
 and the first screen of 1,300 x 900 has the verdict, a chart at full width and the top of the table. Its figures are those of {rate}.json,
-and a chart shows its values under the pointer.
+its bars are as long as their labels say, and a chart shows its values under the pointer.
 
 Each chart is saved with its button. Those files and the picture of `report -o latency.svg` must stand alone, light and dark:
 they load as an image, their text is legible and neither cut off nor covered, and their lines differ in more than colour.
@@ -30,6 +30,7 @@ from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Browser, Page, sync_playwright
 
 from scripts.built import add_binary_option
+from scripts.checks.decisions import milliseconds
 
 DESK, HEIGHT = 1300, 900
 WIDTHS = (360, DESK)
@@ -43,6 +44,10 @@ LINES = """lines => lines.filter(one => one.querySelector('.marker')).map(one =>
     const style = getComputedStyle(one.querySelector('.line'));
     return {name: one.dataset.name, fill: style.fill, look: style.strokeDasharray + one.querySelector('.marker').getAttribute('d')};
 })"""
+BARS = """figure => [...figure.querySelectorAll('.track:not(.broken)')].map(track => ({
+    label: track.nextElementSibling.textContent,
+    pixels: [...track.children].reduce((sum, part) => sum + part.getBoundingClientRect().width, 0),
+}))"""
 LOADS = "source => Object.assign(new Image(), {src: source}).decode().then(() => true, () => false)"
 
 
@@ -52,24 +57,29 @@ def below_the_fold(page: Page) -> list[str]:
     return [name for name, box in boxes.items() if not box or box["y"] + box["height"] > HEIGHT]
 
 
-def expected(directory):
-    """The cells of the table of rates that can be computed again from the JSON: rate, p50, p99, cost."""
+def expected(directory: str) -> list[list[float]]:
+    """The p50 and the p99 of each rate in milliseconds, from the JSON. A collapsed rate has none."""
     rows = []
     for file in sorted(Path(directory).glob("*.json"), key=lambda file: float(file.stem)):
         result = json.loads(file.read_text())["result"]
-        latency, cost = result["consumer"]["latency"], result["cost"]
-        dollars = cost["requests_usd_per_month"] + cost["storage_usd_per_month"] + (cost["retention_usd_per_month"] or 0)
-        dollars += cost.get("machines_usd_per_month", 0)
-        if result.get("bill"):
-            dollars = sum(result["bill"]["parts"].values())
-        rows.append([float(file.stem), latency["p50_us"] / 1e3, latency["p99_us"] / 1e3, round(dollars, 0 if dollars >= 10 else 2)])
+        if result["verdict"]["outcome"] != "collapsed":
+            rows.append([result["consumer"]["latency"][name] / 1e3 for name in ("p50_us", "p99_us")])
     return rows
 
 
-def shown(page):
-    """The same cells as the page has them. The counted bill is the low end of a range."""
-    rows = page.eval_on_selector_all("[aria-label=Rates] tbody tr", "rows => rows.map(row => [...row.cells].map(cell => cell.innerText))")
-    return [[float(row[i].split(" to ")[0].strip("~$").replace(",", "")) for i in (0, 3, 4, 6)] for row in rows]
+def shown(page: Page) -> list[list[float]]:
+    """The same figures as the answer's table has them."""
+    head, *rows = page.eval_on_selector_all("[aria-label=Answer] tr", "rows => rows.map(row => [...row.cells].map(cell => cell.textContent))")
+    cells = [[row[head.index(name)] for name in ("p50", "p99")] for row in rows]
+    return [[milliseconds(cell) for cell in row] for row in cells if row[0] != "-"]
+
+
+def bars_out_of_scale(page: Page) -> list[str]:
+    """The bars of stages whose length on the screen doesn't fit their label, judged by the longest whole bar."""
+    bars = [bar for bar in page.locator("figure.bars").first.evaluate(BARS) if bar["label"].endswith("s")]
+    amounts = [milliseconds(bar["label"].split(" to ")[-1]) for bar in bars]
+    pixels_per_ms = max((bar["pixels"] for bar in bars), default=0) / max(amounts, default=1)
+    return [bar["label"] for bar, ms in zip(bars, amounts) if abs(bar["pixels"] - ms * pixels_per_ms) > 3 + pixels_per_ms + 0.01 * bar["pixels"]]
 
 
 def check(browser, report, directories):
@@ -89,6 +99,8 @@ def check(browser, report, directories):
                 problems.append(f"{here}the first screen lacks {below}")
             if page.locator("figure.chart").first.bounding_box()["width"] < 0.9 * width:
                 problems.append(f"{here}the main chart doesn't have the full width")
+            if wrong := bars_out_of_scale(page):
+                problems.append(f"{here}these bars are out of scale: {wrong}")
             page.evaluate("document.querySelectorAll('details').forEach(details => details.open = true)")
             overflow = page.evaluate("document.documentElement.scrollWidth - document.documentElement.clientWidth")
             if overflow > 0:
@@ -104,7 +116,7 @@ def check(browser, report, directories):
             if not page.locator("figure.chart .tip").first.inner_text():
                 problems.append(f"{here}a chart shows no value under the pointer")
             if len(directories) == 1 and any(Path(directories[0]).glob("*.json")) and not all(
-                abs(a - b) <= 0.051 for mine, theirs in zip(expected(directories[0]), shown(page), strict=True)
+                abs(a - b) <= 0.51 + 0.005 * a for mine, theirs in zip(expected(directories[0]), shown(page), strict=True)
                 for a, b in zip(mine, theirs, strict=True)
             ):
                 problems.append(f"{here}the figures are {shown(page)}, and should be {expected(directories[0])}")

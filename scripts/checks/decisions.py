@@ -82,6 +82,12 @@ def number(text):
     return float(text[:-1]) * factor if factor != 1.0 else float(text)
 
 
+def milliseconds(text: str) -> float:
+    """A time such as `~58 ms` or `1.12 s`."""
+    amount, unit = text.split()[:2]
+    return number(amount) * {"ms": 1, "s": 1e3}[unit]
+
+
 def results(directory):
     """The results of a sweep, lowest rate first."""
     files = [file for file in Path(directory).glob("*.json") if re.fullmatch(r"[0-9.]+", file.stem)]
@@ -170,8 +176,9 @@ def report(compared, binary, directory):
     with tempfile.TemporaryDirectory() as place:
         file = Path(place) / "report.html"
         subprocess.run([binary, "report", directory, "--output", file], check=True, stdout=subprocess.DEVNULL)
-        page = Tables()
-        page.feed(file.read_text())
+        html = file.read_text()
+    page = Tables()
+    page.feed(html)
     tables, found = page.tables, results(directory)
 
     def rows(name):
@@ -179,18 +186,18 @@ def report(compared, binary, directory):
         compared.same(f"{name}: rates", [number(row[0]) for row in rest], list(found))
         return [(found[number(row[0])]["result"], dict(zip(head, row))) for row in rest]
 
-    for result, row in rows("Rates"):
-        latency = result["consumer"]["latency"]
+    head, *rest = tables["Answer"]
+    for document, cells in zip(found.values(), rest, strict=True):
+        result, row = document["result"], dict(zip(head, cells))
         compared.same("verdict", row["verdict"].split(" (")[0], result["verdict"]["outcome"])
-        compared.close("achieved", number(row["achieved/s"]), result["producer"]["achieved_rate"], 0, 0.051)
-        for name in ("p50", "p99", "max"):
-            compared.close(name, number(row[f"{name} ms"]), latency[f"{name}_us"] / 1e3, 0, 0.051)
-        ends = (row.get("$ a month") or row["$ a month on S3"]).removesuffix(" at this pace").split(" to ")
+        for name in ("p50", "p99") if result["verdict"]["outcome"] != "collapsed" else ():
+            compared.close(name, milliseconds(row[name]), result["consumer"]["latency"][f"{name}_us"] / 1e3, 0.005, 0.51)
+        growth(compared, document, row)
+    sustained = [one["result"] for one in found.values() if one["result"]["verdict"]["outcome"] == "sustained"]
+    for result, label in zip(sustained, re.findall(r"<b>(~?\$[^<]*)</b>", html), strict=True):
+        ends = label.removesuffix(" at this pace").split(" to ")
         for said, usd in ((ends[0], usd_a_month(result)), (ends[-1], high_usd(result))):
             compared.close("cost", number(said), usd, 0, 0.51 if usd >= 10 else 0.0051)
-    head, *rest = tables["Answer"]
-    for document, row in zip(found.values(), rest, strict=True):
-        growth(compared, document, dict(zip(head, row)))
     for result, row in rows("Messages"):
         for name, exact in (("planned", result["producer"]["planned"]), ("committed", result["producer"]["committed"]),
                             ("received", result["consumer"]["received"])):
@@ -205,25 +212,14 @@ def report(compared, binary, directory):
                               ("log GET in vain", "commit_get_miss"), ("data GET", "data_get"), ("LIST", "list"),
                               ("hedged GET", "hedged_get"), ("hedged PUT", "hedged_put"), ("failed", "failed"), ("throttled", "throttled")):
             compared.same(f"{name} requests", number(row[name]), counts.get(purpose, 0))
-    head, *bills = tables.get("Bill, $ a month", [[]])
-    for row in (dict(zip(head, row)) for row in bills):
-        result = found[number(row["run"])]["result"]
-        bill = result["bill"]
-        minimum = None if result["ages"] else sum(bill["floor"].values())
-        compared.close("minimum cost", number(row["minimum cost"]), minimum, 0.005, 0.0051)
-        for part, usd in bill["parts"].items():
-            compared.close(part, number(row.get(part.replace("_", " "), "0")), usd, 0.005, 0.0051)
     for result, row in rows("Stages, mean ms"):
         for stage in result["consumer"]["stages"]:
             compared.close(stage["stage"], number(row[stage["stage"].replace("_", " ")]), stage["mean_us"] / 1e3, absolute=0.001)
 
     whole = {rate: latencies(directory, rate) for rate, one in found.items() if one["result"]["verdict"]["outcome"] != "collapsed"}
-    head, *rest = tables["Values: Latency against rate, ms"] if len(found) > 1 else [[]]
+    head, *rest = tables["Values: End-to-end latency against rate"] if len(found) > 1 else [[]]
     for row in rest:
         for name, said in zip(head[1:], row[1:]):
-            if name.startswith("best case"):
-                compared.close(f"{row[0]}/s {name}", number(said), floor_ms(found[number(row[0])], float(name.split("p")[1])))
-                continue
             if name.endswith((" low", " high")):
                 compared.close(f"{row[0]}/s {name}", number(said), end_ms(found[number(row[0])], float(name.split()[0][1:]), name.split()[1]))
                 continue
@@ -232,24 +228,22 @@ def report(compared, binary, directory):
             is_known = histogram and histogram.get_total_count() * (1 - percentile / 100) >= 10 - 1e-6
             exact = histogram.get_value_at_percentile(percentile) / 1e3 if is_known else None
             compared.close(f"{row[0]}/s {name}", number(said), exact)
-    head, *rest = tables["Values: Latency by percentile, ms"]
+    head, *rest = next(table for name, table in tables.items() if name.startswith("Values: Latency by percentile"))
     for row in rest:
         for name, said in zip(head[1:], row[1:]):
             if name == "best case":
                 compared.close(f"floor at {row[0]}", number(said), floor_ms(found[min(found)], float(row[0].rstrip("%"))))
             elif name.endswith((" low", " high")):
                 compared.close(f"{name} at {row[0]}", number(said), end_ms(found[min(found)], float(row[0].rstrip("%")), name.split()[-1]))
+            elif name.endswith(" runs"):
+                continue
             elif number(said) is not None:
                 exact = whole[number(name.split("/s")[0])].get_value_at_percentile(float(row[0].rstrip("%"))) / 1e3
                 compared.close(f"{name} at {row[0]}", number(said), exact)
-    title = "Cost against rate" if "$ a month" in tables["Rates"][0] else "The same traffic on S3"
-    for row in tables[f"Values: {title}, $ a month"][1:] if len(found) > 1 else []:
-        result = found[number(row[0])]["result"]
-        compared.close(f"{row[0]}/s cost", number(row[1]), high_usd(result) if result["verdict"]["outcome"] == "sustained" else None)
     for rate in found:
         intervals = list(csv.DictReader((Path(directory) / f"{rate:.15g}.intervals.csv").open()))
         grouped = f"{rate:.15g}" if rate % 1 else f"{rate:,.0f}"
-        head, *rest = tables[f"Values: Latency, ms, at {grouped}/s"]
+        head, *rest = tables[f"Values: Latency over time at {grouped}/s"]
         # The highest of the intervals that end within each place.
         ends, before = [float(row[0]) for row in rest], 0.0
         for end, row in zip(ends, rest):
@@ -279,7 +273,7 @@ def compare(compared, binary, before, after):
         "cost": usd_with_all_commits,
     }
     for rate, figure, said_before, said_after, change, interval, finding in rows:
-        logs = [np.log([figures[figure](run[float(rate)]["result"]) for run in runs]) for runs in sets]
+        logs = [np.log([figures[figure](run[number(rate)]["result"]) for run in runs]) for runs in sets]
         # Values are exact to 0.1 %, and vary by that at least.
         variances = [max(one.var(ddof=1), 0.001**2 / 12) / len(one) for one in logs]
         error = math.sqrt(sum(variances))

@@ -6,11 +6,13 @@ mod answer;
 mod judge;
 pub(crate) mod results;
 
+#[cfg(test)]
+pub(crate) use answer::Sentences;
 pub(crate) use answer::aging::aging_clause;
 pub(crate) use answer::example_programs::ExamplePrograms;
-pub(crate) use answer::marks::{interval_in_words, latency_mark, marked_latency, marked_requests};
+pub(crate) use answer::marks::{interval_in_words, latency_mark, marked_latency};
 pub(crate) use answer::notes::notes;
-pub(crate) use answer::{Answer, CostBars, PlanAnswer, PlannedRate, Sentences, Table, cost_basis};
+pub(crate) use answer::{Answer, PlanAnswer, PlannedRate, Table, Tone, cost_basis};
 pub(crate) use judge::assertion::{
     Assertion, misleading_pass, objective_in_words, parse_objective,
 };

@@ -1,6 +1,6 @@
 //! The details of results as text, and the rows that the terminal, Markdown and HTML share.
 
-use super::cells::{Percentile, UNKNOWN, latency_ms, one_decimal};
+use super::cells::UNKNOWN;
 use super::console::wrap_if_terminal;
 use super::cost_table::{cost_table, footprint_table};
 use super::log_age_table::log_age_table;
@@ -8,11 +8,7 @@ use super::process_table::process_table;
 use super::rate_table::{kafka_settings, rate_table};
 use super::runs_table::runs_table;
 use super::table::{Row, text_table};
-use crate::analysis::{
-    CatchUp, Comparison, Kind, ResultSet, RunContext, Sweep, failed_assertions, interval_name,
-    marked_requests,
-};
-use crate::cost::MonthlyCost;
+use crate::analysis::{Comparison, Kind, ResultSet, Sweep, failed_assertions, interval_name};
 use crate::model::client::Client;
 use crate::model::record::ComparedFigure;
 use crate::model::result::{RunInfo, StepReport};
@@ -95,7 +91,7 @@ pub(super) fn comparison_rows(figures: &[ComparedFigure]) -> Vec<Row> {
             cells.push((heading, row.variant.to_string()));
         }
         cells.extend([
-            ("rate/s", row.rate.to_string()),
+            ("rate/s", row.rate.grouped()),
             ("figure", row.figure),
             ("before", row.before),
             ("after", row.after),
@@ -109,14 +105,14 @@ pub(super) fn comparison_rows(figures: &[ComparedFigure]) -> Vec<Row> {
 }
 
 /// The section of a report on the comparison with a baseline.
-pub(super) struct BaselineSection {
+pub(super) struct BaselineSection<'a> {
     pub(super) title: String,
-    pub(super) rows: Vec<Row>,
+    pub(super) figures: &'a [ComparedFigure],
     /// The limits of `--fail-on`, their failures, and the comparison's notes.
     pub(super) notes: Vec<String>,
 }
 
-pub(super) fn baseline_sections(results: &ResultSet) -> Vec<BaselineSection> {
+pub(super) fn baseline_sections(results: &ResultSet) -> Vec<BaselineSection<'_>> {
     let mut sections = Vec::new();
     for baseline in &results.conclusion.baselines {
         let Some(comparison) = &baseline.comparison else {
@@ -132,7 +128,7 @@ pub(super) fn baseline_sections(results: &ResultSet) -> Vec<BaselineSection> {
         notes.extend_from_slice(&comparison.notes);
         sections.push(BaselineSection {
             title: format!("Comparison with the baseline “{}”", baseline.name),
-            rows: comparison_rows(&comparison.figures),
+            figures: &comparison.figures,
             notes,
         });
     }
@@ -157,98 +153,14 @@ pub(crate) fn render_comparison(comparison: &Comparison) -> String {
     text
 }
 
-/// The main figures of each rate of each sweep.
-pub(super) fn rate_rows(sweeps: &[Sweep]) -> Vec<Row> {
-    let steps = || sweeps.iter().flat_map(Sweep::steps);
-    let extra_columns = ExtraColumns {
-        clock_uncertainty: steps().any(|step| step.fleet.is_some()),
-        catch_up: steps().any(|step| step.consumer.pause.is_some()),
-        objective: sweeps
-            .iter()
-            .any(|sweep| !sweep.context.objective.is_empty()),
-    };
-
-    let mut rows = Vec::new();
-    for sweep in sweeps {
-        for step in sweep.steps() {
-            let mut row = start_row(sweeps, sweep, step);
-            row.extend(main_figures(&sweep.context, step, &extra_columns));
-            rows.push(row);
-        }
-    }
-    rows
-}
-
-/// Which optional columns are shown. A column is shown only if it applies to at least one rate.
-struct ExtraColumns {
-    clock_uncertainty: bool,
-    catch_up: bool,
-    objective: bool,
-}
-
 /// The first cells of a rate's row: the name of its sweep, if there are several, and the rate.
 pub(super) fn start_row(sweeps: &[Sweep], sweep: &Sweep, step: &StepReport) -> Row {
     let mut row = Row::new();
     if sweeps.len() > 1 {
         row.push(("sweep", sweep.name.clone()));
     }
-    row.push(("rate/s", step.rate.to_string()));
+    row.push(("rate/s", step.rate.grouped()));
     row
-}
-
-fn main_figures(context: &RunContext, step: &StepReport, extra_columns: &ExtraColumns) -> Row {
-    let achieved_rate = step.producer.achieved_rate.map(one_decimal);
-    let mut row = vec![
-        ("verdict", step.verdict_in_words()),
-        ("achieved/s", achieved_rate.unwrap_or_default()),
-        ("p50 ms", latency_ms(step, Percentile::P50)),
-        ("p99 ms", latency_ms(step, Percentile::P99)),
-        ("max ms", latency_ms(step, Percentile::Max)),
-    ];
-    if extra_columns.clock_uncertainty {
-        let margin_ms = step.uncertainty_seconds().map(|seconds| seconds * 1e3);
-        row.push(("± ms", margin_ms.map(one_decimal).unwrap_or_default()));
-    }
-    if extra_columns.catch_up {
-        let catch_up = CatchUp::new(step).map(|catch_up| catch_up.to_string());
-        row.push(("catching up", catch_up.unwrap_or_default()));
-    }
-    let cost_heading = if context.shows_dollars() {
-        "$ a month"
-    } else {
-        "$ a month on S3"
-    };
-    row.push((cost_heading, cost_cell(context, step)));
-    row.push(("requests/s", requests_cell(context, step)));
-    if extra_columns.objective {
-        row.push(("objective", objective_cell(context, step)));
-    }
-    row
-}
-
-/// The monthly cost of a rate, on the store or on Kafka.
-fn cost_cell(context: &RunContext, step: &StepReport) -> String {
-    if step.has_store() {
-        return MonthlyCost::of_run(step).to_string();
-    }
-    match context.kafka_cost(step) {
-        Some(cost) => cost.to_string(),
-        None => UNKNOWN.to_owned(),
-    }
-}
-
-/// The requests a second to the store; empty if the rate used no store.
-fn requests_cell(context: &RunContext, step: &StepReport) -> String {
-    if !step.has_store() {
-        return String::new();
-    }
-    marked_requests(step, context)
-}
-
-/// Whether a rate meets its objective; empty if it has none.
-fn objective_cell(context: &RunContext, step: &StepReport) -> String {
-    let word = context.assess(step).objective_word();
-    word.unwrap_or_default().to_owned()
 }
 
 /// The settings that the figures depend on most: one line for each sweep, or for each set of runs

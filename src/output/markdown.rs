@@ -29,7 +29,10 @@ pub(crate) fn render_results(results: &ResultSet, answer: &Answer) -> String {
     for section in baseline_sections(results) {
         blocks.push(document(
             &section.title,
-            &[table_of_rows(&section.rows), list(&section.notes)],
+            &[
+                table_of_rows(&comparison_rows(section.figures)),
+                list(&section.notes),
+            ],
         ));
     }
     blocks.push(list(&further_points));

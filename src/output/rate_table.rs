@@ -1,4 +1,4 @@
-//! The main printed table of a sweep, with one row for each rate.
+//! The report's detailed table of a sweep's latencies, with one row for each rate.
 
 use super::cells::{Percentile, UNSURE_MARK, latency_ms, one_decimal, or_dash, percentile_ms};
 use super::table::{Row, text_table};

@@ -229,8 +229,8 @@ fn released_results_are_reported_compared_and_merged() {
 
     let page = report.read("report.html");
     report.check(
-        page.contains("<summary>100 messages/s: sustained for 4b0107a,"),
-        "the verdict of each",
+        page.contains(r#"<th scope="row">4b0107a</th>"#),
+        "a row for each",
     );
     report.check(page.contains("begun unknown"), "when the first began");
     report.check(

@@ -179,8 +179,8 @@ fn a_report_beside_kafka_has_one_name_for_each_side_and_no_green_for_the_dearer(
         "kafka: ",
         "S3: ",
         "broker: ",
-        r#""c1"><th scope="row">MinIO"#,
-        r#""c0"><th scope="row">Kafka"#,
+        r#"c1"></span>MinIO"#,
+        r#"c0"></span>Kafka"#,
     ] {
         report.check(!page.contains(wrong), wrong);
     }
@@ -214,6 +214,10 @@ fn an_unknown_upper_bound_is_an_arrow_and_no_area() {
     fs::create_dir(report.path("copy")).unwrap();
     for entry in fs::read_dir(results).unwrap() {
         let file = entry.unwrap().path();
+        // The chart of a single rate has a band over its percentiles.
+        if !file.to_string_lossy().contains("/10000.") {
+            continue;
+        }
         let copy = report.path("copy").join(file.file_name().unwrap());
         fs::copy(&file, &copy).unwrap();
         if let Ok(mut result) = serde_json::from_slice::<Value>(&fs::read(&file).unwrap()) {

@@ -78,7 +78,7 @@ fn tells_a_difference_from_noise() {
     let markdown = compare("--markdown --fail-on p99>10%");
     markdown.exits(4);
     let excerpts =
-        ["**", "| 3000 | p99 |", "- failed"].map(|word| lines_with(&markdown.stdout, word));
+        ["**", "| 3,000 | p99 |", "- failed"].map(|word| lines_with(&markdown.stdout, word));
     texts.push(without_figures(&excerpts.join("\n")));
 
     compare("--fail-on p99>60%").exits(0);

@@ -29,9 +29,10 @@ fn a_report_has_the_answer_and_the_figures_of_the_results() {
     for words in [
         "This is a test server",
         "would cost a month",
-        "broker: $400",
+        "the broker</span>",
+        "<b>$400</b>",
         "objective: p50 &lt; 60 s",
-        "best case of p50",
+        "best case about",
         "in production, after a month",
     ] {
         report.check(page.contains(words), words);
@@ -42,7 +43,7 @@ fn a_report_has_the_answer_and_the_figures_of_the_results() {
             .as_f64()
             .unwrap();
         report.check(
-            page.contains(&format!("{:.1}</td>", p99_us / 1e3)),
+            page.contains(&format!("{:.1} ", p99_us / 1e3)),
             format_args!("p99 of {rate}"),
         );
     }
@@ -220,7 +221,7 @@ fn two_intervals_have_one_picture_and_a_table_for_the_owner() {
     later.in_directory_of(&bench).run().exits(0);
     let report = bench.then("report benchmark-results later");
     let page = report.exits(0).read("report.html");
-    for words in ["later, 100 ms: p99 of 2 runs", "later, 200 ms: best case"] {
+    for words in ["later, 100 ms: p99 of 2 runs", "later, 200 ms, 2 runs"] {
         report.check(page.contains(words), words);
     }
 }

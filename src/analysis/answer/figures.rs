@@ -1,4 +1,4 @@
-//! The key figures of a rate, which the report shows with their context.
+//! The key figures of a rate, which a report lists with their context.
 
 use std::fmt;
 
@@ -18,31 +18,18 @@ const MIN_BYTES_ON_DISK: f64 = 8192.0;
 
 #[derive(Clone, Debug)]
 pub(crate) struct KeyFigure {
-    pub(crate) name: String,
-    pub(crate) value: String,
+    name: String,
+    value: String,
     /// Context for the value, such as a comparison or a breakdown.
-    pub(crate) note: String,
-    pub(crate) bars: Option<CostBars>,
-    /// The index of the store, cluster or run that the figure describes, if several are compared.
-    pub(crate) sweep_index: Option<usize>,
-}
-
-/// The monthly costs of the store and of the broker, to be drawn beside each other.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct CostBars {
-    pub(crate) store_name: &'static str,
-    pub(crate) store_usd: f64,
-    pub(crate) broker_usd: f64,
+    note: String,
 }
 
 impl KeyFigure {
-    pub(super) fn new(name: impl Into<String>, value: String, note: String) -> Self {
+    fn new(name: impl Into<String>, value: String, note: String) -> Self {
         Self {
             name: name.into(),
             value,
             note,
-            bars: None,
-            sweep_index: None,
         }
     }
 
@@ -79,11 +66,10 @@ impl KeyFigure {
     /// The figures of several sweeps, each prefixed with the label of its sweep.
     pub(super) fn by_sweep(focuses: &[Focus]) -> Vec<Self> {
         let mut figures = Vec::new();
-        for (index, focus) in focuses.iter().enumerate() {
+        for focus in focuses {
             let label = focus.sweep.label().unwrap_or_default();
             for mut figure in Self::of_rate(focus.shown, &focus.sweep.context) {
                 figure.name = format!("{label}: {}", figure.name);
-                figure.sweep_index = Some(index);
                 figures.push(figure);
             }
         }
@@ -223,11 +209,6 @@ impl KeyFigure {
 
         if let Some(broker_usd) = costs.kafka.given_usd {
             store.note += &format!("; the broker costs {}", dollars(broker_usd));
-            store.bars = Some(CostBars {
-                store_name: context.label(step),
-                store_usd: costs.store.cost.high_usd(),
-                broker_usd,
-            });
         }
         let mut figures = vec![store];
         figures.extend(Self::estimates("on Kafka", step, context));

@@ -27,6 +27,7 @@ mod several;
 mod short_run;
 mod sweep;
 mod table;
+mod tone;
 mod transports;
 mod tune;
 mod variants;
@@ -42,11 +43,12 @@ use explain::Focus;
 use findings::Findings;
 use wording::mark;
 
-pub(crate) use figures::{CostBars, KeyFigure};
+pub(crate) use figures::KeyFigure;
 pub(crate) use findings::Sentences;
 pub(crate) use money::basis::cost_basis;
 pub(crate) use plan::{PlanAnswer, PlannedRate};
 pub(crate) use table::Table;
+pub(crate) use tone::Tone;
 
 const NO_OBJECTIVE: &str =
     "latency didn't count, since no objective was given: add one, such as --slo 'p99<1s'";
@@ -193,10 +195,6 @@ impl Answer {
         &self.headline
     }
 
-    pub(crate) fn is_missed(&self) -> bool {
-        self.decision == Some(Decision::Missed)
-    }
-
     /// The symbol that stands before the headline.
     pub(crate) fn mark(&self) -> char {
         mark(self.decision)
@@ -210,9 +208,13 @@ impl Answer {
             .is_some_and(|finding| finding.costs.may_cost_more())
     }
 
-    /// Whether the objective is met, and the store costs no more than the broker.
-    pub(crate) fn is_good(&self) -> bool {
-        self.decision == Some(Decision::Met) && !self.costs_more()
+    /// The tone of the headline. A met objective is no good news if the store may cost more than the
+    /// broker.
+    pub(crate) fn tone(&self) -> Option<Tone> {
+        match self.decision? {
+            Decision::Met if self.costs_more() => None,
+            decision => Some(Tone::of_decision(decision)),
+        }
     }
 
     pub(crate) fn sentences(&self) -> Sentences {

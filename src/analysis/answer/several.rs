@@ -6,7 +6,7 @@ use super::findings::Findings;
 use super::table::Row;
 use super::verdict::success_phrase;
 use super::wording::{both_names, place_and_duration};
-use super::{Body, KeyFigure, Table};
+use super::{Body, KeyFigure, Table, Tone};
 use crate::analysis::judge::difference::Difference;
 use crate::analysis::judge::figure::Figure;
 use crate::analysis::judge::lead::Lead;
@@ -72,7 +72,6 @@ impl Body {
         Some(Self {
             verdict: verdict.trim_end_matches('.').to_owned(),
             findings,
-            figures: comparison_figures(comparison, rate),
             measured: place_and_duration_at(runs, rate),
             ..Self::default()
         })
@@ -137,21 +136,12 @@ pub(super) fn comparison_table(comparison: &Comparison, rate: Rate) -> Table {
         row.push("before", compared.before.clone());
         row.push("after", compared.after.clone());
         row.push("change", compared.change().unwrap_or_default());
-        row.push("verdict", compared.finding.to_string());
+        let finding = compared.finding.to_string();
+        let tone = Tone::of_finding(&finding);
+        row.push_outcome("verdict", finding, tone);
         rows.push(row);
     }
     Table::new(rows)
-}
-
-fn comparison_figures(comparison: &Comparison, rate: Rate) -> Vec<KeyFigure> {
-    let mut figures = Vec::new();
-    for row in comparison.rows.iter().filter(|row| row.point.rate == rate) {
-        let name = format!("{} at {}/s", row.name_with_variant(), rate.grouped());
-        let value = row.change().unwrap_or_else(|| row.after.clone());
-        let note = format!("{} to {}: {}", row.before, row.after, row.finding);
-        figures.push(KeyFigure::new(name, value, note));
-    }
-    figures
 }
 
 /// Says which sweep does best at a rate that all of them ran, as a clause.

@@ -1,5 +1,6 @@
 //! The one table of an answer.
 
+use super::Tone;
 use crate::analysis::answer::marks::{marked_latency, marked_requests, range};
 use crate::analysis::judge::figure::{Figure, latency};
 use crate::analysis::judge::lead::Theme;
@@ -14,12 +15,16 @@ use crate::model::variant::{
 use crate::model::workload::STAMP_BYTES;
 
 const RATE_HEADING: &str = "rate/s";
+/// The heading of the cost. The name of the prices may follow it.
+const COST_HEADING: &str = "a month";
 
 /// A table with one row for each rate, sweep or candidate. The text of a cell includes its unit.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Table {
     pub(crate) head: Vec<String>,
     pub(crate) rows: Vec<Vec<String>>,
+    /// The tone of each cell of `rows`; `None` unless the cell is an outcome.
+    pub(crate) tones: Vec<Vec<Option<Tone>>>,
     /// The number of leading columns that say which run a row is about.
     pub(crate) name_columns: usize,
 }
@@ -34,13 +39,19 @@ pub(super) struct Row {
 struct Cell {
     heading: String,
     text: String,
+    tone: Option<Tone>,
 }
 
 impl Row {
     pub(super) fn push(&mut self, heading: &str, text: String) {
+        self.push_outcome(heading, text, None);
+    }
+
+    pub(super) fn push_outcome(&mut self, heading: &str, text: String, tone: Option<Tone>) {
         self.cells.push(Cell {
             heading: heading.to_owned(),
             text,
+            tone,
         });
     }
 
@@ -78,6 +89,7 @@ impl Table {
             head: Vec::new(),
             name_columns: 0,
             rows: vec![Vec::new(); rows.len()],
+            tones: vec![Vec::new(); rows.len()],
         };
         for (column, cell) in first_row.cells.iter().enumerate() {
             if rows.iter().all(|row| row.cells[column].text.is_empty()) {
@@ -87,8 +99,9 @@ impl Table {
                 table.name_columns += 1;
             }
             table.head.push(cell.heading.clone());
-            for (texts, row) in table.rows.iter_mut().zip(&rows) {
-                texts.push(row.cells[column].text.clone());
+            for (index, row) in rows.iter().enumerate() {
+                table.rows[index].push(row.cells[column].text.clone());
+                table.tones[index].push(row.cells[column].tone);
             }
         }
         table
@@ -104,6 +117,23 @@ impl Table {
         for row in &mut self.rows {
             row.insert(0, rate.grouped());
         }
+        for tones in &mut self.tones {
+            tones.insert(0, None);
+        }
+    }
+
+    /// A copy without the column of the monthly cost.
+    pub(crate) fn without_cost(&self) -> Self {
+        let mut table = self.clone();
+        let mut headings = self.head.iter();
+        if let Some(column) = headings.rposition(|heading| heading.starts_with(COST_HEADING)) {
+            table.head.remove(column);
+            for (row, tones) in table.rows.iter_mut().zip(&mut table.tones) {
+                row.remove(column);
+                tones.remove(column);
+            }
+        }
+        table
     }
 
     /// Builds a row for each rate of each sweep.
@@ -243,15 +273,24 @@ impl<'a> Columns<'a> {
         let catch_up = CatchUp::new(step).map(|catch_up| catch_up.to_string());
         row.push_optional("clocks", clocks_cell(step));
         row.push_optional("catching up", catch_up);
-        row.push("verdict", step.verdict_in_words());
-        let objective = sweep.context.assess(step).objective_word();
-        row.push_optional("objective", objective.map(str::to_owned));
+        row.push_outcome(
+            "verdict",
+            step.verdict_in_words(),
+            Some(Tone::of_verdict(step)),
+        );
+        let objective = sweep.context.assess(step).objective_decision();
+        let word = objective.map(<&str>::from).unwrap_or_default();
+        row.push_outcome(
+            "objective",
+            word.to_owned(),
+            objective.map(Tone::of_decision),
+        );
         if self.shows_dollars {
             let cost = cost_cell(step, &sweep.context);
             match &self.common_prices {
-                Some(prices) => row.push_optional(&format!("a month{prices}"), cost),
+                Some(prices) => row.push_optional(&format!("{COST_HEADING}{prices}"), cost),
                 None => row.push_optional(
-                    "a month",
+                    COST_HEADING,
                     cost.map(|cost| cost + &prices_suffix(step, &sweep.context)),
                 ),
             }

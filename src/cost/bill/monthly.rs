@@ -53,6 +53,13 @@ impl MonthlyCost {
         is_known.then_some(cost)
     }
 
+    /// This cost with a lower low end, for a range that covers a cheaper run too.
+    pub(crate) fn reaching_down_to(mut self, low_usd: f64) -> Self {
+        self.unevenness_usd += self.low_usd - low_usd;
+        self.low_usd = low_usd;
+        self
+    }
+
     pub(crate) fn high_usd(&self) -> f64 {
         self.ranked_usd() + self.unevenness_usd
     }

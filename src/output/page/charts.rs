@@ -2,14 +2,11 @@
 
 use super::axis::{Scale, percentile_x};
 use super::chart::{Chart, Dash, GREY, Line, Place, Quality, colour};
-use super::costs::cost_over_rates;
 use super::curves::{Curve, Curves, SOURCE, Series};
 use super::limits::{ShownRates, latency_limits};
 use crate::analysis::Sweep;
 use crate::model::units::Rate;
 
-/// The maximum number of lines in one chart. A reader couldn't distinguish more lines.
-const MAX_LINES: usize = 8;
 /// Confidence intervals are drawn only if there are at most this many sweeps, because more bands
 /// would hide each other.
 const MAX_SWEEPS_WITH_BANDS: usize = 4;
@@ -17,45 +14,13 @@ const MAX_SWEEPS_WITH_BANDS: usize = 4;
 /// distinguish more floors.
 const MAX_SWEEPS_WITH_FLOORS: usize = 2;
 
-/// The charts that suit results of any kind. `rate` is the rate that the answer is about.
-pub(super) fn overview(curves: &Curves, rate: Rate) -> Vec<Chart> {
-    let mut charts = vec![latency_by_percentile(curves, rate)];
-    if all_rates(curves.sweeps).len() > 1 {
-        charts.push(latency_over_rates(curves));
-        charts.push(cost_over_rates(curves.sweeps));
-    }
-    charts
-}
-
-/// The latency against the rate, for the report. A single sweep also shows its floor.
-pub(super) fn latency_over_rates(curves: &Curves) -> Chart {
-    let mut chart = percentiles_over_rates(curves);
-    if let [sweep] = curves.sweeps {
-        let rates = all_rates(curves.sweeps);
-        let series = series_over_rates(curves, 0, &rates, curves.main_percentile);
-        let name = format!("best case of p{}", curves.main_percentile);
-        chart
-            .lines
-            .push(floor_line(curves.sweeps, sweep, &name, series.floors));
-    }
-    chart
-}
-
-/// The latency against the rate, with its values written beside the points.
-pub(super) fn labelled_latency_over_rates(curves: &Curves) -> Chart {
-    let mut chart = percentiles_over_rates(curves);
-    chart.title = "End-to-end latency against rate".to_owned();
-    chart.label_latencies();
-    chart
-}
-
 /// The p50, the p99 and the main percentile of each sweep against the rate.
-fn percentiles_over_rates(curves: &Curves) -> Chart {
+pub(super) fn latency_over_rates(curves: &Curves) -> Chart {
     let sweeps = curves.sweeps;
     let rates = all_rates(sweeps);
     let percentiles = curves.key_percentiles();
 
-    let mut chart = empty_chart_over_rates("Latency against rate, ms", &rates, SOURCE);
+    let mut chart = empty_chart_over_rates(&rates);
     chart.limits = latency_limits(sweeps, ShownRates::All);
     if sweeps.len() > 1 {
         // A linear axis would press the lines of the fastest sweep together.
@@ -84,6 +49,7 @@ fn percentiles_over_rates(curves: &Curves) -> Chart {
             }
         }
     }
+    chart.label_latencies();
     chart
 }
 
@@ -100,30 +66,28 @@ fn series_over_rates(
     series
 }
 
-/// The percentile plot of HdrHistogram's tools. If several sweeps all have `rate`, only that rate
-/// is shown, so that each sweep keeps its colour.
+/// The percentile plot of HdrHistogram's tools. `rate` is the rate that the answer is about.
 pub(super) fn latency_by_percentile(curves: &Curves, rate: Rate) -> Chart {
     let sweeps = curves.sweeps;
-    let is_common_rate = sweeps.len() > 1 && sweeps.iter().all(|sweep| sweep.step(rate).is_some());
-    let shows_one_rate = is_common_rate || all_rates(sweeps) == [rate];
+    let shows_one_rate = all_rates(sweeps) == [rate];
 
-    let mut candidates: Vec<_> = curves.all.iter().collect();
+    let shown: Vec<_> = curves.all.iter().collect();
     let mut shown_rates = ShownRates::All;
+    let mut title = "Latency by percentile".to_owned();
     if shows_one_rate {
-        candidates.retain(|curve| curve.rate == rate);
         shown_rates = ShownRates::Only(rate);
+        title += &format!(" at {} messages/s", rate.grouped());
     }
-    let shown = thinned_out(&candidates);
     let percentiles = all_percentiles(&shown);
 
     let mut chart = Chart {
-        title: "Latency by percentile, ms".to_owned(),
+        title,
         x_name: "percentile".to_owned(),
         x_scale: Scale::Percentile,
         places: percentiles.iter().copied().map(percentile_place).collect(),
         joins_gaps: true,
         limits: latency_limits(sweeps, shown_rates),
-        source: format!("{} of {} rates. {SOURCE}", shown.len(), curves.all.len()),
+        source: SOURCE.to_owned(),
         ..Chart::default()
     };
     for curve in shown {
@@ -137,6 +101,7 @@ pub(super) fn latency_by_percentile(curves: &Curves, rate: Rate) -> Chart {
 
         let name = format!("{}/s", curve.rate.grouped());
         let mut line = latency_line(sweeps, sweep, &name, series.latencies);
+        line.set = set_name(sweeps, sweep);
         if qualities.contains(&Quality::Unsustained) {
             // A cross at each percentile would take the place of all the line's markers.
             line.name += " (not sustained)";
@@ -154,7 +119,18 @@ pub(super) fn latency_by_percentile(curves: &Curves, rate: Rate) -> Chart {
             chart.lines.push(floor);
         }
     }
+    chart.summarize_if_crowded();
     chart
+}
+
+/// The name of the runs that share a colour with `sweep`; empty if all runs do.
+pub(super) fn set_name(sweeps: &[Sweep], sweep: &Sweep) -> String {
+    let alike = sweeps.iter().filter(|other| other.colour == sweep.colour);
+    match alike.count() {
+        count if count == sweeps.len() => String::new(),
+        1 => sweep.full_name(),
+        _ => sweep.series(sweeps),
+    }
 }
 
 fn percentile_place(percentile: f64) -> Place {
@@ -212,16 +188,16 @@ pub(super) fn all_rates(sweeps: &[Sweep]) -> Vec<Rate> {
 }
 
 /// A chart with a place for each rate, and no lines yet.
-pub(super) fn empty_chart_over_rates(title: &str, rates: &[Rate], source: &str) -> Chart {
+fn empty_chart_over_rates(rates: &[Rate]) -> Chart {
     let places: Vec<_> = rates
         .iter()
-        .map(|rate| Place::new(rate.per_second(), rate))
+        .map(|rate| Place::new(rate.per_second(), &rate.grouped()))
         .collect();
     let is_evenly_spaced = places
         .windows(3)
         .all(|three| (three[0].at + three[2].at - 2.0 * three[1].at).abs() < 1e-6);
     Chart {
-        title: title.to_owned(),
+        title: "End-to-end latency against rate".to_owned(),
         x_name: "messages/s".to_owned(),
         x_scale: if is_evenly_spaced {
             Scale::Linear
@@ -231,36 +207,7 @@ pub(super) fn empty_chart_over_rates(title: &str, rates: &[Rate], source: &str) 
         places,
         has_ticks_at_places: true,
         joins_gaps: true,
-        source: source.to_owned(),
+        source: SOURCE.to_owned(),
         ..Chart::default()
-    }
-}
-
-/// At most [`MAX_LINES`] elements, evenly spaced, with the first and the last among them.
-fn thinned_out<T: Copy>(all: &[T]) -> Vec<T> {
-    let count = all.len().min(MAX_LINES);
-    if count <= 1 {
-        return all.to_vec();
-    }
-    let last_index = all.len() - 1;
-    (0..count)
-        .map(|i| all[i * last_index / (count - 1)])
-        .collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_selection_keeps_the_first_and_the_last() {
-        let all: Vec<_> = (0..100).collect();
-        let shown = thinned_out(&all);
-        assert_eq!(shown.len(), MAX_LINES);
-        assert_eq!(shown[0], 0);
-        assert_eq!(shown[MAX_LINES - 1], 99);
-
-        assert_eq!(thinned_out(&all[..1]), [0]);
-        assert!(thinned_out::<u8>(&[]).is_empty());
     }
 }

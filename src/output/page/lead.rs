@@ -1,32 +1,57 @@
 //! The large chart that a report opens with. It is chosen to show why the verdict holds.
 
 use super::PageError;
-use super::axis::{Scale, number, percentile_x};
+use super::axis::{Scale, percentile_x};
 use super::chart::{Chart, FIRST_COLOUR, GREY, Line, Pin, PinKind, Place, colour};
-use super::charts::{all_rates, labelled_latency_over_rates, latency_by_percentile};
+use super::charts::{all_rates, latency_by_percentile, latency_over_rates};
 use super::costs::cost_assumptions;
 use super::curves::{Curves, SOURCE, Series};
-use super::limits::{ShownRates, cost_limits, latency_limits};
-use super::timelines::{MAX_PLACES, RateTimelines};
+use super::limits::{ShownRates, add_broker_price, cost_limits, latency_limits};
+use super::timelines::Timelines;
 use super::variants::latency_over_option;
-use crate::analysis::{Answer, Decision, Kind, ResultSet, Sweep};
+use crate::analysis::{Answer, Decision, Kind, ResultSet, Sweep, latency};
 use crate::cost::{Deployment, MonthlyCost};
 use crate::model::result::Outcome;
 use crate::model::units::Rate;
 
-pub(super) fn chart(
-    results: &ResultSet,
-    answer: &Answer,
-    curves: &Curves,
-) -> Result<Chart, PageError> {
-    let rate = answer.rate;
-    match results.kind {
-        _ if all_rates(curves.sweeps).len() > 1 => Ok(over_rates(curves, answer)),
-        Kind::Tuning => Ok(trade_off(curves, rate, results.conclusion.winner())),
-        Kind::Runs | Kind::Comparison(_) => Ok(by_run(curves, rate)),
-        Kind::Variants => Ok(latency_over_option(curves, rate)),
-        _ if is_single_unsteady_run(curves, rate) => over_time(curves.sweeps, rate),
-        _ => Ok(by_percentile(curves, rate)),
+/// What the chart draws the latency against.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum LeadKind {
+    OverRates,
+    OverCost,
+    ByRun,
+    ByVariant,
+    OverTime,
+    ByPercentile,
+}
+
+impl LeadKind {
+    pub(super) fn choose(results: &ResultSet, answer: &Answer, curves: &Curves) -> Self {
+        match results.kind {
+            _ if all_rates(curves.sweeps).len() > 1 => Self::OverRates,
+            Kind::Tuning => Self::OverCost,
+            Kind::Runs | Kind::Comparison(_) => Self::ByRun,
+            Kind::Variants => Self::ByVariant,
+            _ if is_single_unsteady_run(curves, answer.rate) => Self::OverTime,
+            _ => Self::ByPercentile,
+        }
+    }
+
+    pub(super) fn chart(
+        self,
+        results: &ResultSet,
+        answer: &Answer,
+        curves: &Curves,
+    ) -> Result<Chart, PageError> {
+        let rate = answer.rate;
+        Ok(match self {
+            Self::OverRates => over_rates(curves, answer),
+            Self::OverCost => trade_off(curves, rate, results.conclusion.winner()),
+            Self::ByRun => by_run(curves, rate),
+            Self::ByVariant => latency_over_option(curves, rate),
+            Self::OverTime => over_time(curves.sweeps, rate)?,
+            Self::ByPercentile => by_percentile(curves, rate),
+        })
     }
 }
 
@@ -84,7 +109,7 @@ fn add_pin(chart: &mut Chart, curves: &Curves, request: PinRequest) {
 }
 
 fn over_rates(curves: &Curves, answer: &Answer) -> Chart {
-    let mut chart = labelled_latency_over_rates(curves);
+    let mut chart = latency_over_rates(curves);
     for (sweep_index, sweep) in curves.sweeps.iter().enumerate() {
         for step in sweep.steps() {
             let request = PinRequest {
@@ -103,9 +128,7 @@ fn over_rates(curves: &Curves, answer: &Answer) -> Chart {
 
 /// The timeline of the only rate in `sweeps`.
 fn over_time(sweeps: &[Sweep], answer_rate: Rate) -> Result<Chart, PageError> {
-    let timelines = RateTimelines::read(sweeps, sweeps[0].first().rate, MAX_PLACES)?;
-    let mut chart = timelines.latency_chart();
-    chart.title = "Latency over time, ms".to_owned();
+    let mut chart = Timelines::read(sweeps, ShownRates::All)?.percentiles_chart();
     chart.limits = latency_limits(sweeps, ShownRates::Only(answer_rate));
     Ok(chart)
 }
@@ -117,7 +140,9 @@ fn by_percentile(curves: &Curves, rate: Rate) -> Chart {
     for sweep_index in 0..curves.sweeps.len() {
         let mark = curves.quality(sweep_index, rate, percentile).mark();
         let label = match curves.main_reading(sweep_index, rate).ms {
-            Some(ms) if is_single_sweep => Some(format!("p{percentile}: {mark}{} ms", number(ms))),
+            Some(ms) if is_single_sweep => {
+                Some(format!("p{percentile}: {mark}{}", latency(ms / 1e3)))
+            }
             _ => None,
         };
         let request = PinRequest {
@@ -170,7 +195,9 @@ fn trade_off(curves: &Curves, rate: Rate, winner: Option<usize>) -> Chart {
     };
     if is_priced {
         chart.assumptions = cost_assumptions(sweeps);
-        for mut limit in cost_limits(sweeps, ShownRates::Only(rate)) {
+        let mut limits = cost_limits(sweeps, ShownRates::Only(rate));
+        add_broker_price(&mut limits, sweeps);
+        for mut limit in limits {
             limit.is_vertical = true;
             chart.limits.push(limit);
         }
@@ -274,7 +301,7 @@ fn add_trial_pins(
 
 /// The latency of each run, with a line for each set of runs. The reader can thus compare a
 /// difference between the sets with the scatter within them.
-pub(super) fn by_run(curves: &Curves, rate: Rate) -> Chart {
+fn by_run(curves: &Curves, rate: Rate) -> Chart {
     let sweeps = curves.sweeps;
     let sweep_indices: Vec<_> = (0..sweeps.len()).collect();
     let sets: Vec<_> = sweep_indices
@@ -284,7 +311,7 @@ pub(super) fn by_run(curves: &Curves, rate: Rate) -> Chart {
 
     let mut chart = Chart {
         title: format!(
-            "p{} of each run at {} messages/s, ms",
+            "p{} of each run at {} messages/s",
             curves.main_percentile,
             rate.grouped()
         ),
@@ -324,8 +351,8 @@ fn add_set_of_runs(chart: &mut Chart, curves: &Curves, sweep_indices: &[usize], 
 
     let first_run = &curves.sweeps[sweep_indices[0]];
     let name = first_run.series(curves.sweeps);
-    let mut latency = Line::solid(name.clone(), colour(first_run), series.latencies);
-    for (quality, &sweep_index) in latency.qualities.iter_mut().zip(sweep_indices) {
+    let mut line = Line::solid(name.clone(), colour(first_run), series.latencies);
+    for (quality, &sweep_index) in line.qualities.iter_mut().zip(sweep_indices) {
         *quality = curves.quality(sweep_index, rate, curves.main_percentile);
     }
     let floor = Line::dotted(
@@ -333,6 +360,6 @@ fn add_set_of_runs(chart: &mut Chart, curves: &Curves, sweep_indices: &[usize], 
         colour(first_run),
         series.floors,
     );
-    chart.add_line_with_band(latency, series.intervals);
+    chart.add_line_with_band(line, series.intervals);
     chart.lines.push(floor);
 }

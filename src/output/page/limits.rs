@@ -12,6 +12,15 @@ pub(super) enum ShownRates {
     Only(Rate),
 }
 
+impl ShownRates {
+    pub(super) fn include(self, rate: Rate) -> bool {
+        match self {
+            Self::All => true,
+            Self::Only(only) => only == rate,
+        }
+    }
+}
+
 /// The objective's limits of the latency, in milliseconds.
 pub(super) fn latency_limits(sweeps: &[Sweep], rates: ShownRates) -> Vec<Limit> {
     objective_limits(sweeps, rates, |condition| {
@@ -19,29 +28,28 @@ pub(super) fn latency_limits(sweeps: &[Sweep], rates: ShownRates) -> Vec<Limit> 
     })
 }
 
-/// The objective's limits of the cost, and the price of the broker.
+/// The objective's limits of the cost.
 pub(super) fn cost_limits(sweeps: &[Sweep], rates: ShownRates) -> Vec<Limit> {
-    let mut limits = objective_limits(sweeps, rates, Assertion::max_usd);
+    objective_limits(sweeps, rates, Assertion::max_usd)
+}
+
+/// Adds the price of the broker to the limits of the cost, if the user gave one.
+pub(super) fn add_broker_price(limits: &mut Vec<Limit>, sweeps: &[Sweep]) {
     let Some(broker_usd) = sweeps
         .iter()
         .find_map(|sweep| sweep.context.kafka_side.given_usd)
     else {
-        return limits;
+        return;
     };
-
-    let has_kafka = sweeps.iter().any(|sweep| !sweep.first().has_store());
     if let Some(equal_limit) = limits.iter_mut().find(|limit| limit.at == broker_usd) {
-        let broker = if has_kafka { "Kafka" } else { "the broker" };
-        equal_limit.name.push_str(&format!(", as {broker}"));
+        equal_limit.name.push_str(", as the broker");
     } else {
-        let broker = if has_kafka { "Kafka" } else { "broker" };
         limits.push(Limit {
-            name: format!("{broker}: {}", dollars(broker_usd)),
+            name: format!("broker: {}", dollars(broker_usd)),
             at: broker_usd,
             is_vertical: false,
         });
     }
-    limits
 }
 
 /// Builds a threshold line for each distinct assertion in the objectives. `max_of` extracts the

@@ -1,19 +1,24 @@
-//! `s3mq report`: the results of one or more sweeps as a self-contained HTML file. The answer comes
-//! first. It is followed by the reasons for the figures, by example programs, and by the evidence.
-//! Each chart has its values in a table, and can be saved as a picture.
+//! `s3mq report`: the results of one or more sweeps as a self-contained HTML file.
+//!
+//! The page follows a reader's questions: does it carry my rate (`opening`), where does the time go
+//! (`stages`), what does it cost (`costs`), and was the run steady (`timelines`)? All else is folded
+//! in the `appendix`. Each line chart has its values in a table, and can be saved as a picture.
 
+mod appendix;
 mod axis;
-mod bill;
+mod bars;
 mod caption;
 mod chart;
 mod charts;
 mod costs;
 mod curves;
+mod groups;
 mod lead;
 mod limits;
 mod opening;
 mod palette;
 mod plan;
+mod prose;
 mod quality;
 mod stages;
 mod tables;
@@ -27,13 +32,12 @@ use std::path::PathBuf;
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
-use super::cost_table::NO_NAT;
-use super::findings::{baseline_sections, comparison_rows, details, settings_lines};
+use super::findings::baseline_sections;
 use super::hlog::SumError;
-use crate::analysis::{Answer, ExamplePrograms, Kind, ReadError, ResultSet};
+use crate::analysis::{Answer, ReadError, ResultSet};
 use caption::Caption;
-use chart::Chart;
 use curves::Curves;
+use lead::LeadKind;
 
 pub(crate) use plan::PlanChart;
 
@@ -68,36 +72,24 @@ pub(crate) enum PageError {
 pub(crate) fn page(results: &ResultSet, answer: &Answer) -> Result<String, PageError> {
     let sweeps = &results.sweeps;
     let curves = Curves::read(sweeps)?;
-    let lead_chart = lead::chart(results, answer, &curves)?;
-    let mut other_charts = charts::overview(&curves, answer.rate);
-    if matches!(results.kind, Kind::Runs | Kind::Comparison(_)) {
-        other_charts.insert(0, lead::by_run(&curves, answer.rate));
-    }
-    other_charts.retain(|chart| chart.title != lead_chart.title);
-    let sentences = answer.sentences();
     let caption = Caption::new(results);
-    let lead_figure = lead_chart.draw(&caption);
+    let lead_kind = LeadKind::choose(results, answer, &curves);
+    let lead_chart = lead_kind.chart(results, answer, &curves)?;
+    let percentiles = (lead_kind != LeadKind::ByPercentile)
+        .then(|| charts::latency_by_percentile(&curves, answer.rate));
 
     let page = html! {
         (DOCTYPE)
         html lang="en" {
             (head(answer.headline()))
             body {
-                header { (opening::opening(results, answer, &sentences, &lead_figure)) }
+                header { (opening::opening(results, answer, &lead_chart.draw(&caption))) }
                 main {
                     (baselines(results))
-                    (opening::key_figures(answer))
-                    (further_findings(&sentences.report_only))
-                    (stages::stages(sweeps))
-                    (bill::bills(sweeps))
-                    (more_charts(&other_charts, &caption))
-                    (timelines::timelines(sweeps, &caption)?)
-                    @if let Some(examples) = &answer.example_programs {
-                        (in_production(examples))
-                    }
-                    (result_tables(results))
-                    (what_was_run(results))
-                    (method())
+                    (stages::section(results))
+                    (costs::section(results))
+                    (timelines::section(sweeps, lead_kind, &caption)?)
+                    (appendix::appendix(results, answer, percentiles.as_ref(), &caption)?)
                 }
                 (footer())
                 script { (PreEscaped(include_str!("hover.js"))) }
@@ -111,7 +103,8 @@ pub(crate) fn page(results: &ResultSet, answer: &Answer) -> Result<String, PageE
 /// The chart that the report opens with, as an SVG file.
 pub(crate) fn picture(results: &ResultSet, answer: &Answer) -> Result<String, PageError> {
     let curves = Curves::read(&results.sweeps)?;
-    let chart = lead::chart(results, answer, &curves)?;
+    let lead_kind = LeadKind::choose(results, answer, &curves);
+    let chart = lead_kind.chart(results, answer, &curves)?;
     Ok(chart.picture(&Caption::new(results)))
 }
 
@@ -121,7 +114,7 @@ fn head(headline: &str) -> Markup {
             meta charset="utf-8";
             meta http-equiv="Content-Security-Policy" content=(POLICY);
             meta name="viewport" content="width=device-width, initial-scale=1";
-            title { "s3mq: " (headline) }
+            title { "s3mq: " (prose::plain(headline)) }
             style {
                 (PreEscaped(palette::variables_css()))
                 (PreEscaped(palette::dark_chart_css()))
@@ -134,135 +127,9 @@ fn head(headline: &str) -> Markup {
 fn baselines(results: &ResultSet) -> Markup {
     html! {
         @for section in baseline_sections(results) {
-            (tables::titled(&section.title, &section.rows))
-            ul {
-                @for note in &section.notes {
-                    li { (note) }
-                }
-            }
-        }
-    }
-}
-
-fn further_findings(sentences: &[String]) -> Markup {
-    html! {
-        @if !sentences.is_empty() {
-            h2 { "Also worth knowing" }
-            ul {
-                @for sentence in sentences {
-                    li { (sentence) }
-                }
-            }
-        }
-    }
-}
-
-/// The example programs that use the measured settings. Only the first is unfolded.
-fn in_production(examples: &ExamplePrograms) -> Markup {
-    html! {
-        h2 { "In production" }
-        p { (examples.introduction) }
-        @for (index, (language, program)) in examples.programs.iter().enumerate() {
-            details open[index == 0] {
-                summary { (language) }
-                pre.code { (program) }
-            }
-        }
-    }
-}
-
-fn more_charts(charts: &[Chart], caption: &Caption) -> Markup {
-    html! {
-        @if !charts.is_empty() {
-            h2 { "More charts" }
-            div.charts {
-                @for chart in charts {
-                    (chart.draw(caption))
-                }
-            }
-        }
-    }
-}
-
-fn result_tables(results: &ResultSet) -> Markup {
-    let sweeps = &results.sweeps;
-    html! {
-        @if let Kind::Comparison(comparison) = &results.kind {
-            (tables::titled("Comparison", &comparison_rows(&comparison.figures())))
-        }
-        (tables::rates(sweeps))
-        (tables::integrity(sweeps))
-        (tables::subscriptions(sweeps))
-        @if sweeps.iter().any(|sweep| sweep.first().has_store()) {
-            (tables::requests(sweeps))
-        }
-        (tables::hosts(sweeps))
-    }
-}
-
-fn what_was_run(results: &ResultSet) -> Markup {
-    html! {
-        h2 { "What was run" }
-        @for line in settings_lines(results) {
-            p.about { (line) }
-        }
-        @for note in results.sweeps.iter().flat_map(|sweep| &sweep.notes) {
-            p.about { (note) }
-        }
-        details {
-            summary { "Processes, stalls and other details" }
-            pre tabindex="0" role="region" aria-label="Details" { (details(results)) }
-        }
-        (tables::configuration(&results.sweeps))
-    }
-}
-
-fn method() -> Markup {
-    html! {
-        details {
-            summary { "How this was measured, and what it doesn't say" }
-            ul {
-                li {
-                    "A message's latency runs from its due time, when it was scheduled to be \
-                     sent, to its delivery. A stall therefore counts in full, even if it holds up \
-                     the producer."
-                }
-                li {
-                    "The latencies leave out messages that were due during the warm-up, or after \
-                     the last whole commit interval."
-                }
-                li {
-                    "Percentiles are nearest-rank, accurate to 0.1 %. A percentile with fewer \
-                     than ten messages beyond it is unreliable, so it is left out or marked ~, \
-                     except in the charts over time. The mark also appears if the run had too few \
-                     commits to give the percentile an upper bound."
-                }
-                li {
-                    "Bands, and ranges labelled “95% CI”, are 95% confidence intervals. They \
-                     show where the value of a much longer run would probably lie, judging by how \
-                     much the sections of this run differ."
-                }
-                li {
-                    "Stored objects and bytes are given only for runs that were sustained and \
-                     steady, since a month would multiply the error of any other run."
-                }
-                li {
-                    "The best case is about the lowest latency possible. It is the wait for the \
-                     next commit plus half of a message's four round trips to the store, which \
-                     were measured before the run."
-                }
-                li {
-                    "Costs use list prices, and the average rate if one was given. Requests were \
-                     counted without the run's start and end, while storage and the requests of \
-                     retention are calculated. Replication and transfer out of the region are not \
-                     included."
-                    " " (NO_NAT)
-                }
-                li {
-                    "Producers and consumers ran on one machine, unless latencies have a ±. That \
-                     margin is the largest possible error from the clocks of different hosts."
-                }
-            }
+            h2 { (section.title) }
+            (tables::comparison(&section.title, section.figures))
+            (prose::list(&section.notes))
         }
     }
 }

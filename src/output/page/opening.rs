@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 
 use maud::{Markup, html};
 
-use super::chart::COLOURS;
-use crate::analysis::{Answer, CostBars, Kind, ResultSet, Sentences, Table};
+use super::prose::{list, prose};
+use super::tables::with_tone;
+use crate::analysis::{Answer, Kind, ResultSet, Table};
 
 /// The columns of the answer's table that a phone has no room for.
 const MINOR_COLUMNS: [&str; 8] = [
@@ -20,25 +21,18 @@ const MINOR_COLUMNS: [&str; 8] = [
     "bytes kept",
 ];
 /// The columns whose cells may take several lines.
-const WORD_COLUMNS: [&str; 3] = ["verdict", "objective", "a month"];
+const WORD_COLUMNS: [&str; 2] = ["verdict", "objective"];
 
-pub(super) fn opening(
-    results: &ResultSet,
-    answer: &Answer,
-    sentences: &Sentences,
-    chart: &Markup,
-) -> Markup {
+pub(super) fn opening(results: &ResultSet, answer: &Answer, chart: &Markup) -> Markup {
+    let sentences = answer.sentences();
     html! {
         (verdict(results, answer))
         div.opening {
             (chart)
             div {
-                (answer_table(&answer.table))
-                ul {
-                    @for sentence in sentences.caveats.iter().chain(&sentences.remarks) {
-                        li { (sentence) }
-                    }
-                }
+                // The cost has a chart of its own.
+                (answer_table(&answer.table.without_cost()))
+                (list(sentences.caveats.iter().chain(&sentences.remarks)))
             }
         }
     }
@@ -61,9 +55,8 @@ fn verdict(results: &ResultSet, answer: &Answer) -> Markup {
         .filter_map(|sweep| sweep.first().producer.store_server.as_ref())
         .filter(|server| !answer.measured.contains(server.as_str()))
         .collect();
-    let is_missed = answer.is_missed();
     html! {
-        div.verdict.good[answer.is_good()].bad[is_missed] {
+        div.verdict.(answer.tone().map(<&str>::from).unwrap_or_default()) {
             p.about {
                 "s3mq " (kind)
                 @for server in servers {
@@ -71,7 +64,7 @@ fn verdict(results: &ResultSet, answer: &Answer) -> Markup {
                 }
                 " · " (answer.measured)
             }
-            h1 data-mark=(answer.mark()) { (answer.headline()) }
+            h1 data-mark=(answer.mark()) { (prose(answer.headline())) }
         }
     }
 }
@@ -82,8 +75,8 @@ fn answer_table(table: &Table) -> Markup {
             table {
                 thead { (header_row(&table.head)) }
                 tbody {
-                    @for cells in &table.rows {
-                        (body_row(&table.head, cells))
+                    @for row in 0..table.rows.len() {
+                        (body_row(table, row))
                     }
                 }
             }
@@ -108,15 +101,18 @@ fn header_row(head: &[String]) -> Markup {
     }
 }
 
-fn body_row(head: &[String], cells: &[String]) -> Markup {
+fn body_row(table: &Table, row: usize) -> Markup {
+    let head = &table.head;
     html! {
         tr {
-            @for (column, cell) in cells.iter().enumerate() {
+            @for (column, cell) in table.rows[row].iter().enumerate() {
                 @if column == 0 {
                     th scope="row" { (cell) }
                 } @else {
                     @let name = head[column].as_str();
-                    td.minor[is_minor(head, name)].words[WORD_COLUMNS.contains(&name)] { (cell) }
+                    td.minor[is_minor(head, name)].words[WORD_COLUMNS.contains(&name)] {
+                        (with_tone(cell, table.tones[row][column]))
+                    }
                 }
             }
         }
@@ -125,64 +121,9 @@ fn body_row(head: &[String], cells: &[String]) -> Markup {
 
 /// Whether a phone hides this column. The first column always stays, because it names the rows.
 fn is_minor(head: &[String], name: &str) -> bool {
-    if name == "a month" {
-        // The column that marks the cheapest interval takes the place of the cost.
-        return head.iter().any(|other| other == "choice");
-    }
     if name == "verdict" {
         // Only a sustained rate meets an objective.
         return head.iter().any(|other| other == "objective");
     }
     MINOR_COLUMNS.contains(&name) && name != head[0]
-}
-
-/// Renders the answer's key figures, with one list for each store, cluster or run compared.
-pub(super) fn key_figures(answer: &Answer) -> Markup {
-    if answer.figures.is_empty() {
-        return html! {};
-    }
-    html! {
-        h2 { "Key figures at " (answer.rate.grouped()) " messages/s" }
-        @for figures in answer.figures.chunk_by(|a, b| a.sweep_index == b.sweep_index) {
-            dl class=(list_classes(figures[0].sweep_index)) {
-                @for figure in figures {
-                    div {
-                        dt { (figure.name) }
-                        dd.value { (figure.value) }
-                        @if let Some(costs) = figure.bars {
-                            (cost_bars(costs))
-                        }
-                        dd { (figure.note) }
-                    }
-                }
-            }
-        }
-    }
-}
-
-/// The CSS classes of a list of key figures. A sweep's list has the sweep's colour.
-fn list_classes(sweep_index: Option<usize>) -> String {
-    match sweep_index {
-        Some(index) => format!("figures side c{}", index % COLOURS),
-        None => "figures".to_owned(),
-    }
-}
-
-/// Draws the costs of the store and of the broker as two bars. The higher cost has the full width.
-fn cost_bars(costs: CostBars) -> Markup {
-    let CostBars {
-        store_name,
-        store_usd,
-        broker_usd,
-    } = costs;
-    let full_width_usd = store_usd.max(broker_usd).max(0.01);
-    let width = |usd: f64| format!("width:{:.1}%", 100.0 * usd / full_width_usd);
-    html! {
-        dd.bars aria-hidden="true" {
-            (store_name)
-            span.store style=(width(store_usd)) {}
-            "broker"
-            span.broker style=(width(broker_usd)) {}
-        }
-    }
 }

@@ -27,6 +27,7 @@ pub(super) const GRID: Ink = ink("rule", "#d8dee4", "#333a43");
 const CARD: Ink = ink("card", "#f4f6f8", "#1e232a");
 pub(super) const GOOD: Ink = ink("good", "#1a7a3c", "#6bd18c");
 pub(super) const BAD: Ink = ink("bad", "#c4232d", "#ff8585");
+const UNDECIDED: Ink = ink("undecided", "#7d5a00", "#e8c15a");
 pub(super) const CHECKPOINT: Ink = ink("checkpoint", "#c9d1d9", "#4a545f");
 pub(super) const STALL: Ink = ink("stall", "#ffd6cc", "#5c2a20");
 pub(super) const RETENTION: Ink = ink("retention", "#e9e4d4", "#3d392b");
@@ -42,13 +43,23 @@ pub(super) const LINES: [Ink; 7] = [
     ink("c6", "#6a737d", "#b3bcc7"),
 ];
 
+/// The shades of the parts of a bar. Neighbours differ in lightness, so they can be read in grey.
+const PARTS: [Ink; 6] = [
+    ink("p0", "#b4bfcc", "#56616f"),
+    ink("p1", "#34435a", "#cfd8e6"),
+    ink("p2", "#c2a878", "#96804f"),
+    ink("p3", "#5d4c38", "#f0dfbc"),
+    ink("p4", "#8593a6", "#8a98ab"),
+    ink("p5", "#8c8c8c", "#7d7d7d"),
+];
+
 const IF_DARK: &str = "@media (prefers-color-scheme:dark)";
 
 fn all() -> impl Iterator<Item = Ink> {
     let others = [
-        BACKGROUND, TEXT, SOFT_TEXT, GRID, CARD, GOOD, BAD, CHECKPOINT, STALL, RETENTION,
+        BACKGROUND, TEXT, SOFT_TEXT, GRID, CARD, GOOD, BAD, UNDECIDED, CHECKPOINT, STALL, RETENTION,
     ];
-    LINES.into_iter().chain(others)
+    LINES.into_iter().chain(PARTS).chain(others)
 }
 
 /// Defines the variables that page.css uses.

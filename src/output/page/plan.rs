@@ -2,10 +2,11 @@
 
 use super::axis::{Scale, number};
 use super::caption::Caption;
-use super::chart::{AxisUnit, COLOURS, Chart, FIRST_COLOUR, Limit, Line, Pin, PinKind, Place};
-use super::costs::dash_of;
+use super::chart::{
+    AxisUnit, COLOURS, Chart, Dash, FIRST_COLOUR, Limit, Line, Pin, PinKind, Place,
+};
 use crate::analysis::{PlanAnswer, PlannedRate};
-use crate::cost::CostComparison;
+use crate::cost::{ClusterName, CostComparison};
 use crate::model::amounts::dollars;
 use crate::model::units::Rate;
 
@@ -154,6 +155,13 @@ impl<'a> PlanChart<'a> {
     fn megabytes(&self, rate: Rate) -> f64 {
         let topic = &self.answer.featured().rate.costs.kafka.topic;
         rate.per_second() * topic.raw_bytes() / 1e6
+    }
+}
+
+fn dash_of(cluster: ClusterName) -> Dash {
+    match cluster {
+        ClusterName::Tuned | ClusterName::Yours => Dash::Solid,
+        ClusterName::Default => Dash::Dashed,
     }
 }
 

@@ -4,86 +4,72 @@ use maud::{Markup, html};
 use strum::VariantArray;
 
 use super::axis::number;
-use super::chart::colour;
-use super::tables::share_cell;
-use crate::analysis::{Sweep, latency};
+use super::bars::{Bar, BarChart, Part};
+use super::chart::AxisUnit;
+use super::groups::{RunGroup, run_groups};
+use crate::analysis::{ResultSet, Sweep, latency};
 use crate::measure::Stage;
-use crate::model::result::StepReport;
+use crate::model::result::{Outcome, StepReport};
 use crate::output::cells::{UNKNOWN, stage_summary};
 
-/// Consecutive stages that a bar shows as one segment.
-struct Segment {
-    name: &'static str,
-    stages: &'static [Stage],
-}
-
-const SEGMENTS: [Segment; 5] = [
-    Segment {
-        name: "waiting for the next commit",
-        stages: &[Stage::HandedOver, Stage::Sealed],
-    },
-    Segment {
-        name: "writing the data file",
-        stages: &[Stage::Queued, Stage::Encoded, Stage::Stored],
-    },
-    Segment {
-        name: "committing, and finding the commit",
-        stages: &[Stage::CommitSent, Stage::Discovered],
-    },
-    Segment {
-        name: "reading the data file",
-        stages: &[Stage::Fetched, Stage::Decoded],
-    },
-    Segment {
-        name: "delivering in order",
-        stages: &[Stage::Delivered],
-    },
+/// The parts of a bar. The last one is for a run whose stages weren't measured, such as Kafka's.
+const PART_NAMES: [&str; 6] = [
+    "waiting in the producer for a commit",
+    "writing the data file",
+    "committing, and finding the commit",
+    "reading the data file",
+    "delivering in order",
+    "not measured by stage",
 ];
 
-const ABOUT_BARS: &str = "\
-    A message passes these stages from left to right. Each bar divides a run's mean latency \
-    among the stages. In an overloaded run, the first stage also includes the wait behind earlier \
-    batches.";
+/// The consecutive stages that each part stands for.
+const PART_STAGES: [&[Stage]; 5] = [
+    &[Stage::HandedOver, Stage::Sealed],
+    &[Stage::Queued, Stage::Encoded, Stage::Stored],
+    &[Stage::CommitSent, Stage::Discovered],
+    &[Stage::Fetched, Stage::Decoded],
+    &[Stage::Delivered],
+];
+
 const ABOUT_TABLE: &str = "\
     Each cell is the mean time in milliseconds. The best case is about the lowest mean latency \
     possible: the wait for the next commit, plus half the time of two PUTs and two GETs on the \
-    idle store, since these requests can overlap.";
+    idle store, since these requests can overlap. In an overloaded run, the first stages also \
+    include the wait behind earlier batches.";
 
-/// The section on the stages, with a bar for each run. It is empty if no stage was measured.
-pub(super) fn stages(sweeps: &[Sweep]) -> Markup {
-    let mut runs = Vec::new();
-    for sweep in sweeps {
-        for step in sweep.steps() {
-            if mean_us(step, Stage::VARIANTS) > 0.0 {
-                runs.push((sweep, step));
-            }
-        }
+/// The section on the stages. It is empty if no stage was measured.
+pub(super) fn section(results: &ResultSet) -> Markup {
+    if !results.sweeps.iter().flat_map(Sweep::steps).any(has_stages) {
+        return html! {};
     }
-    if runs.is_empty() {
+    let chart = BarChart {
+        title: "Mean latency, by stage".to_owned(),
+        part_names: &PART_NAMES,
+        range_name: "up to the slowest run",
+        bars: run_groups(results).iter().filter_map(bar).collect(),
+        limits: Vec::new(),
+        unit: AxisUnit::Milliseconds,
+    };
+    html! {
+        h2 { "Where does the time go?" }
+        (chart.draw())
+    }
+}
+
+/// The mean time of every stage of every run. It is empty if no stage was measured.
+pub(super) fn table(sweeps: &[Sweep]) -> Markup {
+    if !sweeps.iter().flat_map(Sweep::steps).any(has_stages) {
         return html! {};
     }
     html! {
-        h2 { "Where the time goes" }
-        p { (ABOUT_BARS) }
-        ul.legend {
-            @for (index, segment) in SEGMENTS.iter().enumerate() {
-                li { span class={ "swatch c" (index) } {} (segment.name) }
-            }
-        }
-        div.stacks {
-            @for (sweep, step) in &runs {
-                span { (sweep.name_of_run(sweeps, step.rate)) }
-                (bar(step))
-            }
-        }
-        details {
-            summary { "All stages" }
-            p { (ABOUT_TABLE) }
-            div.scroll tabindex="0" role="region" aria-label="Stages, mean ms" {
-                table.shares {
-                    thead { (header_row()) }
-                    tbody {
-                        @for (sweep, step) in &runs {
+        h3 { "Stages" }
+        p { (ABOUT_TABLE) }
+        div.scroll tabindex="0" role="region" aria-label="Stages, mean ms" {
+            table {
+                thead { (header_row()) }
+                tbody {
+                    @for sweep in sweeps {
+                        @for step in sweep.steps().filter(|step| has_stages(step)) {
                             (row(sweeps, sweep, step))
                         }
                     }
@@ -91,6 +77,10 @@ pub(super) fn stages(sweeps: &[Sweep]) -> Markup {
             }
         }
     }
+}
+
+fn has_stages(step: &StepReport) -> bool {
+    mean_us(step, Stage::VARIANTS) > 0.0
 }
 
 /// The mean time that a message of a run has spent in these stages together.
@@ -110,22 +100,49 @@ fn mean_latency_us(step: &StepReport) -> f64 {
     }
 }
 
-/// A run's stacked bar, and its mean latency. All bars are equally long, since one overloaded run
-/// would otherwise make the others invisible.
-fn bar(step: &StepReport) -> Markup {
-    let total_us = mean_us(step, Stage::VARIANTS);
-    html! {
-        div.stack {
-            @for (index, segment) in SEGMENTS.iter().enumerate() {
-                @let us = mean_us(step, segment.stages);
-                span role="img"
-                    class={ "c" (index) }
-                    style=(format!("width:{:.1}%", 100.0 * us / total_us))
-                    title={ (segment.name) ": " (latency(us / 1e6)) } {}
-            }
-        }
-        b { (latency(mean_latency_us(step) / 1e6)) }
+/// The stages of the fastest run, and the range up to the slowest; `None` if nothing was measured.
+fn bar(group: &RunGroup) -> Option<Bar> {
+    let mut steps: Vec<_> = group.runs.iter().map(|run| run.step).collect();
+    steps.retain(|step| mean_latency_us(step) > 0.0);
+    steps.sort_by(|a, b| mean_latency_us(a).total_cmp(&mean_latency_us(b)));
+    let fastest = steps.first()?;
+    let high_us = mean_latency_us(steps.last()?);
+
+    let mut label = latency(mean_latency_us(fastest) / 1e6);
+    let high = latency(high_us / 1e6);
+    if label != high {
+        label += &format!(" to {high}");
     }
+    Some(Bar {
+        name: group.name.clone(),
+        colour: group.colour,
+        parts: parts(fastest),
+        high: high_us / 1e3,
+        label,
+        is_overloaded: steps
+            .iter()
+            .any(|step| step.verdict.outcome != Outcome::Sustained),
+    })
+}
+
+/// Divides a run's mean latency among its stages.
+fn parts(step: &StepReport) -> Vec<Part> {
+    let whole_ms = mean_latency_us(step) / 1e3;
+    if !has_stages(step) {
+        return vec![Part {
+            index: PART_STAGES.len(),
+            amount: whole_ms,
+        }];
+    }
+    let mut parts = Vec::new();
+    for (index, stages) in PART_STAGES.iter().enumerate() {
+        let share = mean_us(step, stages) / mean_us(step, Stage::VARIANTS);
+        parts.push(Part {
+            index,
+            amount: share * whole_ms,
+        });
+    }
+    parts
 }
 
 fn header_row() -> Markup {
@@ -142,16 +159,15 @@ fn header_row() -> Markup {
 }
 
 fn row(sweeps: &[Sweep], sweep: &Sweep, step: &StepReport) -> Markup {
-    let total_us = mean_us(step, Stage::VARIANTS);
     let floor_ms = sweep.context.mean_floor_us(step).map(|us| number(us / 1e3));
     html! {
-        tr class={ "c" (colour(sweep)) } {
+        tr {
             th scope="row" { (sweep.name_of_run(sweeps, step.rate)) }
             td { (number(mean_latency_us(step) / 1e3)) }
             td { (floor_ms.unwrap_or_default()) }
             @for &stage in Stage::VARIANTS {
                 @if let Some(summary) = stage_summary(step, stage) {
-                    (share_cell(&number(summary.mean_us / 1e3), summary.mean_us / total_us))
+                    td { (number(summary.mean_us / 1e3)) }
                 } @else {
                     // Results of older releases don't record every stage.
                     td { (UNKNOWN) }
@@ -167,9 +183,6 @@ mod tests {
 
     #[test]
     fn a_bar_has_each_stage_once_and_in_order() {
-        assert_eq!(
-            SEGMENTS.map(|segment| segment.stages).concat(),
-            Stage::VARIANTS
-        );
+        assert_eq!(PART_STAGES.concat(), Stage::VARIANTS);
     }
 }

@@ -4,12 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use maud::{Markup, html};
 
-use crate::analysis::{RateResult, Sweep};
+use super::prose::prose;
+use crate::analysis::{RateResult, Sweep, Tone};
 use crate::model::events::{ConsumerSummary, Purpose};
+use crate::model::record::ComparedFigure;
 use crate::model::result::StepReport;
 use crate::model::units::grouped;
 use crate::output::cells::{Percentile, UNKNOWN, attempts_of_both_roles, percentile_ms};
-use crate::output::findings::{rate_rows, start_row};
+use crate::output::findings::{comparison_rows, start_row};
 use crate::output::table::{Row, column_names};
 
 const REQUEST_COLUMNS: [(&str, Purpose); 8] = [
@@ -23,19 +25,23 @@ const REQUEST_COLUMNS: [(&str, Purpose); 8] = [
     ("hedged PUT", Purpose::HedgedPut),
 ];
 
-/// The main figures of each rate, and why rates are not sustained.
-pub(super) fn rates(sweeps: &[Sweep]) -> Markup {
+/// The figures of a comparison, each with its finding.
+pub(super) fn comparison(title: &str, figures: &[ComparedFigure]) -> Markup {
+    let rows = comparison_rows(figures);
+    let tones: Vec<_> = figures
+        .iter()
+        .map(|figure| Tone::of_finding(&figure.finding))
+        .collect();
+    table(title, &rows, &tones)
+}
+
+/// A word for an outcome, with the colour and the mark of its tone.
+pub(super) fn with_tone(text: &str, tone: Option<Tone>) -> Markup {
     html! {
-        (titled("Rates", &rate_rows(sweeps)))
-        ul {
-            @for sweep in sweeps {
-                @for step in sweep.steps() {
-                    @let name = sweep.name_of_run(sweeps, step.rate);
-                    @for reason in &step.verdict.reasons {
-                        li { (name) ": " (reason) }
-                    }
-                }
-            }
+        @if let Some(tone) = tone {
+            span.outcome.(<&str>::from(tone)) { (text) }
+        } @else {
+            (text)
         }
     }
 }
@@ -78,9 +84,6 @@ pub(super) fn subscriptions(sweeps: &[Sweep]) -> Markup {
                 rows.push(row);
             }
         }
-    }
-    if rows.is_empty() {
-        return html! {};
     }
     titled("Subscriptions", &rows)
 }
@@ -156,23 +159,23 @@ pub(super) fn hosts(sweeps: &[Sweep]) -> Markup {
             ]);
         }
     }
-    if rows.is_empty() {
-        return html! {};
-    }
     titled("Hosts", &rows)
 }
 
-/// Renders a table cell with a bar. `share` is the cell's fraction of the row's total, from 0 to 1.
-pub(super) fn share_cell(text: &str, share: f64) -> Markup {
-    let percent = (100.0 * share).clamp(0.0, 100.0);
-    html! { td.share style=(format!("--share:{percent:.1}%")) { (text) } }
+/// A table below its heading; nothing if it has no rows.
+fn titled(title: &str, rows: &[Row]) -> Markup {
+    html! {
+        @if !rows.is_empty() {
+            h3 { (title) }
+            (table(title, rows, &[]))
+        }
+    }
 }
 
-/// A table below its heading.
-pub(super) fn titled(title: &str, rows: &[Row]) -> Markup {
+/// `tones` are those of the rows' last cells.
+fn table(title: &str, rows: &[Row], tones: &[Option<Tone>]) -> Markup {
     let names = rows.first().map(column_names).unwrap_or_default();
     html! {
-        h2 { (title) }
         div.scroll tabindex="0" role="region" aria-label=(title) {
             table {
                 thead {
@@ -183,8 +186,8 @@ pub(super) fn titled(title: &str, rows: &[Row]) -> Markup {
                     }
                 }
                 tbody {
-                    @for row in rows {
-                        (body_row(row))
+                    @for (index, row) in rows.iter().enumerate() {
+                        (body_row(row, tones.get(index).copied().flatten()))
                     }
                 }
             }
@@ -192,12 +195,14 @@ pub(super) fn titled(title: &str, rows: &[Row]) -> Markup {
     }
 }
 
-fn body_row(row: &Row) -> Markup {
+fn body_row(row: &Row, last_tone: Option<Tone>) -> Markup {
     html! {
         tr {
             @for (column, (_, cell)) in row.iter().enumerate() {
                 @if column == 0 {
                     th scope="row" { (cell) }
+                } @else if column + 1 == row.len() {
+                    td { (with_tone(cell, last_tone)) }
                 } @else {
                     td { (cell) }
                 }
@@ -217,22 +222,20 @@ pub(super) fn configuration(sweeps: &[Sweep]) -> Markup {
     let (differing, shared): (Vec<_>, Vec<_>) =
         names.into_iter().partition(|name| differs(&settings, name));
     html! {
-        details {
-            summary { "Configuration, machine and prices" }
-            div.scroll tabindex="0" role="region" aria-label="Configuration" {
-                table {
-                    thead {
-                        tr {
-                            th scope="col" { "setting" }
-                            @for sweep in sweeps {
-                                th.text scope="col" { (sweep.name) }
-                            }
+        h3 { "Configuration, machine and prices" }
+        div.scroll tabindex="0" role="region" aria-label="Configuration" {
+            table {
+                thead {
+                    tr {
+                        th scope="col" { "setting" }
+                        @for sweep in sweeps {
+                            th.text scope="col" { (sweep.name) }
                         }
                     }
-                    tbody {
-                        @for name in differing.iter().chain(&shared) {
-                            (setting_row(&settings, name))
-                        }
+                }
+                tbody {
+                    @for name in differing.iter().chain(&shared) {
+                        (setting_row(&settings, name))
                     }
                 }
             }
@@ -257,7 +260,7 @@ fn differs(settings: &[SweepSettings], name: &str) -> bool {
 
 /// The row of one setting. A value that all sweeps share spans all their columns.
 fn setting_row(settings: &[SweepSettings], name: &str) -> Markup {
-    let value_in = |sweep: &SweepSettings| sweep.get(name).cloned().unwrap_or_default();
+    let value_in = |sweep: &SweepSettings| prose(sweep.get(name).map_or("", String::as_str));
     html! {
         tr {
             th scope="row" { (name) }

@@ -150,22 +150,126 @@ fn each_rate_has_its_own_marker_and_colour() {
     assert_eq!(colours.len(), 3);
 }
 
-#[test]
-fn each_chart_has_a_picture_and_comes_before_the_example_programs() {
-    let results = reference("delta");
-    let html = page(&results, &results.answer().unwrap()).unwrap();
-    assert_eq!(
-        html.matches("<figure").count(),
-        html.matches("<template><svg").count()
-    );
-    assert!(html.rfind("<figure").unwrap() < html.find("<h2>In production").unwrap());
+fn page_of(results: &ResultSet) -> String {
+    page(results, &results.answer().unwrap()).unwrap()
+}
+
+/// The part of a page that a reader sees before unfolding anything.
+fn unfolded(page: &str) -> &str {
+    page.split_once("<h2>In detail").unwrap().0
+}
+
+/// The length of each bar of a section, in percent of the axis.
+fn bar_lengths(section: &str) -> Vec<f64> {
+    let mut lengths = Vec::new();
+    for track in between(section, "class=\"track", "</div>") {
+        let widths = between(track, "width:", "%");
+        lengths.push(
+            widths
+                .iter()
+                .map(|width| width.parse::<f64>().unwrap())
+                .sum(),
+        );
+    }
+    lengths
+}
+
+fn set_means(results: &mut ResultSet, means_ms: [f64; 3]) {
+    for (rate, ms) in results.sweeps[0].rates.iter_mut().zip(means_ms) {
+        rate.result.consumer.latency.as_mut().unwrap().mean_us = ms * 1e3;
+    }
 }
 
 #[test]
-fn a_bar_of_stages_is_labelled_with_the_measured_mean() {
+fn a_healthy_sweep_has_one_chart_for_each_question() {
+    let html = page_of(&reference("delta"));
+
+    let questions = between(unfolded(&html), "<h2>", "</h2>");
+    assert_eq!(
+        questions,
+        [
+            "Where does the time go?",
+            "What does it cost?",
+            "Was the run steady?"
+        ]
+    );
+    assert_eq!(unfolded(&html).matches("<figure").count(), 4);
+    assert_eq!(
+        html.matches("<figure class=\"chart").count(),
+        html.matches("<template><svg").count()
+    );
+}
+
+#[test]
+fn the_backlog_is_unfolded_if_it_grew() {
     let mut results = reference("delta");
-    let consumer = &mut results.sweeps[0].rates[0].result.consumer;
-    consumer.latency.as_mut().unwrap().mean_us = 42_000.0;
-    let html = super::stages::stages(&results.sweeps).into_string();
+    results.sweeps[0].rates[2].result.verdict.outcome = Outcome::Degrading;
+
+    assert_has(unfolded(&page_of(&results)), &["Backlog of sent messages"]);
+}
+
+#[test]
+fn the_length_of_a_bar_is_its_mean_latency() {
+    let mut results = reference("delta");
+    set_means(&mut results, [42.0, 84.0, 420.0]);
+
+    let html = stages::section(&results).into_string();
+
     assert_has(&html, &["<b>42 ms</b>"]);
+    let lengths = bar_lengths(&html).into_iter().map(f64::round);
+    assert_eq!(Vec::from_iter(lengths), [10.0, 20.0, 100.0]);
+    assert!(!html.contains("broken"));
+}
+
+#[test]
+fn an_overloaded_run_breaks_its_bar_and_flattens_no_other() {
+    let mut results = reference("delta");
+    set_means(&mut results, [40.0, 80.0, 6_440.0]);
+    results.sweeps[0].rates[2].result.verdict.outcome = Outcome::Degrading;
+
+    let html = stages::section(&results).into_string();
+
+    let lengths = bar_lengths(&html).into_iter().map(f64::round);
+    assert_eq!(Vec::from_iter(lengths), [40.0, 80.0, 100.0]);
+    assert_eq!(html.matches("track broken").count(), 1);
+    assert_has(&html, &["<b>6.44 s</b>", "longer than the axis"]);
+}
+
+#[test]
+fn too_many_lines_become_a_range_that_has_every_run() {
+    let mut chart = chart::Chart::default();
+    for run in 0..20 {
+        let value = if run == 7 {
+            900.0
+        } else {
+            50.0 + f64::from(run)
+        };
+        let line = chart::Line::solid(run.to_string(), 0, vec![Some(value), None]);
+        chart.lines.push(line);
+    }
+
+    chart.summarize_if_crowded();
+
+    let [highest, lowest] = chart.lines.as_slice() else {
+        panic!("there are {} lines", chart.lines.len());
+    };
+    assert_eq!(highest.name, "highest of 20 runs");
+    assert_eq!(highest.values, [Some(900.0), None]);
+    assert_eq!(lowest.values, [Some(50.0), None]);
+}
+
+#[test]
+fn a_command_is_code_and_has_no_backticks() {
+    let mut results = reference("delta");
+    results.sweeps[0].notes = vec!["run `s3mq <check>`".to_owned()];
+
+    // The comments of a program may have backticks.
+    let mut answer = results.answer().unwrap();
+    answer.example_programs = None;
+
+    let html = page(&results, &answer).unwrap();
+
+    assert_has(&html, &["run <code>s3mq &lt;check&gt;</code>"]);
+    let (text, _scripts) = html.split_once("<script>").unwrap();
+    assert!(!text.contains('`'));
 }

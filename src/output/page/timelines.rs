@@ -6,140 +6,165 @@ use super::PageError;
 use super::axis::{Scale, number};
 use super::caption::Caption;
 use super::chart::{AxisUnit, Chart, Line, Mark, Place, colour};
-use super::charts::all_rates;
+use super::charts::{all_rates, set_name};
+use super::lead::LeadKind;
+use super::limits::ShownRates;
 use super::palette::{CHECKPOINT, RETENTION, STALL};
 use crate::analysis::{Interval, Sweep};
-use crate::model::result::StepReport;
-use crate::model::units::Rate;
+use crate::model::result::{Outcome, StepReport};
 
 /// The approximate budget of x positions for all timelines together. It keeps a report of a hundred
 /// rates small enough for e-mail.
 const TOTAL_PLACES: usize = 20_000;
 /// The maximum number of x positions in one timeline.
-pub(super) const MAX_PLACES: usize = 600;
+const MAX_PLACES: usize = 600;
 /// Each timeline may have this many x positions, even if the report then exceeds [`TOTAL_PLACES`].
 const MIN_PLACES: usize = 150;
-/// With more rates than this, the timelines are folded at first.
-const MAX_UNFOLDED_RATES: usize = 4;
 
-/// The section with the timelines of each rate. Sweeps that have the same rate share its charts.
-pub(super) fn timelines(sweeps: &[Sweep], caption: &Caption) -> Result<Markup, PageError> {
-    let rates = all_rates(sweeps);
-    let max_places = (TOTAL_PLACES / rates.len()).clamp(MIN_PLACES, MAX_PLACES);
-    let is_unfolded = rates.len() <= MAX_UNFOLDED_RATES;
+/// The section with the latency of all runs over time, unless the page opens with it. The backlog
+/// follows if any run has fallen behind.
+pub(super) fn section(
+    sweeps: &[Sweep],
+    lead: LeadKind,
+    caption: &Caption,
+) -> Result<Markup, PageError> {
+    let timelines = Timelines::read(sweeps, ShownRates::All)?;
+    let mut charts = Vec::new();
+    if lead != LeadKind::OverTime {
+        charts.push(timelines.tail_chart());
+    }
+    if sweeps.iter().flat_map(Sweep::steps).any(has_fallen_behind) {
+        charts.push(timelines.backlog_chart());
+    }
     Ok(html! {
-        h2 { "Over time" }
-        @for rate in rates {
-            @let timelines = RateTimelines::read(sweeps, rate, max_places)?;
-            details open[is_unfolded] {
-                summary { (rate) " messages/s: " (timelines.verdicts()) }
-                div.charts {
-                    (timelines.latency_chart().draw(caption))
-                    (timelines.backlog_chart().draw(caption))
+        @if !charts.is_empty() {
+            h2 { "Was the run steady?" }
+            @for chart in charts {
+                (chart.draw(caption))
+            }
+        }
+    })
+}
+
+fn has_fallen_behind(step: &StepReport) -> bool {
+    step.verdict.outcome != Outcome::Sustained || step.consumer.pause.is_some()
+}
+
+/// The latency and the backlog of each rate. Sweeps that have the same rate share its charts.
+pub(super) fn each_run(sweeps: &[Sweep], caption: &Caption) -> Result<Markup, PageError> {
+    let mut charts = Vec::new();
+    for rate in all_rates(sweeps) {
+        let timelines = Timelines::read(sweeps, ShownRates::Only(rate))?;
+        for mut chart in [timelines.percentiles_chart(), timelines.backlog_chart()] {
+            chart.title += &format!(" at {}/s", rate.grouped());
+            charts.push(chart);
+        }
+    }
+    Ok(html! {
+        @for pair in charts.chunks(2) {
+            div.charts {
+                @for chart in pair {
+                    (chart.draw(caption))
                 }
             }
         }
     })
 }
 
-/// The timelines of one rate, from each sweep that has the rate.
-pub(super) struct RateTimelines<'a> {
+/// The timelines of some runs, on one axis of time.
+pub(super) struct Timelines<'a> {
     sweeps: &'a [Sweep],
-    rate: Rate,
     timelines: Vec<Timeline<'a>>,
     buckets: Buckets,
 }
 
-impl<'a> RateTimelines<'a> {
-    pub(super) fn read(
-        sweeps: &'a [Sweep],
-        rate: Rate,
-        max_places: usize,
-    ) -> Result<Self, PageError> {
+impl<'a> Timelines<'a> {
+    pub(super) fn read(sweeps: &'a [Sweep], rates: ShownRates) -> Result<Self, PageError> {
         let mut timelines = Vec::new();
         for sweep in sweeps {
-            let Some(stored) = sweep.rates.iter().find(|stored| stored.result.rate == rate) else {
-                continue;
-            };
-            let intervals = stored.timeline().map_err(PageError::Timeline)?;
-            timelines.push(Timeline {
-                sweep,
-                step: &stored.result,
-                intervals,
-            });
+            for stored in &sweep.rates {
+                if rates.include(stored.result.rate) {
+                    timelines.push(Timeline {
+                        sweep,
+                        step: &stored.result,
+                        intervals: stored.timeline().map_err(PageError::Timeline)?,
+                    });
+                }
+            }
         }
+        let max_places = (TOTAL_PLACES / all_rates(sweeps).len()).clamp(MIN_PLACES, MAX_PLACES);
         let buckets = Buckets::new(&timelines, max_places);
         Ok(Self {
             sweeps,
-            rate,
             timelines,
             buckets,
         })
     }
 
-    /// The verdict that all sweeps share, or else each verdict with the name of its sweep.
-    fn verdicts(&self) -> String {
-        let mut verdicts = Vec::new();
-        let mut named_verdicts = Vec::new();
-        for Timeline { sweep, step, .. } in &self.timelines {
-            verdicts.push(step.verdict_in_words());
-            named_verdicts.push(format!("{} for {}", step.verdict_in_words(), sweep.name));
+    /// The p50, the p99 and the maximum of a single run, or else the slow end of each run.
+    pub(super) fn percentiles_chart(&self) -> Chart {
+        let [only] = self.timelines.as_slice() else {
+            return self.tail_chart();
+        };
+        let figures: [(&str, Figure); 3] = [("p50", p50_ms), ("p99", p99_ms), ("max", max_ms)];
+        let mut lines = Vec::new();
+        for (name, figure) in figures {
+            lines.push(Line {
+                name: name.to_owned(),
+                ..self.line(only, figure)
+            });
         }
-        verdicts.dedup();
-        match verdicts.as_slice() {
-            [shared] => shared.clone(),
-            _ => named_verdicts.join(", "),
-        }
+        self.chart("Latency over time", Scale::Auto, lines)
     }
 
-    /// The p99 of each sweep. A single sweep also shows its p50 and its maximum.
-    pub(super) fn latency_chart(&self) -> Chart {
-        let mut lines = Vec::new();
-        for timeline in &self.timelines {
-            let p99 = self.line(timeline, "p99", |interval| in_ms(interval.p99));
-            if self.sweeps.len() > 1 {
-                lines.push(p99);
-                continue;
-            }
-            let p50 = self.line(timeline, "p50", |interval| in_ms(interval.p50));
-            let max = self.line(timeline, "max", |interval| in_ms(interval.max));
-            lines.extend([p50, p99, max]);
+    /// The p99 of each run. The maximum stands in for it if `--percentiles` left it out.
+    fn tail_chart(&self) -> Chart {
+        let mut intervals = self.timelines.iter().flat_map(|run| &run.intervals);
+        if intervals.any(|interval| interval.p99.is_some()) {
+            self.chart("p99 over time", Scale::Auto, self.lines(p99_ms))
+        } else {
+            self.chart("Highest latency over time", Scale::Auto, self.lines(max_ms))
         }
-        let title = format!("Latency, ms, at {}/s", self.rate.grouped());
-        self.chart(title, Scale::Auto, lines)
     }
 
     fn backlog_chart(&self) -> Chart {
-        let lines = self
-            .timelines
-            .iter()
-            .map(|timeline| self.line(timeline, "backlog", backlog))
-            .collect();
-        let title = format!("Backlog, messages, at {}/s", self.rate.grouped());
         Chart {
             y_unit: AxisUnit::Count,
-            ..self.chart(title, Scale::Linear, lines)
+            ..self.chart(
+                "Backlog of sent messages",
+                Scale::Linear,
+                self.lines(backlog),
+            )
         }
     }
 
-    fn line(
-        &self,
-        timeline: &Timeline,
-        name: &str,
-        value_of: fn(&Interval) -> Option<f64>,
-    ) -> Line {
-        let name = timeline.sweep.name_of(self.sweeps, name);
-        let values = self.buckets.highest_values(&timeline.intervals, value_of);
-        Line::solid(name, colour(timeline.sweep), values)
+    fn lines(&self, figure: Figure) -> Vec<Line> {
+        let timelines = self.timelines.iter();
+        timelines.map(|run| self.line(run, figure)).collect()
     }
 
-    fn chart(&self, title: String, y_scale: Scale, lines: Vec<Line>) -> Chart {
+    fn line(&self, timeline: &Timeline, figure: Figure) -> Line {
+        let Timeline { sweep, step, .. } = timeline;
+        let is_only_rate = self.timelines.iter().all(|run| run.step.rate == step.rate);
+        let name = if is_only_rate && self.sweeps.len() > 1 {
+            sweep.full_name()
+        } else {
+            sweep.name_of_run(self.sweeps, step.rate)
+        };
+        let values = self.buckets.highest_values(&timeline.intervals, figure);
+        Line {
+            set: set_name(self.sweeps, sweep),
+            ..Line::solid(name, colour(sweep), values)
+        }
+    }
+
+    fn chart(&self, title: &str, y_scale: Scale, lines: Vec<Line>) -> Chart {
         let marks = match self.timelines.as_slice() {
             [only] => only.marks(),
             _ => Vec::new(),
         };
-        Chart {
-            title,
+        let mut chart = Chart {
+            title: title.to_owned(),
             x_name: "seconds".to_owned(),
             x_scale: Scale::Linear,
             y_scale,
@@ -149,12 +174,25 @@ impl<'a> RateTimelines<'a> {
             marks,
             source: self.buckets.source(),
             ..Chart::default()
-        }
+        };
+        chart.summarize_if_crowded();
+        chart
     }
 }
 
-fn in_ms(seconds: Option<f64>) -> Option<f64> {
-    seconds.map(|seconds| seconds * 1e3)
+/// The value that a line has for an interval.
+type Figure = fn(&Interval) -> Option<f64>;
+
+fn p50_ms(interval: &Interval) -> Option<f64> {
+    Some(interval.p50? * 1e3)
+}
+
+fn p99_ms(interval: &Interval) -> Option<f64> {
+    Some(interval.p99? * 1e3)
+}
+
+fn max_ms(interval: &Interval) -> Option<f64> {
+    Some(interval.max? * 1e3)
 }
 
 /// Older results have only the backlog at the end of each interval.
@@ -210,11 +248,7 @@ impl Buckets {
     }
 
     /// The highest value within each bucket; `None` for a bucket without a value.
-    fn highest_values(
-        &self,
-        intervals: &[Interval],
-        value_of: fn(&Interval) -> Option<f64>,
-    ) -> Vec<Option<f64>> {
+    fn highest_values(&self, intervals: &[Interval], value_of: Figure) -> Vec<Option<f64>> {
         let mut highest_values = vec![None; self.count];
         for interval in intervals {
             let Some(value) = value_of(interval) else {

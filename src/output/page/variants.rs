@@ -1,14 +1,15 @@
 //! The chart of a bench that ran several variants at a single rate.
 
 use super::axis::Scale;
-use super::chart::{COLOURS, Chart, Dash, Line, Place, Quality};
+use super::chart::{Chart, Dash, GREY, Line, Place, Quality, colour};
 use super::curves::{Curves, SOURCE, Series};
 use super::limits::{ShownRates, latency_limits};
 use crate::analysis::Sweep;
 use crate::model::units::Rate;
 use crate::model::variant::{GROUP_COMMIT, Variant, distinct, varied_names};
 
-/// The latency against the first varied option. Each combination of the other options has a colour.
+/// The latency against the first varied option. Each combination of the other options has its
+/// lines. They run through several variants, so only their markers have the variants' colours.
 pub(super) fn latency_over_option(curves: &Curves, rate: Rate) -> Chart {
     let variants: Vec<_> = curves
         .sweeps
@@ -37,7 +38,7 @@ pub(super) fn latency_over_option(curves: &Curves, rate: Rate) -> Chart {
     }
 
     let combinations = distinct(variants.iter().map(|variant| variant.without(name)));
-    for (index, others) in combinations.into_iter().enumerate() {
+    for others in combinations {
         let mut sweep_indices = Vec::new();
         for &value in &values {
             // Kafka lacks the options of tables, so its one sweep stands at each of their values.
@@ -48,7 +49,6 @@ pub(super) fn latency_over_option(curves: &Curves, rate: Rate) -> Chart {
         let group = Group {
             others,
             sweep_indices,
-            colour: index % COLOURS,
         };
         for percentile in curves.key_percentiles() {
             group.add_line(&mut chart, curves, rate, percentile);
@@ -78,27 +78,30 @@ struct Group {
     others: Variant,
     /// The sweep at each place of the chart; `None` if it has no result.
     sweep_indices: Vec<Option<usize>>,
-    colour: usize,
 }
 
 impl Group {
     fn add_line(&self, chart: &mut Chart, curves: &Curves, rate: Rate, percentile: f64) {
         let mut series = Series::default();
         let mut qualities = Vec::new();
+        let mut marker_colours = Vec::new();
         for &sweep_index in &self.sweep_indices {
             if let Some(index) = sweep_index {
                 series.push(curves.reading(index, rate, percentile));
                 qualities.push(curves.quality(index, rate, percentile));
+                marker_colours.push(colour(&curves.sweeps[index]));
             } else {
                 series.push_gap();
                 qualities.push(Quality::default());
+                marker_colours.push(GREY);
             }
         }
         let name = self.others.qualify(&format!("p{percentile}"));
         let line = Line {
             qualities,
+            marker_colours,
             dash: Dash::of_percentile(percentile),
-            ..Line::solid(name, self.colour, series.latencies)
+            ..Line::solid(name, GREY, series.latencies)
         };
         chart.add_line_with_band(line, series.intervals);
     }

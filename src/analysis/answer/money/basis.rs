@@ -47,7 +47,7 @@ pub(crate) fn cost_basis<'a>(
     Some(match (rates.as_slice(), storages.as_slice()) {
         ([rate], [storage]) => format!("costs are for {rate}, {storage}"),
         ([rate], _) => format!("costs are for {rate}, with each run's compression and retention"),
-        _ => "the runs are billed at different average rates, which their key figures name"
+        _ => "the runs are billed at different average rates, which the report's details name"
             .to_owned(),
     })
 }

@@ -25,7 +25,11 @@ fn kafka_is_compared_only_on_request_and_then_with_its_assumptions() {
     unasked.kafka_prices.retention_days = Some(7.0);
     let unasked = answer(&unasked, &costing(9_000.0));
     assert!(!unasked.to_string().contains("Kafka"), "{unasked}");
-    assert!(unasked.is_good(), "{unasked}");
+    assert_eq!(
+        unasked.tone(),
+        Some(crate::analysis::Tone::Good),
+        "{unasked}"
+    );
 
     for (flags, usd, words) in [
         ("", 1.0, "uncompressed, kept for a month."),

@@ -75,17 +75,10 @@ impl Body {
                 runs.push((step, &sweep.context));
             }
         }
-        self.figures = KeyFigure::by_sweep(&focuses);
         if focuses.len() > MAX_VARIANTS_WITH_FIGURES {
-            let index = focuses
-                .iter()
-                .position(|focus| focus.sweep.name == chosen.sweep.name);
-            self.figures.retain(|figure| figure.sweep_index == index);
-            // A single group of cards needs no colour.
-            for figure in &mut self.figures {
-                figure.sweep_index = None;
-            }
+            focuses.retain(|focus| focus.sweep.name == chosen.sweep.name);
         }
+        self.figures = KeyFigure::by_sweep(&focuses);
         self.measured = place_and_duration(&runs);
 
         let findings = &mut self.findings;

@@ -70,7 +70,12 @@ impl Assessment {
 
     /// The cell of a column `objective`; `None` if no condition applies to the rate.
     pub(crate) fn objective_word(&self) -> Option<&'static str> {
-        (!self.checks.is_empty()).then(|| self.decision().into())
+        self.objective_decision().map(Into::into)
+    }
+
+    /// The decision that a column `objective` shows; `None` if no condition applies to the rate.
+    pub(crate) fn objective_decision(&self) -> Option<Decision> {
+        (!self.checks.is_empty()).then(|| self.decision())
     }
 
     /// The worst decision on the limits of a percentile; `None` if it has no limit.

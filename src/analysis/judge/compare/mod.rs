@@ -59,7 +59,7 @@ pub(crate) enum CompareError {
 }
 
 /// The conclusion about a difference.
-#[derive(Clone, Copy, Debug, Display, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Display, strum::EnumString, PartialEq, Eq)]
 #[strum(serialize_all = "snake_case")]
 pub(crate) enum Finding {
     Better,

@@ -62,7 +62,7 @@ impl Chart {
     /// Renders the chart's data source, threshold lines and event markers as text.
     fn notes(&self) -> Markup {
         html! {
-            p { (self.source) }
+            p { (self.source) " " (self.y_unit.note()) }
             @for limit in &self.limits {
                 p { (limit.name) }
             }

@@ -1,5 +1,5 @@
-//! Writes latencies beside their markers. A label that would cover a marker or other text in a
-//! picture is left out. A page shows the labels only if its plot is at least as wide.
+//! Writes latencies beside their markers. A label that would cover a marker or other text is left
+//! out.
 
 use maud::{Markup, html};
 

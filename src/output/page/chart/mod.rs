@@ -12,6 +12,7 @@ mod labels;
 mod legend;
 mod picture;
 mod plot;
+mod range;
 mod symbols;
 mod text;
 
@@ -19,9 +20,11 @@ use std::fmt::Display;
 
 use strum::IntoStaticStr;
 
-use super::axis::Scale;
+use super::axis::{Scale, number};
 use super::palette::{Ink, LINES};
 use crate::analysis::Sweep;
+use crate::model::amounts::dollars;
+use range::Range;
 
 /// The number of colours available for the stores, clusters or runs that are compared.
 pub(super) const COLOURS: usize = LINES.len() - 1;
@@ -49,6 +52,8 @@ pub(super) struct Chart {
     pub(super) has_ticks_at_places: bool,
     pub(super) lines: Vec<Line>,
     pub(super) bands: Vec<Band>,
+    /// The pairs of lines between which many runs lie.
+    pub(super) ranges: Vec<Range>,
     /// Whether lines are drawn across missing values.
     pub(super) joins_gaps: bool,
     /// Events on the horizontal axis.
@@ -57,7 +62,8 @@ pub(super) struct Chart {
     pub(super) is_falling: bool,
     pub(super) limits: Vec<Limit>,
     pub(super) pins: Vec<Pin>,
-    /// Whether the values, which must be milliseconds, are written beside their markers.
+    /// Whether the values, which must be milliseconds, are written beside their markers in a
+    /// picture. The page has a table for them.
     pub(super) has_latency_labels: bool,
     pub(super) y_unit: AxisUnit,
     /// What the values assume, beyond what the caption of every chart says.
@@ -73,6 +79,27 @@ pub(super) enum AxisUnit {
     Milliseconds,
     Dollars,
     Count,
+}
+
+impl AxisUnit {
+    /// An amount with its unit, for a tick of an axis.
+    pub(super) fn label(self, amount: f64) -> String {
+        match self {
+            Self::Count => number(amount),
+            Self::Dollars => dollars(amount),
+            Self::Milliseconds if amount < 1e3 => format!("{} ms", number(amount)),
+            Self::Milliseconds => format!("{} s", number(amount / 1e3)),
+        }
+    }
+
+    /// Says in which unit a table has the values.
+    fn note(self) -> &'static str {
+        match self {
+            Self::Milliseconds => "The values are milliseconds.",
+            Self::Dollars => "The values are dollars.",
+            Self::Count => "",
+        }
+    }
 }
 
 /// An x position at which a chart has data points.
@@ -96,12 +123,16 @@ pub(super) struct Line {
     pub(super) name: String,
     /// The legend entry that this line shares with the lines of other repetitions of the benchmark.
     pub(super) shared_name: Option<String>,
+    /// The name of the lines that one range may stand for. It is empty if that is all lines.
+    pub(super) set: String,
     /// One y value for each x position in `Chart::places`.
     pub(super) values: Vec<Option<f64>>,
     /// The quality of each value.
     pub(super) qualities: Vec<Quality>,
     /// The palette index for the store, cluster or run that the line shows.
     pub(super) colour: usize,
+    /// The colour of each marker, if the line runs through several variants. Otherwise it is empty.
+    pub(super) marker_colours: Vec<usize>,
     pub(super) dash: Dash,
 }
 
@@ -147,9 +178,11 @@ impl Line {
         Self {
             name,
             shared_name: None,
+            set: String::new(),
             qualities: vec![Quality::Firm; values.len()],
             values,
             colour,
+            marker_colours: Vec::new(),
             dash: Dash::Solid,
         }
     }

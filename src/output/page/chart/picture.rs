@@ -9,6 +9,7 @@ use super::plot::Plot;
 use super::{Chart, text};
 use crate::output::page::caption::Caption;
 use crate::output::page::palette::{BACKGROUND, GRID, Ink, SOFT_TEXT, TEXT, dark_chart_css};
+use crate::output::page::prose::plain;
 
 const WIDTH: f64 = 800.0;
 const MARGIN: f64 = 24.0;
@@ -56,7 +57,7 @@ impl Chart {
                 viewBox={ "0 0 " (WIDTH) " " (height) } role="img" font-family=(FONTS)
                 font-size=(BODY_SIZE) {
                 title { (self.title) }
-                desc { (caption.setting.join(" ")) " " (caption.notes.join(" ")) }
+                desc { (plain(&caption.setting.join(" "))) " " (plain(&caption.notes.join(" "))) }
                 style { (PreEscaped(dark_chart_css())) }
                 rect x="0.5" y="0.5" width=(WIDTH - 1.0) height=(height - 1.0) rx="10"
                     fill=(BACKGROUND.light) stroke=(GRID.light) {}
@@ -82,7 +83,7 @@ struct Sheet {
 
 impl Sheet {
     fn add_paragraph(&mut self, paragraph: &str, size: f64) {
-        let lines = text::wrap(paragraph, size, TEXT_WIDTH);
+        let lines = text::wrap(&plain(paragraph), size, TEXT_WIDTH);
         self.add_lines(&lines, MARGIN, size, SOFT_TEXT);
     }
 

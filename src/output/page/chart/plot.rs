@@ -5,10 +5,9 @@ use maud::{Markup, html};
 use super::canvas::{Canvas, Point};
 use super::labels::latency_labels;
 use super::symbols::{cross, with_halo};
-use super::{AxisUnit, Band, Chart, Dash, Limit, Line, Mark, Pin, Quality};
-use crate::model::amounts::dollars;
-use crate::output::page::axis::{Axis, Scale, number};
-use crate::output::page::palette::{GRID, SOFT_TEXT, TEXT};
+use super::{Band, Chart, Dash, Limit, Line, Mark, Pin, Quality};
+use crate::output::page::axis::{Axis, Scale};
+use crate::output::page::palette::{GRID, LINES, SOFT_TEXT, TEXT};
 
 /// Beyond these positions, a label must be aligned inwards to stay within the chart.
 const NEAR_LEFT_EDGE: f64 = 10.0;
@@ -103,6 +102,9 @@ impl<'a> Plot<'a> {
                 (self.mark(mark).unwrap_or_default())
             }
             g fill=(SOFT_TEXT.light) { (self.vertical_axis()) (self.horizontal_axis()) }
+            @for range in &chart.ranges {
+                (range.draw(chart, self))
+            }
             @for band in chart.visible_bands() {
                 (self.band(band))
             }
@@ -120,7 +122,7 @@ impl<'a> Plot<'a> {
                     (self.pin(pin).unwrap_or_default())
                 }
             }
-            @if chart.has_latency_labels {
+            @if chart.has_latency_labels && self.canvas == Canvas::Picture {
                 (latency_labels(chart, self))
             }
         }
@@ -145,21 +147,12 @@ impl<'a> Plot<'a> {
             @for tick in self.y_axis.ticks() {
                 @if let Some(y) = self.y_of(tick).map(|y| canvas.y(y)) {
                     line x2=(canvas.x(100.0)) y1=(y) y2=(y) stroke=(GRID.light) {}
-                    text x="-8" y=(y) dy="4" text-anchor="end" { (self.y_label(tick)) }
+                    text x="-8" y=(y) dy="4" text-anchor="end" { (self.chart.y_unit.label(tick)) }
                 }
             }
             @if canvas == Canvas::Picture && self.y_axis.is_logarithmic() {
                 text x="-8" y="-13" text-anchor="end" font-size="12" { "log scale" }
             }
-        }
-    }
-
-    fn y_label(&self, tick: f64) -> String {
-        match self.chart.y_unit {
-            AxisUnit::Count => self.y_axis.label(tick),
-            AxisUnit::Dollars => dollars(tick),
-            AxisUnit::Milliseconds if tick < 1e3 => format!("{} ms", number(tick)),
-            AxisUnit::Milliseconds => format!("{} s", number(tick / 1e3)),
         }
     }
 
@@ -252,10 +245,16 @@ impl<'a> Plot<'a> {
         let pen = self.chart.pen(line);
         let points = self.points(line);
         let mut markers = Vec::new();
-        for (point, &quality) in points.iter().zip(&line.qualities) {
-            if let Some(point) = point {
-                markers.push((*point, quality));
+        for (index, point) in points.iter().enumerate() {
+            let Some(point) = point else {
+                continue;
+            };
+            let mut marker_pen = pen;
+            if let Some(&colour) = line.marker_colours.get(index) {
+                marker_pen.ink = LINES[colour];
             }
+            let marker = marker_pen.marker(line.qualities[index]);
+            markers.push(self.canvas.at(*point, marker));
         }
         let mut stride = 1;
         if !self.chart.joins_gaps {
@@ -266,8 +265,8 @@ impl<'a> Plot<'a> {
         html! {
             g.series data-name=(line.legend_name()) {
                 (self.canvas.stretched(pen.stroke(&self.path_through(line, &points))))
-                @for (point, quality) in markers.into_iter().skip(first).step_by(stride) {
-                    (self.canvas.at(point, pen.marker(quality)))
+                @for marker in markers.into_iter().skip(first).step_by(stride) {
+                    (marker)
                 }
             }
         }

@@ -83,9 +83,8 @@ fn seeds_all_outputs_of_a_bench_show_the_same_dollars_and_the_same_cheaper_side(
         let places = [
             (&markdown, format!("{AMOUNT} at S3")),
             (&markdown, format!("cost a month: {AMOUNT}")),
-            (&page, format!(r#"a month</dt><dd class="value">{AMOUNT}"#)),
-            (&page, format!(r#"aria-label="Bill.*?>{AMOUNT}<"#)),
-            (&page, format!(r#"aria-label="Rates.*?>{AMOUNT}<"#)),
+            (&page, format!("cost a month: {AMOUNT}")),
+            (&page, format!("<b>{AMOUNT}</b>")),
         ];
         for (output, pattern) in places {
             assert_eq!(capture(output, &pattern), cell, "{pattern}");

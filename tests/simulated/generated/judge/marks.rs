@@ -49,10 +49,8 @@ fn bill_marks(run: &Run) -> Ruling {
         // The requests end the row, because a rough run doesn't say what the store would keep.
         require_mark("answer", &shown.answer, r"requests/s\n.* (~)?[\d.]+\n")?;
     }
-    let first_cell = r#"aria-label="Bill.*?</th><td>(~)?\$"#;
-    require_mark("report", &shown.html, first_cell)?;
-    let key_figure = r#"a month</dt><dd class="value">(~)?\$"#;
-    require_mark("report", &shown.html, key_figure)?;
+    require_mark("report", &shown.html, r"<b>(~)?\$")?;
+    require_mark("report", &shown.html, r"a month: (~)?\$")?;
     // In the table of the bill's parts, two columns follow the sum.
     let sum_of_parts = format!(r" (~)?{bill} +[\d.]+ +[\d.]+\n");
     require_mark("report", &shown.html, &sum_of_parts)?;
@@ -68,8 +66,7 @@ fn p99_marks(run: &Run) -> Ruling {
     if run.reported.number("/result/consumer/latency/count") < MESSAGES_FOR_P99 {
         return Ok(());
     }
-    let key_figure = r#"p99 latency</dt><dd class="value">(~)?\d"#;
-    require_mark("report", &shown.html, key_figure)?;
+    require_mark("report", &shown.html, r"p99 latency: (~)?\d")?;
     require_mark("Markdown", &shown.markdown, r"p99 latency: (\\~)?\d")?;
     require_mark("comparison", &shown.comparison, r" p99 +(~)?\d")
 }

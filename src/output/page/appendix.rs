@@ -1,0 +1,153 @@
+//! The folded sections at the end of the page. They have every fact that the page has left out.
+
+use maud::{Markup, html};
+
+use super::caption::Caption;
+use super::chart::Chart;
+use super::prose::{list, plain, prose};
+use super::{PageError, stages, tables, timelines};
+use crate::analysis::{Answer, ExamplePrograms, Kind, ResultSet};
+use crate::output::cost_table::NO_NAT;
+use crate::output::findings::{details, settings_lines};
+
+/// `percentiles` is the chart of the latency by percentile, unless the page opens with it.
+pub(super) fn appendix(
+    results: &ResultSet,
+    answer: &Answer,
+    percentiles: Option<&Chart>,
+    caption: &Caption,
+) -> Result<Markup, PageError> {
+    Ok(html! {
+        h2 { "In detail" }
+        (further_findings(results, answer))
+        (folded("All figures", &all_figures(results, answer)))
+        @if let Some(chart) = percentiles {
+            (folded("Percentiles", &chart.draw(caption)))
+        }
+        (folded("Each run over time", &timelines::each_run(&results.sweeps, caption)?))
+        @if let Some(examples) = &answer.example_programs {
+            (folded("Use these settings in a program", &programs(examples)))
+        }
+        (folded("Settings, machine and method", &settings_and_method(results)))
+    })
+}
+
+fn folded(title: &str, content: &Markup) -> Markup {
+    html! {
+        details {
+            summary { (title) }
+            (content)
+        }
+    }
+}
+
+/// The findings that the answer has no room for, and why each rate isn't sustained.
+fn further_findings(results: &ResultSet, answer: &Answer) -> Markup {
+    let sweeps = &results.sweeps;
+    let mut findings = answer.sentences().report_only;
+    for sweep in sweeps {
+        for step in sweep.steps() {
+            let name = sweep.name_of_run(sweeps, step.rate);
+            for reason in &step.verdict.reasons {
+                findings.push(format!("{name}: {reason}"));
+            }
+        }
+    }
+    if findings.is_empty() {
+        return html! {};
+    }
+    folded("Further findings", &list(&findings))
+}
+
+fn all_figures(results: &ResultSet, answer: &Answer) -> Markup {
+    let sweeps = &results.sweeps;
+    let key_figures: Vec<_> = answer.figures.iter().map(ToString::to_string).collect();
+    html! {
+        @if let Kind::Comparison(comparison) = &results.kind {
+            h3 { "Comparison" }
+            (tables::comparison("Comparison", &comparison.figures()))
+        }
+        @if !key_figures.is_empty() {
+            h3 { "At " (answer.rate.grouped()) " messages/s" }
+            (list(&key_figures))
+        }
+        (stages::table(sweeps))
+        (tables::integrity(sweeps))
+        (tables::subscriptions(sweeps))
+        (tables::requests(sweeps))
+        h3 { "Latencies, processes and bills" }
+        pre tabindex="0" role="region" aria-label="Details" { (plain(&details(results))) }
+    }
+}
+
+fn programs(examples: &ExamplePrograms) -> Markup {
+    html! {
+        p { (prose(&examples.introduction)) }
+        @for (language, program) in &examples.programs {
+            h3 { (language) }
+            pre.code { (program) }
+        }
+    }
+}
+
+fn settings_and_method(results: &ResultSet) -> Markup {
+    let sweeps = &results.sweeps;
+    let mut lines = settings_lines(results);
+    for sweep in sweeps {
+        lines.extend_from_slice(&sweep.notes);
+    }
+    html! {
+        (list(&lines))
+        h3 { "Method" }
+        (method())
+        (tables::hosts(sweeps))
+        (tables::configuration(sweeps))
+    }
+}
+
+fn method() -> Markup {
+    html! {
+        ul {
+            li {
+                "A message's latency runs from its due time, when it was scheduled to be \
+                 sent, to its delivery. A stall therefore counts in full, even if it holds up \
+                 the producer."
+            }
+            li {
+                "The latencies leave out messages that were due during the warm-up, or after \
+                 the last whole commit interval."
+            }
+            li {
+                "Percentiles are nearest-rank, accurate to 0.1 %. A percentile with fewer \
+                 than ten messages beyond it is unreliable, so it is left out or marked ~, \
+                 except in the charts over time. The mark also appears if the run had too few \
+                 commits to give the percentile an upper bound."
+            }
+            li {
+                "Bands, and ranges labelled “95% CI”, are 95% confidence intervals. They \
+                 show where the value of a much longer run would probably lie, judging by how \
+                 much the sections of this run differ."
+            }
+            li {
+                "Stored objects and bytes are given only for runs that were sustained and \
+                 steady, since a month would multiply the error of any other run."
+            }
+            li {
+                "The best case is about the lowest latency possible. It is the wait for the \
+                 next commit plus half of a message's four round trips to the store, which \
+                 were measured before the run."
+            }
+            li {
+                "Costs use list prices, and the average rate if one was given. Requests were \
+                 counted without the run's start and end, while storage and the requests of \
+                 retention are calculated. Replication and transfer out of the region are not \
+                 included."
+                " " (NO_NAT)
+            }
+            li {
+                "Producers and consumers ran on one machine, unless latencies have a ±. That \
+                 margin is the largest possible error from the clocks of different hosts."
+            }
+        }
+    }
+}
