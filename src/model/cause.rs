@@ -135,7 +135,7 @@ impl StepReport {
 
     /// What a verdict calls s3mq and its machine, if they may have limited the run. Beside another
     /// library, "slow client" would seem to mean that library.
-    pub(crate) fn harness_remark(&self) -> &'static str {
+    fn harness_remark(&self) -> &'static str {
         match self.client {
             Client::S3mq => "slow client",
             Client::Deltalake => "slow machine",

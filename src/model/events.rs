@@ -525,19 +525,14 @@ impl SubscriptionSummary {
     }
 }
 
-/// Explains why consumers waited, and what the user can do about it.
+/// Explains why consumers waited. It names no bottleneck, because a consumer that keeps up has a
+/// longest wait too.
 fn explanation(reason: WaitReason) -> &'static str {
     match reason {
-        WaitReason::Data => "there were no messages: producers set the pace",
-        WaitReason::Reads => "messages were being fetched: the store sets the pace",
-        WaitReason::Permits => {
-            "no handler had room: processing takes longer than producing; use more --receivers \
-             or --consumers, with --subscription-type shared or key_shared"
-        }
-        WaitReason::Keys => {
-            "the handler for the next key had no room while others had: a few keys have most of \
-             the messages"
-        }
+        WaitReason::Data => "there were no messages",
+        WaitReason::Reads => "messages were being fetched",
+        WaitReason::Permits => "the handlers were busy",
+        WaitReason::Keys => "the handler for the next key had no room",
         WaitReason::Acknowledgements => {
             "too much was not acknowledged: it left too many gaps (--max-ack-holes), or filled \
              the read-ahead buffer (--max-inflight-bytes)"

@@ -2,7 +2,7 @@
 
 use crate::support::benches::{verdict_of, without_figures};
 use crate::support::excerpts::lines_with;
-use crate::support::harness::s3mq;
+use crate::support::harness::{Finished, s3mq};
 
 #[test]
 #[ignore = "slow"]
@@ -41,11 +41,14 @@ fn a_consumer_that_does_not_catch_up_makes_a_rate_collapse() {
 #[ignore = "slow"]
 fn a_window_that_cannot_widen_further_is_named_instead_of_the_store() {
     // The rate needs 700 MB in flight, and the largest window has 384 MiB.
-    let bench = s3mq(
-        "bench --s3-backend embedded --rate 200 --duration 10s --message-size 1000000 --quiet",
-    )
-    .delaying("method = 'PUT'\nkey = '*.parquet'\ndelay_ms = 3_500")
-    .run();
+    let run = |producers: u32| {
+        let command =
+            "bench --s3-backend embedded --rate 200 --duration 10s --message-size 1000000";
+        s3mq(&format!("{command} --producers {producers} --quiet"))
+            .delaying("method = 'PUT'\nkey = '*.parquet'\ndelay_ms = 3_500")
+            .run()
+    };
+    let bench = run(1);
 
     let verdict = verdict_of(bench.exits(0), "200");
     bench.check(verdict["harness_bound"] == true, format_args!("{verdict}"));
@@ -59,4 +62,16 @@ fn a_window_that_cannot_widen_further_is_named_instead_of_the_store() {
         .last()
         .unwrap()
         .to_string()]);
+
+    let median_us = |bench: &Finished| {
+        let result = bench.exits(0).result(200);
+        result["result"]["consumer"]["latency"]["p50_us"]
+            .as_f64()
+            .unwrap()
+    };
+    let advised = run(2);
+    advised.check(
+        median_us(&advised) < 0.85 * median_us(&bench),
+        "the advice helps",
+    );
 }

@@ -21,7 +21,7 @@ const MIN_MESSAGES: u64 = 50;
 const MIN_FILES: u64 = 5;
 
 /// Whether enough messages and batches were measured to base advice on their timings.
-pub(crate) fn has_enough_samples(step: &StepReport) -> bool {
+fn has_enough_samples(step: &StepReport) -> bool {
     let Some(latency) = &step.consumer.latency else {
         return false;
     };

@@ -1,19 +1,22 @@
 //! Collects the findings about one sweep: what limits its figures, why a rate fails, and where the
 //! latency comes from.
 
+use s3mq_queue::WaitReason;
+
 use super::caveat::Caveat;
 use super::client_limits::client_caveats;
 use super::finding_list::Subject;
 use super::findings::Findings;
 use super::short_run::ShortRun;
 use crate::analysis::answer::blame::{Blame, blame};
-use crate::analysis::answer::notes::obstacles;
+use crate::analysis::answer::notes::{blocked_deliveries, obstacles};
 use crate::analysis::judge::assessment::Doubt;
 use crate::analysis::judge::contest::Contest;
 use crate::analysis::judge::figure::latency;
 use crate::analysis::{Decision, RunContext, Sweep};
 use crate::cost::{CostDoubt, MonthlyCost};
 use crate::model::cause::Cause;
+use crate::model::events::SubscriptionSummary;
 use crate::model::result::{Outcome, StepReport};
 use crate::model::store::StoreKind;
 use crate::model::units::grouped;
@@ -25,6 +28,8 @@ const DISTANT_ROUND_TRIP_SECONDS: f64 = 0.07;
 
 pub(super) const SHORTER_THAN_INTERVAL: &str =
     "a run shorter than its commit interval understates latency";
+
+const MORE_HANDLERS: &str = "try more --receivers, with --subscription-type shared";
 
 /// The results that an answer discusses for one store or cluster: at most two message rates.
 pub(super) struct Focus<'a> {
@@ -136,6 +141,16 @@ impl<'a> Focus<'a> {
             let reason = failure_reason(failed, context);
             findings.reasons.add_about(subject, reason);
         }
+        if failed.verdict.outcome != Outcome::Sustained {
+            for note in blocked_deliveries(failed) {
+                findings.delays.add_about(self.subject(failed), note);
+            }
+        }
+        if context.assess(failed).has_slow_handlers() && !has_redeliveries(failed) {
+            findings
+                .delays
+                .add_about(self.subject(failed), MORE_HANDLERS);
+        }
 
         let higher_pass = self
             .sweep
@@ -179,7 +194,10 @@ impl<'a> Focus<'a> {
 
         // A shorter commit interval isn't suggested if the objective is met, because the only
         // advice in that case is how to save money.
+        // Nor is it suggested if files are full earlier, because no message then waits for its end.
         let may_shorten = !meets_objective
+            && self.sweep.info().full_file_ms(step.rate).is_none()
+            && !has_redeliveries(step)
             && can_afford_shorter_interval(step, context)
             && self
                 .failed
@@ -314,6 +332,22 @@ fn can_afford_shorter_interval(step: &StepReport, context: &RunContext) -> bool 
     step.verdict.outcome == Outcome::Sustained && !context.assess(step).is_too_expensive()
 }
 
+/// Whether messages were delivered again. Such a run gets no advice on its latency, because a
+/// rejected message can hold up the others, and other settings may make that worse.
+fn has_redeliveries(step: &StepReport) -> bool {
+    let subscription = step.consumer.subscription.as_ref();
+    subscription.is_some_and(|subscription| subscription.activity.redelivered > 0)
+}
+
+/// Whether the consumers waited mostly for messages to be handled and acknowledged.
+fn has_waited_for_handling(step: &StepReport) -> bool {
+    let subscription = step.consumer.subscription.as_ref();
+    matches!(
+        subscription.and_then(SubscriptionSummary::longest_wait),
+        Some(WaitReason::Permits | WaitReason::Keys | WaitReason::Acknowledgements)
+    )
+}
+
 /// A note if the idle store answered the farthest host so slowly that it may be in another region.
 fn distant_store_note(step: &StepReport) -> Option<String> {
     let farthest = step
@@ -329,11 +363,17 @@ fn distant_store_note(step: &StepReport) -> Option<String> {
     let from = farthest.map_or(String::new(), |worker| {
         format!(" from worker {}", worker.name)
     });
-    Some(format!(
-        "a round trip{from} to the idle store takes {}; \
-         if the store is far away, run the bench in its region",
+    let mut note = format!(
+        "a round trip{from} to the idle store takes {}",
         latency(seconds)
-    ))
+    );
+    // Like the commit interval, the distance is blamed only if it makes up most of the latency.
+    if let Some(measured) = &step.consumer.latency
+        && round_trips_us as f64 > measured.mean_us / 2.0
+    {
+        note += "; if the store is far away, run the bench in its region";
+    }
+    Some(note)
 }
 
 /// Why a rate fails, as a clause.
@@ -349,9 +389,11 @@ fn failure_reason(step: &StepReport, context: &RunContext) -> String {
         return format!("{missing} messages did not arrive within --drain-timeout-seconds");
     }
 
-    // A busy machine makes transfers slow too, so their speed then explains nothing.
+    // A busy machine makes transfers slow too, so their speed then explains nothing. Nor may a
+    // faster line help consumers that have enough messages already.
     let mut assessment = context.assess(step);
-    if assessment.is_machine_limited() && assessment.causes.len() > 1 {
+    let has_other_limit = assessment.is_machine_limited() || has_waited_for_handling(step);
+    if has_other_limit && assessment.causes.len() > 1 {
         assessment
             .causes
             .retain(|cause| !matches!(cause, Cause::Bandwidth { .. }));

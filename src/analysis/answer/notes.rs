@@ -1,12 +1,8 @@
 //! Short notes on a step's failures and delays. Each note is one clause.
 
 use s3mq_queue::WaitReason;
-use s3mq_queue::storage::advice_on_slow_gets;
 
-use crate::analysis::answer::blame::has_enough_samples;
 use crate::analysis::judge::figure::latency;
-use crate::measure::Stage;
-use crate::model::client::Client;
 use crate::model::events::ConsumerSummary;
 use crate::model::hosts::delaying_pause_seconds;
 use crate::model::result::{LatencyShift, StepReport};
@@ -28,7 +24,7 @@ pub(crate) fn notes(step: &StepReport) -> Vec<String> {
     notes.extend(losses(step));
     notes.extend(step.kafka_limits.quota());
     notes.extend(obstacles(step));
-    notes.extend(per_subscription(step, idle_wait));
+    notes.extend(per_subscription(step, longest_wait));
     notes
 }
 
@@ -76,45 +72,32 @@ pub(crate) fn obstacles(step: &StepReport) -> impl Iterator<Item = String> {
     notes.extend(stalls(step));
     notes.extend(step.latency_shift.map(shift_in_words));
     notes.extend(throttling(step));
-    notes.extend(per_subscription(step, consumer_obstacles));
-    notes.extend(slow_gets(step));
+    notes.extend(per_subscription(step, negative_latencies));
     notes.into_iter()
 }
 
-fn consumer_obstacles(consumer: &ConsumerSummary) -> Vec<String> {
-    let mut notes = Vec::new();
-    notes.extend(note_if_any(
+fn negative_latencies(consumer: &ConsumerSummary) -> Option<String> {
+    note_if_any(
         consumer.negative_latencies,
         "messages seem to have come before they were due (clock)",
-    ));
-    // Waiting for new messages isn't an obstacle. `idle_wait` reports it instead.
-    if let Some(subscription) = &consumer.subscription
-        && subscription.longest_wait() != Some(WaitReason::Data)
-    {
-        notes.extend(subscription.diagnosis());
-    }
-    notes
+    )
 }
 
-/// Returns a note if a subscription's consumers waited mostly for new messages.
-fn idle_wait(consumer: &ConsumerSummary) -> Option<String> {
-    let subscription = consumer.subscription.as_ref()?;
-    if subscription.longest_wait() != Some(WaitReason::Data) {
-        return None;
-    }
-    subscription.diagnosis()
+/// Says what a subscription's consumers waited for most. That is no obstacle by itself, since a
+/// healthy consumer has a longest wait too.
+fn longest_wait(consumer: &ConsumerSummary) -> Option<String> {
+    consumer.subscription.as_ref()?.diagnosis()
 }
 
-/// Returns advice if fetching a data file is suspiciously slow, compared with storing it.
-fn slow_gets(step: &StepReport) -> Option<String> {
-    // Only s3mq's own client is known to spend these stages on one request each.
-    if step.client != Client::S3mq || !has_enough_samples(step) {
-        return None;
-    }
-    let stages = &step.consumer.stages;
-    let fetched = stages.iter().find(|row| row.stage == Stage::Fetched)?;
-    let stored = stages.iter().find(|row| row.stage == Stage::Stored)?;
-    advice_on_slow_gets(fetched.p50_us, stored.p50_us).map(str::to_owned)
+/// Returns a note for each subscription whose consumers mostly weren't allowed to deliver.
+pub(super) fn blocked_deliveries(step: &StepReport) -> Vec<String> {
+    per_subscription(step, |consumer| {
+        let subscription = consumer.subscription.as_ref()?;
+        match subscription.longest_wait()? {
+            WaitReason::Acknowledgements | WaitReason::Lease => subscription.diagnosis(),
+            _ => None,
+        }
+    })
 }
 
 /// Calls `notes_on` for each subscription, and prefixes its notes with the subscription's name.

@@ -186,11 +186,7 @@ mod tests {
         assert_says(
             &context,
             &[&late],
-            &[
-                "misses p99 < 100 ms",
-                "with a slow client (",
-                "limit: the bench itself stood still",
-            ],
+            &["misses p99 < 100 ms", "limit: the bench itself stood still"],
         );
     }
 

@@ -48,9 +48,7 @@ impl Sweep {
             let rate = step.rate.grouped();
             return format!("this run doesn't show whether {name} sustains {rate} messages/s");
         }
-        if self.context.assess(step).has_slow_handlers()
-            && step.verdict.outcome != Outcome::Sustained
-        {
+        if self.context.assess(step).has_slow_handlers() {
             return format!("{SLOW_HANDLERS} {} messages/s", step.rate.grouped());
         }
 
@@ -85,15 +83,8 @@ fn failure_phrase(step: &StepReport, context: &RunContext) -> Option<String> {
     let check = assessment.worst_failure()?;
     let limit = &check.condition;
     let reason = check.failure.as_ref()?;
-    let is_cost_limit = limit.max_usd().is_some();
-    let has_slow_client = step.verdict.harness_bound || assessment.is_machine_limited();
     let phrase = if limit.lacks_messages(step) {
         format!("has had too few messages for {limit:#} at {rate} messages/s")
-    } else if assessment.has_slow_handlers() && !is_cost_limit {
-        format!("misses {limit:#} at {rate} messages/s with slow handlers ({reason})")
-    } else if has_slow_client && !is_cost_limit {
-        let remark = step.harness_remark();
-        format!("misses {limit:#} at {rate} messages/s with a {remark} ({reason})")
     } else {
         format!("misses {limit:#} at {rate} messages/s ({reason})")
     };

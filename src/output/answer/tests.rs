@@ -520,8 +520,8 @@ fn even_a_crowded_answer_says_what_kafkas_estimate_is_for() {
 }
 
 #[test]
-fn waiting_for_messages_is_no_remark() {
-    for (reason, is_remark) in [(WaitReason::Data, false), (WaitReason::Permits, true)] {
+fn the_waits_of_a_consumer_that_keeps_up_are_no_remark() {
+    for reason in [WaitReason::Permits, WaitReason::Acknowledgements] {
         let sweep = changed(&reference().sweeps[0], "", |rate| {
             let mut summary = SubscriptionSummary {
                 activity: Default::default(),
@@ -532,9 +532,8 @@ fn waiting_for_messages_is_no_remark() {
         });
         let study = ResultSet::concluded(Kind::Sweep, vec![sweep], &[]);
         let answer = study.answer().unwrap();
-        assert_eq!(
-            within_limits(&answer).contains("of the waiting"),
-            is_remark,
+        assert!(
+            !within_limits(&answer).contains("of the waiting"),
             "{answer}"
         );
         assert!(crate::output::findings::details(&study).contains("100 % of the waiting"));
@@ -716,16 +715,15 @@ fn a_rate_that_falls_behind_on_busy_processors_is_not_blamed_on_the_store() {
 }
 
 #[test]
-fn a_limit_that_is_missed_on_busy_processors_names_the_client() {
+fn a_limit_that_is_missed_on_busy_processors_gets_a_caveat_and_no_culprit() {
     let answer = first_rate(STORE_SWEEP, |rate| {
         rate.run.objective = vec!["p50<1ms".to_owned()];
         overload(rate);
     });
 
-    assert!(
-        answer.to_string().contains("with a slow client"),
-        "{answer}"
-    );
+    assert!(!answer.headline().contains("slow client"), "{answer}");
+    let caveats = answer.sentences().caveats.concat();
+    assert!(caveats.contains("overloaded this machine"), "{answer}");
 }
 
 #[test]

@@ -1,9 +1,8 @@
 //! The causes of a stored verdict, and whether they lie with the store at all.
 
 use crate::analysis::{Assertion, machine_limits};
-use crate::measure::Stage;
+use crate::measure::{Stage, StageSummary};
 use crate::model::cause::{Cause, MachineSign};
-use crate::model::events::SubscriptionSummary;
 use crate::model::result::{Outcome, StepReport};
 use crate::model::role::Kind;
 use crate::system::machine::MachineLoad;
@@ -55,8 +54,8 @@ pub(super) enum OtherLimit {
     Kafka,
     /// s3mq or its machine.
     Harness,
-    /// The consumers' handlers, which are a part of the workload. A failure is real, but not the
-    /// store's.
+    /// The consumers' handlers, which are a part of the workload. The rate isn't sustained, but
+    /// that is no failure of the store.
     Handlers,
 }
 
@@ -71,7 +70,7 @@ impl OtherLimit {
         if !is_too_slow(objective, step) {
             return None;
         }
-        if has_waited_for_handlers(step) {
+        if has_fallen_behind_handlers(step) {
             return Some(Self::Handlers);
         }
         let is_limited = step.has_host_with(MachineLoad::is_busy)
@@ -100,32 +99,36 @@ fn is_too_slow(objective: &[Assertion], step: &StepReport) -> bool {
     misses_limit || has_fallen_behind(step.verdict.outcome)
 }
 
-/// Whether the consumers waited mostly for their handlers, and the delay arose on their side.
-fn has_waited_for_handlers(step: &StepReport) -> bool {
-    let consumer = &step.consumer;
-    let wait = consumer
-        .subscription
-        .as_ref()
-        .and_then(SubscriptionSummary::longest_wait);
-    let slowest = consumer
-        .stages
-        .iter()
-        .max_by(|a, b| a.mean_us.total_cmp(&b.mean_us));
-    // Once the read-ahead is full, a slow handler also delays the discovery of commits.
-    let is_in_consumer = slowest.is_none_or(|row| {
-        matches!(
-            row.stage,
-            Stage::Discovered | Stage::Fetched | Stage::Delivered
+/// Whether a run fell behind, with its backlog in front of the handlers. Handlers that keep up are
+/// never blamed, since they may be busy most of the time and still add little to the latency.
+fn has_fallen_behind_handlers(step: &StepReport) -> bool {
+    let Some(subscription) = &step.consumer.subscription else {
+        return false;
+    };
+    // Once the read-ahead is full, a slow handler also delays the reading of the table. So reading
+    // counts only for as long as the consumers have waited for it.
+    let waited = &subscription.activity.waited_seconds;
+    let reads_us = 1e6 * waited.get(&WaitReason::Reads).unwrap_or(&0.0);
+    let delay_us = |row: &StageSummary| match row.stage {
+        Stage::Discovered | Stage::Fetched => row.mean_us.min(reads_us),
+        _ => row.mean_us,
+    };
+    let stages = step.consumer.stages.iter();
+    let slowest = stages.max_by(|a, b| delay_us(a).total_cmp(&delay_us(b)));
+
+    has_fallen_behind(step.verdict.outcome)
+        && matches!(
+            subscription.longest_wait(),
+            Some(WaitReason::Permits | WaitReason::Keys)
         )
-    });
-    is_in_consumer && matches!(wait, Some(WaitReason::Permits | WaitReason::Keys))
+        && slowest.is_none_or(|row| row.stage == Stage::Delivered)
 }
 
 /// The share of the producers' processor time that went into hashing uploads, if the run is too
 /// slow and that may be the reason.
 pub(super) fn limiting_hash_share(objective: &[Assertion], step: &StepReport) -> Option<f64> {
     let seconds = step.hashing_seconds?;
-    if !is_too_slow(objective, step) || has_waited_for_handlers(step) {
+    if !is_too_slow(objective, step) || has_fallen_behind_handlers(step) {
         return None;
     }
     let producers = step

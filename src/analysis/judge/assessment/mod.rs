@@ -133,7 +133,7 @@ impl Assessment {
         self.other_limit == Some(OtherLimit::Harness)
     }
 
-    /// Whether the run fails because the consumers' handlers are too slow.
+    /// Whether the rate isn't sustained because the consumers' handlers are too slow.
     pub(crate) fn has_slow_handlers(&self) -> bool {
         self.other_limit == Some(OtherLimit::Handlers)
     }
