@@ -89,7 +89,7 @@ pub fn cpu_seconds() -> f64 {
     time.tv_sec as f64 + time.tv_nsec as f64 / 1e9
 }
 
-/// How busy all processors of a machine were during a rate.
+/// How busy the processors that s3mq could use on a machine were during a rate.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct MachineLoad {
     /// The share of the processors' time in which they were busy.
@@ -117,20 +117,29 @@ impl MachineLoad {
     }
 }
 
-/// How the processors of a machine were used while a [`LoadMeter`] ran.
+/// How the processors that a process may run on were used while a [`LoadMeter`] ran.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct CpuUsage {
     /// Identifies the machine, which several workers may share.
     pub(crate) boot_id: String,
+    /// The numbers of the processors, which are fewer than the machine's if the process is pinned.
+    #[serde(default)]
+    pub(crate) processors: Vec<usize>,
     pub(crate) busy_share: f64,
-    /// The time that all processors together had.
+    /// The time that these processors together had.
     pub(crate) available_seconds: f64,
     /// The processor time of the measuring process, without its children.
     pub(crate) own_seconds: f64,
 }
 
 impl CpuUsage {
-    /// The machine's load, if s3mq's processes took `our_seconds` of processor time on it.
+    /// Whether all processors of `other` are among these.
+    pub(crate) fn covers(&self, other: &Self) -> bool {
+        let is_ours = |number| self.processors.contains(number);
+        self.boot_id == other.boot_id && other.processors.iter().all(is_ours)
+    }
+
+    /// The load of the processors, if s3mq's processes took `our_seconds` of their time.
     pub(crate) fn load(&self, our_seconds: f64) -> MachineLoad {
         MachineLoad {
             busy_share: self.busy_share,
@@ -159,15 +168,16 @@ impl LoadMeter {
     /// doesn't report its load.
     pub(crate) fn stop(self) -> Option<CpuUsage> {
         let seconds = monotonic_ns().saturating_sub(self.started_ns) as f64 / 1e9;
-        let (processors, busy_share) = self.machine.stop();
-        let is_measured = seconds >= 0.5 && busy_share > 0.0 && processors > 0;
+        let load = self.machine.stop_for_allowed_processors()?;
+        let is_measured = seconds >= 0.5 && load.busy_share > 0.0;
         if !is_measured {
             return None;
         }
         Some(CpuUsage {
             boot_id: s3mq_system::boot_id().to_string(),
-            busy_share,
-            available_seconds: seconds * processors as f64,
+            busy_share: load.busy_share,
+            available_seconds: seconds * load.processors.len() as f64,
+            processors: load.processors,
             own_seconds: cpu_seconds() - self.cpu_seconds_at_start,
         })
     }

@@ -1,7 +1,8 @@
 //! What a package manager, a supervisor or a terminal does to a process: its binary is replaced
-//! while it runs, its terminal has no colours.
+//! while it runs, its terminal has no colours, it is pinned to a processor.
 
 use std::fs;
+use std::process::{Child, Command};
 
 use crate::support::harness::{s3mq, s3mq_via};
 use crate::support::processes::{children, wait_for};
@@ -115,4 +116,49 @@ fn runs_in_a_minimal_environment() {
         finished.exits(0);
         finished.read("benchmark-results/200.json");
     }
+}
+
+/// A program that keeps one processor busy until it is dropped, or its test program has ended.
+struct Spinner(Child);
+
+impl Spinner {
+    fn on(processor: &str) -> Self {
+        let spin = "while kill -0 $PPID; do :; done";
+        let arguments = ["-c", processor, "sh", "-c", spin];
+        Self(Command::new("taskset").args(arguments).spawn().unwrap())
+    }
+}
+
+impl Drop for Spinner {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+/// The number of the first processor that this test may run on.
+fn first_processor() -> String {
+    let status = fs::read_to_string("/proc/self/status").unwrap();
+    let (_, list) = status.split_once("Cpus_allowed_list:").unwrap();
+    let digits = list.trim_start().chars().take_while(char::is_ascii_digit);
+    digits.collect()
+}
+
+/// The store is too slow for the limit on any machine, so the headline must not blame the load.
+#[test]
+fn a_pinned_bench_tells_of_its_full_processor_without_blaming_it() {
+    let processor = first_processor();
+    let _spinner = Spinner::on(&processor);
+    let command = "bench --rate 100 --duration 2s --commit-interval 100ms --assert max<200ms";
+
+    let bench = s3mq_via(&["taskset", "-c", &processor, S3MQ], command)
+        .env("PATH", "/usr/bin:/bin")
+        .delaying("method = 'PUT'\nkey = '*.parquet'\ndelay_ms = 300")
+        .run();
+
+    let result = bench.exits(4).result(100);
+    let load = &result["result"]["machine_load"];
+    bench.check(load["busy_share"].as_f64() > Some(0.9), load);
+    bench.check(bench.stdout.contains("machine"), "the caveat");
+    bench.check(!bench.verdict().contains("slow client"), "the headline");
 }

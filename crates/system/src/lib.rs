@@ -19,6 +19,8 @@ mod stdio;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
+
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use sysinfo::{CpuRefreshKind, System};
 
@@ -64,9 +66,20 @@ pub fn cpu_model() -> Option<String> {
     Some(model.to_owned())
 }
 
-/// Measures the CPU utilization of the whole machine, regardless of cgroup limits.
+/// Measures the utilization of processors, whichever programs use them. A CPU quota of a control
+/// group isn't taken into account.
 #[derive(Debug)]
 pub struct CpuMeter(System);
+
+/// What a [`CpuMeter`] has measured.
+#[derive(Debug, PartialEq)]
+#[non_exhaustive]
+pub struct CpuLoad {
+    /// The numbers of the measured processors.
+    pub processors: Vec<usize>,
+    /// Their mean utilization, from 0 to 1.
+    pub busy_share: f64,
+}
 
 impl CpuMeter {
     /// Starts to measure.
@@ -76,11 +89,48 @@ impl CpuMeter {
         Self(system)
     }
 
-    /// Returns the number of processors, and their mean utilization since `start`, from 0 to 1.
+    /// Returns the number of all the machine's processors, and their mean utilization since `start`,
+    /// from 0 to 1.
     pub fn stop(mut self) -> (usize, f64) {
         self.0.refresh_cpu_usage();
         let busy_share = f64::from(self.0.global_cpu_usage()) / 100.0;
         (self.0.cpus().len(), busy_share)
+    }
+
+    /// Returns the load since `start` of the processors that this process may run on.
+    pub fn stop_for_allowed_processors(mut self) -> Option<CpuLoad> {
+        self.0.refresh_cpu_usage();
+        let mut busy_shares = BTreeMap::new();
+        for (index, cpu) in self.0.cpus().iter().enumerate() {
+            // Linux leaves offline processors out, so only the name has the number: `cpu3`.
+            let digits = cpu.name().strip_prefix("cpu").unwrap_or_default();
+            let number = digits.parse().unwrap_or(index);
+            busy_shares.insert(number, f64::from(cpu.cpu_usage()) / 100.0);
+        }
+        CpuLoad::of_allowed(busy_shares, allowed_processors().as_deref())
+    }
+}
+
+impl CpuLoad {
+    /// `busy_shares` has the utilization of each processor that the system lists, by its number.
+    fn of_allowed(
+        mut busy_shares: BTreeMap<usize, f64>,
+        allowed: Option<&[usize]>,
+    ) -> Option<Self> {
+        // A list that is no longer than `allowed` counts as a whole, because some containers list
+        // only their own processors, and number them anew.
+        if let Some(allowed) = allowed
+            && allowed.len() < busy_shares.len()
+        {
+            busy_shares.retain(|number, _| allowed.contains(number));
+        }
+        if busy_shares.is_empty() {
+            return None;
+        }
+        Some(Self {
+            busy_share: busy_shares.values().sum::<f64>() / busy_shares.len() as f64,
+            processors: busy_shares.into_keys().collect(),
+        })
     }
 }
 

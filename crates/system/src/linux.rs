@@ -50,6 +50,23 @@ fn status_bytes(field: &str) -> Option<u64> {
     Some(kibibytes * 1024)
 }
 
+/// The numbers of the processors that the calling thread may run on, as `taskset` or a cpuset
+/// limits them.
+#[allow(unsafe_code, reason = "rustix has it only with a further feature")]
+pub fn allowed_processors() -> Option<Vec<usize>> {
+    let bytes = size_of::<libc::cpu_set_t>();
+    // SAFETY: zeroes are a valid `cpu_set_t`, the call only fills it in, and it has a bit for each
+    // number that is looked up.
+    unsafe {
+        let mut set: libc::cpu_set_t = std::mem::zeroed();
+        if libc::sched_getaffinity(0, bytes, &mut set) != 0 {
+            return None;
+        }
+        let numbers = (0..8 * bytes).filter(|&number| libc::CPU_ISSET(number, &set));
+        Some(numbers.collect())
+    }
+}
+
 /// Sets the nice value of the calling thread alone.
 pub fn set_thread_nice(nice: i32) -> io::Result<()> {
     Ok(setpriority_process(None, nice)?)

@@ -76,6 +76,11 @@ pub fn peak_rss_bytes() -> Option<u64> {
     (bytes > 0).then_some(bytes)
 }
 
+/// Unknown: POSIX can't pin a process to processors.
+pub fn allowed_processors() -> Option<Vec<usize>> {
+    None
+}
+
 /// Unsupported: in POSIX the nice value is the whole process's.
 pub fn set_thread_nice(_nice: i32) -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())

@@ -67,6 +67,18 @@ fn a_portable_boot_id_names_the_host_and_when_it_booted() {
 }
 
 #[test]
+fn only_the_allowed_processors_count_for_the_load() {
+    let load = |allowed: Option<&[usize]>| {
+        let load = CpuLoad::of_allowed([(0, 0.0), (2, 1.0)].into(), allowed).unwrap();
+        (load.processors, load.busy_share)
+    };
+    assert_eq!(load(Some(&[2])), (vec![2], 1.0));
+    assert_eq!(load(None), (vec![0, 2], 0.5));
+    // A container has numbered its two processors anew.
+    assert_eq!(load(Some(&[2, 7])), (vec![0, 2], 0.5));
+}
+
+#[test]
 fn the_kernel_is_that_of_uname() {
     assert_eq!(kernel(), Some(uname("-r")));
 }

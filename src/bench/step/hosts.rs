@@ -1,7 +1,5 @@
 //! Adds the load and the round trips of the hosts to a step's report.
 
-use std::collections::HashMap;
-
 use crate::model::hosts::{HostFacts, RateHosts, RoundTrips, StoreAccess, WorkerReport};
 use crate::model::result::StepReport;
 use crate::system::machine::CpuUsage;
@@ -13,12 +11,11 @@ pub(super) fn add_hosts(report: &mut StepReport, measured: RateHosts) {
         report.round_trips_us = best_round_trips_us(report, &hosts);
     }
 
-    let our_seconds = our_cpu_seconds(report, &hosts);
     for host in &hosts {
         let machine_load = host
             .cpu
             .as_ref()
-            .map(|cpu| longest_usage(&hosts, cpu).load(our_seconds[&cpu.boot_id]));
+            .map(|cpu| longest_usage(&hosts, cpu).load(our_cpu_seconds(report, &hosts, cpu)));
         let Some(name) = host.worker.clone() else {
             report.machine_load = machine_load;
             continue;
@@ -38,11 +35,11 @@ pub(super) fn add_hosts(report: &mut StepReport, measured: RateHosts) {
     }
 }
 
-/// The longest measurement of the machine of `cpu`, which covers the roles of all its workers.
+/// The longest measurement of the processors of `cpu`, which covers the roles of all their workers.
 fn longest_usage<'a>(hosts: &'a [HostFacts], cpu: &'a CpuUsage) -> &'a CpuUsage {
     let usages = hosts.iter().filter_map(|host| host.cpu.as_ref());
     usages
-        .filter(|other| other.boot_id == cpu.boot_id)
+        .filter(|other| other.covers(cpu) && cpu.covers(other))
         .max_by(|a, b| a.available_seconds.total_cmp(&b.available_seconds))
         .unwrap_or(cpu)
 }
@@ -63,44 +60,69 @@ fn best_round_trips_us(report: &StepReport, hosts: &[HostFacts]) -> Option<u64> 
     Some(producer_us + consumer_us)
 }
 
-/// The processor time of s3mq on each machine, by its boot id. Workers that share a machine are
+/// The time that s3mq took on the processors of `cpu`. Workers that share these processors are
 /// summed up, so that they don't take each other for other programs.
-fn our_cpu_seconds(report: &StepReport, hosts: &[HostFacts]) -> HashMap<String, f64> {
-    let mut seconds_by_machine = HashMap::new();
-    for cpu in hosts.iter().filter_map(|host| host.cpu.as_ref()) {
-        *seconds_by_machine.entry(cpu.boot_id.clone()).or_default() += cpu.own_seconds;
-    }
-    let mut add = |role: &str, seconds: f64| {
-        if let Some(host) = host_of(report, hosts, role)
-            && let Some(cpu) = &host.cpu
-        {
-            *seconds_by_machine.entry(cpu.boot_id.clone()).or_default() += seconds;
+fn our_cpu_seconds(report: &StepReport, hosts: &[HostFacts], cpu: &CpuUsage) -> f64 {
+    let mut seconds = 0.0;
+    for usage in hosts.iter().filter_map(|host| host.cpu.as_ref()) {
+        if cpu.covers(usage) {
+            seconds += usage.own_seconds;
         }
+    }
+    let ran_here = |role: &str| {
+        let usage = host_of(report, hosts, role).and_then(|host| host.cpu.as_ref());
+        usage.is_some_and(|usage| cpu.covers(usage))
     };
 
     // The whole duration of a checkpoint counts as processor time. The producers share it evenly,
     // since a mark doesn't name its producer.
     let checkpoint_seconds: f64 = report.marks.iter().map(|mark| mark.seconds).sum();
     for producer in &report.producers {
-        add(
-            &producer.name,
-            producer.account.summary.resources.cpu_seconds,
-        );
-        add(
-            &producer.name,
-            checkpoint_seconds / report.producers.len() as f64,
-        );
+        if ran_here(&producer.name) {
+            seconds += producer.account.summary.resources.cpu_seconds;
+            seconds += checkpoint_seconds / report.producers.len() as f64;
+        }
     }
     for consumer in &report.consumers {
-        add(
-            &consumer.name,
-            consumer.account.summary.resources.cpu_seconds,
-        );
+        if ran_here(&consumer.name) {
+            seconds += consumer.account.summary.resources.cpu_seconds;
+        }
     }
-    seconds_by_machine
+    seconds
 }
 
 fn host_of<'a>(report: &StepReport, hosts: &'a [HostFacts], role: &str) -> Option<&'a HostFacts> {
     let worker = report.worker_of(role);
     hosts.iter().find(|host| host.worker.as_deref() == worker)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixtures::nothing_measured;
+
+    #[test]
+    fn workers_of_one_machine_that_are_pinned_apart_have_loads_of_their_own() {
+        let worker = |processor: usize, busy_share, own_seconds| HostFacts {
+            worker: Some(format!("on-{processor}")),
+            access: StoreAccess::default(),
+            cpu: Some(CpuUsage {
+                boot_id: "shared".to_owned(),
+                processors: vec![processor],
+                busy_share,
+                available_seconds: 8.0,
+                own_seconds,
+            }),
+        };
+        let hosts = vec![worker(0, 1.0, 2.0), worker(1, 0.5, 4.0)];
+        let mut report = nothing_measured();
+
+        add_hosts(&mut report, RateHosts { hosts, fleet: None });
+
+        let loads = report.workers.iter().flat_map(|worker| worker.machine_load);
+        let shares: Vec<_> = loads
+            .map(|load| (load.busy_share, load.others_share))
+            .collect();
+        assert_eq!(shares, [(1.0, 0.75), (0.5, 0.0)]);
+    }
 }

@@ -331,6 +331,7 @@ impl World {
             world: self.clone(),
             cpu: CpuUsage {
                 boot_id: hello.host.name.clone(),
+                processors: vec![0],
                 busy_share: site.busy_share,
                 available_seconds: 20.0,
                 own_seconds: 0.0,
