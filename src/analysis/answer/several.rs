@@ -24,7 +24,13 @@ impl Body {
         } else {
             ""
         };
-        let passes = success_phrase(step, &worst.context);
+        let mut passes = success_phrase(step, &worst.context);
+        if runs
+            .iter()
+            .any(|run| run.fails_despite_objective(step.rate))
+        {
+            passes = format!("keeps up and {passes}");
+        }
         let passed = runs.iter().filter(|run| run.passes_at(step.rate)).count();
         let tried = runs.iter().filter_map(|run| run.step(step.rate)).count();
         let verdict = if passed == 0 && tried > 1 {
@@ -153,6 +159,11 @@ fn ranking(sweeps: &[Sweep], rate: Rate) -> String {
     let has_objective = |sweep: &Sweep| !sweep.context.objective.is_empty();
     let passes = if !sweeps.iter().any(has_objective) {
         "is sustained"
+    } else if sweeps
+        .iter()
+        .any(|sweep| sweep.fails_despite_objective(rate))
+    {
+        "is sustained and meets the objective"
     } else if passing.iter().all(|sweep| has_objective(sweep)) {
         "meets the objective"
     } else {

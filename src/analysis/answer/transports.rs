@@ -93,7 +93,7 @@ fn kafka_verdict(store: &Sweep, kafka: &Sweep) -> String {
             "this run doesn't show what Kafka does"
         } else if is_undecided {
             "Kafka is undecided"
-        } else if has_objective {
+        } else if has_objective && !kafka.fails_despite_objective(deciding.rate) {
             "Kafka misses the objective"
         } else {
             "Kafka sustains none of the rates"
@@ -167,13 +167,13 @@ mod tests {
             (
                 "lost=0",
                 [0, 0],
-                "doesn't sustain 1,000 messages/s; Kafka misses the objective.",
+                "doesn't sustain 1,000 messages/s; Kafka sustains none of the rates.",
             ),
             (
                 "lost=0",
                 [1, 0],
                 "meets lost = 0 at 1,000 messages/s, but doesn't sustain 2,000; \
-                 Kafka misses the objective.",
+                 Kafka sustains none of the rates.",
             ),
         ];
 

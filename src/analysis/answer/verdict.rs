@@ -52,6 +52,15 @@ impl Sweep {
             return format!("{SLOW_HANDLERS} {} messages/s", step.rate.grouped());
         }
 
+        let assessment = self.context.assess(step);
+        if step.tentative
+            && assessment.passes()
+            && assessment.objective_decision() == Some(Decision::Met)
+        {
+            let success = success_phrase(step, &self.context);
+            return format!("{name} {success}, and so far sustains that rate");
+        }
+
         let outcome = failure_phrase(step, &self.context)
             .unwrap_or_else(|| success_phrase(step, &self.context));
         if self.decision_up_to(step) == Decision::Undecided {

@@ -10,6 +10,12 @@ impl Sweep {
             .is_some_and(|step| self.context.assess(step).passes())
     }
 
+    /// Whether the run of this rate meets the given conditions, but isn't sustained.
+    pub(crate) fn fails_despite_objective(&self, rate: Rate) -> bool {
+        self.step(rate)
+            .is_some_and(|step| self.context.assess(step).fails_despite_objective())
+    }
+
     /// The highest rate up to which all rates pass. A pass above a failure doesn't count.
     pub(crate) fn highest_passed(&self) -> Option<&StepReport> {
         let steps = self.steps();

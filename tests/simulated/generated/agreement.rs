@@ -15,8 +15,9 @@ const FAULTS: [&str; 4] = [
     "action = 'bandwidth'\nbytes_per_second = 60000",
     "action = 'stall'\nafter = 2\nuntil = 4",
 ];
-const CONDITIONS: [&str; 7] = [
+const CONDITIONS: [&str; 8] = [
     "lost=0",
+    "max<60s",
     "sustained",
     "p50<130ms",
     "p50<550ms",
@@ -96,14 +97,17 @@ fn judge(bench: &Finished) {
 
     let has = |word| rows.iter().any(|row| row["objective"] == word);
     let headline = bench.marked_headline().unwrap();
-    let is_met = !has("missed") && !has("undecided");
+    let is_sustained = rows.iter().all(|row| verdict_of(row) == "sustained");
+    let is_met = is_sustained && !has("missed") && !has("undecided");
     bench.check(
         headline.starts_with('✓') == is_met,
-        "a tick if and only if all is met",
+        "a tick if and only if all is sustained and met",
     );
     if bench.status.success() {
+        bench.check(!has("missed"), "no miss in a bench that passes");
+        let has_fallen_behind = rows.iter().any(|row| row["verdict"] != "sustained");
         bench.check(
-            !has("missed") || headline.contains("--assert still pass"),
+            !has_fallen_behind || headline.contains("--assert still pass"),
             "why it passes",
         );
     } else {

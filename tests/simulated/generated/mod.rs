@@ -3,9 +3,9 @@
 //!
 //! A [`Scenario`] says what is done. `commands` and `roles` play it, `evidence` reads what really
 //! happened, and `judge` holds s3mq's results against that. `endings` draws the ways in which
-//! a command can end instead. `agreement` and `disturbances` draw objectives, and `costs` draws
-//! topics to price. `kinds` crosses the kinds of commands and of reports. `blame` removes the causes
-//! that answers name.
+//! a command can end instead. `agreement`, `decisions` and `disturbances` draw objectives, and
+//! `costs` draws topics to price. `kinds` crosses the kinds of commands and of reports. `blame`
+//! removes the causes that answers name.
 
 mod agreement;
 mod backlog;
@@ -13,6 +13,7 @@ mod blame;
 mod chance;
 mod commands;
 mod costs;
+mod decisions;
 mod disturbances;
 pub(crate) mod endings;
 mod evidence;

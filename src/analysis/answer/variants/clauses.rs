@@ -83,12 +83,12 @@ pub(super) fn objective_clause(contests: &[Contest], sweeps: &[Sweep]) -> String
 /// Names the winner of each rate: `the cheapest interval that meets p99 < 2 s is 1000 ms from
 /// 10,000 to 30,000/s, and none at 70,000/s`.
 fn cheapest_clause(contests: &[Contest], sweeps: &[Sweep]) -> String {
-    let objective = objective_name(contests, sweeps);
+    let goal = goal_phrase(contests, sweeps);
     let first = &sweeps[contests[0].entrants[0]];
     let noun = noun_for(first);
     let best = first.context.word_for_winner();
     if contests.iter().all(|contest| contest.winner.is_none()) {
-        return format!("no {noun} meets {objective}");
+        return format!("no {noun} {goal}");
     }
 
     let mut stretches = Vec::new();
@@ -105,14 +105,28 @@ fn cheapest_clause(contests: &[Contest], sweeps: &[Sweep]) -> String {
     if stretches.len() > MAX_LISTED {
         if let Some(lost) = contests.iter().find(|contest| contest.winner.is_none()) {
             return format!(
-                "no {noun} meets {objective} at {}/s; the table marks the {best} elsewhere",
+                "no {noun} {goal} at {}/s; the table marks the {best} elsewhere",
                 lost.rate.grouped()
             );
         }
-        return format!("the table marks the {best} {noun} that meets {objective} at each rate");
+        return format!("the table marks the {best} {noun} that {goal} at each rate");
     }
     let winners = listed(&stretches);
-    format!("the {best} {noun} that meets {objective} is {winners}")
+    format!("the {best} {noun} that {goal} is {winners}")
+}
+
+/// What a winner has to do: `meets p99 < 2 s`. Being sustained is named too if a run fails only
+/// for that reason, since the table then calls its objective met.
+fn goal_phrase(contests: &[Contest], sweeps: &[Sweep]) -> String {
+    let objective = objective_name(contests, sweeps);
+    for contest in contests {
+        for &index in &contest.entrants {
+            if sweeps[index].fails_despite_objective(contest.rate) {
+                return format!("keeps up and meets {objective}");
+            }
+        }
+    }
+    format!("meets {objective}")
 }
 
 /// The limits in words if they are the same at all rates, and otherwise "the objective".

@@ -20,7 +20,7 @@ pub(crate) struct Assessment {
     other_limit: Option<OtherLimit>,
     /// The share of the producers' processor time that hashing took, if that may be the limit.
     pub(crate) limiting_hash_share: Option<f64>,
-    /// Whether the rate is sustained. Every objective implies this, but `--assert` doesn't.
+    /// Whether the rate is sustained. Passing requires this, even if the objective doesn't.
     sustained: Check,
     /// A check for each condition of the objective that applies to the run's rate.
     pub(crate) checks: Vec<Check>,
@@ -68,14 +68,20 @@ impl Assessment {
         decisions.fold(self.sustained.decision, Decision::min)
     }
 
-    /// The cell of a column `objective`; `None` if no condition applies to the rate.
+    /// The worst decision on the conditions that were given; `None` if none applies to the rate.
+    /// Being sustained counts only if it is one of them, as it is with `--slo`.
+    pub(crate) fn objective_decision(&self) -> Option<Decision> {
+        self.checks.iter().map(|check| check.decision).min()
+    }
+
+    /// The cell of a column `objective`.
     pub(crate) fn objective_word(&self) -> Option<&'static str> {
         self.objective_decision().map(Into::into)
     }
 
-    /// The decision that a column `objective` shows; `None` if no condition applies to the rate.
-    pub(crate) fn objective_decision(&self) -> Option<Decision> {
-        (!self.checks.is_empty()).then(|| self.decision())
+    /// Whether the run doesn't pass, although the measured values meet the given conditions.
+    pub(crate) fn fails_despite_objective(&self) -> bool {
+        !self.checks.is_empty() && self.worst_failure().is_none() && self.sustained.fails()
     }
 
     /// The worst decision on the limits of a percentile; `None` if it has no limit.
