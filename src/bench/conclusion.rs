@@ -30,7 +30,7 @@ impl Session {
         for warning in &results.conclusion.misleading_passes {
             eprint_warning(warning);
         }
-        for failure in &results.conclusion.failures() {
+        for failure in &results.conclusion.failures {
             eprint_wrapped(failure);
         }
         say_how_to_resume(&experiment.record, self.config());

@@ -4,6 +4,7 @@
 use super::explain::{Focus, Relevance};
 use super::finding_list::Subject;
 use super::findings::Findings;
+use super::wording::so_far;
 use super::{Body, NO_OBJECTIVE};
 use crate::analysis::Sweep;
 use crate::analysis::answer::notes::obstacles;
@@ -22,7 +23,7 @@ impl Body {
         };
         let mut body = match contest.winner {
             Some(_) => Self::of_cheapest(&own, sweeps),
-            None => Self::of_failed_tuning(&own),
+            None => Self::of_failed_tuning(&own, contest),
         };
 
         let findings = &mut body.findings;
@@ -58,10 +59,11 @@ impl Body {
         body
     }
 
-    fn of_failed_tuning(focus: &Focus) -> Self {
+    fn of_failed_tuning(focus: &Focus, contest: &Contest) -> Self {
         let interval = focus.sweep.context.commits_name();
         let verdict = format!(
-            "no commit interval will do: with {interval}, {}",
+            "no commit interval will do{}: with {interval}, {}",
+            so_far(std::slice::from_ref(contest)),
             focus.sweep.verdict()
         );
         let mut body = Self::of_rate(focus, verdict);

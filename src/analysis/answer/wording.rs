@@ -1,5 +1,6 @@
 //! Builds the sentences that every kind of answer has.
 
+use crate::analysis::judge::contest::Contest;
 use crate::analysis::{Decision, RunContext};
 use crate::model::client::Client;
 use crate::model::result::StepReport;
@@ -20,6 +21,16 @@ pub(super) fn opening(decision: Option<Decision>, verdict: &str) -> String {
     match decision {
         Some(Decision::Undecided) => format!("Undecided: {verdict}."),
         _ => sentence(verdict),
+    }
+}
+
+/// Words that qualify the lack of a winner, if one of these contests is undecided.
+pub(super) fn so_far(contests: &[Contest]) -> &'static str {
+    let is_open = |contest: &Contest| contest.decision == Decision::Undecided;
+    if contests.iter().any(is_open) {
+        " so far"
+    } else {
+        ""
     }
 }
 

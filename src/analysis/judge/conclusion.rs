@@ -28,7 +28,9 @@ pub(crate) struct Conclusion {
     /// Whether every committed message of the shown runs arrived, once and in order.
     has_delivered_everything: bool,
 
-    /// The checks that decide the mark and the exit code, as far as they aren't clearly met.
+    /// A line for each check that fails its command.
+    pub(crate) failures: Vec<String>,
+    /// The checks that decide the mark, as far as they aren't clearly met.
     pub(crate) gates: Vec<GateCheck>,
     /// The failed checks of each set that is shown only for comparison, worst first.
     pub(crate) reference_gates: Vec<Vec<GateCheck>>,
@@ -242,7 +244,7 @@ impl Conclusion {
             }
         }
 
-        let passes = self.has_objective && self.failures().is_empty() && self.covers_all_runs();
+        let passes = self.has_objective && self.failures.is_empty() && self.covers_all_runs();
         if passes && self.has_failing_rate {
             statements.push(Statement::ChecksStillPass);
         }

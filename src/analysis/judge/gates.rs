@@ -9,9 +9,9 @@ use crate::model::groups::loss_cause;
 use crate::model::record::{CommandKind, SweepRecord};
 use crate::model::result::StepReport;
 use crate::model::units::Rate;
-use crate::model::variant::distinct;
+use crate::model::variant::{Variant, distinct};
 
-/// A check of one run that the exit code depends on.
+/// A check of one run that the mark depends on.
 #[derive(Clone, Debug)]
 pub(crate) struct GateCheck {
     /// The name of the run.
@@ -81,7 +81,7 @@ impl Experiment {
             "meets the objective"
         };
         match self.record.command {
-            CommandKind::Bench => match Conclusion::of_records([self]).failures().len() {
+            CommandKind::Bench => match Conclusion::of_records([self]).failures.len() {
                 0 => None,
                 count => Some(format!(
                     "the objective (--slo, --assert) is missed or undecided: {count} of its \
@@ -124,6 +124,27 @@ impl Experiment {
         let alternatives =
             distinct(variants.filter(|variant| variant.workload() == contest.workload));
         contest.entrants.len() >= alternatives.len()
+    }
+
+    /// The decision on a variant's worst finished run of a rate; `None` if it has no such run.
+    fn decision_on(&self, variant: &Variant, rate: Rate) -> Option<Decision> {
+        let mut decisions = Vec::new();
+        for planned in self.gated().filter(|planned| planned.variant == *variant) {
+            if let Some(sweep) = self.sweep_of(planned)
+                && let Some(step) = sweep.finished_steps().find(|step| step.rate == rate)
+            {
+                decisions.push(sweep.context.assess(step).decision());
+            }
+        }
+        decisions.into_iter().min()
+    }
+
+    /// Whether an alternative to `variant` has a better decision at this rate.
+    fn has_better_alternative(&self, variant: &Variant, rate: Rate) -> bool {
+        let own = self.decision_on(variant, rate);
+        self.gated()
+            .filter(|other| other.variant.workload() == variant.workload())
+            .any(|other| self.decision_on(&other.variant, rate) > own)
     }
 
     /// The contests among the finished runs, in which each variant has its worst repetition.
@@ -174,21 +195,22 @@ impl Conclusion {
                 if let Some(warning) = misleading_pass(required, step) {
                     self.misleading_passes.push(format!("{run} {warning}"));
                 }
+                // `--slo` is undecided while any alternative is, however clearly the others miss.
+                let is_outdone =
+                    lacks_winner && experiment.has_better_alternative(&planned.variant, step.rate);
                 for check in context.assess(step).checks_of(required) {
-                    if check.decision != Decision::Met {
-                        self.gates.push(GateCheck {
-                            run: run.clone(),
-                            rate: step.rate,
-                            check: check.clone(),
-                        });
+                    let gate = GateCheck {
+                        run: run.clone(),
+                        rate: step.rate,
+                        check: check.clone(),
+                    };
+                    self.failures.extend(gate.failure());
+                    let counts = !is_outdone || context.asserted.contains(&check.condition);
+                    if counts && check.decision != Decision::Met {
+                        self.gates.push(gate);
                     }
                 }
             }
         }
-    }
-
-    /// A line for each check that fails the command.
-    pub(crate) fn failures(&self) -> Vec<String> {
-        self.gates.iter().filter_map(GateCheck::failure).collect()
     }
 }

@@ -128,7 +128,13 @@ impl Lead {
             (contest.rate, !client.ages())
         });
         let shown = highest_won.or(contests.first())?;
-        let mut lead = Self::about(shown.winner.unwrap_or(shown.entrants[0]), shown.rate);
+        let closest = shown.entrants.iter().copied().find(|&index| {
+            let sweep = &sweeps[index];
+            let step = sweep.step(shown.rate);
+            step.is_some_and(|step| sweep.context.assess(step).decision() == shown.decision)
+        });
+        let sweep = shown.winner.or(closest).unwrap_or(shown.entrants[0]);
+        let mut lead = Self::about(sweep, shown.rate);
 
         if sweeps[lead.sweep].context.objective.is_empty() {
             let workloads = by_workload(sweeps);

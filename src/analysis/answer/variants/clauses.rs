@@ -1,7 +1,7 @@
 //! The clauses in the headline of a bench with several variants.
 
 use crate::analysis::answer::verdict::SLOW_HANDLERS;
-use crate::analysis::answer::wording::listed;
+use crate::analysis::answer::wording::{listed, so_far};
 use crate::analysis::judge::contest::Contest;
 use crate::analysis::judge::difference::Difference;
 use crate::analysis::judge::figure::Figure;
@@ -88,14 +88,15 @@ fn cheapest_clause(contests: &[Contest], sweeps: &[Sweep]) -> String {
     let noun = noun_for(first);
     let best = first.context.word_for_winner();
     if contests.iter().all(|contest| contest.winner.is_none()) {
-        return format!("no {noun} {goal}");
+        return format!("no {noun}{} {goal}", so_far(contests));
     }
 
     let mut stretches = Vec::new();
     for stretch in contests.chunk_by(|a, b| a.winner == b.winner) {
-        let winner = stretch[0]
-            .winner
-            .map_or("none", |index| &sweeps[index].name);
+        let winner = match stretch[0].winner {
+            Some(index) => sweeps[index].name.clone(),
+            None => format!("none{}", so_far(stretch)),
+        };
         let lowest = stretch[0].rate.grouped();
         stretches.push(match stretch {
             [_, .., highest] => format!("{winner} from {lowest} to {}/s", highest.rate.grouped()),
@@ -105,7 +106,8 @@ fn cheapest_clause(contests: &[Contest], sweeps: &[Sweep]) -> String {
     if stretches.len() > MAX_LISTED {
         if let Some(lost) = contests.iter().find(|contest| contest.winner.is_none()) {
             return format!(
-                "no {noun} {goal} at {}/s; the table marks the {best} elsewhere",
+                "no {noun}{} {goal} at {}/s; the table marks the {best} elsewhere",
+                so_far(std::slice::from_ref(lost)),
                 lost.rate.grouped()
             );
         }
