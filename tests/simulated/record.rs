@@ -87,6 +87,23 @@ fn a_report_shows_the_failed_gate_after_the_baseline_is_gone() {
 }
 
 #[test]
+fn only_the_second_sets_regression_marks_a_comparison() {
+    let bench = format!("{BENCH} --rate 40 --repeat 5 --faults faults.toml");
+    let good = with_faults(&format!("{bench} --output-dir good"), SLOW_PREFIX);
+    let gate = "--baseline good --fail-on p50>10%";
+    good.then(&format!("{bench} {gate} --prefix slow --output-dir broken"))
+        .exits(4);
+
+    let mended = good.then("report --markdown broken good");
+    mended.check(mended.stdout.starts_with("**✓"), "the mark");
+    let old_failure = "in broken failed its own --fail-on";
+    mended.check(mended.stdout.contains(old_failure), old_failure);
+
+    let unchanged = good.then("report --markdown broken broken");
+    unchanged.check(unchanged.stdout.starts_with("**✗"), "the mark");
+}
+
+#[test]
 fn a_command_replaces_only_the_files_that_it_announces() {
     let announcements = [
         "capacity --max-rate 40",

@@ -52,6 +52,13 @@ impl Findings {
         }
 
         let conditions = &mut self.conditions;
+        for regression in &conclusion.reference_regressions {
+            conditions.add(format!(
+                "the bench in {} failed its own --fail-on: {}",
+                regression.directory.display(),
+                regression.failure
+            ));
+        }
         for clause in &conclusion.dropped_settings {
             conditions.add(clause);
         }

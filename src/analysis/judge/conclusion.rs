@@ -3,6 +3,8 @@
 //! The [`Lead`] says how the runs did. The records can make that worse, and never better. The mark
 //! comes from [`Conclusion::decision`], and the headline from [`Conclusion::statements`].
 
+use std::path::PathBuf;
+
 use super::contest::Contest;
 use super::gates::GateCheck;
 use super::lead::{Lead, Theme};
@@ -39,12 +41,22 @@ pub(crate) struct Conclusion {
     has_objective: bool,
     /// A warning for each check that passes although its run isn't sustained.
     pub(crate) misleading_passes: Vec<String>,
+    /// The comparisons with baselines that count for the mark.
     pub(crate) baselines: Vec<BaselineRecord>,
+    /// The failures of `--fail-on` in the sets that are shown only for comparison.
+    pub(crate) reference_regressions: Vec<Regression>,
 
     /// The choices among variants, or among the candidates of a tuning.
     pub(crate) contests: Vec<Contest>,
     /// `None` if there are no figures.
     pub(crate) lead: Option<Lead>,
+}
+
+/// The first failure of a bench's `--fail-on`.
+#[derive(Clone, Debug)]
+pub(crate) struct Regression {
+    pub(crate) directory: PathBuf,
+    pub(crate) failure: String,
 }
 
 /// A part of a headline.
@@ -75,10 +87,7 @@ impl Conclusion {
             // A comparison is about its second set. Other benches side by side are all references.
             let is_new_set = matches!(kind, Kind::Comparison(_)) && index + 1 == sets.len();
             if !kind.is_bench() && !is_new_set {
-                let mut failed = std::mem::take(&mut conclusion.gates);
-                failed.retain(|gate| gate.check.fails());
-                failed.sort_by_key(|gate| gate.check.decision);
-                conclusion.reference_gates.push(failed);
+                conclusion.make_reference(set);
             }
         }
         conclusion.has_failing_rate &= kind.is_bench();
@@ -101,6 +110,27 @@ impl Conclusion {
         };
         conclusion.lead = Lead::new(kind, sweeps, &conclusion.contests);
         conclusion
+    }
+
+    /// Takes the checks of `set`, which was just added, out of the mark. Their failures are kept.
+    fn make_reference(&mut self, set: &[Experiment]) {
+        let mut failed = std::mem::take(&mut self.gates);
+        failed.retain(|gate| gate.check.fails());
+        failed.sort_by_key(|gate| gate.check.decision);
+        self.reference_gates.push(failed);
+
+        self.baselines
+            .retain(|baseline| baseline.failures().is_empty());
+        for experiment in set {
+            if let Some(baseline) = &experiment.record.baseline
+                && let Some(failure) = baseline.failures().first()
+            {
+                self.reference_regressions.push(Regression {
+                    directory: experiment.directory.clone(),
+                    failure: failure.clone(),
+                });
+            }
+        }
     }
 
     /// The part of a conclusion that needs no arranged sweeps: endings, losses and gates.
