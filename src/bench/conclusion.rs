@@ -4,7 +4,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::earlier::refuse_foreign;
+use super::earlier::{refuse_foreign, warn_of_leftovers};
 use super::resume::say_how_to_resume;
 use super::{BenchError, Session};
 use crate::analysis::{Answer, Experiment, ResultSet};
@@ -26,6 +26,7 @@ impl Session {
             Err(unreadable) => return ran.and(Err(unreadable)),
         };
 
+        warn_of_leftovers(&experiment, self.upgrade);
         let results = ResultSet::of(&experiment);
         for warning in &results.conclusion.misleading_passes {
             eprint_warning(warning);

@@ -1,5 +1,6 @@
 //! What earlier commands left in the output directory. A command replaces only the files whose
-//! names it needs, and only once it has finished a run. It says so at its start.
+//! names it needs, and only once it has finished a run. It says so at its start. At its end,
+//! it warns if results with other settings have stayed.
 //!
 //! Results are deleted only here. [`crate::analysis::results::ownership`] says which files are s3mq's.
 
@@ -7,8 +8,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use super::Config;
-use crate::analysis::results::ownership::{RateFile, SUMMARY, is_ours};
-use crate::analysis::{Attempt, rates_in, read_record};
+use crate::analysis::results::ownership::{Origin, RateFile, SUMMARY, is_ours, places_of_sweeps};
+use crate::analysis::{Attempt, Experiment, RateResult, Upgrade, rates_in, read_record};
 use crate::exit::Failure;
 use crate::model::record::{CommandKind, Record, RunState};
 use crate::model::units::Rate;
@@ -17,7 +18,7 @@ use crate::output::{self, page};
 
 const REPORTS: [&str; 2] = [page::FILE, page::PARTIAL_FILE];
 const PICTURES: [&str; 2] = [page::PICTURE_FILE, page::PARTIAL_PICTURE_FILE];
-/// The announcement names at most this many files, and counts the others.
+/// A message names at most this many files, and counts the others.
 const MAX_ANNOUNCED: usize = 8;
 
 /// Fails if one of the `sweeps` would write through a link, or over a file of the user.
@@ -43,16 +44,9 @@ pub(super) fn announce(output_dir: &Path, record: &Record) {
 
     warn_of_replaced_record(output_dir, record);
 
-    let mut names: Vec<_> = replaced_files(output_dir, record)
-        .iter()
-        .map(|name| name.display().to_string())
-        .collect();
-    if names.is_empty() {
+    let files = replaced_files(output_dir, record);
+    if files.is_empty() {
         return;
-    }
-    if names.len() > MAX_ANNOUNCED {
-        let others = names.split_off(MAX_ANNOUNCED - 1);
-        names.push(format!("and {} more", others.len()));
     }
     let verb = if record.command == CommandKind::Capacity {
         "may"
@@ -62,8 +56,67 @@ pub(super) fn announce(output_dir: &Path, record: &Record) {
     print_wrapped(&format!(
         "this command {verb} replace earlier results in {}: {}",
         output_dir.display(),
-        names.join(", ")
+        short_list(&files)
     ));
+}
+
+/// Warns if results with other settings lie beside those of `experiment`. s3mq's readers leave them
+/// out, but a script that reads all CSV files would mix them in.
+pub(super) fn warn_of_leftovers(experiment: &Experiment, upgrade: Upgrade) {
+    let files = leftovers(experiment, upgrade);
+    if files.is_empty() {
+        return;
+    }
+    eprint_warning(&format!(
+        "results of an earlier bench with other settings stay in {}: {}; move them, or give each \
+         bench its own --output-dir",
+        experiment.directory.display(),
+        short_list(&files)
+    ));
+}
+
+/// The rates of earlier commands whose settings differ from those of every run of `experiment`, as
+/// patterns like those of [`replaced_files`].
+fn leftovers(experiment: &Experiment, upgrade: Upgrade) -> Vec<PathBuf> {
+    let mut files = Vec::new();
+    let sweeps = experiment.sweeps.iter();
+    let own: Vec<_> = sweeps.flat_map(|sweep| &sweep.finished).collect();
+    if own.is_empty() {
+        return files;
+    }
+
+    let output_dir = &experiment.directory;
+    for place in places_of_sweeps(output_dir) {
+        for file in RateFile::all_in(&output_dir.join(&place)) {
+            if !file.is_result() || own.iter().any(|result| result.file == file.path) {
+                continue;
+            }
+            let Ok(earlier) = RateResult::read(&file, upgrade) else {
+                continue;
+            };
+            // A subdirectory that the user has named is no part of this one's results.
+            let origin = Origin::of(&earlier.run);
+            let belongs_here = place.is_empty() || origin.creator_of(output_dir, &place).is_some();
+            let differs = |result: &&RateResult| earlier.differs_from(&result.run).is_some();
+            if belongs_here && own.iter().all(differs) {
+                files.push(Path::new(&place).join(format!("{}.*", file.rate)));
+            }
+        }
+    }
+    files
+}
+
+/// Names the first `files`, and counts the others.
+fn short_list(files: &[PathBuf]) -> String {
+    let mut names: Vec<_> = files
+        .iter()
+        .map(|name| name.display().to_string())
+        .collect();
+    if names.len() > MAX_ANNOUNCED {
+        let others = names.split_off(MAX_ANNOUNCED - 1);
+        names.push(format!("and {} more", others.len()));
+    }
+    names.join(", ")
 }
 
 /// Warns if the record that `record` will replace is more than a list of results.

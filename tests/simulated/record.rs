@@ -123,6 +123,35 @@ fn a_command_replaces_only_the_files_that_it_announces() {
 }
 
 #[test]
+fn a_bench_names_the_results_with_other_settings_that_stay() {
+    let modelled = "--store-model s3-standard";
+    for (earlier, leftovers) in [
+        (format!("--rates 20,40 {modelled}"), Some("out: 20.*;")),
+        (format!("--rate 40 {modelled}"), None),
+        ("--rates 20,40".to_owned(), None),
+        (
+            format!("--rate 40 --repeat 2 {modelled}"),
+            Some("out: 1/40.*, 2/40.*;"),
+        ),
+    ] {
+        let first = s3mq(&format!("{BENCH} {earlier} --output-dir out")).run();
+        let files = first.exits(0).files();
+
+        let second = first.then(&format!("{BENCH} --rate 40 --output-dir out"));
+
+        let warning = second.exits(0).stderr.split_once("other settings stay in ");
+        let is_right = match (warning, leftovers) {
+            (Some((_, named)), Some(leftovers)) => named.starts_with(leftovers),
+            (warning, leftovers) => warning.is_none() && leftovers.is_none(),
+        };
+        second.check(is_right, format_args!("after {earlier}: {leftovers:?}"));
+        let remaining = second.files();
+        let has_all = files.iter().all(|file| remaining.contains(file));
+        second.check(has_all, "nothing is deleted");
+    }
+}
+
+#[test]
 fn a_damaged_or_missing_record_costs_no_result() {
     let command = format!("{BENCH} --rate 40 --repeat 2 --vary producers=2,1");
     let bench = s3mq(&command).run();
