@@ -102,13 +102,6 @@ impl Deployment {
             PartitionBy::RoundRobin => None,
         };
 
-        // Only a model can bill a run at another rate, and a client that ages has none.
-        let average_rate = if run.client.ages() {
-            None
-        } else {
-            info.average_rate
-        };
-
         Self {
             client: run.client,
             arrival: run.arrival,
@@ -128,7 +121,7 @@ impl Deployment {
             checkpoint_interval: run.checkpoint_interval,
             makes_extra_checkpoints: run.given_checkpoint_interval().is_none(),
             retention: run.retention,
-            average_rate,
+            average_rate: info.average_rate,
             prices: info.prices.clone(),
             priced_store: info.priced_store,
             kms_per_million: info.kms_per_million,
