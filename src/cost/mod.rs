@@ -18,7 +18,7 @@ mod workload;
 
 pub(crate) use bill::commits::COMMIT_TOLERANCE;
 pub(crate) use bill::doubt::{BillRange, CostDoubt, FILES_FOR_A_BILL};
-pub(crate) use bill::monthly::{MonthlyCost, PricedTraffic, minimum_usd};
+pub(crate) use bill::monthly::{MonthlyCost, PricedTraffic, counted_requests_usd, minimum_usd};
 pub(crate) use bill::saving::{Change, LatencyLimit, Saving};
 pub(crate) use comparison::cluster::{ClusterCost, ClusterName, ClusterSetup, SMALL_CLUSTER_USD};
 pub(crate) use comparison::kafka::{KafkaCost, KafkaSide};

@@ -8,7 +8,7 @@ use super::money::clusters;
 use crate::analysis::answer::marks::{interval, marked_latency, marked_requests};
 use crate::analysis::judge::figure::{Figure, latency};
 use crate::analysis::{CatchUp, RunContext};
-use crate::cost::{KafkaCost, MonthlyCost, Stored, Traffic, minimum_usd};
+use crate::cost::{KafkaCost, MonthlyCost, Stored, Traffic, counted_requests_usd, minimum_usd};
 use crate::model::amounts::dollars;
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::grouped;
@@ -274,16 +274,11 @@ fn confidence_interval(step: &StepReport, percentile: f64) -> Option<String> {
 /// Describes how much of a store's cost is for requests, and which requests are not included in
 /// that amount.
 fn request_cost_note(step: &StepReport, context: &RunContext) -> String {
-    let storage_usd = match step.bill {
-        Some(bill) => bill.parts.storage,
-        None => step.cost.storage_usd_per_month,
-    };
     let cost = MonthlyCost::of_run(step);
-    let requests_usd = cost.low_usd - storage_usd - step.cost.machines_usd_per_month;
     let mut note = format!(
         "{}{} for the counted requests",
         cost.mark(),
-        dollars(requests_usd)
+        dollars(counted_requests_usd(step))
     );
 
     let counts_retention = step.bill.is_some() || !step.retention.is_empty();

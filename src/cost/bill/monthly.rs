@@ -140,6 +140,14 @@ pub(super) fn counted_usd(step: &StepReport) -> f64 {
     }
 }
 
+/// The part of a run's bill that is for requests.
+pub(crate) fn counted_requests_usd(step: &StepReport) -> f64 {
+    match &step.bill {
+        Some(bill) => bill.requests_usd(),
+        None => step.cost.requests_usd_per_month + step.cost.retention_usd_per_month.unwrap_or(0.0),
+    }
+}
+
 /// The traffic of a workload at its billed rate, and the cost of that traffic.
 #[derive(Clone, Debug)]
 pub(crate) struct PricedTraffic {

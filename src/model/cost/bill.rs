@@ -151,3 +151,10 @@ pub(crate) struct Bill {
     /// The requests of all consumers in a month without messages; calculated.
     pub(crate) idle_usd_per_month: f64,
 }
+
+impl Bill {
+    /// The part of the bill that is for requests of any kind.
+    pub(crate) fn requests_usd(&self) -> f64 {
+        (self.usd_per_month - self.parts.storage - self.parts.machines).max(0.0)
+    }
+}

@@ -4,7 +4,6 @@ use super::PlannedRate;
 use crate::analysis::answer::table::{Row, Table};
 use crate::cost::{Cheaper, ClusterName};
 use crate::model::amounts::{dollars, dollars_between};
-use crate::model::cost::bill::Bill;
 use crate::model::variant::{GROUP_COMMIT, distinct, sort_by_variant, varied_names};
 
 /// The cells of one side.
@@ -40,7 +39,7 @@ pub(super) fn of_sides(planned: PlannedRate) -> Table {
     let mut sides = vec![SideCells {
         name: planned.store_name().to_owned(),
         storage: dollars(least.parts.storage),
-        requests: dollars_between(requests_usd(least), requests_usd(most)),
+        requests: dollars_between(least.requests_usd(), most.requests_usd()),
         total: costs.store.cost.to_string(),
         ..SideCells::default()
     }];
@@ -71,10 +70,6 @@ pub(super) fn of_sides(planned: PlannedRate) -> Table {
         }
     }
     Table::new(sides.into_iter().map(SideCells::into_row).collect())
-}
-
-fn requests_usd(bill: &Bill) -> f64 {
-    (bill.usd_per_month - bill.parts.storage - bill.parts.machines).max(0.0)
 }
 
 /// The table of several rates or variants: a row for each, lowest rate first.
