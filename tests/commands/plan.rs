@@ -86,6 +86,7 @@ fn the_store_is_compared_with_two_clusters() {
         "--rate 24k --average-rate 200 --retention 7d",
         "--rate 20 --retention 1d --data-compression zstd --compression-ratio 4",
         "--rates 20,200,2k --average-rate 1k --retention 7d",
+        "--rate 2k --retention 7d --subscription billing,audit --kafka-replication-factor 1",
     ];
     snapshot!(plans.map(transcript));
 }

@@ -2,6 +2,8 @@
 //! disk are left out, since topics share them. Clients and leaders are taken to be spread evenly
 //! over the zones. BENCHMARKS.md has the formula, and the sources of the prices.
 
+use std::num::NonZeroU16;
+
 use serde::Serialize;
 
 use crate::cost::time::{DAY_SECONDS, HOURS_A_MONTH, MONTH_SECONDS};
@@ -99,19 +101,28 @@ impl ClusterSetup {
         }
     }
 
-    /// The cost on the tuned cluster that has the zones and the replicas of this one.
+    /// The cost on the tuned cluster that has the zones of this one, and at least its replicas.
+    ///
+    /// A replica in a further zone spares that zone's consumers their traffic, which can save more
+    /// than the replica costs.
     pub(super) fn tuned_cost(&self, demand: Demand) -> ClusterCost {
         let mut tuned = self.clone();
         tuned.name = ClusterName::Tuned;
         tuned.prices.fetch_from_followers = true;
 
         let mut cheapest = tuned.cost(demand);
-        for rules in [KafkaRules::Ec2, KafkaRules::Msk] {
-            for tiered_storage in [false, true] {
-                tuned.prices.tiered_storage = tiered_storage;
-                let cost = tuned.hosted_on(rules).cost(demand);
-                if cost.usd_per_month < cheapest.usd_per_month {
-                    cheapest = cost;
+        let most_replicas = self.replicas().max(self.prices.zones.get());
+        for replicas in self.replicas()..=most_replicas {
+            if replicas > self.replicas() {
+                tuned.prices.replicas = NonZeroU16::new(replicas);
+            }
+            for rules in [KafkaRules::Ec2, KafkaRules::Msk] {
+                for tiered_storage in [false, true] {
+                    tuned.prices.tiered_storage = tiered_storage;
+                    let cost = tuned.hosted_on(rules).cost(demand);
+                    if cost.usd_per_month < cheapest.usd_per_month {
+                        cheapest = cost;
+                    }
                 }
             }
         }

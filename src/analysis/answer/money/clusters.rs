@@ -1,11 +1,23 @@
 //! Describes the clusters on which Kafka's cost is estimated.
 
-use crate::cost::{ClusterCost, ClusterName, ClusterSetup};
+use crate::cost::{ClusterCost, ClusterName, ClusterSetup, KafkaCost, KafkaSide};
 use crate::model::amounts::{counted, dollars, estimated_size};
 use crate::model::cost::KafkaRules;
 
+/// The layout of the cluster that the options describe, and the replicas of the tuned one if it
+/// has more: `3 zones and 1 replica (3 if tuned)`.
+pub(crate) fn layouts(side: &KafkaSide, cost: &KafkaCost) -> String {
+    let mut text = layout(&side.cluster);
+    if let Some(tuned) = cost.on(ClusterName::Tuned)
+        && tuned.cluster.replicas() > side.cluster.replicas()
+    {
+        text += &format!(" ({} if tuned)", tuned.cluster.replicas());
+    }
+    text
+}
+
 /// `3 zones and 3 replicas`.
-pub(crate) fn layout(cluster: &ClusterSetup) -> String {
+fn layout(cluster: &ClusterSetup) -> String {
     let zones = counted(cluster.prices.zones.get().into(), "zone");
     let replicas = counted(cluster.replicas().into(), "replica");
     format!("{zones} and {replicas}")

@@ -144,7 +144,7 @@ impl CostFinding {
         Some(match self.costs.kafka_cost() {
             given @ KafkaCost::Given(_) => format!("the broker costs {given}"),
             estimate => {
-                let layout = clusters::layout(&self.costs.kafka.cluster);
+                let layout = clusters::layouts(&self.costs.kafka, &estimate);
                 format!("with {layout}, Kafka would cost {estimate}")
             }
         })
@@ -279,11 +279,12 @@ impl Findings {
             return;
         };
 
-        for estimate in side.cost(step.rate).estimates() {
+        let cost = side.cost(context.deployment.billed_rate(step.rate));
+        for estimate in cost.estimates() {
             self.details.add(clusters::with_prices(&estimate.cluster));
         }
         if !step.has_store() {
-            let layout = clusters::layout(&side.cluster);
+            let layout = clusters::layouts(&side, &cost);
             self.assumptions = Some(format!("Kafka's cost is an estimate for {layout} on AWS"));
         }
     }

@@ -239,7 +239,7 @@ impl<'a> PlanAnswer<'a> {
         for cost in costs.kafka_cost().estimates() {
             clauses.push(clusters::definition(&cost.cluster));
         }
-        let layout = clusters::layout(&costs.kafka.cluster);
+        let layout = clusters::layouts(&costs.kafka, &costs.kafka_cost());
         clauses.push(format!(
             "Kafka has {layout}, and its machines aren't counted"
         ));

@@ -139,3 +139,21 @@ fn seeds_following_the_advice_saves_what_it_says() {
     }
     assert!(followed > 0, "no seed got advice");
 }
+
+#[test]
+fn seeds_fewer_replicas_never_make_the_tuned_cluster_dearer() {
+    for seed in seeds(0..4) {
+        let random = &mut SmallRng::seed_from_u64(seed);
+        let groups = pick(random, &["--subscription a,b", "--subscription a,b,c,d"]);
+        let options = Options::draw(random, &RATES)
+            .with(groups)
+            .with("--subscription-type shared");
+
+        let tuned_usd = [1, 2, 3].map(|replicas| {
+            let flag = format!("--kafka-replication-factor {replicas}");
+            number(&options.with(&flag).plan(), "/kafka_tuned/usd_per_month")
+        });
+
+        assert!(tuned_usd.is_sorted(), "{tuned_usd:?}");
+    }
+}
