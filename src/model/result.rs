@@ -203,7 +203,7 @@ pub(crate) struct RunInfo {
     /// Kafka. `message_bytes` is the size of their JSON.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) rows: Option<RowsInfo>,
-    /// The share of a data file's bytes that zstd leaves, estimated from the payload file's first
+    /// The share of a data file's bytes that zstd leaves, estimated from the payload file's
     /// records or from `compression_ratio`; `None` if it is unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) zstd_share: Option<f64>,

@@ -1,4 +1,5 @@
-//! Finds the size of a data file by encoding one as a producer would.
+//! Finds the size of a data file by encoding one as a producer would. The files of a payload file's
+//! records may differ, so several of those are encoded.
 //!
 //! Encoding takes longer the more messages a file has. If every rate of a sweep encoded its own
 //! file, a plan's time would grow with the square of the number of rates. So files that are nearly
@@ -11,7 +12,7 @@ use super::PlanError;
 use crate::cost::workload::compression::SAMPLE_START_US;
 use crate::model::result::RunInfo;
 use crate::model::units::Rate;
-use crate::model::workload::{Payload, Records};
+use crate::model::workload::{Keys, Payload, Records, Sampling, footer_bytes};
 use s3mq_queue::Batch;
 
 /// The shortest interval at which a producer hands messages over, in microseconds.
@@ -21,6 +22,8 @@ const BUCKET_RATIO: f64 = 1.01;
 /// A plan with up to this many rates shares no samples, because nearly equal rates can compress
 /// very differently.
 const MAX_EXACT_RATES: usize = 100;
+/// The most data files that are encoded to find the mean size for a payload file.
+const MAX_SAMPLED_FILES: u32 = 199;
 
 /// Estimates the sizes of a workload's data files, and caches the encoded samples.
 pub(super) struct FileSizes<'a> {
@@ -50,7 +53,7 @@ impl Bucket {
     }
 }
 
-/// The message count and the size of a file that was actually encoded.
+/// The message count and the mean size of the files that were actually encoded.
 struct Sample {
     messages: f64,
     bytes: f64,
@@ -89,67 +92,127 @@ impl<'a> FileSizes<'a> {
             return Ok(sample.bytes * messages / sample.messages);
         }
 
-        let batch = self.sample_batch(rate, messages as u64)?;
-        let format = self.info.message.data_format();
-        let bytes = batch.file_bytes(format).map_err(PlanError::Encoding)? as f64;
+        let bytes = match self.records {
+            Some(records) => self.mean_bytes_with(records, rate, messages as u64)?,
+            None => self.generated_bytes(rate, messages as u64)? as f64,
+        };
         if let Some(bucket) = bucket {
             samples.insert(bucket, Sample { messages, bytes });
         }
         Ok(bytes)
     }
 
-    /// Fills a batch with this many messages, as a producer would at `rate`.
-    fn sample_batch(&self, rate: Rate, messages: u64) -> Result<Batch, PlanError> {
+    /// The size of a file with this many generated messages.
+    fn generated_bytes(&self, rate: Rate, messages: u64) -> Result<u64, PlanError> {
         let info = self.info;
-        let producers = u64::from(info.run.producers);
-        let seed = info.run.seed;
         let mut payload = Payload::with_ratio(
             info.message.message_size,
             info.message.payload,
             info.compression_ratio,
-            seed,
+            info.run.seed,
         );
-        let keys = info.run.keys();
-        let table = info.rows.as_ref().map(|rows| &rows.table);
-        let mut batch = match table {
-            Some(table) => table.batch(),
-            None => Batch::with_capacity(messages as usize, 0),
-        };
-
-        let mut last_hand_over = 0;
-        for number in 0..messages {
-            let due_us = SAMPLE_START_US + rate.due_us(number * producers);
-
-            // With group commit, the data file itself contains the times at which its messages were
-            // handed over.
-            if info.run.has_group_commit && due_us / HAND_OVER_US != last_hand_over {
-                last_hand_over = due_us / HAND_OVER_US;
-                batch.handed_over_at(due_us);
-                batch.sealed_at(due_us);
-            }
-
-            // A row is pushed together with its key and its due time.
-            if let Some(records) = self.records
-                && let Some(table) = table
-            {
-                let key = keys.map(|keys| keys.key_at(number));
-                table
-                    .push(&mut batch, records.message_at(number), due_us, key)
-                    .map_err(|error| PlanError::Encoding(error.to_string()))?;
-                continue;
-            }
-
-            if let Some(records) = self.records {
-                batch.push(records.message_at(number));
-                batch.push_due_us(due_us);
-            } else {
-                batch.push_with(|values| payload.write(due_us, values));
-            }
-            if let Some(keys) = &keys {
-                keys.push(number, &mut batch);
-            }
+        let mut file = SampleFile::new(info, rate, messages as usize);
+        for _ in 0..messages {
+            file.push_generated(&mut payload);
         }
-        Ok(batch)
+        file.bytes()
+    }
+
+    /// The mean size of the files that have this many of the user's records.
+    fn mean_bytes_with(
+        &self,
+        records: &Records,
+        rate: Rate,
+        messages: u64,
+    ) -> Result<f64, PlanError> {
+        let sampling = Sampling {
+            messages,
+            producers: self.info.run.producers,
+            overhead_bytes: footer_bytes(self.info.rows.as_ref()),
+            max_batches: MAX_SAMPLED_FILES,
+        };
+        sampling.mean_batch_bytes(records, |messages| {
+            let mut file = SampleFile::new(self.info, rate, messages.len());
+            for message in messages {
+                file.push_record(message)?;
+            }
+            file.bytes()
+        })
+    }
+}
+
+/// A data file that is filled as a producer would fill it at `rate`.
+struct SampleFile<'a> {
+    info: &'a RunInfo,
+    rate: Rate,
+    keys: Option<Keys>,
+    batch: Batch,
+    /// The time of the last hand-over, in units of [`HAND_OVER_US`].
+    last_hand_over: i64,
+}
+
+impl<'a> SampleFile<'a> {
+    fn new(info: &'a RunInfo, rate: Rate, capacity: usize) -> Self {
+        let batch = match &info.rows {
+            Some(rows) => rows.table.batch(),
+            None => Batch::with_capacity(capacity, 0),
+        };
+        Self {
+            info,
+            rate,
+            keys: info.run.keys(),
+            batch,
+            last_hand_over: 0,
+        }
+    }
+
+    /// Hands the next message over, and returns its due time.
+    fn hand_over(&mut self) -> i64 {
+        let run = &self.info.run;
+        let number = self.batch.len() as u64 * u64::from(run.producers);
+        let due_us = SAMPLE_START_US + self.rate.due_us(number);
+
+        // With group commit, the data file itself contains the times at which its messages were
+        // handed over.
+        if run.has_group_commit && due_us / HAND_OVER_US != self.last_hand_over {
+            self.last_hand_over = due_us / HAND_OVER_US;
+            self.batch.handed_over_at(due_us);
+            self.batch.sealed_at(due_us);
+        }
+        due_us
+    }
+
+    fn push_generated(&mut self, payload: &mut Payload) {
+        let number = self.batch.len() as u64;
+        let due_us = self.hand_over();
+        self.batch.push_with(|values| payload.write(due_us, values));
+        if let Some(keys) = &self.keys {
+            keys.push(number, &mut self.batch);
+        }
+    }
+
+    fn push_record(&mut self, record: &[u8]) -> Result<(), PlanError> {
+        let number = self.batch.len() as u64;
+        let due_us = self.hand_over();
+
+        // A row is pushed together with its key and its due time.
+        if let Some(rows) = &self.info.rows {
+            let key = self.keys.map(|keys| keys.key_at(number));
+            let pushed = rows.table.push(&mut self.batch, record, due_us, key);
+            return pushed.map_err(|error| PlanError::Encoding(error.to_string()));
+        }
+
+        self.batch.push(record);
+        self.batch.push_due_us(due_us);
+        if let Some(keys) = &self.keys {
+            keys.push(number, &mut self.batch);
+        }
+        Ok(())
+    }
+
+    fn bytes(self) -> Result<u64, PlanError> {
+        let format = self.info.message.data_format();
+        self.batch.file_bytes(format).map_err(PlanError::Encoding)
     }
 }
 

@@ -9,13 +9,11 @@ use crate::cost::{Deployment, Stored};
 use crate::model::cost::Load;
 use crate::model::cost::bill::Loads;
 use crate::model::units::Rate;
+use crate::model::workload::footer_bytes;
 
 /// The most commit PUTs a second that a producer sends while it races with other producers, on
 /// modelled S3 Standard. If it writes files faster, each commit carries several files.
 const MAX_RACING_PUTS: f64 = 10.0;
-/// The approximate overhead of a data file, in bytes. Messages that are rows use
-/// `RowsInfo::footer_bytes` instead.
-const FOOTER_BYTES: f64 = 305.0;
 /// The approximate size of a log entry that adds one data file, without column statistics. Half of
 /// these bytes describe the file.
 pub(crate) const ENTRY_BYTES: f64 = 800.0;
@@ -145,10 +143,7 @@ impl Deployment {
 
     /// The minimum traffic at `rate`. The stored size of a message is inferred from `sample`.
     pub(crate) fn least_traffic_at(&self, rate: Rate, sample: &Traffic) -> Traffic {
-        let footer_bytes = match &self.rows {
-            Some(rows) => rows.footer_bytes as f64,
-            None => FOOTER_BYTES,
-        };
+        let footer_bytes = footer_bytes(self.rows.as_ref()) as f64;
         let payload_bytes = (sample.files.bytes - sample.files.objects * footer_bytes).max(0.0);
         let bytes_per_message = payload_bytes / sample.messages.max(1e-9);
 

@@ -6,6 +6,7 @@ mod payload;
 mod poisson;
 mod records;
 mod rows;
+mod sampling;
 mod share;
 mod spread;
 mod stamp;
@@ -19,6 +20,7 @@ pub(crate) use payload::MAX_COMPRESSION_RATIO;
 pub use payload::{Padding, Payload, STAMP_BYTES};
 pub use records::{PayloadFormat, Records};
 pub(crate) use rows::{KeyColumn, RowTable, RowsInfo};
+pub(crate) use sampling::{Sampling, records_per_producer};
 pub use share::Share;
 pub use stamp::due_us;
 pub(crate) use stamp::{UNSTAMPED_PRODUCER, own_stamp_us};
@@ -29,6 +31,15 @@ pub const MAX_BATCH_BYTES: usize = s3mq_queue::Cadence::MAX_BATCH_BYTES;
 
 /// The largest number of messages in a batch.
 pub(crate) const MAX_BATCH_MESSAGES: usize = s3mq_queue::Cadence::MAX_BATCH_MESSAGES;
+
+/// The approximate overhead of a data file, in bytes. Messages that are rows use
+/// `RowsInfo::footer_bytes` instead.
+const FOOTER_BYTES: u64 = 305;
+
+/// The approximate size of a data file without its messages, which may be `rows`.
+pub(crate) fn footer_bytes(rows: Option<&RowsInfo>) -> u64 {
+    rows.map_or(FOOTER_BYTES, |rows| rows.footer_bytes)
+}
 
 /// How many messages are sent, and when.
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 
-use super::RowTable;
+use super::{RowsInfo, Sampling, footer_bytes};
 pub use crate::input::PayloadFormat;
 use crate::input::{self, Splitter};
 use s3mq_queue::{Batch, DataCompression, DataEncoding, DataFormat};
@@ -63,43 +63,40 @@ impl Records {
         Ok(Self { content, starts })
     }
 
+    /// The records of a file that has these `messages`, of which there must be at least one.
+    pub(crate) fn of(messages: &[Vec<u8>]) -> Self {
+        let mut content = Vec::new();
+        let mut starts = vec![0];
+        for message in messages {
+            content.extend_from_slice(message);
+            starts.push(content.len() as u32);
+        }
+        Self { content, starts }
+    }
+
     /// The number of records; at least one.
     pub fn count(&self) -> usize {
         self.starts.len() - 1
     }
 
-    /// Measures the size of a data file with zstd, as a fraction of its uncompressed size. The
-    /// sample is the first MiB of records; `None` if there are fewer.
-    pub(crate) fn zstd_share(&self, rows: Option<&RowTable>) -> Option<f64> {
-        const SAMPLE_BYTES: u32 = 1 << 20;
-        let count = self
-            .starts
-            .iter()
-            .position(|&start| start >= SAMPLE_BYTES)?;
-        let compressed_bytes = self.data_file_bytes(count, rows, DataCompression::Zstd)?;
-        let plain_bytes = self.data_file_bytes(count, rows, DataCompression::None)?;
-        Some(compressed_bytes as f64 / plain_bytes as f64)
-    }
-
-    /// The size of a data file with the first `count` records; `None` if they can't be encoded.
-    fn data_file_bytes(
-        &self,
-        count: usize,
-        rows: Option<&RowTable>,
-        compression: DataCompression,
-    ) -> Option<u64> {
-        let mut batch = rows.map_or_else(Batch::default, RowTable::batch);
-        for number in 0..count as u64 {
-            match rows {
-                Some(table) => batch.try_push(&table.sample(self, number)).ok()?,
-                None => batch.push(self.message_at(number)),
-            }
+    /// Measures the size of a data file of 1 MiB with zstd, as a fraction of its uncompressed size.
+    /// Returns `None` if the records don't fill such a file, or can't be encoded.
+    pub(crate) fn zstd_share(&self, rows: Option<&RowsInfo>) -> Option<f64> {
+        const FILE_BYTES: usize = 1 << 20;
+        if self.content.len() < FILE_BYTES {
+            return None;
         }
-        let format = DataFormat {
-            encoding: DataEncoding::Plain,
-            compression,
+        let sampling = Sampling {
+            messages: (FILE_BYTES as f64 / self.mean_bytes()).ceil() as u64,
+            producers: 1,
+            overhead_bytes: footer_bytes(rows),
+            max_batches: 31,
         };
-        batch.file_bytes(format).ok()
+        let mean_bytes = |compression| {
+            let encode = |messages: &[&[u8]]| data_file_bytes(messages, rows, compression);
+            sampling.mean_batch_bytes(self, encode).ok()
+        };
+        Some(mean_bytes(DataCompression::Zstd)? / mean_bytes(DataCompression::None)?)
     }
 
     /// The mean size of a record, in bytes.
@@ -116,6 +113,27 @@ impl Records {
         let end = self.starts[index + 1] as usize;
         &self.content[start..end]
     }
+}
+
+/// The size of a data file with these messages, or why they can't be encoded.
+fn data_file_bytes(
+    messages: &[&[u8]],
+    rows: Option<&RowsInfo>,
+    compression: DataCompression,
+) -> Result<u64, String> {
+    let mut batch = rows.map_or_else(Batch::default, |rows| rows.table.batch());
+    for (number, message) in (0..).zip(messages) {
+        match rows {
+            Some(rows) => batch
+                .try_push(&rows.table.sample(message, number))
+                .map_err(|error| error.to_string())?,
+            None => batch.push(message),
+        }
+    }
+    batch.file_bytes(DataFormat {
+        encoding: DataEncoding::Plain,
+        compression,
+    })
 }
 
 #[cfg(test)]

@@ -122,7 +122,8 @@ impl RowTable {
         let mut bytes = 0;
         for number in 1..=records.count() {
             rows.set_room(Batch::MAX_BYTES);
-            let json = self.sample(records, number as u64 - 1);
+            let index = number as u64 - 1;
+            let json = self.sample(records.message_at(index), index);
             rows.push_json(&json)
                 .map_err(|error| RowTableError::BadRecord { number, error })?;
             if rows.bytes() > BATCH_BYTES || number == records.count() {
@@ -143,7 +144,7 @@ impl RowTable {
     fn footer_bytes(&self, records: &Records) -> Result<u64, RowTableError> {
         let mut batch = self.batch();
         batch
-            .try_push(&self.sample(records, 0))
+            .try_push(&self.sample(records.message_at(0), 0))
             .map_err(|error| RowTableError::Encoding(error.to_string()))?;
         let row_bytes = batch.bytes() as u64;
         let file_bytes = batch
@@ -164,12 +165,12 @@ impl RowTable {
         batch.try_push(&row_json(record, due_us, key))
     }
 
-    /// The JSON of the row for message `number`, with a made-up due time and key.
-    pub(super) fn sample(&self, records: &Records, number: u64) -> Vec<u8> {
+    /// The JSON of a record's row, if it is message `number`, with a made-up due time and key.
+    pub(super) fn sample(&self, record: &[u8], number: u64) -> Vec<u8> {
         const START_US: i64 = 1_800_000_000_000_000;
         let due_us = START_US + 100 * number as i64;
         let key = if self.key.is_some() { Some(1) } else { None };
-        row_json(records.message_at(number), due_us, key)
+        row_json(record, due_us, key)
     }
 }
 

@@ -324,8 +324,8 @@ impl SetupArgs {
         Ok(OwnMessages {
             source: Some(source),
             payload_file,
+            zstd_share: records.zstd_share(rows.as_ref()),
             rows,
-            zstd_share: records.zstd_share(table),
             records: Some(records),
         })
     }

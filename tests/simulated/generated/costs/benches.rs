@@ -4,8 +4,10 @@ use std::fs;
 
 use rand::prelude::*;
 
+use super::payloads::{self, RECORDS, Shape};
 use super::{
-    AMOUNT, Bill, Options, assert_rounds_to, capture, named_side, number, pick, unwrapped,
+    AMOUNT, Bill, Options, assert_rounds_to, assert_within, capture, named_side, number, pick,
+    unwrapped,
 };
 use crate::generated::seeds;
 use crate::support::harness::Finished;
@@ -19,8 +21,12 @@ fn seeds_an_undisturbed_bench_costs_what_its_plan_says() {
     for seed in seeds(0..4) {
         let random = &mut SmallRng::seed_from_u64(seed);
         let rate = pick(random, &[8, 100]);
-        let options =
+        let mut options =
             Options::draw(random, &[rate]).with("--store-model s3-standard --duration 60");
+        // A bench is billed for the records that it sends, which may be only a part of the file.
+        if !options.records.is_empty() {
+            options = options.sending(payloads::records(random, Shape::Even));
+        }
 
         let plan = options.plan();
         let bench = options.command("bench").run();
@@ -44,6 +50,35 @@ fn seeds_an_undisturbed_bench_costs_what_its_plan_says() {
         }
     }
     assert!(misses.is_empty(), "these seeds fail: {misses:?}");
+}
+
+#[test]
+fn seeds_a_bench_that_sends_the_whole_payload_file_writes_the_planned_bytes() {
+    for seed in seeds(0..4) {
+        let random = &mut SmallRng::seed_from_u64(seed);
+        let options = Options::default()
+            .with(&format!("--rate {RECORDS} --duration 3"))
+            .with(pick(
+                random,
+                &["--commit-interval 100ms", "--commit-interval 250ms"],
+            ))
+            .with(pick(random, &["", "--producers 3 --group-commit=false"]))
+            .with(pick(
+                random,
+                &["", "--data-compression zstd", "--data-compression lz4"],
+            ))
+            .with(pick(random, &["", "--schema schema"]))
+            .sending(payloads::draw(random));
+
+        let plan = options.plan();
+        let bench = options.command("bench").run();
+
+        let written = number(
+            &bench.exits(0).result(RECORDS as u32),
+            "/result/producer/file_bytes",
+        );
+        assert_within(0.05, number(&plan, "/file_bytes"), written, "file_bytes");
+    }
 }
 
 #[test]

@@ -1,10 +1,12 @@
 //! Draws topics, and holds what plans and benches say about their cost against each other.
 
 mod benches;
+mod payloads;
 mod plans;
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::rc::Rc;
 
 use rand::prelude::*;
 use serde_json::Value;
@@ -12,9 +14,13 @@ use serde_json::Value;
 use super::scenario::pick;
 use crate::support::harness::{Finished, S3mq, s3mq};
 
-/// The options of a command, by their names.
+/// The options of a command.
 #[derive(Clone, Default)]
-struct Options(BTreeMap<String, String>);
+struct Options {
+    by_name: BTreeMap<String, String>,
+    /// The lines of the payload file `events`.
+    records: Rc<[String]>,
+}
 
 impl Options {
     /// Draws a topic whose commits fit on one table of S3 Standard.
@@ -52,6 +58,18 @@ impl Options {
         for choice in choices {
             options = options.with(pick(random, choice));
         }
+        if options.by_name.contains_key("payload-file") {
+            return options.sending(payloads::draw(random));
+        }
+        options
+    }
+
+    /// A copy in which a payload file with these records replaces the messages.
+    fn sending(&self, records: Vec<String>) -> Self {
+        let mut options = self.with("--payload-file events");
+        options.by_name.remove("message-size");
+        options.by_name.remove("compression-ratio");
+        options.records = records.into();
         options
     }
 
@@ -60,21 +78,22 @@ impl Options {
         let mut options = self.clone();
         for flag in flags.split("--").skip(1).map(str::trim) {
             let (name, value) = flag.split_once([' ', '=']).unwrap_or((flag, "true"));
-            options.0.insert(name.to_owned(), value.to_owned());
+            options.by_name.insert(name.to_owned(), value.to_owned());
         }
         options
     }
 
     fn command(&self, start: &str) -> S3mq {
         let mut line = start.to_owned();
-        for (name, value) in &self.0 {
+        for (name, value) in &self.by_name {
             line += &format!(" --{name}={value}");
         }
         println!("s3mq {line}");
 
         let command = s3mq(&line);
-        if self.0.contains_key("payload-file") {
-            fs::write(command.path("events"), events()).unwrap();
+        if !self.records.is_empty() {
+            fs::write(command.path("events"), self.records.join("\n")).unwrap();
+            fs::write(command.path("schema"), payloads::schema()).unwrap();
         }
         fs::write(command.path("kafka.toml"), "[kafka]\nzones = 2").unwrap();
         command
@@ -88,18 +107,6 @@ impl Options {
     fn plan_text(&self) -> String {
         unwrapped(&self.command("plan").run())
     }
-}
-
-/// Over 1 MiB of records with a long common prefix, which Parquet's encoding can remove.
-fn events() -> String {
-    let mut random = SmallRng::seed_from_u64(0);
-    let source = "/eu/shop/checkout".repeat(20);
-    let mut lines = String::new();
-    for _ in 0..2_500 {
-        let ids: [u128; 3] = random.random();
-        lines += &format!("{{\"source\":\"{source}\",\"ids\":{ids:?}}}\n");
-    }
-    lines
 }
 
 /// The output of a successful command, with single spaces between its words.
@@ -151,6 +158,12 @@ fn capture<'a>(text: &'a str, pattern: &str) -> &'a str {
         panic!("`{pattern}` is not in {text:.3000}");
     };
     found.get(1).unwrap().as_str()
+}
+
+#[track_caller]
+fn assert_within(share: f64, found: f64, expected: f64, what: &str) {
+    let is_close = (found - expected).abs() <= share * expected;
+    assert!(is_close, "{what}: {found} for {expected}");
 }
 
 #[track_caller]

@@ -3,7 +3,8 @@
 use rand::prelude::*;
 
 use super::{
-    AMOUNT, Bill, Options, assert_rounds_to, capture, named_side, number, pick, unwrapped,
+    AMOUNT, Bill, Options, assert_rounds_to, assert_within, capture, named_side, number, payloads,
+    pick, unwrapped,
 };
 use crate::generated::seeds;
 
@@ -155,5 +156,35 @@ fn seeds_fewer_replicas_never_make_the_tuned_cluster_dearer() {
         });
 
         assert!(tuned_usd.is_sorted(), "{tuned_usd:?}");
+    }
+}
+
+#[test]
+fn seeds_the_order_of_a_payload_file_hardly_changes_a_plan() {
+    for seed in seeds(0..6) {
+        let random = &mut SmallRng::seed_from_u64(seed);
+        let options = Options::draw(random, &[1, 8, 300, 2_000])
+            .with(pick(random, &["", "--data-compression zstd"]))
+            .with(pick(random, &["", "", "--schema schema"]));
+        let records = payloads::draw(random);
+        let mut reversed = records.clone();
+        reversed.reverse();
+        let mut rotated = records.clone();
+        rotated.rotate_left(random.random_range(1..records.len()));
+
+        let plan = options.sending(records).plan();
+
+        for reordered in [reversed, rotated] {
+            let other = options.sending(reordered).plan();
+            for figure in [
+                "/file_bytes",
+                "/bill/0/parts/storage",
+                "/bill/1/usd_per_month",
+                "/kafka/usd_per_month",
+                "/kafka_tuned/usd_per_month",
+            ] {
+                assert_within(0.05, number(&other, figure), number(&plan, figure), figure);
+            }
+        }
     }
 }
