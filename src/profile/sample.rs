@@ -16,9 +16,6 @@ const MAX_MS: i64 = 10_000;
 /// How many consecutive records are read to estimate the time at an offset. Their median timestamp
 /// is used, so that a few wrong timestamps don't matter.
 pub(super) const RECORDS_PER_MEDIAN: usize = 9;
-/// How many bytes of the sample are compressed to estimate the compression ratio. They fill several
-/// pages of a data file.
-const COMPRESSED_BYTES: usize = 8 << 20;
 
 #[derive(Default)]
 pub(super) struct Sample {
@@ -228,23 +225,9 @@ impl Sample {
     /// Measures the compression ratio of the sampled records in a data file, with their keys and
     /// headers. Returns `None` if all records are empty.
     pub(super) fn compression_ratio(&self, compression: DataCompression) -> Option<f64> {
-        compression_ratio(&self.messages_to_compress(), compression)
-    }
-
-    /// The first [`COMPRESSED_BYTES`] of the sample, with each whole record as one message.
-    fn messages_to_compress(&self) -> Vec<Vec<u8>> {
-        let mut messages = Vec::new();
-        let mut left = COMPRESSED_BYTES;
-        for record in &self.records {
-            let mut message = record.parts().concat();
-            message.truncate(left);
-            left -= message.len();
-            messages.push(message);
-            if left == 0 {
-                break;
-            }
-        }
-        messages
+        let records = self.records.iter();
+        let messages: Vec<_> = records.map(|record| record.parts().concat()).collect();
+        compression_ratio(&messages, compression)
     }
 
     /// The percentage of records that match; `None` if none does. Less than 1 % is returned as 1.
