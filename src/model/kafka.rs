@@ -9,6 +9,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::cause::Cause;
+use super::config::CommitInterval;
 use crate::model::units::count;
 
 /// Which cluster is used, and how.
@@ -43,6 +44,15 @@ pub(crate) struct KafkaArgs {
     /// Properties of librdkafka, one KEY=VALUE a line, as `kcat -F` takes them. Put passwords here
     #[arg(long, value_name = "FILE")]
     pub(crate) kafka_properties: Option<PathBuf>,
+}
+
+impl KafkaArgs {
+    /// The partitions of a topic that a bench creates for a group with this many `members`.
+    pub(crate) fn partitions(&self, members: u16) -> u16 {
+        const DEFAULT_PARTITIONS: u16 = 6;
+        self.kafka_partitions
+            .unwrap_or(DEFAULT_PARTITIONS.max(members))
+    }
 }
 
 /// A client property, as `KEY=VALUE`. clap doesn't validate it, because clap's error would print
@@ -250,6 +260,28 @@ impl KafkaInfo {
             .retain(|key, value| !self.settings.contains_key(key) && is_later_default(key, value));
         lacking
     }
+}
+
+/// How well the messages compress in the batches of Kafka's client, for the estimate of Kafka's
+/// cost.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct KafkaBatches {
+    /// The partitions of the topic.
+    pub(crate) partitions: usize,
+    /// For a run on Kafka, the commit interval of the store that it is compared with.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) store_interval: Option<CommitInterval>,
+    /// Batches of several lengths, from a single message to a full batch.
+    pub(crate) samples: Vec<BatchSample>,
+}
+
+/// The mean size of Kafka's batches of one length.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct BatchSample {
+    /// The number of messages in a batch.
+    pub(crate) messages: u64,
+    /// The bytes that the client sends for a compressed batch, with those of its request.
+    pub(crate) bytes: u64,
 }
 
 /// What slowed a role down, other than the speed of Kafka.

@@ -25,7 +25,7 @@ use crate::model::events::{
 };
 use crate::model::fleet::FleetReport;
 use crate::model::groups::SubscriptionReport;
-use crate::model::kafka::{KafkaInfo, KafkaLimits};
+use crate::model::kafka::{KafkaBatches, KafkaInfo, KafkaLimits};
 use crate::model::lease::LostLease;
 use crate::model::run::{RunSettings, Timing};
 use crate::model::store::{StoreKind, StoreTraits};
@@ -207,10 +207,14 @@ pub(crate) struct RunInfo {
     /// records or from `compression_ratio`; `None` if it is unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) zstd_share: Option<f64>,
-    /// The factor by which the codec of `data_compression` shrinks the first MiB of the messages,
-    /// for the estimate of Kafka's cost. `None` without a codec, or if `compression_ratio` is set.
+    /// The factor by which the codec of `data_compression` shrinks about 1 MiB of the messages.
+    /// `None` without a codec, or if `compression_ratio` is set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) sampled_compression_ratio: Option<f64>,
+    /// How well the messages compress in Kafka's batches. `None` without a codec, if
+    /// `compression_ratio` is set, and in older results.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) kafka_batches: Option<KafkaBatches>,
     /// How the consumer polled.
     pub(crate) poll: PollPolicy,
     /// Pause between two polls of the fixed policy; the expected commit interval of the adaptive

@@ -73,6 +73,7 @@ pub(crate) fn info_of(flags: &str) -> RunInfo {
         rows: None,
         zstd_share: None,
         sampled_compression_ratio: None,
+        kafka_batches: None,
         kafka_prices_given: false,
         poll: poll.policy(),
         hedging: true,

@@ -81,7 +81,8 @@ fn a_file_may_have_options_of_the_other_transport() {
     for (command, more, code) in [
         ("tune", "", 0),
         ("bench --transport kafka", "data-compression = 'lz4'", 0),
-        ("bench --kafka-partitions 3", "", 2),
+        ("bench --kafka-topic orders", "", 2),
+        ("bench --kafka-partitions 3", "", 0),
         ("bench --kafka-replication-factor 2", "", 0),
         ("bench --transport kafka", "store-model = 's3-express'", 2),
         ("bench --transport delta,kafka", "nack-rate = 0.1", 2),

@@ -214,7 +214,11 @@ fn every_command_takes_a_file_with_any_option_of_another() {
 fn a_command_says_what_it_uses_instead_of_a_value_for_others() {
     for (line, file, warning) in [
         ("bench", "vary = ['prices=r2,s3-express']", "varies prices"),
-        ("plan", "vary = ['kafka-partitions=1,2']", "no such option"),
+        (
+            "plan",
+            "vary = ['kafka-config=linger.ms=0,linger.ms=5']",
+            "no such option",
+        ),
         (
             "bench --transport kafka",
             "vary = ['poll=auto,fixed']",

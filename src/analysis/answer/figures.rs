@@ -231,14 +231,13 @@ impl KeyFigure {
         let Some(side) = context.kafka_side.as_sent_in(step) else {
             return Vec::new();
         };
-        let storage = storage_in_words(&side.topic, side.retention_seconds);
+        let rate = context.deployment.billed_rate(step.rate);
         let average = context.on_average(step);
 
         let mut figures = Vec::new();
-        for cost in side
-            .cost(context.deployment.billed_rate(step.rate))
-            .estimates()
-        {
+        for cost in side.cost(rate).estimates() {
+            let topic = side.topic_on(cost.cluster.name, rate);
+            let storage = storage_in_words(&topic, side.retention_seconds);
             let value = format!("{} + machines", dollars(cost.usd_per_month));
             let note = format!("estimated{average}, {storage}; {}", clusters::parts(cost));
             figures.push(Self::new(

@@ -43,8 +43,7 @@ fn carry_the_same_topic(store: &Sweep, kafka: &Sweep) -> bool {
 impl RunContext {
     pub(crate) fn add_kafka_run(&mut self, step: &StepReport, kafka: &Self) {
         let mut side = kafka.kafka_side.clone();
-        // Kafka runs only once for all values of a varied retention.
-        side.retention_seconds = self.kafka_side.retention_seconds.or(side.retention_seconds);
+        side.compare_with(&self.kafka_side, self.commit_interval());
 
         let has_cost = step.verdict.outcome == Outcome::Sustained || side.given_usd.is_some();
         self.kafka_runs.push(KafkaRun {

@@ -158,6 +158,7 @@ impl Settings {
         // How well a codec compresses follows from the messages.
         info.zstd_share = None;
         info.sampled_compression_ratio = None;
+        info.kafka_batches = None;
         // The prices themselves are compared, so it doesn't matter where they come from.
         info.priced_store = None;
         info.prices_given = false;

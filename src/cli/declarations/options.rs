@@ -405,7 +405,7 @@ fn kafka() -> Vec<Declaration> {
         profiled("kafka-topic"),
         profiled("kafka-properties"),
         profiled("kafka-config").value(Properties).varies(),
-        kafka("kafka-partitions").varies(),
+        kafka("kafka-partitions").prices_kafka().varies(),
         kafka("kafka-replication-factor").prices_kafka().varies(),
     ]
 }

@@ -168,13 +168,14 @@ pub(super) enum TrafficSource {
 impl PricedTraffic {
     pub(crate) fn of_run(deployment: &Deployment, step: &StepReport) -> Self {
         let mut paced = deployment.paced_like(step);
+        let traffic = Traffic::billed(step, deployment);
         if let Some(topic) = deployment.topic.as_sent_in(step) {
-            paced.topic = topic;
+            paced.topic = topic.in_files_of(&traffic);
         }
         Self {
             deployment: paced,
             rate: deployment.billed_rate(step.rate),
-            traffic: Traffic::billed(step, deployment),
+            traffic,
             source: TrafficSource::Counted,
             cost: MonthlyCost::of_run(step),
         }
@@ -184,7 +185,10 @@ impl PricedTraffic {
     pub(crate) fn of_plan(deployment: &Deployment, rate: Rate, least: Traffic) -> Self {
         let bill = TrafficSource::Planned.bill(deployment, least);
         Self {
-            deployment: deployment.clone(),
+            deployment: Deployment {
+                topic: deployment.topic.in_files_of(&least),
+                ..deployment.clone()
+            },
             rate,
             traffic: least,
             source: TrafficSource::Planned,

@@ -2,10 +2,12 @@
 
 use std::fmt;
 
+use super::batching::Batching;
 use super::cluster::{ClusterCost, ClusterName, ClusterSetup, Demand};
 use crate::cost::time::{DAY_SECONDS, MONTH_SECONDS};
 use crate::cost::{BillRange, Topic};
 use crate::model::amounts::dollars;
+use crate::model::config::CommitInterval;
 use crate::model::cost::KafkaPrices;
 use crate::model::result::{RunInfo, StepReport};
 use crate::model::units::{Rate, Seconds};
@@ -13,6 +15,8 @@ use crate::model::units::{Rate, Seconds};
 #[derive(Clone, Debug)]
 pub(crate) struct KafkaSide {
     pub(crate) topic: Topic,
+    /// `None` if the topic's compression doesn't depend on its batches, or if they are unknown.
+    pub(crate) batching: Option<Batching>,
     /// How long the topic keeps messages. `None` counts as a month, as it does for a store.
     pub(crate) retention_seconds: Option<f64>,
     /// The user's own cluster, or else the default one.
@@ -49,6 +53,7 @@ impl KafkaSide {
         };
         Self {
             topic: Topic::new(info),
+            batching: Batching::new(info),
             retention_seconds,
             cluster: ClusterSetup { name, prices },
             given_usd: info.broker_usd_per_month,
@@ -63,7 +68,29 @@ impl KafkaSide {
             None if self.given_usd.is_some() => {}
             None => return None,
         }
+        if !step.has_store()
+            && let Some(batching) = &mut side.batching
+        {
+            batching.calibrate(step.rate, side.topic.ratio());
+        }
         Some(side)
+    }
+
+    /// Takes over what a store's side says about the comparison. Kafka runs only once for all
+    /// values of a varied retention or commit interval.
+    pub(crate) fn compare_with(&mut self, store: &Self, commit_interval: CommitInterval) {
+        self.retention_seconds = store.retention_seconds.or(self.retention_seconds);
+        if let Some(batching) = &mut self.batching {
+            batching.store_interval = commit_interval;
+        }
+    }
+
+    /// The topic as it compresses in the batches of a cluster, at `rate`.
+    pub(crate) fn topic_on(&self, cluster: ClusterName, rate: Rate) -> Topic {
+        match &self.batching {
+            Some(batching) => self.topic.with_ratio(batching.ratio(cluster, rate)),
+            None => self.topic.clone(),
+        }
     }
 
     /// Whether the user has described their own cluster, or given its price.
@@ -76,28 +103,32 @@ impl KafkaSide {
         self.is_described() || self.cluster.prices.replicas.is_some()
     }
 
-    pub(crate) fn demand(&self, rate: Rate) -> Demand {
+    fn demand(&self, cluster: ClusterName, rate: Rate) -> Demand {
         Demand {
-            bytes_per_second: rate.per_second() * self.topic.compressed_bytes(),
+            bytes_per_second: rate.per_second() * self.topic_on(cluster, rate).compressed_bytes(),
             groups: self.topic.groups,
             retention_seconds: self.retention_seconds.unwrap_or(MONTH_SECONDS),
         }
     }
 
+    pub(crate) fn cost_on(&self, cluster: &ClusterSetup, rate: Rate) -> ClusterCost {
+        cluster.cost(self.demand(cluster.name, rate))
+    }
+
     pub(crate) fn usd_on(&self, cluster: &ClusterSetup, rate: Rate) -> f64 {
-        cluster.cost(self.demand(rate)).usd_per_month
+        self.cost_on(cluster, rate).usd_per_month
     }
 
     pub(crate) fn cost(&self, rate: Rate) -> KafkaCost {
         if let Some(usd) = self.given_usd {
             return KafkaCost::Given(usd);
         }
-        let demand = self.demand(rate);
         let mut costs = Vec::new();
         if !self.is_described() {
+            let demand = self.demand(ClusterName::Tuned, rate);
             costs.push(self.cluster.tuned_cost(demand));
         }
-        costs.push(self.cluster.cost(demand));
+        costs.push(self.cost_on(&self.cluster, rate));
         KafkaCost::Estimated(costs)
     }
 }

@@ -4,6 +4,8 @@
 //! every cluster. If the two amounts don't describe the same real topic in the same place, no side
 //! is cheaper, and an [`Obstacle`] says why.
 
+pub(super) mod batch_sizes;
+mod batching;
 pub(super) mod cluster;
 pub(super) mod kafka;
 

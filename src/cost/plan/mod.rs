@@ -305,7 +305,7 @@ impl<'a> Planner<'a> {
                 &info.prices,
             ),
             billed_rate,
-            kafka: self.kafka.cluster.cost(self.kafka.demand(billed_rate)),
+            kafka: self.kafka.cost_on(&self.kafka.cluster, billed_rate),
             kafka_tuned: costs.kafka_cost().on(ClusterName::Tuned).cloned(),
             costs,
             autocommit_duration_ms: info.run.commit_interval,

@@ -1,38 +1,10 @@
-//! Measures how well messages compress when they stand one after another, as in a batch of Kafka.
-//! Parquet's encodings and columns play no part in that ratio, and neither does the commit interval.
+//! Measures how well messages compress when many of them stand one after another. Parquet's
+//! encodings and columns play no part in that ratio, and neither does the commit interval.
 
-use crate::model::result::RunInfo;
-use crate::model::workload::{Payload, Records};
 use s3mq_queue::{Batch, DataCompression, DataEncoding, DataFormat};
 
-/// The size of a sample. By default, a broker accepts batches of up to about this size.
-const SAMPLE_BYTES: f64 = (1 << 20) as f64;
 /// The due time of a sample's first generated message. It is fixed, so that plans repeat.
 pub(crate) const SAMPLE_START_US: i64 = 1_800_000_000_000_000;
-
-/// The value for [`RunInfo::sampled_compression_ratio`]. `records` are the user's own messages.
-pub(crate) fn sampled_compression_ratio(info: &RunInfo, records: Option<&Records>) -> Option<f64> {
-    let message = &info.message;
-    if message.data_compression == DataCompression::None || info.compression_ratio.is_some() {
-        return None;
-    }
-
-    let count = (SAMPLE_BYTES / info.mean_message_bytes().max(1.0)).ceil() as usize;
-    let mut sample = Vec::new();
-    if let Some(records) = records {
-        for number in 0..count.min(records.count()) {
-            sample.push(records.message_at(number as u64).to_vec());
-        }
-    } else {
-        let mut payload = Payload::new(message.message_size, message.payload, info.run.seed);
-        for number in 0..count {
-            let mut bytes = Vec::new();
-            payload.write(SAMPLE_START_US + 1_000 * number as i64, &mut bytes);
-            sample.push(bytes);
-        }
-    }
-    compression_ratio(&sample, message.data_compression)
-}
 
 /// The factor by which a codec shrinks these messages; `None` if all of them are empty.
 pub(crate) fn compression_ratio(messages: &[Vec<u8>], compression: DataCompression) -> Option<f64> {

@@ -1,6 +1,6 @@
 //! The topic that both sides of a comparison carry: its messages, and who reads them.
 
-use crate::cost::Obstacle;
+use crate::cost::{Obstacle, Traffic};
 use crate::model::kafka::KafkaInfo;
 use crate::model::result::{PayloadFile, RunInfo, StepReport};
 use crate::model::workload::Payload;
@@ -24,7 +24,10 @@ pub(crate) struct Topic {
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Compression {
     Off,
+    /// The ratio was given, counted, or calculated for the batches that are sent.
     Ratio(f64),
+    /// The ratio is that of long batches. Shorter ones compress worse.
+    Sampled(f64),
     /// An older result doesn't record the ratio. Only a run can tell the ratio of Kafka's client.
     Unknown,
 }
@@ -44,7 +47,7 @@ impl Compression {
             return Self::Ratio(Payload::compressed_share(info.message.bytes(), ratio).recip());
         }
         match info.sampled_compression_ratio {
-            Some(ratio) => Self::Ratio(ratio),
+            Some(ratio) => Self::Sampled(ratio),
             None => Self::Unknown,
         }
     }
@@ -91,11 +94,32 @@ impl Topic {
         self.message_bytes + self.key_bytes
     }
 
-    pub(crate) fn compressed_bytes(&self) -> f64 {
+    /// The factor by which the messages shrink; 1 if that is unknown.
+    pub(crate) fn ratio(&self) -> f64 {
         match self.compression {
-            Compression::Ratio(ratio) => self.raw_bytes() / ratio,
-            Compression::Off | Compression::Unknown => self.raw_bytes(),
+            Compression::Ratio(ratio) | Compression::Sampled(ratio) => ratio,
+            Compression::Off | Compression::Unknown => 1.0,
         }
+    }
+
+    pub(crate) fn compressed_bytes(&self) -> f64 {
+        self.raw_bytes() / self.ratio()
+    }
+
+    pub(crate) fn with_ratio(&self, ratio: f64) -> Self {
+        Self {
+            compression: Compression::Ratio(ratio),
+            ..self.clone()
+        }
+    }
+
+    /// The topic as it compresses in the data files of this traffic.
+    pub(crate) fn in_files_of(&self, traffic: &Traffic) -> Self {
+        if !matches!(self.compression, Compression::Sampled(_)) || traffic.files.bytes == 0.0 {
+            return self.clone();
+        }
+        let ratio = self.raw_bytes() * traffic.messages / traffic.files.bytes;
+        self.with_ratio(ratio.max(1.0))
     }
 
     pub(crate) fn is_compressed(&self) -> bool {
@@ -117,12 +141,15 @@ impl Topic {
     pub(crate) fn compression_in_words(&self) -> String {
         match self.compression {
             Compression::Off => "uncompressed".to_owned(),
-            Compression::Ratio(ratio) if self.obstacle().is_none() => {
-                format!("compressed {} to 1", (10.0 * ratio).round() / 10.0)
-            }
-            Compression::Ratio(_) => "unrealistically compressed".to_owned(),
             Compression::Unknown => "compressed".to_owned(),
+            _ if self.obstacle().is_some() => "unrealistically compressed".to_owned(),
+            _ => format!("compressed {}", self.ratio_in_words()),
         }
+    }
+
+    /// `4 to 1`.
+    pub(crate) fn ratio_in_words(&self) -> String {
+        format!("{} to 1", (10.0 * self.ratio()).round() / 10.0)
     }
 }
 

@@ -131,7 +131,7 @@ impl RunSettings {
     }
 
     /// How many consumers one group has on each table. They share that table's messages.
-    fn members(&self) -> u16 {
+    pub(crate) fn members(&self) -> u16 {
         if self.has_subscription() {
             self.consumers
         } else {

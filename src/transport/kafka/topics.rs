@@ -30,7 +30,6 @@ use crate::output::console::{eprint_warning, print_verbatim};
 use crate::transport::{Batch, Received, Receiver, Sender, Transport};
 use s3mq_clock::Anchor;
 
-const DEFAULT_PARTITIONS: u16 = 6;
 const DEFAULT_REPLICAS: usize = 3;
 const ABANDON_TIMEOUT: Duration = Duration::from_secs(4);
 
@@ -72,9 +71,8 @@ impl Topics {
             replicas = layout.replicas;
             resource = ResourceSpecifier::Topic(topic);
         } else {
-            let default_partitions = DEFAULT_PARTITIONS.max(members);
             let default_replicas = DEFAULT_REPLICAS.min(brokers.len());
-            partitions = usize::from(args.kafka_partitions.unwrap_or(default_partitions));
+            partitions = usize::from(args.partitions(members));
             replicas = args
                 .kafka_replication_factor
                 .map_or(default_replicas, usize::from);

@@ -224,15 +224,16 @@ fn a_compressed_topic_costs_about_the_same_without_its_payloads() {
         let plan: serde_json::Value = serde_json::from_str(&plan.exits(0).stdout).unwrap();
         [
             &plan["file_bytes"],
-            &plan["kafka"]["ingress_bytes_per_second"],
+            &plan["kafka_tuned"]["ingress_bytes_per_second"],
         ]
         .map(|bytes| bytes.as_f64().unwrap())
     });
 
-    let [without_payloads, with_payloads] = bytes;
-    for (estimated, measured) in without_payloads.into_iter().zip(with_payloads) {
-        assert!((estimated / measured - 1.0).abs() < 0.2, "{bytes:?}");
-    }
+    let [[estimated_files, estimated_ingress], [files, ingress]] = bytes;
+    assert!((estimated_files / files - 1.0).abs() < 0.2, "{bytes:?}");
+    // A given ratio leaves out the framing of Kafka's records, which has up to ten bytes each.
+    let framing_bytes = (ingress - estimated_ingress) / 2_000.0;
+    assert!((0.0..10.0).contains(&framing_bytes), "{bytes:?}");
 }
 
 #[test]

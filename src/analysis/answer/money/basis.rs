@@ -1,7 +1,7 @@
 //! Says what an amount of dollars is for: the billed rate, the compression and the retention.
 
 use crate::analysis::RunContext;
-use crate::cost::{Topic, retention_in_words};
+use crate::cost::{ClusterName, KafkaSide, PricedTraffic, Topic, retention_in_words};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;
 use crate::model::variant::distinct;
@@ -15,16 +15,32 @@ pub(crate) fn storage_in_words(topic: &Topic, retention_seconds: Option<f64>) ->
     )
 }
 
+/// Like [`storage_in_words`], for the clusters of Kafka's estimate. The tuned cluster is named if
+/// its batches compress better.
+pub(crate) fn storage_on_kafka(side: &KafkaSide, rate: Rate) -> String {
+    let mut compression = side
+        .topic_on(side.cluster.name, rate)
+        .compression_in_words();
+    let tuned = side.topic_on(ClusterName::Tuned, rate);
+    if !side.is_described() && tuned.compression_in_words() != compression {
+        let ratio = tuned.ratio_in_words();
+        compression += &format!(" ({ratio} in the tuned cluster's longer batches)");
+    }
+    let retention = retention_in_words(side.retention_seconds);
+    format!("{compression}, kept {retention}")
+}
+
 /// The compression and the retention of a run's cost.
 pub(crate) fn storage_of_run(step: &StepReport, context: &RunContext) -> String {
-    let topic = &context.deployment.topic;
-    let sent = topic.as_sent_in(step);
-    let retention_seconds = if step.has_store() {
-        context.deployment.retention_seconds()
-    } else {
-        context.kafka_side.retention_seconds
-    };
-    storage_in_words(sent.as_ref().unwrap_or(topic), retention_seconds)
+    if step.has_store() {
+        let deployment = PricedTraffic::of_run(&context.deployment, step).deployment;
+        return storage_in_words(&deployment.topic, deployment.retention_seconds());
+    }
+    let side = &context.kafka_side;
+    match side.as_sent_in(step) {
+        Some(sent) => storage_on_kafka(&sent, context.deployment.billed_rate(step.rate)),
+        None => storage_in_words(&side.topic, side.retention_seconds),
+    }
 }
 
 /// A clause on what the costs of these runs are for; `None` if no run has a cost. Beside a store,

@@ -6,7 +6,7 @@ pub(super) mod clusters;
 #[cfg(test)]
 mod tests;
 
-use self::basis::storage_in_words;
+use self::basis::{storage_in_words, storage_on_kafka};
 use super::findings::Findings;
 use super::wording::paragraph;
 use crate::analysis::{RunContext, Sweep};
@@ -159,7 +159,7 @@ impl CostFinding {
         }
 
         let deployment = &store.deployment;
-        let on_kafka = storage_in_words(&kafka.topic, kafka.retention_seconds);
+        let on_kafka = storage_on_kafka(kafka, store.rate);
         if on_kafka != storage_in_words(&deployment.topic, deployment.retention_seconds()) {
             notes.push(format!("on Kafka, messages are {on_kafka}"));
         }

@@ -2,9 +2,11 @@
 
 use super::*;
 use crate::analysis::Answer;
+use crate::cost::ClusterName;
 use crate::fixtures::costing;
+use crate::model::config::CommitInterval;
 use crate::model::events::Discovery;
-use crate::model::kafka::KafkaInfo;
+use crate::model::kafka::{BatchSample, KafkaBatches, KafkaInfo};
 use crate::model::result::{RunInfo, TransportKind};
 use crate::model::tests::info_of;
 
@@ -109,6 +111,28 @@ fn the_cheapest_run_on_kafka_replaces_the_estimate_from_the_stores_run() {
         text.contains("On Kafka, messages are compressed 4 to 1, kept for 1 d"),
         "{text}"
     );
+}
+
+#[test]
+fn a_run_on_kafka_is_priced_with_the_batches_of_each_cluster_at_the_average() {
+    // The run's 1,024 messages a second have 1 KiB each, and its client shrinks them to a quarter.
+    let mut step = costing(0.0);
+    step.transport = TransportKind::Kafka;
+    step.producer.file_bytes = step.producer.data_bytes / 4;
+    let mut info = info_of("--message-size 1024");
+    info.kafka = client_with("zstd");
+    let samples = [(1, 1_000), (10, 1_900), (900, 92_160)];
+    info.kafka_batches = Some(KafkaBatches {
+        partitions: 6,
+        store_interval: Some(CommitInterval::Ms(1_000)),
+        samples: Vec::from(samples.map(|(messages, bytes)| BatchSample { messages, bytes })),
+    });
+    let side = RunContext::new(&info).kafka_side.as_sent_in(&step).unwrap();
+    let ratio = |cluster, rate| side.topic_on(cluster, rate).ratio().round();
+
+    assert_eq!(ratio(ClusterName::Default, step.rate), 4.0);
+    assert_eq!(ratio(ClusterName::Tuned, step.rate), 10.0);
+    assert_eq!(ratio(ClusterName::Default, "50".parse().unwrap()), 1.0);
 }
 
 fn client_with(codec: &str) -> Option<KafkaInfo> {

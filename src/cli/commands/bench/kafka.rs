@@ -3,6 +3,7 @@
 use super::setup::VariantSetup;
 use crate::analysis::Assertion;
 use crate::cli::declarations::declared;
+use crate::cost::batches_of_client;
 use crate::exit::Failure;
 use crate::model::result::{RunInfo, TransportKind};
 use crate::transport::Transport;
@@ -17,6 +18,7 @@ impl VariantSetup {
     ) -> Result<Box<dyn Transport>, Failure> {
         let own = self.own_cluster(shared)?;
         let cluster = own.as_ref().unwrap_or(shared);
+        let records = self.records()?;
         let config = &mut self.config;
         let info = &mut config.info;
         refuse_unsupported(info)?;
@@ -26,6 +28,7 @@ impl VariantSetup {
         // transports measure the same messages.
         run.warmup_seconds = info.run.warmup_seconds;
         run.measured_seconds = info.run.measured_seconds;
+        let store_interval = info.run.commit_interval;
         info.run = run;
 
         info.store = cluster.describe();
@@ -36,6 +39,7 @@ impl VariantSetup {
         info.rows = None;
 
         let (kafka, transport) = cluster.open(info, config.output.cleanup()).await?;
+        info.kafka_batches = batches_of_client(info, &kafka, records.as_ref(), store_interval);
         info.kafka = Some(kafka);
         Ok(transport)
     }

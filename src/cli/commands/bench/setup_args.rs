@@ -21,7 +21,7 @@ use crate::cli::given_file::{self, TextFiles};
 use crate::cli::parsing::given_options::GivenOptions;
 use crate::cli::storage::{BackendArg, StorageArgs};
 use crate::compat::flags::PollArgs;
-use crate::cost::sampled_compression_ratio;
+use crate::cost::add_sampled_compression;
 use crate::exit::Failure;
 use crate::input::{MAX_MESSAGE_BYTES, Rereadable};
 use crate::model::client::Client;
@@ -222,6 +222,7 @@ impl SetupArgs {
             rows,
             zstd_share: zstd_share.or(generated_share),
             sampled_compression_ratio: None,
+            kafka_batches: None,
             poll: polling.policy(),
             poll_interval_ms: poll.interval().as_secs_f64() * 1e3,
             notifications: polling.uses_notifications(),
@@ -240,7 +241,8 @@ impl SetupArgs {
             machine: Machine::this(),
             worker_settings: None,
         };
-        info.sampled_compression_ratio = sampled_compression_ratio(&info, records.as_ref());
+        let partitions = self.transport.kafka.partitions(info.run.members());
+        add_sampled_compression(&mut info, records.as_ref(), partitions.into());
         let config = Config {
             info,
             transport_index: 0,

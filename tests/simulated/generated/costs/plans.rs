@@ -49,11 +49,12 @@ fn seeds_the_text_the_chart_and_the_json_of_a_plan_agree() {
 fn seeds_an_option_of_one_side_leaves_the_other_bill_alone() {
     for seed in seeds(0..4) {
         let options = Options::draw(&mut SmallRng::seed_from_u64(seed), &RATES);
-        let store_options = "--data-encoding prefix --commit-interval 3s --producers 6 \
-                             --checkpoint-interval 50 --poll fixed --prices s3-express";
+        let store_options =
+            "--data-encoding prefix --checkpoint-interval 50 --poll fixed --prices s3-express";
 
         let plan = options.plan();
         let other_store = options.with(store_options).plan();
+        let other_interval = options.with("--commit-interval 3s").plan();
         let other_cluster = options
             .with("--prices kafka.toml --kafka-replication-factor 2")
             .plan();
@@ -61,6 +62,8 @@ fn seeds_an_option_of_one_side_leaves_the_other_bill_alone() {
         assert_ne!(other_store["bill"], plan["bill"]);
         assert_eq!(other_store["kafka"], plan["kafka"]);
         assert_eq!(other_store["kafka_tuned"], plan["kafka_tuned"]);
+        // Only the tuned cluster lingers for a commit interval.
+        assert_eq!(other_interval["kafka"], plan["kafka"]);
         assert_ne!(other_cluster["kafka"], plan["kafka"]);
         assert_eq!(other_cluster["bill"], plan["bill"]);
     }
@@ -76,13 +79,66 @@ fn seeds_compression_shrinks_both_sides_by_the_ratio_that_the_answer_names() {
         let compressed = compressing.plan();
         let text = compressing.plan_text();
 
-        let named: f64 = capture(&text, r"compressed (\S+) to 1").parse().unwrap();
+        let named = |pattern| capture(&text, pattern).parse::<f64>().unwrap();
         let ratio = |pointer| number(&plain, pointer) / number(&compressed, pointer);
-        let on_kafka = ratio("/kafka/ingress_bytes_per_second");
-        assert!((on_kafka - named).abs() <= 0.05, "{on_kafka}: {text}");
+        let for_store = named(r"compressed (\S+) to 1");
+        // Kafka's ratios are named only if they differ.
+        let mut for_default = for_store;
+        if text.contains("On Kafka, messages are") {
+            for_default = named(r"On Kafka, messages are compressed (\S+) to 1");
+        }
+        let mut for_tuned = for_default;
+        if text.contains("in the tuned cluster's") {
+            for_tuned = named(r"\((\S+) to 1 in the tuned cluster's");
+        }
+
+        let on_default = ratio("/kafka/ingress_bytes_per_second");
+        let on_tuned = ratio("/kafka_tuned/ingress_bytes_per_second");
+        assert!(
+            (on_default - for_default).abs() <= 0.05,
+            "{on_default}: {text}"
+        );
+        assert!((on_tuned - for_tuned).abs() <= 0.05, "{on_tuned}: {text}");
         // Data files also have footers and timestamps, which compress differently.
-        let on_store = ratio("/file_bytes");
-        assert!((on_store / named - 1.0).abs() < 0.2, "{on_store}: {text}");
+        assert_within(0.2, ratio("/file_bytes"), for_store, &text);
+    }
+}
+
+#[test]
+fn seeds_each_batch_of_kafka_pays_for_what_its_records_share() {
+    const SHARED_DIGITS: usize = 1_600;
+    const OWN_DIGITS: usize = 400;
+    const PARTITIONS: u32 = 12;
+    for seed in seeds(0..6) {
+        let random = &mut SmallRng::seed_from_u64(seed);
+        let shared = payloads::hex_digits(random, SHARED_DIGITS);
+        let mut records = Vec::new();
+        for _ in 0..601 {
+            records.push(shared.clone() + &payloads::hex_digits(random, OWN_DIGITS));
+        }
+        let rate = pick(random, &[20, 500, 2_000, 9_000]);
+        let producers = pick(random, &[1, 3]);
+        let interval_ms = pick(random, &[100, 1_000]);
+        let mut options = Options::default()
+            .with("--rate 9000 --arrival poisson --data-compression zstd")
+            .with(&format!("--average-rate {rate} --producers {producers}"))
+            .with(&format!("--commit-interval {interval_ms}ms"))
+            .sending(records);
+        let mut open_batches = producers;
+        if random.random() {
+            options = options.with(&format!("--keys 1000 --kafka-partitions {PARTITIONS}"));
+            open_batches *= PARTITIONS;
+        }
+
+        let plan = options.plan();
+
+        for (cluster, linger_ms) in [("kafka", 5), ("kafka_tuned", interval_ms)] {
+            let messages = 1.0 + f64::from(rate * linger_ms) / 1e3 / f64::from(open_batches);
+            // A byte holds two digits. The tolerance is for the overhead of a batch.
+            let least = (SHARED_DIGITS as f64 / messages + OWN_DIGITS as f64) / 2.0;
+            let ingress = number(&plan, &format!("/{cluster}/ingress_bytes_per_second"));
+            assert_within(0.15, ingress / f64::from(rate), 1.1 * least, cluster);
+        }
     }
 }
 

@@ -1,0 +1,196 @@
+//! Measures the size of Kafka's batches, by encoding some as its client would.
+//!
+//! The client compresses each batch by itself, so short batches compress worse. A result records
+//! the sizes for several lengths, because a report has no payload file and may price any rate.
+
+use std::io::{self, Write};
+
+use s3mq_queue::DataCompression;
+
+use crate::cost::workload::compression::SAMPLE_START_US;
+use crate::model::config::CommitInterval;
+use crate::model::kafka::{BatchSample, KafkaBatches, KafkaInfo, LIBRDKAFKA_BATCH_SIZE};
+use crate::model::result::RunInfo;
+use crate::model::workload::{Keys, Payload, Records, Sampling};
+
+/// The lengths of the sampled batches, besides that of a full batch.
+const LENGTHS: [u64; 7] = [1, 2, 4, 10, 30, 120, 600];
+/// The default `batch.num.messages` of librdkafka.
+const MAX_BATCH_MESSAGES: f64 = 10_000.0;
+/// The most batches that are encoded for each length.
+const MAX_SAMPLED_BATCHES: u32 = 499;
+/// The header of a record batch, which isn't compressed.
+const BATCH_HEADER_BYTES: u64 = 61;
+/// About the size of a produce request without its batch. librdkafka sends one for each batch.
+const REQUEST_BYTES: u64 = 60;
+/// The level of zstd that Kafka's clients use by default.
+const ZSTD_LEVEL: i32 = 3;
+
+/// Records how well the codec of `--data-compression` shrinks the messages, unless their ratio is
+/// given. `records` are the user's own messages.
+pub(crate) fn add_sampled_compression(
+    info: &mut RunInfo,
+    records: Option<&Records>,
+    partitions: usize,
+) {
+    let Some(samples) = sample(info, records, info.message.data_compression) else {
+        return;
+    };
+    let raw_bytes = info.mean_message_bytes() + info.mean_key_bytes();
+    info.sampled_compression_ratio = samples.last().map(|full| {
+        let ratio = raw_bytes * full.messages as f64 / full.bytes as f64;
+        ratio.max(1.0)
+    });
+    info.kafka_batches = Some(KafkaBatches {
+        partitions,
+        store_interval: None,
+        samples,
+    });
+}
+
+/// The batches of a run on Kafka, with its client's codec; `None` unless s3mq has that codec too.
+pub(crate) fn batches_of_client(
+    info: &RunInfo,
+    kafka: &KafkaInfo,
+    records: Option<&Records>,
+    store_interval: CommitInterval,
+) -> Option<KafkaBatches> {
+    let codec = match kafka
+        .settings
+        .get("compression.type")?
+        .to_lowercase()
+        .as_str()
+    {
+        "lz4" => DataCompression::Lz4,
+        "zstd" => DataCompression::Zstd,
+        _ => return None,
+    };
+    Some(KafkaBatches {
+        partitions: kafka.partitions,
+        store_interval: Some(store_interval),
+        samples: sample(info, records, codec)?,
+    })
+}
+
+/// Samples batches of each length. Returns `None` without a codec, or if the ratio is given.
+fn sample(
+    info: &RunInfo,
+    records: Option<&Records>,
+    codec: DataCompression,
+) -> Option<Vec<BatchSample>> {
+    if codec == DataCompression::None || info.compression_ratio.is_some() {
+        return None;
+    }
+    let raw_bytes = info.mean_message_bytes() + info.mean_key_bytes();
+    let fitting = f64::from(LIBRDKAFKA_BATCH_SIZE) / raw_bytes;
+    let full_length = fitting.clamp(1.0, MAX_BATCH_MESSAGES) as u64;
+    let records = match records {
+        Some(records) => records,
+        None => &generated(info, full_length),
+    };
+
+    let mut encoder = BatchEncoder::new(codec, info.run.keys()).ok()?;
+    let shorter = LENGTHS.into_iter().filter(|length| *length < full_length);
+    let mut samples = Vec::new();
+    for messages in shorter.chain([full_length]) {
+        let sampling = Sampling {
+            messages,
+            producers: info.run.producers,
+            overhead_bytes: BATCH_HEADER_BYTES + REQUEST_BYTES,
+            max_batches: MAX_SAMPLED_BATCHES,
+        };
+        let bytes = sampling.mean_batch_bytes(records, |batch| encoder.sent_bytes(batch));
+        samples.push(BatchSample {
+            messages,
+            bytes: bytes.ok()?.round() as u64,
+        });
+    }
+    Some(samples)
+}
+
+/// Generates this many messages, as a producer without a payload file would.
+fn generated(info: &RunInfo, count: u64) -> Records {
+    let message = &info.message;
+    let mut payload = Payload::new(message.message_size, message.payload, info.run.seed);
+    let mut messages = Vec::new();
+    for number in 0..count as i64 {
+        let mut bytes = Vec::new();
+        payload.write(SAMPLE_START_US + 1_000 * number, &mut bytes);
+        messages.push(bytes);
+    }
+    Records::of(&messages)
+}
+
+/// Encodes batches in version 2 of Kafka's format. Their records have no headers.
+struct BatchEncoder {
+    codec: DataCompression,
+    zstd: zstd::bulk::Compressor<'static>,
+    keys: Option<Keys>,
+}
+
+impl BatchEncoder {
+    fn new(codec: DataCompression, keys: Option<Keys>) -> io::Result<Self> {
+        let zstd = zstd::bulk::Compressor::new(ZSTD_LEVEL)?;
+        Ok(Self { codec, zstd, keys })
+    }
+
+    /// The bytes that the client sends for a batch of these messages.
+    fn sent_bytes(&mut self, messages: &[&[u8]]) -> io::Result<u64> {
+        let mut records = Vec::new();
+        for (offset, message) in (0..).zip(messages) {
+            let record = self.record(offset, message);
+            push_bytes(&mut records, &record);
+        }
+        // The client sends a batch uncompressed if the codec doesn't shrink it.
+        let bytes = self.compress(&records)?.len().min(records.len());
+        Ok(REQUEST_BYTES + BATCH_HEADER_BYTES + bytes as u64)
+    }
+
+    /// The record at this `offset` of its batch, without the length that precedes it.
+    fn record(&self, offset: u64, message: &[u8]) -> Vec<u8> {
+        const NO_KEY: i64 = -1;
+        let attributes = 0;
+        let timestamp_delta = 0;
+        let header_count = 0;
+
+        let mut record = Vec::with_capacity(message.len() + 32);
+        record.push(attributes);
+        push_varint(&mut record, timestamp_delta);
+        push_varint(&mut record, offset as i64);
+        match self.keys {
+            Some(keys) => push_bytes(&mut record, keys.key_at(offset).to_string().as_bytes()),
+            None => push_varint(&mut record, NO_KEY),
+        }
+        push_bytes(&mut record, message);
+        push_varint(&mut record, header_count);
+        record
+    }
+
+    fn compress(&mut self, bytes: &[u8]) -> io::Result<Vec<u8>> {
+        if self.codec == DataCompression::Zstd {
+            return self.zstd.compress(bytes);
+        }
+        // Kafka's clients compress blocks of 64 KiB, each by itself.
+        let frame =
+            lz4_flex::frame::FrameInfo::new().block_size(lz4_flex::frame::BlockSize::Max64KB);
+        let mut encoder = lz4_flex::frame::FrameEncoder::with_frame_info(frame, Vec::new());
+        encoder.write_all(bytes)?;
+        Ok(encoder.finish()?)
+    }
+}
+
+/// Appends the length of `bytes`, and then the bytes.
+fn push_bytes(buffer: &mut Vec<u8>, bytes: &[u8]) {
+    push_varint(buffer, bytes.len() as i64);
+    buffer.extend_from_slice(bytes);
+}
+
+/// Appends a number in zigzag encoding, with seven bits in each byte.
+fn push_varint(buffer: &mut Vec<u8>, number: i64) {
+    let mut rest = ((number << 1) ^ (number >> 63)) as u64;
+    while rest >= 0x80 {
+        buffer.push(rest as u8 | 0x80);
+        rest >>= 7;
+    }
+    buffer.push(rest as u8);
+}
