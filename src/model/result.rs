@@ -387,7 +387,7 @@ impl RunInfo {
     pub(crate) fn megabytes_per_second(&self, step: &StepReport) -> Option<f64> {
         step.producer
             .achieved_rate
-            .map(|rate| rate * self.mean_message_bytes() / 1e6)
+            .map(|rate| rate * self.sent_message_bytes(step) / 1e6)
     }
 
     /// How long it takes at `rate` to fill a producer's data file, in milliseconds; `None` if that
@@ -412,6 +412,23 @@ impl RunInfo {
     pub(crate) fn mean_bytes_in_batch(&self) -> f64 {
         match &self.rows {
             Some(rows) => rows.mean_bytes,
+            None => self.mean_message_bytes(),
+        }
+    }
+
+    /// Like [`Self::mean_message_bytes`], for the messages that a run has sent.
+    pub(crate) fn sent_message_bytes(&self, step: &StepReport) -> f64 {
+        if self.payload_file.is_none() {
+            return self.mean_message_bytes();
+        }
+        self.mean_message_bytes() * step.size_factor(self.expected_data_bytes())
+    }
+
+    /// What an average message adds to a producer's `data_bytes`.
+    pub(crate) fn expected_data_bytes(&self) -> f64 {
+        match &self.rows {
+            // A row includes its key. The rows were measured with keys of one digit.
+            Some(rows) => rows.mean_bytes + (self.mean_key_bytes() - 1.0).max(0.0),
             None => self.mean_message_bytes(),
         }
     }
@@ -550,6 +567,16 @@ pub(crate) struct StepReport {
 }
 
 impl StepReport {
+    /// How many times larger the sent messages were than `expected_bytes`, on average; 1 if that is
+    /// unknown. A run may send only a part of a payload file, whose records differ from the rest.
+    pub(crate) fn size_factor(&self, expected_bytes: f64) -> f64 {
+        let expected_total = expected_bytes * self.producer.committed as f64;
+        if expected_total == 0.0 || self.producer.data_bytes == 0 {
+            return 1.0;
+        }
+        self.producer.data_bytes as f64 / expected_total
+    }
+
     /// The first lossy step with a worse fault than duplicates, or else the first lossy step.
     pub(crate) fn worst_lossy<'a>(steps: impl IntoIterator<Item = &'a Self>) -> Option<&'a Self> {
         let mut first = None;

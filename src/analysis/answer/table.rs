@@ -259,7 +259,7 @@ impl<'a> Columns<'a> {
         }
         row.end_names();
         if self.shows_throughput {
-            let megabytes = step.rate.per_second() * sweep.info().mean_message_bytes() / 1e6;
+            let megabytes = step.rate.per_second() * sweep.info().sent_message_bytes(step) / 1e6;
             row.push("MB/s", throughput_cell(megabytes));
         }
 

@@ -11,6 +11,8 @@ pub(crate) struct Topic {
     /// The mean size of a message before compression. For a row, this is the size of its JSON.
     message_bytes: f64,
     key_bytes: f64,
+    /// What such a message adds to a producer's `data_bytes`.
+    data_bytes: f64,
     has_rows: bool,
     compression: Compression,
     /// Whether the messages are the user's own, or imitate how well the user's own compress.
@@ -58,6 +60,7 @@ impl Topic {
         Self {
             message_bytes: info.mean_message_bytes(),
             key_bytes: info.mean_key_bytes(),
+            data_bytes: info.expected_data_bytes(),
             has_rows: info.rows.is_some(),
             compression: Compression::new(info),
             is_realistic: info.payload_file.is_some() || info.compression_ratio.is_some(),
@@ -75,9 +78,9 @@ impl Topic {
         let messages = producer.committed as f64;
 
         let mut topic = self.clone();
-        if !self.has_rows && producer.data_bytes > 0 {
-            topic.message_bytes = producer.data_bytes as f64 / messages;
-        }
+        let factor = self.size_factor_in(step);
+        topic.message_bytes *= factor;
+        topic.data_bytes *= factor;
         if self.compression == Compression::Unknown {
             // The columns of rows say nothing about how well their JSON compresses.
             if self.has_rows || producer.file_bytes == 0 {
@@ -87,6 +90,11 @@ impl Topic {
             topic.compression = Compression::Ratio(ratio.max(1.0));
         }
         Some(topic)
+    }
+
+    /// How many times larger the messages of a run were than those of this topic.
+    pub(crate) fn size_factor_in(&self, step: &StepReport) -> f64 {
+        step.size_factor(self.data_bytes)
     }
 
     /// The mean size of a message with its key, before compression.

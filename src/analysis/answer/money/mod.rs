@@ -15,6 +15,9 @@ use crate::model::amounts::dollars;
 use crate::model::result::{Outcome, StepReport};
 use crate::model::store::StoreKind;
 
+/// By what share the sent records may be smaller or larger than their file's, without a warning.
+const SIZE_TOLERANCE: f64 = 0.1;
+
 /// A comparison of costs, with the names that its sides have in a sentence.
 #[derive(Clone, Debug)]
 pub(super) struct CostFinding {
@@ -248,6 +251,9 @@ impl Findings {
         {
             self.hints.add_about(subject, warning);
         }
+        if let Some(warning) = partial_file_warning(step, context) {
+            self.conditions.add_about(subject, warning);
+        }
         if let Some(usd) = context.deployment.kms_usd(step) {
             let hint = format!(
                 "of the cost, {} is for calls to KMS. \
@@ -288,6 +294,20 @@ impl Findings {
             self.assumptions = Some(format!("Kafka's cost is an estimate for {layout} on AWS"));
         }
     }
+}
+
+/// Warns if the records that a run has sent don't stand for its whole payload file.
+fn partial_file_warning(step: &StepReport, context: &RunContext) -> Option<String> {
+    context.deployment.records?;
+    let factor = context.deployment.topic.size_factor_in(step);
+    if (factor - 1.0).abs() <= SIZE_TOLERANCE {
+        return None;
+    }
+    Some(format!(
+        "the sent records had {:.0}% of the mean size in --payload-file, and bytes and cost are \
+         for those records; shuffle the file, or run longer",
+        100.0 * factor
+    ))
 }
 
 /// Says why the cost of a rate isn't exactly the cost at `--average-rate`; `None` if it is.

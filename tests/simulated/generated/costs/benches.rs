@@ -74,10 +74,49 @@ fn seeds_a_bench_that_sends_the_whole_payload_file_writes_the_planned_bytes() {
         let bench = options.command("bench").run();
 
         let written = number(
-            &bench.exits(0).result(RECORDS as u32),
+            &bench.exits(0).result(RECORDS),
             "/result/producer/file_bytes",
         );
         assert_within(0.05, number(&plan, "/file_bytes"), written, "file_bytes");
+        assert!(!bench.said().contains("shuffle the file"));
+    }
+}
+
+#[test]
+fn seeds_a_bench_that_sends_a_part_of_the_payload_file_reports_that_part() {
+    const RATE: usize = 100;
+    const SECONDS: usize = 4;
+    for seed in seeds(0..4) {
+        let random = &mut SmallRng::seed_from_u64(seed);
+        let shape = pick(random, &[Shape::Growing, Shape::LargeAtTheEnd]);
+        let mut records = payloads::records(random, shape);
+        if random.random() {
+            records.reverse();
+        }
+        let sent_bytes: usize = records[..RATE * SECONDS].iter().map(String::len).sum();
+        let bytes_per_second = (sent_bytes / SECONDS) as f64;
+        let options = Options::default()
+            .with(&format!("--rate {RATE} --duration {SECONDS}"))
+            .with("--commit-interval 100ms --kafka-replication-factor 3")
+            .with(pick(random, &["", "--schema schema"]))
+            .sending(records);
+
+        let plan = options.plan();
+        let bench = options.command("bench").run();
+
+        let usd_per_byte = number(&plan, "/kafka/usd_per_month")
+            / number(&plan, "/kafka/ingress_bytes_per_second");
+        let summary = &bench.exits(0).rows("summary.csv")[0];
+        for (column, expected) in [
+            ("megabytes_per_second", bytes_per_second / 1e6),
+            (
+                "kafka_estimate_usd_per_month",
+                bytes_per_second * usd_per_byte,
+            ),
+        ] {
+            assert_within(0.05, summary[column].parse().unwrap(), expected, column);
+        }
+        assert!(unwrapped(&bench).contains("shuffle the file"));
     }
 }
 
