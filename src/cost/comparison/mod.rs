@@ -76,7 +76,7 @@ impl CostComparison {
         {
             return Some(obstacle);
         }
-        if deployment.repeated_rows(self.store.rate).is_some() {
+        if deployment.repeated_records(self.store.rate).is_some() {
             return Some(Obstacle::RepeatedRecords);
         }
         deployment.is_on_test_server.then_some(Obstacle::TestServer)

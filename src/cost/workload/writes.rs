@@ -6,10 +6,10 @@
 
 use super::Deployment;
 use crate::cost::time::DAY_SECONDS;
-use crate::model::config::compresses_too_well;
+use crate::model::config::{COMPRESSION_WINDOW_BYTES, compresses_too_well};
 use crate::model::store::StoreKind;
 use crate::model::units::{Rate, grouped};
-use crate::model::workload::Arrival;
+use crate::model::workload::{Arrival, records_per_producer};
 
 /// How many data files and commits all producers write together.
 #[derive(Clone, Copy, Debug)]
@@ -119,13 +119,41 @@ impl Deployment {
         }
     }
 
-    /// A warning if a data file may repeat a row at `rate`. Parquet's dictionaries then make the
-    /// file unrealistically small.
-    pub(crate) fn repeated_rows(&self, rate: Rate) -> Option<String> {
-        let (Some(_), Some(records)) = (&self.rows, self.records) else {
+    /// A warning if the data files at `rate` repeat records of the payload file, and are therefore
+    /// unrealistically small.
+    pub(crate) fn repeated_records(&self, rate: Rate) -> Option<String> {
+        let records = self.records?;
+        let per_file = (rate.per_second() / self.writes_per_second(rate).files).round() as u64;
+        if self.rows.is_some() {
+            self.repeated_rows(records, per_file)
+        } else {
+            self.repeated_share(records, per_file)
+        }
+    }
+
+    /// Producers that take turns may each get only a share of the records. A codec finds the
+    /// repetitions in a short share, although the whole file is long enough.
+    fn repeated_share(&self, records: usize, messages_per_file: u64) -> Option<String> {
+        let is_file_long_enough = self.topic.compression_warning.is_none();
+        if !self.topic.is_compressed() || !is_file_long_enough || !self.takes_turns() {
             return None;
-        };
-        let rows_per_file = (rate.per_second() / self.writes_per_second(rate).files).round() as u64;
+        }
+        let share = records_per_producer(records as u64, self.producers);
+        let share_bytes = share as f64 * self.topic.raw_bytes();
+        if messages_per_file <= share || share_bytes >= COMPRESSION_WINDOW_BYTES {
+            return None;
+        }
+
+        let cause = format!(
+            "each producer repeats {} records of --payload-file",
+            grouped(share)
+        );
+        let advice = "at least 1 MiB of different records for each producer";
+        Some(compresses_too_well(&cause, "--data-compression", advice))
+    }
+
+    /// Parquet's dictionaries remove a repeated row, however far back it first occurred.
+    fn repeated_rows(&self, records: usize, rows_per_file: u64) -> Option<String> {
         // Messages are assigned round-robin, so each of n producers may see only every nth record.
         let needed = rows_per_file * u64::from(self.producers);
         if rows_per_file <= 1 || records as u64 >= needed {
@@ -208,16 +236,53 @@ mod tests {
                 ..Deployment::new(&info)
             };
 
-            let warning = rows.repeated_rows(rate.parse().unwrap());
+            let warning = rows.repeated_records(rate.parse().unwrap());
 
             let advice = warning
                 .as_deref()
                 .and_then(|warning| warning.split_once("at least ")?.1.split(' ').next());
             assert_eq!(advice, needed, "{rate}, {flags}");
             assert_eq!(
-                Deployment { rows: None, ..rows }.repeated_rows(rate.parse().unwrap()),
+                Deployment { rows: None, ..rows }.repeated_records(rate.parse().unwrap()),
                 None
             );
+        }
+    }
+
+    #[test]
+    fn a_producer_repeats_its_share_if_the_producers_divide_the_records_evenly() {
+        for (rate, records, flags, repeats) in [
+            ("4000", 2_000, "--producers 4 --data-compression zstd", true),
+            (
+                "1000",
+                2_000,
+                "--producers 4 --data-compression zstd",
+                false,
+            ),
+            (
+                "4000",
+                2_001,
+                "--producers 4 --data-compression zstd",
+                false,
+            ),
+            (
+                "9000",
+                8_000,
+                "--producers 4 --data-compression zstd",
+                false,
+            ),
+            ("4000", 2_000, "--data-compression zstd", false),
+            ("4000", 2_000, "--producers 4", false),
+        ] {
+            let info = info_of(&format!("--message-size 1000 --payload random {flags}"));
+            let deployment = Deployment {
+                records: Some(records),
+                ..Deployment::new(&info)
+            };
+
+            let warning = deployment.repeated_records(rate.parse().unwrap());
+
+            assert_eq!(warning.is_some(), repeats, "{rate}, {records}, {flags}");
         }
     }
 

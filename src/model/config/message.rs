@@ -15,6 +15,9 @@ use crate::model::workload::{
 };
 use s3mq_queue::{DataCompression, DataEncoding, DataFormat, OptionalColumn};
 
+/// None of the supported compressors finds repetitions that are further apart than this.
+pub(crate) const COMPRESSION_WINDOW_BYTES: f64 = (1 << 20) as f64;
+
 /// What a message is.
 #[derive(Clone, Debug, Args, Serialize, Deserialize, JsonSchema)]
 pub struct MessageArgs {
@@ -91,11 +94,9 @@ impl MessageArgs {
         setting: &str,
         records: Option<RecordStats>,
     ) -> Option<String> {
-        // None of the supported compressors finds repetitions that are further apart than this.
-        const WINDOW_BYTES: f64 = (1 << 20) as f64;
         match records {
             Some(RecordStats { count, mean_bytes })
-                if mean_bytes * (count as f64) < WINDOW_BYTES =>
+                if mean_bytes * (count as f64) < COMPRESSION_WINDOW_BYTES =>
             {
                 Some(repeated_records_warning(count, setting))
             }

@@ -22,7 +22,9 @@ use s3mq_queue::storage::Prefix;
 
 pub(crate) use conflict::FlagConflict;
 pub(crate) use consumer::{ConsumerFiles, FlowArgs};
-pub(crate) use message::{CompressibilityArgs, RecordStats, compresses_too_well};
+pub(crate) use message::{
+    COMPRESSION_WINDOW_BYTES, CompressibilityArgs, RecordStats, compresses_too_well,
+};
 pub use message::{MessageArgs, PayloadFileArgs};
 pub use poll::PollPolicy;
 pub(crate) use subscription::{

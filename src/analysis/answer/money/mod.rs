@@ -245,10 +245,12 @@ impl Findings {
             return;
         }
 
-        let repeated_rows = context.deployment.paced_like(step).repeated_rows(step.rate);
-        if let Some(warning) =
-            repeated_rows.or(context.deployment.topic.compression_warning.clone())
-        {
+        let mut repetition = context.deployment.topic.compression_warning.clone();
+        if step.has_store() {
+            let paced = context.deployment.paced_like(step);
+            repetition = paced.repeated_records(step.rate).or(repetition);
+        }
+        if let Some(warning) = repetition {
             self.hints.add_about(subject, warning);
         }
         if let Some(warning) = partial_file_warning(step, context) {

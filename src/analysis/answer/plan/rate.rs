@@ -64,7 +64,9 @@ impl<'a> PlannedRate<'a> {
         if deployment.crowded_table(rate).is_some() {
             return Some("needs fewer commits");
         }
-        deployment.repeated_rows(rate).map(|_| "needs more records")
+        deployment
+            .repeated_records(rate)
+            .map(|_| "needs more records")
     }
 
     /// Says when the store is cheaper than a cluster: `above 257-288/s`.

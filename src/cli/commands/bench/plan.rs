@@ -67,7 +67,7 @@ pub(crate) fn plan(args: PlanArgs, given: &GivenOptions) -> Result<Exit, Failure
         ));
     };
     answer.dropped_settings = &given.dropped;
-    setup.warn_of_repeated_rows();
+    setup.warn_of_repeated_records();
     warn_of_kafkas_codec(&setup);
     if let Some(file) = &chart {
         write_chart(file, &answer, &setup)?;

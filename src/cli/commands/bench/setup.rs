@@ -104,10 +104,10 @@ impl Setup {
             .filter(|variant| variant.transport == TransportKind::Delta)
     }
 
-    /// Warns if the highest rate needs more different rows than the payload file has.
-    pub(super) fn warn_of_repeated_rows(&self) {
+    /// Warns if the highest rate needs more different records than the payload file has.
+    pub(super) fn warn_of_repeated_records(&self) {
         let warnings = self.on_delta().filter_map(|VariantSetup { config, .. }| {
-            Deployment::new(&config.info).repeated_rows(*config.rates.last()?)
+            Deployment::new(&config.info).repeated_records(*config.rates.last()?)
         });
         for warning in distinct(warnings) {
             eprint_warning(&warning);

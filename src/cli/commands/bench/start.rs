@@ -54,7 +54,7 @@ impl Setup {
         let args = self.args().clone();
         let cluster = args.transport.cluster()?;
         self.check_each(VariantSetup::check_limits)?;
-        self.warn_of_repeated_rows();
+        self.warn_of_repeated_records();
         if args.output.keep_data && self.on_delta().count() > 1 {
             eprint_warning(
                 "the variants reuse their queues, so --keep-data keeps only the last variant's messages",
