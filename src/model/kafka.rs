@@ -273,6 +273,9 @@ pub(crate) struct KafkaBatches {
     pub(crate) store_interval: Option<CommitInterval>,
     /// Batches of several lengths, from a single message to a full batch.
     pub(crate) samples: Vec<BatchSample>,
+    /// For a run on Kafka, the same batches with the header that a bench adds to each record.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) samples_with_header: Vec<BatchSample>,
 }
 
 /// The mean size of Kafka's batches of one length.

@@ -33,7 +33,7 @@ pub(crate) fn add_sampled_compression(
     records: Option<&Records>,
     partitions: usize,
 ) {
-    let Some(samples) = sample(info, records, info.message.data_compression) else {
+    let Some(samples) = sample(info, records, info.message.data_compression, Headers::None) else {
         return;
     };
     let raw_bytes = info.mean_message_bytes() + info.mean_key_bytes();
@@ -45,6 +45,7 @@ pub(crate) fn add_sampled_compression(
         partitions,
         store_interval: None,
         samples,
+        samples_with_header: Vec::new(),
     });
 }
 
@@ -68,7 +69,8 @@ pub(crate) fn batches_of_client(
     Some(KafkaBatches {
         partitions: kafka.partitions,
         store_interval: Some(store_interval),
-        samples: sample(info, records, codec)?,
+        samples: sample(info, records, codec, Headers::None)?,
+        samples_with_header: sample(info, records, codec, Headers::OfBench)?,
     })
 }
 
@@ -77,6 +79,7 @@ fn sample(
     info: &RunInfo,
     records: Option<&Records>,
     codec: DataCompression,
+    headers: Headers,
 ) -> Option<Vec<BatchSample>> {
     if codec == DataCompression::None || info.compression_ratio.is_some() {
         return None;
@@ -89,7 +92,7 @@ fn sample(
         None => &generated(info, full_length),
     };
 
-    let mut encoder = BatchEncoder::new(codec, info.run.keys()).ok()?;
+    let mut encoder = BatchEncoder::new(codec, info.run.keys(), headers).ok()?;
     let shorter = LENGTHS.into_iter().filter(|length| *length < full_length);
     let mut samples = Vec::new();
     for messages in shorter.chain([full_length]) {
@@ -121,17 +124,39 @@ fn generated(info: &RunInfo, count: u64) -> Records {
     Records::of(&messages)
 }
 
-/// Encodes batches in version 2 of Kafka's format. Their records have no headers.
+/// Which headers the records of a batch have.
+#[derive(Clone, Copy)]
+enum Headers {
+    None,
+    /// The header that a bench needs to count and time its messages. A real topic lacks it.
+    OfBench,
+}
+
+/// Imitates the header of `transport/kafka/record.rs`: ids that never change, the message's number,
+/// and its due time.
+fn bench_header(number: u64) -> Vec<u8> {
+    const IDS: [u8; 12] = [0x5b, 0xd1, 0xe9, 0x95, 0, 0, 0, 1, 0x97, 0x47, 0xb2, 0x8c];
+    let due_us = SAMPLE_START_US + 1_000 * number as i64;
+    [&IDS[..], &number.to_be_bytes(), &due_us.to_be_bytes()].concat()
+}
+
+/// Encodes batches in version 2 of Kafka's format.
 struct BatchEncoder {
     codec: DataCompression,
     zstd: zstd::bulk::Compressor<'static>,
     keys: Option<Keys>,
+    headers: Headers,
 }
 
 impl BatchEncoder {
-    fn new(codec: DataCompression, keys: Option<Keys>) -> io::Result<Self> {
+    fn new(codec: DataCompression, keys: Option<Keys>, headers: Headers) -> io::Result<Self> {
         let zstd = zstd::bulk::Compressor::new(ZSTD_LEVEL)?;
-        Ok(Self { codec, zstd, keys })
+        Ok(Self {
+            codec,
+            zstd,
+            keys,
+            headers,
+        })
     }
 
     /// The bytes that the client sends for a batch of these messages.
@@ -151,7 +176,6 @@ impl BatchEncoder {
         const NO_KEY: i64 = -1;
         let attributes = 0;
         let timestamp_delta = 0;
-        let header_count = 0;
 
         let mut record = Vec::with_capacity(message.len() + 32);
         record.push(attributes);
@@ -162,7 +186,16 @@ impl BatchEncoder {
             None => push_varint(&mut record, NO_KEY),
         }
         push_bytes(&mut record, message);
-        push_varint(&mut record, header_count);
+
+        // The headers follow their number.
+        match self.headers {
+            Headers::None => push_varint(&mut record, 0),
+            Headers::OfBench => {
+                push_varint(&mut record, 1);
+                push_bytes(&mut record, b"s3mq");
+                push_bytes(&mut record, &bench_header(offset));
+            }
+        }
         record
     }
 

@@ -15,6 +15,7 @@ const DEFAULT_LINGER_MS: f64 = 5.0;
 #[derive(Clone, Debug)]
 pub(crate) struct Batching {
     samples: Vec<BatchSample>,
+    samples_with_header: Vec<BatchSample>,
     /// The mean size of the sampled messages with their keys, before compression.
     raw_bytes: f64,
     arrival: Arrival,
@@ -35,6 +36,7 @@ impl Batching {
         let batches = info.kafka_batches.as_ref()?;
         Some(Self {
             samples: batches.samples.clone(),
+            samples_with_header: batches.samples_with_header.clone(),
             raw_bytes: info.mean_message_bytes() + info.mean_key_bytes(),
             arrival: info.run.arrival,
             producers: info.run.producers.into(),
@@ -45,9 +47,11 @@ impl Batching {
         })
     }
 
-    /// Makes the calculation agree with the `ratio` that Kafka's client has reached at `rate`.
+    /// Makes the calculation agree with the `ratio` that Kafka's client has reached at `rate`. That
+    /// ratio suffers from the bench's own header, which is no part of the topic's price.
     pub(super) fn calibrate(&mut self, rate: Rate, ratio: f64) {
-        self.correction = ratio / self.calculated_ratio(rate, self.linger_seconds);
+        let messages = self.batch_messages(rate, self.linger_seconds);
+        self.correction = ratio / self.ratio_in(&self.samples_with_header, messages);
     }
 
     /// The factor by which the messages shrink on a cluster.
@@ -61,11 +65,17 @@ impl Batching {
         }
     }
 
-    /// The ratio is at least 1, because the estimate for uncompressed messages has no overhead
-    /// either.
     fn calculated_ratio(&self, rate: Rate, linger_seconds: f64) -> f64 {
-        let messages = self.batch_messages(rate, linger_seconds);
-        (self.raw_bytes / self.bytes_per_message(messages)).max(1.0)
+        self.ratio_in(&self.samples, self.batch_messages(rate, linger_seconds))
+    }
+
+    /// The ratio in batches of this mean length. It is at least 1, because the estimate for
+    /// uncompressed messages has no overhead either.
+    fn ratio_in(&self, samples: &[BatchSample], messages: f64) -> f64 {
+        match bytes_per_message(samples, messages) {
+            Some(bytes) => (self.raw_bytes / bytes).max(1.0),
+            None => 1.0,
+        }
     }
 
     /// The mean number of messages in a batch, if batches never got full.
@@ -81,24 +91,20 @@ impl Batching {
         };
         1.0 + further.max(0.0) / self.open_partitions
     }
+}
 
-    /// The bytes that are sent for each message, in batches of this mean length.
-    fn bytes_per_message(&self, messages: f64) -> f64 {
-        for pair in self.samples.windows(2) {
-            let shorter = pair[0];
-            let longer = pair[1];
-            if messages < longer.messages as f64 {
-                let span = longer.messages as f64 - shorter.messages as f64;
-                let share = (messages - shorter.messages as f64) / span;
-                let bytes = (1.0 - share) * shorter.bytes as f64 + share * longer.bytes as f64;
-                return bytes / messages;
-            }
-        }
-        match self.samples.last() {
-            Some(full) => full.bytes as f64 / full.messages as f64,
-            None => self.raw_bytes,
+/// The bytes that are sent for each message in batches of this mean length, if there are samples.
+fn bytes_per_message(samples: &[BatchSample], messages: f64) -> Option<f64> {
+    for (shorter, longer) in samples.iter().zip(samples.iter().skip(1)) {
+        if messages < longer.messages as f64 {
+            let span = longer.messages as f64 - shorter.messages as f64;
+            let share = (messages - shorter.messages as f64) / span;
+            let bytes = (1.0 - share) * shorter.bytes as f64 + share * longer.bytes as f64;
+            return Some(bytes / messages);
         }
     }
+    let full = samples.last()?;
+    Some(full.bytes as f64 / full.messages as f64)
 }
 
 /// The `linger.ms` of a run on Kafka.

@@ -122,15 +122,19 @@ fn a_run_on_kafka_is_priced_with_the_batches_of_each_cluster_at_the_average() {
     let mut info = info_of("--message-size 1024");
     info.kafka = client_with("zstd");
     let samples = [(1, 1_000), (10, 1_900), (900, 92_160)];
+    // The bench's header adds a quarter to each batch.
+    let with_header = samples.map(|(messages, bytes)| (messages, bytes * 5 / 4));
+    let sample = |(messages, bytes)| BatchSample { messages, bytes };
     info.kafka_batches = Some(KafkaBatches {
         partitions: 6,
         store_interval: Some(CommitInterval::Ms(1_000)),
-        samples: Vec::from(samples.map(|(messages, bytes)| BatchSample { messages, bytes })),
+        samples: samples.map(sample).into(),
+        samples_with_header: with_header.map(sample).into(),
     });
     let side = RunContext::new(&info).kafka_side.as_sent_in(&step).unwrap();
     let ratio = |cluster, rate| side.topic_on(cluster, rate).ratio().round();
 
-    assert_eq!(ratio(ClusterName::Default, step.rate), 4.0);
+    assert_eq!(ratio(ClusterName::Default, step.rate), 5.0);
     assert_eq!(ratio(ClusterName::Tuned, step.rate), 10.0);
     assert_eq!(ratio(ClusterName::Default, "50".parse().unwrap()), 1.0);
 }
