@@ -194,7 +194,7 @@ def report(compared, binary, directory):
             compared.close(name, milliseconds(row[name]), result["consumer"]["latency"][f"{name}_us"] / 1e3, 0.005, 0.51)
         growth(compared, document, row)
     sustained = [one["result"] for one in found.values() if one["result"]["verdict"]["outcome"] == "sustained"]
-    for result, label in zip(sustained, re.findall(r"<b>(~?\$[^<]*)</b>", html), strict=True):
+    for result, label in zip(sustained, re.findall(r"<b>(~?\$[^<+]*)</b>", html), strict=True):
         ends = label.removesuffix(" at this pace").split(" to ")
         for said, usd in ((ends[0], usd_a_month(result)), (ends[-1], high_usd(result))):
             compared.close("cost", number(said), usd, 0, 0.51 if usd >= 10 else 0.0051)
