@@ -92,12 +92,8 @@ fn programs(examples: &ExamplePrograms) -> Markup {
 
 fn settings_and_method(results: &ResultSet) -> Markup {
     let sweeps = &results.sweeps;
-    let mut lines = settings_lines(results);
-    for sweep in sweeps {
-        lines.extend_from_slice(&sweep.notes);
-    }
     html! {
-        (list(&lines))
+        (list(&settings_lines(results)))
         h3 { "Method" }
         (method())
         (tables::hosts(sweeps))

@@ -5,6 +5,7 @@ use super::chart::{Chart, Dash, GREY, Line, Place, Quality, colour};
 use super::curves::{Curve, Curves, SOURCE, Series};
 use super::limits::{ShownRates, latency_limits};
 use crate::analysis::Sweep;
+use crate::model::result::Outcome;
 use crate::model::units::Rate;
 
 /// Confidence intervals are drawn only if there are at most this many sweeps, because more bands
@@ -101,7 +102,7 @@ pub(super) fn latency_by_percentile(curves: &Curves, rate: Rate) -> Chart {
 
         let name = format!("{}/s", curve.rate.grouped());
         let mut line = latency_line(sweeps, sweep, &name, series.latencies);
-        line.set = set_name(sweeps, sweep);
+        line.set = set_name(sweeps, sweep, curve.rate);
         if qualities.contains(&Quality::Unsustained) {
             // A cross at each percentile would take the place of all the line's markers.
             line.name += " (not sustained)";
@@ -123,14 +124,21 @@ pub(super) fn latency_by_percentile(curves: &Curves, rate: Rate) -> Chart {
     chart
 }
 
-/// The name of the runs that share a colour with `sweep`; empty if all runs do.
-pub(super) fn set_name(sweeps: &[Sweep], sweep: &Sweep) -> String {
+/// Names the runs that one range may stand for. They share a colour, and all or none of them are
+/// sustained, since an overloaded run would stretch the range of the others.
+pub(super) fn set_name(sweeps: &[Sweep], sweep: &Sweep, rate: Rate) -> String {
+    let mut parts = Vec::new();
     let alike = sweeps.iter().filter(|other| other.colour == sweep.colour);
     match alike.count() {
-        count if count == sweeps.len() => String::new(),
-        1 => sweep.full_name(),
-        _ => sweep.series(sweeps),
+        count if count == sweeps.len() => {}
+        1 => parts.push(sweep.full_name()),
+        _ => parts.push(sweep.series(sweeps)),
     }
+    let outcome = sweep.step(rate).map(|step| step.verdict.outcome);
+    if outcome != Some(Outcome::Sustained) {
+        parts.push("not sustained".to_owned());
+    }
+    parts.join(", ")
 }
 
 fn percentile_place(percentile: f64) -> Place {

@@ -25,6 +25,7 @@ const WORD_COLUMNS: [&str; 2] = ["verdict", "objective"];
 
 pub(super) fn opening(results: &ResultSet, answer: &Answer, chart: &Markup) -> Markup {
     let sentences = answer.sentences();
+    let notes = results.sweeps.iter().flat_map(|sweep| &sweep.notes);
     html! {
         (verdict(results, answer))
         div.opening {
@@ -32,7 +33,7 @@ pub(super) fn opening(results: &ResultSet, answer: &Answer, chart: &Markup) -> M
             div {
                 // The cost has a chart of its own.
                 (answer_table(&answer.table.without_cost()))
-                (list(sentences.caveats.iter().chain(&sentences.remarks)))
+                (list(sentences.caveats.iter().chain(&sentences.remarks).chain(notes)))
             }
         }
     }

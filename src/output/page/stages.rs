@@ -18,7 +18,7 @@ const PART_NAMES: [&str; 6] = [
     "writing the data file",
     "committing, and finding the commit",
     "reading the data file",
-    "delivering in order",
+    "waiting in the consumer",
     "not measured by stage",
 ];
 

@@ -259,6 +259,23 @@ fn too_many_lines_become_a_range_that_has_every_run() {
 }
 
 #[test]
+fn an_overloaded_run_stays_out_of_the_range_of_the_others() {
+    let mut results = reference("delta");
+    let rates = &mut results.sweeps[0].rates;
+    for rate in 300_000..300_008 {
+        let mut copy = rates[0].clone();
+        copy.result.rate = rate.to_string().parse().unwrap();
+        rates.push(copy);
+    }
+    rates[10].result.verdict.outcome = Outcome::Degrading;
+
+    let html = page_of(&results);
+
+    let (_, over_time) = unfolded(&html).split_once("p99 over time").unwrap();
+    assert_has(over_time, &["lowest of 10 runs", "</svg>300,007/s"]);
+}
+
+#[test]
 fn a_command_is_code_and_has_no_backticks() {
     let mut results = reference("delta");
     results.sweeps[0].notes = vec!["run `s3mq <check>`".to_owned()];

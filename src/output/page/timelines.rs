@@ -153,7 +153,7 @@ impl<'a> Timelines<'a> {
         };
         let values = self.buckets.highest_values(&timeline.intervals, figure);
         Line {
-            set: set_name(self.sweeps, sweep),
+            set: set_name(self.sweeps, sweep, step.rate),
             ..Line::solid(name, colour(sweep), values)
         }
     }

@@ -123,7 +123,7 @@ pub(super) struct Line {
     pub(super) name: String,
     /// The legend entry that this line shares with the lines of other repetitions of the benchmark.
     pub(super) shared_name: Option<String>,
-    /// The name of the lines that one range may stand for. It is empty if that is all lines.
+    /// The name of the lines that one range may stand for. It may be empty.
     pub(super) set: String,
     /// One y value for each x position in `Chart::places`.
     pub(super) values: Vec<Option<f64>>,

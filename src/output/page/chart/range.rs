@@ -32,8 +32,13 @@ impl Chart {
             }
         }
 
+        let mut single_lines = Vec::new();
         for set in sets_of(&lines) {
-            let runs: Vec<_> = lines.iter().filter(|line| line.set == set).collect();
+            let runs: Vec<_> = lines.extract_if(.., |line| line.set == set).collect();
+            if runs.len() == 1 {
+                single_lines.extend(runs);
+                continue;
+            }
             self.ranges.push(Range {
                 highest: self.lines.len(),
                 lowest: self.lines.len() + 1,
@@ -44,12 +49,14 @@ impl Chart {
                 ..extreme(&runs, "lowest", f64::min)
             });
         }
+        // These come last, so that both lines of each range get the same marker.
+        self.lines.extend(single_lines);
     }
 }
 
 /// The line of the values that `choose` picks from these runs.
-fn extreme(runs: &[&Line], word: &str, choose: fn(f64, f64) -> f64) -> Line {
-    let first = runs[0];
+fn extreme(runs: &[Line], word: &str, choose: fn(f64, f64) -> f64) -> Line {
+    let first = &runs[0];
     let mut values = Vec::new();
     for index in 0..first.values.len() {
         let known = runs.iter().filter_map(|run| run.values[index]);
