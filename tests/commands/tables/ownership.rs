@@ -2,14 +2,17 @@
 //! didn't make.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use crate::snapshot_of_every_store;
 use crate::support::common::streams::{PLAIN_PROTOCOL, add, producer, put, send, table};
 use crate::support::common::{TestStore, fresh_path};
 use crate::support::harness::S3mq;
 use crate::support::tables::{objects, put_all, s3mq_on};
+use arrow_array::{ArrayRef, Int64Array, RecordBatch};
 use object_store::ObjectStoreExt;
 use object_store::path::Path;
+use parquet::arrow::ArrowWriter;
 use proptest::prelude::*;
 use proptest::strategy::ValueTree;
 use proptest::test_runner::{Config, TestRng, TestRunner};
@@ -34,6 +37,7 @@ on_every_store!(
     clean_deletes_tables_of_ours_and_leaves_the_rest,
     files_of_delta_rs_are_deleted_only_with_a_table_that_was_made_for_it,
     what_another_program_adds_to_a_table_of_the_deltalake_client_stays,
+    the_files_of_the_deltalake_client_are_deleted_even_if_the_log_lacks_them,
 );
 
 /// A bench of one rate.
@@ -613,14 +617,15 @@ async fn what_another_program_adds_to_a_table_of_the_deltalake_client_stays(stor
     let in_the_table = vec![(3, add(&name, 1))];
     let removed_again = vec![(3, add(&name, 1)), (4, remove)];
     let behind_a_gap = vec![(4, add(&name, 1))];
+    let forgotten = Vec::new();
 
-    for entries in [in_the_table, removed_again, behind_a_gap] {
+    for entries in [in_the_table, removed_again, behind_a_gap, forgotten] {
         let prefix = fresh_path("deltalake");
         let table = format!("{prefix}/500");
         let producer = "producer --client deltalake --rate 5 --messages 1 --lake-path";
         run(s3mq_on(store, producer).arg(&table), 0);
         let file = format!("{table}/{name}");
-        put_all(store, [file.clone()]).await;
+        put_parquet(store, &file).await;
         for (version, entry) in &entries {
             let key = Path::from(format!("{table}/_delta_log/{version:020}.json"));
             put(store, &key, entry).await;
@@ -633,5 +638,36 @@ async fn what_another_program_adds_to_a_table_of_the_deltalake_client_stays(stor
         run(s3mq_on(store, &format!("clean --yes --prefix {prefix}")), 0);
         let left = objects(store, &prefix).await;
         assert!(left.contains_key(&file), "{entries:?}");
+    }
+}
+
+/// Writes a Parquet file without rows, as another program would.
+async fn put_parquet(store: &TestStore, key: &str) {
+    let column: ArrayRef = Arc::new(Int64Array::from(vec![1]));
+    let schema = RecordBatch::try_from_iter([("id", column)])
+        .unwrap()
+        .schema();
+    let writer = ArrowWriter::try_new(Vec::new(), schema, None).unwrap();
+    let file = writer.into_inner().unwrap();
+    let objects = store.store.objects();
+    objects.put(&Path::from(key), file.into()).await.unwrap();
+}
+
+async fn the_files_of_the_deltalake_client_are_deleted_even_if_the_log_lacks_them(
+    store: &TestStore,
+) {
+    // Without version 1, the log has a gap. Without both, the data file was never committed.
+    for missing in [1..=1, 1..=2] {
+        let table = fresh_path("deltalake");
+        let producer = "producer --client deltalake --rate 5 --messages 1 --lake-path";
+        run(s3mq_on(store, producer).arg(&table), 0);
+        for version in missing {
+            let key = Path::from(format!("{table}/_delta_log/{version:020}.json"));
+            store.store.objects().delete(&key).await.unwrap();
+        }
+
+        run(s3mq_on(store, "clean --yes --lake-path").arg(&table), 0);
+
+        assert_eq!(objects(store, &table).await, BTreeMap::new());
     }
 }

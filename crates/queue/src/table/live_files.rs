@@ -119,46 +119,15 @@ pub(crate) async fn fold_live_files<T: Default + Send + 'static>(
     version: u64,
     add: fn(&mut T, TimedFile),
 ) -> Result<T, CoreError> {
-    let fold = move |lake: &Lake, snapshot: &Snapshot| {
-        let mut folded = T::default();
-        read_files(lake, snapshot, &mut |file| add(&mut folded, file))?;
-        Ok(folded)
-    };
-    read_version(lake, version, fold).await
-}
-
-/// Whether the log of a version names a data file that `is_sought`, and that no producer of ours
-/// has added or that was removed. A removed file stays in the store until a VACUUM, and the log
-/// remembers its removal for as long as Delta protects the file.
-pub(super) async fn has_untagged_or_removed_file(
-    lake: &Lake,
-    version: u64,
-    is_sought: fn(&str) -> bool,
-) -> Result<bool, CoreError> {
-    let search = move |lake: &Lake, snapshot: &Snapshot| {
-        let mut is_found = false;
-        read_actions(lake, snapshot, &mut |action| {
-            let is_tagged = action.is_add && action.to_add()?.origin.is_some();
-            let path = action.file["path"].as_str().unwrap_or_default();
-            is_found |= !is_tagged && is_sought(path);
-            Ok(())
-        })?;
-        Ok(is_found)
-    };
-    read_version(lake, version, search).await
-}
-
-/// Calls `read` with the kernel's snapshot of a version, on a thread that may block.
-async fn read_version<T: Send + 'static>(
-    lake: &Lake,
-    version: u64,
-    read: impl Fn(&Lake, &Snapshot) -> Result<T, AnyError> + Send + 'static,
-) -> Result<T, CoreError> {
     let what = || format!("reading version {version} of {}", lake.describe());
     let task_lake = lake.clone();
     let task = spawn_blocking(move || {
         with_snapshot(&task_lake, Some(version), &|table| {
-            read(&task_lake, &table.kernel)
+            let mut folded = T::default();
+            read_files(&task_lake, &table.kernel, &mut |file| {
+                add(&mut folded, file)
+            })?;
+            Ok(folded)
         })
     });
     let joined = lake
@@ -208,27 +177,15 @@ impl FileId {
     }
 }
 
-/// An `add` or a `remove` of the log.
-struct FileAction<'a> {
-    /// The action's fields.
-    file: &'a Value,
-    is_add: bool,
-    is_in_checkpoint: bool,
-}
-
-impl FileAction<'_> {
-    fn to_add(&self) -> Result<Add, AnyError> {
-        Ok(AddLine::deserialize(self.file)?.resolve()?)
-    }
-}
-
-/// Reads the actions of a version with the kernel, the newest first. Blocks the thread.
-fn read_actions(
+/// Reads the files of a version with the kernel. Blocks the thread.
+fn read_files(
     lake: &Lake,
     snapshot: &Snapshot,
-    each: &mut dyn FnMut(FileAction) -> Result<(), AnyError>,
+    each: &mut dyn FnMut(TimedFile),
 ) -> Result<(), AnyError> {
     let engine = engine(lake);
+    let mut seen = HashSet::new();
+    // The newest action of a file comes first, and decides whether the table has the file.
     let schema = Arc::new(action_schema());
     for batch in snapshot.log_segment().read_actions(&engine, schema)? {
         let batch = batch?;
@@ -237,42 +194,25 @@ fn read_actions(
         lines.write(&batch.actions.try_into_record_batch()?)?;
         for line in Deserializer::from_slice(&lines.into_inner()).into_iter::<Value>() {
             let line = line?;
-            if let Some(file) = line.get("add").or(line.get("remove")) {
-                each(FileAction {
-                    file,
-                    is_add: line.get("add").is_some(),
-                    is_in_checkpoint: !batch.is_log_batch,
-                })?;
+            let Some(file) = line.get("add").or(line.get("remove")) else {
+                continue;
+            };
+            // A checkpoint comes last and names each file once, so its files needn't be remembered.
+            let id = FileId::of(file);
+            let is_newest = if batch.is_log_batch {
+                seen.insert(id)
+            } else {
+                !seen.contains(&id)
+            };
+            if is_newest && line.get("add").is_some() {
+                each(TimedFile {
+                    modified_ms: file["modificationTime"].as_i64().unwrap_or(0),
+                    add: AddLine::deserialize(file)?.resolve()?,
+                });
             }
         }
     }
     Ok(())
-}
-
-/// Reads the files of a version with the kernel. Blocks the thread.
-fn read_files(
-    lake: &Lake,
-    snapshot: &Snapshot,
-    each: &mut dyn FnMut(TimedFile),
-) -> Result<(), AnyError> {
-    let mut seen = HashSet::new();
-    // The newest action of a file decides whether the table has the file.
-    read_actions(lake, snapshot, &mut |action| {
-        // A checkpoint comes last and names each file once, so its files needn't be remembered.
-        let id = FileId::of(action.file);
-        let is_newest = if action.is_in_checkpoint {
-            !seen.contains(&id)
-        } else {
-            seen.insert(id)
-        };
-        if is_newest && action.is_add {
-            each(TimedFile {
-                modified_ms: action.file["modificationTime"].as_i64().unwrap_or(0),
-                add: action.to_add()?,
-            });
-        }
-        Ok(())
-    })
 }
 
 /// A summary of the kinds of data files in a table.

@@ -7,7 +7,9 @@ use std::sync::Arc;
 use arrow_array::builder::BinaryBuilder;
 use arrow_array::{ArrayRef, Int64Array, RecordBatch, new_null_array};
 use arrow_schema::{ArrowError, SchemaRef};
+use bytes::Bytes;
 use parquet::basic::Encoding;
+use parquet::file::metadata::ParquetMetaDataReader;
 use parquet::file::properties::WriterProperties;
 use parquet::schema::types::ColumnPath;
 
@@ -15,6 +17,13 @@ use super::DataFormat;
 use super::encode::{byte_properties, key_column, number_columns};
 use crate::data::batch::{Batch, Content};
 use crate::data::columns::{DATA, DUE_US, KEY};
+
+/// What our files have after the library's name in their footer's `created_by`. A program that
+/// rewrites a file may copy its other metadata, but never that field.
+const FOR_S3MQ: &str = " (for s3mq)";
+
+/// The footer of each of our files is shorter than this.
+pub(crate) const MAX_FOOTER_BYTES: u64 = 64 << 10;
 
 /// Converts a batch of bytes to the `schema` of its table. An optional column that the batch
 /// doesn't have is null.
@@ -58,9 +67,23 @@ pub(crate) fn writer_properties(format: DataFormat) -> WriterProperties {
     // The settings are for all batches, so they are made for no particular size.
     let rows = 0;
     let payload_bytes = 0;
+    let version = deltalake::crate_version();
     byte_properties(format, rows, payload_bytes)
-        .set_created_by(format!("delta-rs version {}", deltalake::crate_version()))
+        .set_created_by(format!("delta-rs version {version}{FOR_S3MQ}"))
         .set_column_dictionary_enabled(ColumnPath::from(KEY), true)
         .set_column_encoding(ColumnPath::from(DUE_US), Encoding::DELTA_BINARY_PACKED)
         .build()
+}
+
+/// Whether a file of `size` bytes was written with [`writer_properties`], judging by its `end`.
+pub(crate) fn has_our_footer(end: &Bytes, size: u64) -> bool {
+    let mut reader = ParquetMetaDataReader::new();
+    if reader.try_parse_sized(end, size).is_err() {
+        return false;
+    }
+    let Ok(metadata) = reader.finish() else {
+        return false;
+    };
+    let creator = metadata.file_metadata().created_by();
+    creator.is_some_and(|creator| creator.ends_with(FOR_S3MQ))
 }
