@@ -244,6 +244,10 @@ def report(compared, binary, directory):
         intervals = list(csv.DictReader((Path(directory) / f"{rate:.15g}.intervals.csv").open()))
         grouped = f"{rate:.15g}" if rate % 1 else f"{rate:,.0f}"
         head, *rest = tables[f"Values: Latency over time at {grouped}/s"]
+        # The interval in which the warm-up ended is left out if it is a dip.
+        measured = [one for one in intervals if one["max"]]
+        if found[rate]["run"]["warmup_seconds"] and len(measured) > 1 and float(measured[0]["max"]) < float(measured[1]["max"]):
+            intervals.remove(measured[0])
         # The highest of the intervals that end within each place.
         ends, before = [float(row[0]) for row in rest], 0.0
         for end, row in zip(ends, rest):

@@ -40,7 +40,7 @@ pub(crate) enum Event {
     /// An interval of a producer's timeline is over.
     Sent(Box<Averaged<SentInterval>>),
     /// An interval of a consumer's timeline is over.
-    Received(Averaged<ReceivedInterval>),
+    Received(Box<Averaged<ReceivedInterval>>),
     /// How late each commit so far has reached the consumer. A consumer in a bench reports this
     /// about once a second, and once more when it ends.
     Lateness { commits: Vec<Commit> },

@@ -154,7 +154,7 @@ impl StepState {
             Event::Received(received) => {
                 process.interval = Some(received.interval.index);
                 self.timeline
-                    .received(usize::from(process.number - 1), received);
+                    .received(usize::from(process.number - 1), *received);
             }
             Event::Limited(limits) => self.kafka_limits = self.kafka_limits.merge(limits),
             Event::Loads(loads) => process.loads = Some(loads),

@@ -84,10 +84,14 @@ impl<'a> Timelines<'a> {
         for sweep in sweeps {
             for stored in &sweep.rates {
                 if rates.include(stored.result.rate) {
+                    let mut intervals = stored.timeline().map_err(PageError::Timeline)?;
+                    if sweep.context.warmup_seconds > 0.0 {
+                        drop_end_of_warmup(&mut intervals);
+                    }
                     timelines.push(Timeline {
                         sweep,
                         step: &stored.result,
-                        intervals: stored.timeline().map_err(PageError::Timeline)?,
+                        intervals,
                     });
                 }
             }
@@ -111,7 +115,7 @@ impl<'a> Timelines<'a> {
         for (name, figure) in figures {
             lines.push(Line {
                 name: name.to_owned(),
-                ..self.line(only, figure)
+                ..self.latency_line(only, figure)
             });
         }
         self.chart("Latency over time", Scale::Auto, lines)
@@ -127,23 +131,32 @@ impl<'a> Timelines<'a> {
         }
     }
 
+    /// The backlog rises and falls with each commit, so the chart has its mean.
     fn backlog_chart(&self) -> Chart {
+        let mut lines = Vec::new();
+        for run in &self.timelines {
+            let values = self.buckets.merge(&run.intervals, backlog, mean);
+            lines.push(self.line(run, values));
+        }
         Chart {
             y_unit: AxisUnit::Count,
-            ..self.chart(
-                "Backlog of sent messages",
-                Scale::Linear,
-                self.lines(backlog),
-            )
+            source: self.buckets.source("mean"),
+            ..self.chart("Backlog of sent messages", Scale::Linear, lines)
         }
     }
 
     fn lines(&self, figure: Figure) -> Vec<Line> {
         let timelines = self.timelines.iter();
-        timelines.map(|run| self.line(run, figure)).collect()
+        timelines
+            .map(|run| self.latency_line(run, figure))
+            .collect()
     }
 
-    fn line(&self, timeline: &Timeline, figure: Figure) -> Line {
+    fn latency_line(&self, run: &Timeline, figure: Figure) -> Line {
+        self.line(run, self.buckets.merge(&run.intervals, figure, highest))
+    }
+
+    fn line(&self, timeline: &Timeline, values: Vec<Option<f64>>) -> Line {
         let Timeline { sweep, step, .. } = timeline;
         let is_only_rate = self.timelines.iter().all(|run| run.step.rate == step.rate);
         let name = if is_only_rate && self.sweeps.len() > 1 {
@@ -151,7 +164,6 @@ impl<'a> Timelines<'a> {
         } else {
             sweep.name_of_run(self.sweeps, step.rate)
         };
-        let values = self.buckets.highest_values(&timeline.intervals, figure);
         Line {
             set: set_name(self.sweeps, sweep, step.rate),
             ..Line::solid(name, colour(sweep), values)
@@ -172,11 +184,26 @@ impl<'a> Timelines<'a> {
             lines,
             joins_gaps: false,
             marks,
-            source: self.buckets.source(),
+            source: self.buckets.source("highest"),
             ..Chart::default()
         };
         chart.summarize_if_crowded();
         chart
+    }
+}
+
+/// Removes the latencies of the interval in which the warm-up ended, if they are lower than the
+/// next ones. That interval may have only the last messages of a batch, which waited least. A
+/// steady run would then seem to begin with a steep rise.
+fn drop_end_of_warmup(intervals: &mut [Interval]) {
+    let mut measured = intervals.iter_mut().filter(|row| row.max.is_some());
+    if let Some(first) = measured.next()
+        && let Some(second) = measured.next()
+        && first.max < second.max
+    {
+        first.p50 = None;
+        first.p99 = None;
+        first.max = None;
     }
 }
 
@@ -200,6 +227,15 @@ fn backlog(interval: &Interval) -> Option<f64> {
     Some(interval.mean_backlog.unwrap_or(interval.backlog as f64))
 }
 
+fn highest(values: &[f64]) -> Option<f64> {
+    values.iter().copied().reduce(f64::max)
+}
+
+fn mean(values: &[f64]) -> Option<f64> {
+    let sum: f64 = values.iter().sum();
+    (!values.is_empty()).then(|| sum / values.len() as f64)
+}
+
 /// Downsamples a timeline into buckets of equal duration. Each bucket is one x position of a chart.
 struct Buckets {
     count: usize,
@@ -219,14 +255,19 @@ impl Buckets {
     fn new(timelines: &[Timeline], max_count: usize) -> Self {
         let mut total_seconds: f64 = 0.0;
         let mut interval_seconds: f64 = 0.0;
+        let mut intervals_per_commit: f64 = 1.0;
         for timeline in timelines {
             total_seconds = total_seconds.max(timeline.seconds());
             interval_seconds = interval_seconds.max(timeline.interval_seconds());
+            intervals_per_commit = intervals_per_commit.max(timeline.intervals_per_commit());
         }
 
         // Each bucket covers a whole number of intervals. Otherwise, some buckets could stay empty.
+        // It also covers a commit interval, within which the values rise and fall.
         let intervals = total_seconds / interval_seconds.max(Self::MIN_SECONDS);
-        let intervals_per_bucket = (intervals / max_count as f64).ceil().max(1.0);
+        let intervals_per_bucket = (intervals / max_count as f64)
+            .ceil()
+            .max(intervals_per_commit);
         let bucket_seconds = interval_seconds * intervals_per_bucket;
         let buckets = total_seconds / bucket_seconds.max(Self::MIN_SECONDS);
         Self {
@@ -247,32 +288,33 @@ impl Buckets {
         places
     }
 
-    /// The highest value within each bucket; `None` for a bucket without a value.
-    fn highest_values(&self, intervals: &[Interval], value_of: Figure) -> Vec<Option<f64>> {
-        let mut highest_values = vec![None; self.count];
+    /// Merges the values within each bucket; `None` for a bucket without a value.
+    fn merge(
+        &self,
+        intervals: &[Interval],
+        value_of: Figure,
+        merge: fn(&[f64]) -> Option<f64>,
+    ) -> Vec<Option<f64>> {
+        let mut buckets = vec![Vec::new(); self.count];
         for interval in intervals {
-            let Some(value) = value_of(interval) else {
-                continue;
-            };
             let end = interval.time_from_start;
-            let bucket = (end / self.bucket_seconds - Self::TOLERANCE).floor() as usize;
-            if let Some(highest) = highest_values.get_mut(bucket) {
-                let so_far = highest.unwrap_or(value);
-                *highest = Some(so_far.max(value));
+            let index = (end / self.bucket_seconds - Self::TOLERANCE).floor() as usize;
+            if let Some(values) = buckets.get_mut(index) {
+                values.extend(value_of(interval));
             }
         }
-        highest_values
+        buckets.iter().map(|values| merge(values)).collect()
     }
 
     /// Says where the values are from, and whether a bucket has several intervals.
-    fn source(&self) -> String {
+    fn source(&self, merged_as: &str) -> String {
         let file = "{rate}.intervals.csv";
         let merges_intervals = self.bucket_seconds > self.interval_seconds * 1.5;
         if !merges_intervals {
             return format!("From {file}.");
         }
         format!(
-            "Each point is the highest value within {} s. {file} has a value for every {} s.",
+            "Each point is the {merged_as} value within {} s. {file} has a value for every {} s.",
             number(self.bucket_seconds),
             number(self.interval_seconds)
         )
@@ -295,6 +337,13 @@ impl Timeline<'_> {
 
     fn interval_seconds(&self) -> f64 {
         self.seconds() / self.intervals.len().max(1) as f64
+    }
+
+    /// The number of intervals between two data files of a producer, rounded to a whole number.
+    fn intervals_per_commit(&self) -> f64 {
+        let seconds = self.sweep.context.file_interval_seconds(self.step);
+        let intervals = seconds / self.interval_seconds().max(Buckets::MIN_SECONDS);
+        intervals.round().min(self.intervals.len() as f64)
     }
 
     /// The events that may have affected the latency.
@@ -381,6 +430,18 @@ mod tests {
     }
 
     #[test]
+    fn the_end_of_the_warmup_is_drawn_only_if_it_is_no_dip() {
+        for (first_max, kept) in [(0.05, None), (9.0, Some(9.0))] {
+            let mut intervals = [None, Some(first_max), Some(1.0)].map(|max| Interval {
+                max,
+                ..Interval::default()
+            });
+            drop_end_of_warmup(&mut intervals);
+            assert_eq!(intervals.map(|row| row.max), [None, kept, Some(1.0)]);
+        }
+    }
+
+    #[test]
     fn downsampling_keeps_spikes_and_gaps() {
         let mut intervals: Vec<_> = (1..=100)
             .map(|i| interval(f64::from(i) * 0.1, Some(1.0)))
@@ -394,7 +455,7 @@ mod tests {
             bucket_seconds: 1.0,
             interval_seconds: 0.1,
         };
-        let thinned = buckets.highest_values(&intervals, |interval| interval.p99);
+        let thinned = buckets.merge(&intervals, |interval| interval.p99, highest);
         assert_eq!(
             thinned.iter().filter(|value| **value == Some(9.0)).count(),
             1

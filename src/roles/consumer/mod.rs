@@ -48,7 +48,7 @@ pub(crate) async fn run<T: Topic>(
     let mut report = |event| {
         files.report(event);
         if is_in_bench && let Some(interval) = empty_intervals.take_ended() {
-            files.report(Event::Received(interval.into()));
+            files.report(Event::Received(Box::new(interval.into())));
         }
     };
     let receiver = topic

@@ -424,10 +424,10 @@ impl<'a> Tally<'a> {
             is_behind: self.is_catching_up(),
             rss_bytes: rss_bytes(),
         };
-        sink.report(Event::Received(Averaged {
+        sink.report(Event::Received(Box::new(Averaged {
             interval,
             mean_messages: std::mem::take(&mut self.interval_mean_messages),
-        }));
+        })));
         sink.interval(start_us, self.interval_us, &sample)
     }
 
