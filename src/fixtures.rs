@@ -59,6 +59,7 @@ pub(crate) fn nothing_measured() -> StepReport {
         client_limit: None,
         latency_shift: None,
         aging: None,
+        kafka_batches: None,
         first_due_us: None,
         unsent: 1,
         timeline_start_us: None,

@@ -20,7 +20,9 @@ pub(crate) use bill::commits::COMMIT_TOLERANCE;
 pub(crate) use bill::doubt::{BillRange, CostDoubt, FILES_FOR_A_BILL};
 pub(crate) use bill::monthly::{MonthlyCost, PricedTraffic, counted_requests_usd, minimum_usd};
 pub(crate) use bill::saving::{Change, LatencyLimit, Saving};
-pub(crate) use comparison::batch_sizes::{add_sampled_compression, batches_of_client};
+pub(crate) use comparison::batch_sizes::{
+    add_sampled_compression, batches_of_client, batches_of_sent_part,
+};
 pub(crate) use comparison::cluster::{ClusterCost, ClusterName, ClusterSetup, SMALL_CLUSTER_USD};
 pub(crate) use comparison::kafka::{KafkaCost, KafkaSide};
 pub(crate) use comparison::{Cheaper, CostComparison, Obstacle};

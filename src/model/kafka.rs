@@ -24,8 +24,8 @@ pub(crate) struct KafkaArgs {
     #[arg(long, value_name = "NAME")]
     pub(crate) kafka_topic: Option<String>,
 
-    /// Partitions of the topics that a bench creates [default: 6, or the number of consumers in a
-    /// group if that is more]
+    /// Partitions of the topics that a bench creates, and of the estimate of Kafka's cost [default:
+    /// 6, or the number of consumers in a group if that is more]
     #[arg(long, value_name = "COUNT", conflicts_with = "kafka_topic",
           value_parser = count::<u16>(1..=10_000))]
     pub(crate) kafka_partitions: Option<u16>,

@@ -479,6 +479,10 @@ pub(crate) struct StepReport {
     /// short to tell, and for other clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) aging: Option<Aging>,
+    /// How well the sent records compress in Kafka's batches, if they are only a part of the
+    /// payload file. Otherwise `run.kafka_batches` holds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) kafka_batches: Option<KafkaBatches>,
     /// Whether the run was too short to tell `sustained` from `degrading`.
     #[serde(default)]
     pub(crate) tentative: bool,

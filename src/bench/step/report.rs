@@ -10,7 +10,7 @@ use crate::analysis::results::timeline::WholeTimeline;
 use crate::bench::growth::growth;
 use crate::bench::totals::{self, ConsumerTotals};
 use crate::bench::verdict::{Evidence, judge};
-use crate::cost::add_costs;
+use crate::cost::{add_costs, batches_of_sent_part};
 use crate::measure::{Bounds, CONFIDENCE, Logs, Stage};
 use crate::model::bandwidth::{BandwidthLimit, ClientLimit, Direction};
 use crate::model::cause::Cause;
@@ -73,6 +73,9 @@ impl Step<'_> {
                 ),
                 Client::Deltalake => attribute_busy_cores(&mut report),
             }
+        }
+        if let Some(path) = &self.config.payload_path {
+            report.kafka_batches = batches_of_sent_part(info, path, report.producer.committed);
         }
         add_costs(&mut report, info, loads_in_thirds);
         Some(Measurement { report, timeline })
@@ -148,6 +151,7 @@ impl Step<'_> {
             round_trips_us: None,
             latency_shift: None,
             aging: None,
+            kafka_batches: None,
             confidence_intervals: Vec::new(),
             machine_load: None,
             workers: Vec::new(),

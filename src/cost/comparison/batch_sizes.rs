@@ -4,10 +4,12 @@
 //! the sizes for several lengths, because a report has no payload file and may price any rate.
 
 use std::io::{self, Write};
+use std::path::Path;
 
 use s3mq_queue::DataCompression;
 
 use crate::cost::workload::compression::SAMPLE_START_US;
+use crate::input::MAX_MESSAGE_BYTES;
 use crate::model::config::CommitInterval;
 use crate::model::kafka::{BatchSample, KafkaBatches, KafkaInfo, LIBRDKAFKA_BATCH_SIZE};
 use crate::model::result::RunInfo;
@@ -71,6 +73,28 @@ pub(crate) fn batches_of_client(
         store_interval: Some(store_interval),
         samples: sample(info, records, codec, Headers::None)?,
         samples_with_header: sample(info, records, codec, Headers::OfBench)?,
+    })
+}
+
+/// The batches of the first `sent` records of the payload file at `path`. Returns `None` unless the
+/// run has sampled the whole file's batches, and has sent only a part of that file.
+pub(crate) fn batches_of_sent_part(info: &RunInfo, path: &Path, sent: u64) -> Option<KafkaBatches> {
+    let whole = info.kafka_batches.as_ref()?;
+    let file = info.payload_file.as_ref()?;
+    if sent == 0 || sent >= file.records as u64 {
+        return None;
+    }
+    // The producers have just read this file, so it fails only if the file has changed since.
+    let mut records = Records::read(path, file.format, MAX_MESSAGE_BYTES).ok()?;
+    records.truncate(sent as usize);
+
+    if let Some(kafka) = &info.kafka {
+        return batches_of_client(info, kafka, Some(&records), whole.store_interval?);
+    }
+    let codec = info.message.data_compression;
+    Some(KafkaBatches {
+        samples: sample(info, Some(&records), codec, Headers::None)?,
+        ..whole.clone()
     })
 }
 

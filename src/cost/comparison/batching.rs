@@ -4,13 +4,17 @@
 
 use super::cluster::ClusterName;
 use crate::model::config::CommitInterval;
-use crate::model::kafka::BatchSample;
+use crate::model::kafka::{BatchSample, KafkaBatches};
 use crate::model::result::RunInfo;
 use crate::model::units::Rate;
 use crate::model::workload::{Arrival, PartitionBy};
 
 /// The default `linger.ms` of Kafka's clients.
 const DEFAULT_LINGER_MS: f64 = 5.0;
+
+/// With `--commit-interval auto`, the store's producers commit as often as S3 lets them, which is
+/// about this often.
+const AUTO_INTERVAL_MS: u64 = 100;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Batching {
@@ -47,6 +51,14 @@ impl Batching {
         })
     }
 
+    /// Uses the `batches` of other messages, which have `raw_bytes` on average.
+    pub(super) fn resample(&mut self, batches: &KafkaBatches, raw_bytes: f64) {
+        self.samples.clone_from(&batches.samples);
+        self.samples_with_header
+            .clone_from(&batches.samples_with_header);
+        self.raw_bytes = raw_bytes;
+    }
+
     /// Makes the calculation agree with the `ratio` that Kafka's client has reached at `rate`. That
     /// ratio suffers from the bench's own header, which is no part of the topic's price.
     pub(super) fn calibrate(&mut self, rate: Rate, ratio: f64) {
@@ -57,12 +69,14 @@ impl Batching {
     /// The factor by which the messages shrink on a cluster.
     pub(super) fn ratio(&self, cluster: ClusterName, rate: Rate) -> f64 {
         let usual = (self.correction * self.calculated_ratio(rate, self.linger_seconds)).max(1.0);
-        match (cluster, self.store_interval) {
-            (ClusterName::Tuned, CommitInterval::Ms(ms)) => {
-                usual.max(self.calculated_ratio(rate, ms as f64 / 1e3))
-            }
-            _ => usual,
+        if cluster != ClusterName::Tuned {
+            return usual;
         }
+        let linger_ms = match self.store_interval {
+            CommitInterval::Ms(ms) => ms,
+            CommitInterval::Auto => AUTO_INTERVAL_MS,
+        };
+        usual.max(self.calculated_ratio(rate, linger_ms as f64 / 1e3))
     }
 
     fn calculated_ratio(&self, rate: Rate, linger_seconds: f64) -> f64 {

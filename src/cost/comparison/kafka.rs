@@ -68,10 +68,13 @@ impl KafkaSide {
             None if self.given_usd.is_some() => {}
             None => return None,
         }
-        if !step.has_store()
-            && let Some(batching) = &mut side.batching
-        {
-            batching.calibrate(step.rate, side.topic.ratio());
+        if let Some(batching) = &mut side.batching {
+            if let Some(batches) = &step.kafka_batches {
+                batching.resample(batches, side.topic.raw_bytes());
+            }
+            if !step.has_store() {
+                batching.calibrate(step.rate, side.topic.ratio());
+            }
         }
         Some(side)
     }

@@ -74,6 +74,13 @@ impl Records {
         Self { content, starts }
     }
 
+    /// Keeps only the first `count` records, and at least one.
+    pub(crate) fn truncate(&mut self, count: usize) {
+        let count = count.clamp(1, self.count());
+        self.content.truncate(self.starts[count] as usize);
+        self.starts.truncate(count + 1);
+    }
+
     /// The number of records; at least one.
     pub fn count(&self) -> usize {
         self.starts.len() - 1

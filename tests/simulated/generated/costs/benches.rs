@@ -121,6 +121,41 @@ fn seeds_a_bench_that_sends_a_part_of_the_payload_file_reports_that_part() {
 }
 
 #[test]
+fn kafkas_estimate_is_for_the_records_that_a_bench_has_sent() {
+    const SENT: usize = 400;
+    let records = payloads::records(&mut SmallRng::seed_from_u64(1), Shape::Hardening);
+    let estimate_usd = |records: &[String]| {
+        let options = Options::default()
+            .with(&format!("--rate {} --duration 4", SENT / 4))
+            .with("--commit-interval 100ms --data-compression zstd")
+            .sending(records.to_vec());
+        let bench = options.command("bench").run();
+        let summary = &bench.exits(0).rows("summary.csv")[0];
+        summary["kafka_estimate_usd_per_month"].parse().unwrap()
+    };
+
+    let of_part = estimate_usd(&records[..SENT]);
+
+    assert_within(0.05, estimate_usd(&records), of_part, "the estimate");
+}
+
+#[test]
+fn the_tuned_cluster_lingers_even_if_the_store_commits_at_once() {
+    let records = payloads::records(&mut SmallRng::seed_from_u64(1), Shape::Even);
+    let tuned_usd = |interval: &str| {
+        let options = Options::default()
+            .with("--rate 200 --duration 2 --data-compression zstd --kafka-replication-factor 3")
+            .with(&format!("--commit-interval {interval}"))
+            .sending(records.clone());
+        let bench = options.command("bench").run();
+        let page = bench.exits(0).read("benchmark-results/report.html");
+        capture(&page, &format!("on Kafka, tuned: {AMOUNT}")).to_owned()
+    };
+
+    assert_eq!(tuned_usd("auto"), tuned_usd("100ms"));
+}
+
+#[test]
 fn seeds_all_outputs_of_a_bench_show_the_same_dollars_and_the_same_cheaper_side() {
     let delays = [
         "delay_ms = 1",
