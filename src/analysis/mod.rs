@@ -12,7 +12,9 @@ pub(crate) use answer::aging::aging_clause;
 pub(crate) use answer::example_programs::ExamplePrograms;
 pub(crate) use answer::marks::{interval_in_words, latency_mark, marked_latency};
 pub(crate) use answer::notes::notes;
-pub(crate) use answer::{Answer, PlanAnswer, PlannedRate, Table, Tone, cost_basis};
+pub(crate) use answer::{
+    Answer, Content, Detail, PlanAnswer, PlannedRate, Table, Tone, cost_basis,
+};
 pub(crate) use judge::assertion::{
     Assertion, misleading_pass, objective_in_words, parse_objective,
 };

@@ -22,7 +22,7 @@ pub(crate) fn render_results(results: &ResultSet, answer: &Answer) -> String {
     further_points.extend(settings_lines(results));
 
     let headline = format!("{} {}", answer.mark(), answer.headline());
-    let answer_table = table(&answer.table.head, &answer.table.rows);
+    let answer_table = table(&answer.table.headings(), &answer.table.rows);
     let text = document(&headline, &[answer_table, list(&main_points)]);
 
     let mut blocks = Vec::new();

@@ -31,24 +31,34 @@ fn aligned_within(
     optional_columns: &[&str],
     max_width: usize,
 ) -> String {
-    let Some(first_row) = rows.first() else {
+    if rows.is_empty() {
         return String::new();
-    };
-    let mut cells = vec![column_names(first_row)];
-    cells.extend(rows.iter().map(values));
-
+    }
     let layout = Layout {
-        optional_columns,
-        left_aligned_columns: &[],
         name_columns: 1,
         max_width,
     };
-    let table = layout.render(&cells);
+    let table = layout.render(&columns_of(&rows, optional_columns));
     let mut text = table.lines.join("\n") + "\n";
     if !table.has_all_columns {
         text.push_str(&format!("({source} has all columns)\n"));
     }
     text
+}
+
+/// The right-aligned columns of rows that all have the same names.
+fn columns_of(rows: &[Row], optional_columns: &[&str]) -> Vec<TextColumn> {
+    let mut columns = Vec::new();
+    for (index, &(name, _)) in rows.first().into_iter().flatten().enumerate() {
+        let mut cells = vec![name.to_owned()];
+        cells.extend(rows.iter().map(|row| row[index].1.clone()));
+        columns.push(TextColumn {
+            cells,
+            is_left_aligned: false,
+            drop_order: optional_columns.iter().position(|&other| other == name),
+        });
+    }
+    columns
 }
 
 pub(super) fn column_names(row: &Row) -> Vec<String> {
@@ -59,11 +69,25 @@ pub(super) fn values(row: &Row) -> Vec<String> {
     row.iter().map(|(_, value)| value.clone()).collect()
 }
 
-/// How to arrange the columns of a table. Columns are given by their names.
-pub(super) struct Layout<'a> {
-    /// The columns to leave out, in this order, while the table is too wide.
-    pub(super) optional_columns: &'a [&'a str],
-    pub(super) left_aligned_columns: &'a [&'a str],
+pub(super) struct TextColumn {
+    /// The heading, and then the cell of each row.
+    pub(super) cells: Vec<String>,
+    pub(super) is_left_aligned: bool,
+    /// While the table is too wide, the column with the lowest number is left out. A column without
+    /// a number stays.
+    pub(super) drop_order: Option<usize>,
+}
+
+impl TextColumn {
+    /// The width of the widest cell.
+    fn width(&self) -> usize {
+        let widths = self.cells.iter().map(|cell| cell.chars().count());
+        widths.max().unwrap_or(0)
+    }
+}
+
+/// How to arrange the columns of a table.
+pub(super) struct Layout {
     /// The number of leading columns that name the rows.
     pub(super) name_columns: usize,
     pub(super) max_width: usize,
@@ -74,23 +98,15 @@ pub(super) struct RenderedTable {
     has_all_columns: bool,
 }
 
-#[derive(Clone, Copy)]
-struct Column<'a> {
-    name: &'a str,
-    /// The index of the column's cell in each row.
-    index: usize,
-    width: usize,
-}
-
-impl Layout<'_> {
-    /// Lays out `rows`. The first row holds the column names. If the table is too wide even without
-    /// its optional columns, the remaining columns go into further blocks below.
-    pub(super) fn render(&self, rows: &[Vec<String>]) -> RenderedTable {
-        let mut columns = measure_columns(rows);
-        for &name in self.optional_columns {
-            if line_width(&columns) > self.max_width {
-                columns.retain(|column| column.name != name);
-            }
+impl Layout {
+    /// Lays out a table. If it is too wide even without its optional columns, the remaining columns
+    /// go into further blocks below.
+    pub(super) fn render(&self, all_columns: &[TextColumn]) -> RenderedTable {
+        let mut columns: Vec<_> = all_columns.iter().collect();
+        while line_width(&columns) > self.max_width
+            && let Some(lowest) = columns.iter().filter_map(|column| column.drop_order).min()
+        {
+            columns.retain(|column| column.drop_order != Some(lowest));
         }
 
         let mut lines = Vec::new();
@@ -98,24 +114,22 @@ impl Layout<'_> {
             if !lines.is_empty() {
                 lines.push(String::new());
             }
-            for row in rows {
-                lines.push(self.line(row, &block));
-            }
+            lines.extend(lines_of(&block));
         }
         RenderedTable {
             lines,
-            has_all_columns: columns.len() == rows[0].len(),
+            has_all_columns: columns.len() == all_columns.len(),
         }
     }
 
     /// Groups the columns into blocks that fit the width. Each block repeats the columns that name
     /// the rows, and takes one more column even if that doesn't fit.
-    fn split_into_blocks<'a>(&self, columns: &[Column<'a>]) -> Vec<Vec<Column<'a>>> {
+    fn split_into_blocks<'a>(&self, columns: &[&'a TextColumn]) -> Vec<Vec<&'a TextColumn>> {
         let (names, other_columns) = columns.split_at(self.name_columns.min(columns.len()));
         let mut blocks = Vec::new();
         let mut block = names.to_vec();
         for &column in other_columns {
-            let fits = line_width(&block) + GAP.len() + column.width <= self.max_width;
+            let fits = line_width(&block) + GAP.len() + column.width() <= self.max_width;
             if !fits && block.len() > names.len() {
                 blocks.push(block);
                 block = names.to_vec();
@@ -125,34 +139,37 @@ impl Layout<'_> {
         blocks.push(block);
         blocks
     }
-
-    fn line(&self, row: &[String], columns: &[Column]) -> String {
-        let mut cells = Vec::new();
-        for &Column { name, index, width } in columns {
-            if self.left_aligned_columns.contains(&name) {
-                cells.push(format!("{:<width$}", row[index]));
-            } else {
-                cells.push(format!("{:>width$}", row[index]));
-            }
-        }
-        cells.join(GAP).trim_end().to_owned()
-    }
 }
 
-/// Makes each column as wide as its widest cell.
-fn measure_columns(rows: &[Vec<String>]) -> Vec<Column<'_>> {
-    let mut columns = Vec::new();
-    for (index, name) in rows[0].iter().enumerate() {
-        let cell_widths = rows.iter().map(|row| row[index].chars().count());
-        let width = cell_widths.max().unwrap_or(0);
-        columns.push(Column { name, index, width });
+/// Puts columns beside each other.
+fn lines_of(columns: &[&TextColumn]) -> Vec<String> {
+    let height = columns.first().map_or(0, |column| column.cells.len());
+    let mut lines = vec![String::new(); height];
+    for (index, column) in columns.iter().enumerate() {
+        let width = column.width();
+        for (line, cell) in lines.iter_mut().zip(&column.cells) {
+            if index > 0 {
+                line.push_str(GAP);
+            }
+            let padding = " ".repeat(width - cell.chars().count());
+            if column.is_left_aligned {
+                line.push_str(cell);
+                line.push_str(&padding);
+            } else {
+                line.push_str(&padding);
+                line.push_str(cell);
+            }
+        }
     }
-    columns
+    lines
+        .iter()
+        .map(|line| line.trim_end().to_owned())
+        .collect()
 }
 
 /// The width of these columns, with the gaps between them.
-fn line_width(columns: &[Column]) -> usize {
-    let cells_width: usize = columns.iter().map(|column| column.width).sum();
+fn line_width(columns: &[&TextColumn]) -> usize {
+    let cells_width: usize = columns.iter().map(|column| column.width()).sum();
     let gaps = columns.len().saturating_sub(1);
     cells_width + gaps * GAP.len()
 }

@@ -47,7 +47,7 @@ pub(crate) use figures::KeyFigure;
 pub(crate) use findings::Sentences;
 pub(crate) use money::basis::cost_basis;
 pub(crate) use plan::{PlanAnswer, PlannedRate};
-pub(crate) use table::Table;
+pub(crate) use table::{Content, Detail, Table};
 pub(crate) use tone::Tone;
 
 const NO_OBJECTIVE: &str =

@@ -14,14 +14,10 @@ use crate::model::variant::{
 };
 use crate::model::workload::STAMP_BYTES;
 
-const RATE_HEADING: &str = "rate/s";
-/// The heading of the cost. The name of the prices may follow it.
-const COST_HEADING: &str = "a month";
-
 /// A table with one row for each rate, sweep or candidate. The text of a cell includes its unit.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Table {
-    pub(crate) head: Vec<String>,
+    pub(crate) columns: Vec<Column>,
     pub(crate) rows: Vec<Vec<String>>,
     /// The tone of each cell of `rows`; `None` unless the cell is an outcome.
     pub(crate) tones: Vec<Vec<Option<Tone>>>,
@@ -29,7 +25,67 @@ pub(crate) struct Table {
     pub(crate) name_columns: usize,
 }
 
-/// A row in which each cell carries the heading of its column.
+/// What an output must know about a column to lay it out.
+#[derive(Clone, Debug)]
+pub(crate) struct Column {
+    pub(crate) heading: String,
+    pub(crate) content: Content,
+    /// `None` if the column stays however little room there is.
+    pub(crate) detail: Option<Detail>,
+    pub(crate) is_left_aligned: bool,
+}
+
+/// The contents that an output treats in a way of their own.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Content {
+    Rate,
+    Verdict,
+    Objective,
+    Cost,
+    Other,
+}
+
+/// The columns that a table can do without. While it is too wide, it drops them in this order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Detail {
+    TrafficCost,
+    RequestCost,
+    StorageCost,
+    Objects,
+    Confidence,
+    Median,
+    Clocks,
+    CatchUp,
+    Bytes,
+    Requests,
+    Throughput,
+}
+
+impl Column {
+    /// A column that is aligned right, as figures are.
+    fn new(heading: &str, content: Content) -> Self {
+        Self {
+            heading: heading.to_owned(),
+            content,
+            detail: None,
+            is_left_aligned: false,
+        }
+    }
+
+    /// A column that is aligned left, as words are.
+    fn of_words(heading: &str, content: Content) -> Self {
+        Self {
+            is_left_aligned: true,
+            ..Self::new(heading, content)
+        }
+    }
+
+    fn of_rates() -> Self {
+        Self::new("rate/s", Content::Rate)
+    }
+}
+
+/// A row in which each cell carries its column.
 #[derive(Default)]
 pub(super) struct Row {
     cells: Vec<Cell>,
@@ -37,22 +93,39 @@ pub(super) struct Row {
 }
 
 struct Cell {
-    heading: String,
+    column: Column,
     text: String,
     tone: Option<Tone>,
 }
 
 impl Row {
+    fn push_cell(&mut self, column: Column, text: String, tone: Option<Tone>) {
+        self.cells.push(Cell { column, text, tone });
+    }
+
     pub(super) fn push(&mut self, heading: &str, text: String) {
-        self.push_outcome(heading, text, None);
+        self.push_cell(Column::new(heading, Content::Other), text, None);
+    }
+
+    pub(super) fn push_words(&mut self, heading: &str, text: String) {
+        self.push_cell(Column::of_words(heading, Content::Other), text, None);
+    }
+
+    pub(super) fn push_rate(&mut self, rate: Rate) {
+        self.push_cell(Column::of_rates(), rate.grouped(), None);
     }
 
     pub(super) fn push_outcome(&mut self, heading: &str, text: String, tone: Option<Tone>) {
-        self.cells.push(Cell {
-            heading: heading.to_owned(),
-            text,
-            tone,
-        });
+        self.push_cell(Column::of_words(heading, Content::Verdict), text, tone);
+    }
+
+    /// Adds a cell that a narrow table may drop. It stays empty if there is no text.
+    pub(super) fn push_detail(&mut self, detail: Detail, heading: &str, text: Option<String>) {
+        let column = Column {
+            detail: Some(detail),
+            ..Column::new(heading, Content::Other)
+        };
+        self.push_cell(column, text.unwrap_or_default(), None);
     }
 
     /// Marks the cells so far as those that say which run the row is about.
@@ -86,7 +159,7 @@ impl Table {
         };
 
         let mut table = Self {
-            head: Vec::new(),
+            columns: Vec::new(),
             name_columns: 0,
             rows: vec![Vec::new(); rows.len()],
             tones: vec![Vec::new(); rows.len()],
@@ -98,7 +171,7 @@ impl Table {
             if column < first_row.name_cells {
                 table.name_columns += 1;
             }
-            table.head.push(cell.heading.clone());
+            table.columns.push(cell.column.clone());
             for (index, row) in rows.iter().enumerate() {
                 table.rows[index].push(row.cells[column].text.clone());
                 table.tones[index].push(row.cells[column].tone);
@@ -107,13 +180,24 @@ impl Table {
         table
     }
 
+    pub(crate) fn headings(&self) -> Vec<String> {
+        let columns = self.columns.iter();
+        columns.map(|column| column.heading.clone()).collect()
+    }
+
+    /// The index of the column with this content, if the table has one.
+    pub(crate) fn position(&self, content: Content) -> Option<usize> {
+        let mut columns = self.columns.iter();
+        columns.position(|column| column.content == content)
+    }
+
     /// Names the rate of all rows, unless the table has a column of rates.
     pub(super) fn show_rate(&mut self, rate: Rate) {
-        if self.head.iter().any(|heading| heading == RATE_HEADING) {
+        if self.position(Content::Rate).is_some() {
             return;
         }
         self.name_columns += 1;
-        self.head.insert(0, RATE_HEADING.to_owned());
+        self.columns.insert(0, Column::of_rates());
         for row in &mut self.rows {
             row.insert(0, rate.grouped());
         }
@@ -125,9 +209,8 @@ impl Table {
     /// A copy without the column of the monthly cost.
     pub(crate) fn without_cost(&self) -> Self {
         let mut table = self.clone();
-        let mut headings = self.head.iter();
-        if let Some(column) = headings.rposition(|heading| heading.starts_with(COST_HEADING)) {
-            table.head.remove(column);
+        if let Some(column) = self.position(Content::Cost) {
+            table.columns.remove(column);
             for (row, tones) in table.rows.iter_mut().zip(&mut table.tones) {
                 row.remove(column);
                 tones.remove(column);
@@ -252,27 +335,34 @@ impl<'a> Columns<'a> {
                     row.push_optional(GROUP_COMMIT, step.has_store().then(|| is_on.to_string()));
                 }
             }
-            _ => row.push_optional("", sweep.label.clone()),
+            _ => row.push_words("", sweep.label.clone().unwrap_or_default()),
         }
         if self.has_several_rates {
-            row.push(RATE_HEADING, step.rate.grouped());
+            row.push_rate(step.rate);
         }
         row.end_names();
         if self.shows_throughput {
             let megabytes = step.rate.per_second() * sweep.info().sent_message_bytes(step) / 1e6;
-            row.push("MB/s", throughput_cell(megabytes));
+            row.push_detail(Detail::Throughput, "MB/s", Some(throughput_cell(megabytes)));
         }
 
         for &percentile in &self.percentiles {
-            row.push(&format!("p{percentile}"), percentile_cell(step, percentile));
+            let heading = format!("p{percentile}");
+            let text = percentile_cell(step, percentile);
+            if percentile == 50.0 {
+                row.push_detail(Detail::Median, &heading, Some(text));
+            } else {
+                row.push(&heading, text);
+            }
             if percentile == self.deciding_percentile {
-                row.push_optional("95% CI", confidence_cell(step, percentile));
+                let interval = confidence_cell(step, percentile);
+                row.push_detail(Detail::Confidence, "95% CI", interval);
             }
         }
 
         let catch_up = CatchUp::new(step).map(|catch_up| catch_up.to_string());
-        row.push_optional("clocks", clocks_cell(step));
-        row.push_optional("catching up", catch_up);
+        row.push_detail(Detail::Clocks, "clocks", clocks_cell(step));
+        row.push_detail(Detail::CatchUp, "catching up", catch_up);
         row.push_outcome(
             "verdict",
             step.verdict_in_words(),
@@ -280,24 +370,31 @@ impl<'a> Columns<'a> {
         );
         let objective = sweep.context.assess(step).objective_decision();
         let word = objective.map(<&str>::from).unwrap_or_default();
-        row.push_outcome(
-            "objective",
+        row.push_cell(
+            Column::of_words("objective", Content::Objective),
             word.to_owned(),
             objective.map(Tone::of_decision),
         );
         if self.shows_dollars {
-            let cost = cost_cell(step, &sweep.context);
-            match &self.common_prices {
-                Some(prices) => row.push_optional(&format!("{COST_HEADING}{prices}"), cost),
-                None => row.push_optional(
-                    COST_HEADING,
-                    cost.map(|cost| cost + &prices_suffix(step, &sweep.context)),
-                ),
-            }
+            self.push_cost(&mut row, step, &sweep.context);
         } else {
             push_resources(&mut row, step, &sweep.context);
         }
         row
+    }
+
+    fn push_cost(&self, row: &mut Row, step: &StepReport, context: &RunContext) {
+        let mut cost = cost_cell(step, context);
+        if self.common_prices.is_none() {
+            cost = cost.map(|amount| amount + &prices_suffix(step, context));
+        }
+        let prices = self.common_prices.as_deref().unwrap_or_default();
+        let column = Column {
+            // The name of the prices makes the heading much wider than the amounts.
+            is_left_aligned: prices.is_empty(),
+            ..Column::new(&format!("a month{prices}"), Content::Cost)
+        };
+        row.push_cell(column, cost.unwrap_or_default(), None);
     }
 }
 
@@ -305,7 +402,8 @@ impl<'a> Columns<'a> {
 /// keeps a constant amount. Without one, it grows each month.
 fn push_resources(row: &mut Row, step: &StepReport, context: &RunContext) {
     let is_sustained = step.verdict.outcome == Outcome::Sustained;
-    row.push_optional(
+    row.push_detail(
+        Detail::Requests,
         "requests/s",
         is_sustained.then(|| marked_requests(step, context)),
     );
@@ -315,10 +413,10 @@ fn push_resources(row: &mut Row, step: &StepReport, context: &RunContext) {
         Some(_) => (stored, None),
         None => (None, stored),
     };
-    row.push_optional("objects kept", kept.map(Stored::count));
-    row.push_optional("bytes kept", kept.map(Stored::size));
-    row.push_optional("objects/month", growth.map(Stored::count));
-    row.push_optional("bytes/month", growth.map(Stored::size));
+    row.push_detail(Detail::Objects, "objects kept", kept.map(Stored::count));
+    row.push_detail(Detail::Bytes, "bytes kept", kept.map(Stored::size));
+    row.push_detail(Detail::Objects, "objects/month", growth.map(Stored::count));
+    row.push_detail(Detail::Bytes, "bytes/month", growth.map(Stored::size));
 }
 
 fn throughput_cell(megabytes: f64) -> String {

@@ -5,39 +5,13 @@ mod tests;
 
 use std::path::Path;
 
-use super::table::Layout;
+use super::table::{Layout, TextColumn};
 use super::wrap::{terminal_width, wrapped};
 use crate::analysis::{Answer, MAX_NAME_CHARS, PlanAnswer, ResultSet, Table};
 
 /// The limits of a short answer, without the rows of its table and the line on CSV files.
 const MAX_LINES: usize = 12;
 const MAX_COLUMNS: usize = 100;
-
-/// The columns that are dropped, in this order, while a table is too wide.
-const OPTIONAL_COLUMNS: [&str; 13] = [
-    "between zones",
-    "requests",
-    "storage",
-    "objects/month",
-    "objects kept",
-    "95% CI",
-    "p50",
-    "clocks",
-    "catching up",
-    "bytes/month",
-    "bytes kept",
-    "requests/s",
-    "MB/s",
-];
-/// Columns of words are aligned left, while figures are aligned right.
-const WORD_COLUMNS: [&str; 6] = [
-    "",
-    "verdict",
-    "objective",
-    "a month",
-    "the store is cheaper",
-    "cheaper",
-];
 
 /// The width of sentences on standard output.
 pub(super) fn text_width() -> usize {
@@ -88,7 +62,7 @@ fn render(answer: &Answer, files: &[String], width: usize) -> String {
         closing_lines.push(wrapped(sentence, width));
     }
     closing_lines.extend_from_slice(files);
-    lay_out(&verdict, answer.table.clone(), closing_lines, width)
+    lay_out(&verdict, &answer.table, closing_lines, width)
 }
 
 /// The answer of a plan. It has no report, so all of its remarks are shown.
@@ -97,10 +71,10 @@ pub(crate) fn plan_answer(answer: &PlanAnswer) -> String {
     let verdict = format!("{} {}", answer.mark(), answer.headline());
     let remarks = answer.remarks();
     let lines = remarks.iter().map(|remark| wrapped(remark, width));
-    lay_out(&verdict, answer.table(), lines.collect(), width)
+    lay_out(&verdict, &answer.table(), lines.collect(), width)
 }
 
-fn lay_out(verdict: &str, table: Table, closing_lines: Vec<String>, width: usize) -> String {
+fn lay_out(verdict: &str, table: &Table, closing_lines: Vec<String>, width: usize) -> String {
     let mut paragraphs = vec![wrapped(verdict, width)];
     for lines in [table_lines(table, width), closing_lines] {
         if !lines.is_empty() {
@@ -120,25 +94,29 @@ fn is_short(verdict: &str, caveats: &[String], remarks: &[String]) -> bool {
     text.lines().count() <= MAX_LINES
 }
 
-fn table_lines(table: Table, max_width: usize) -> Vec<String> {
+fn table_lines(table: &Table, max_width: usize) -> Vec<String> {
     if table.rows.is_empty() {
         return Vec::new();
     }
-    let mut rows = vec![table.head];
-    rows.extend(table.rows);
-    for row in &mut rows {
-        if let Some(name) = row.first_mut() {
-            *name = shortened(name);
+    let mut columns = Vec::new();
+    for (index, column) in table.columns.iter().enumerate() {
+        let mut cells = vec![column.heading.clone()];
+        cells.extend(table.rows.iter().map(|row| row[index].clone()));
+        if index == 0 {
+            cells = cells.iter().map(|name| shortened(name)).collect();
         }
+        columns.push(TextColumn {
+            cells,
+            is_left_aligned: column.is_left_aligned,
+            drop_order: column.detail.map(|detail| detail as usize),
+        });
     }
 
     let layout = Layout {
-        optional_columns: &OPTIONAL_COLUMNS,
-        left_aligned_columns: &WORD_COLUMNS,
         name_columns: table.name_columns.max(1),
         max_width,
     };
-    layout.render(&rows).lines
+    layout.render(&columns).lines
 }
 
 /// Replaces the beginning of a name that is too long with `…`.

@@ -7,21 +7,7 @@ use maud::{Markup, html};
 
 use super::prose::{list, prose};
 use super::tables::with_tone;
-use crate::analysis::{Answer, Kind, ResultSet, Table};
-
-/// The columns of the answer's table that a phone has no room for.
-const MINOR_COLUMNS: [&str; 8] = [
-    "p50",
-    "95% CI",
-    "clocks",
-    "requests/s",
-    "objects/month",
-    "objects kept",
-    "bytes/month",
-    "bytes kept",
-];
-/// The columns whose cells may take several lines.
-const WORD_COLUMNS: [&str; 2] = ["verdict", "objective"];
+use crate::analysis::{Answer, Content, Detail, Kind, ResultSet, Table};
 
 pub(super) fn opening(results: &ResultSet, answer: &Answer, chart: &Markup) -> Markup {
     let sentences = answer.sentences();
@@ -74,7 +60,7 @@ fn answer_table(table: &Table) -> Markup {
     html! {
         div.scroll tabindex="0" role="region" aria-label="Answer" {
             table {
-                thead { (header_row(&table.head)) }
+                thead { (header_row(table)) }
                 tbody {
                     @for row in 0..table.rows.len() {
                         (body_row(table, row))
@@ -85,16 +71,16 @@ fn answer_table(table: &Table) -> Markup {
     }
 }
 
-fn header_row(head: &[String]) -> Markup {
+fn header_row(table: &Table) -> Markup {
     html! {
         tr {
-            @for name in head {
-                @if name.is_empty() {
+            @for (index, column) in table.columns.iter().enumerate() {
+                @if column.heading.is_empty() {
                     td {}
                 } @else {
-                    th.minor[is_minor(head, name)] scope="col" {
+                    th.minor[is_minor(table, index)] scope="col" {
                         // A wide table may break a heading such as "objects/month".
-                        @for part in name.split_inclusive('/') { (part) wbr; }
+                        @for part in column.heading.split_inclusive('/') { (part) wbr; }
                     }
                 }
             }
@@ -103,16 +89,14 @@ fn header_row(head: &[String]) -> Markup {
 }
 
 fn body_row(table: &Table, row: usize) -> Markup {
-    let head = &table.head;
     html! {
         tr {
-            @for (column, cell) in table.rows[row].iter().enumerate() {
-                @if column == 0 {
+            @for (index, cell) in table.rows[row].iter().enumerate() {
+                @if index == 0 {
                     th scope="row" { (cell) }
                 } @else {
-                    @let name = head[column].as_str();
-                    td.minor[is_minor(head, name)].words[WORD_COLUMNS.contains(&name)] {
-                        (with_tone(cell, table.tones[row][column]))
+                    td.minor[is_minor(table, index)].words[may_wrap(table, index)] {
+                        (with_tone(cell, table.tones[row][index]))
                     }
                 }
             }
@@ -120,11 +104,21 @@ fn body_row(table: &Table, row: usize) -> Markup {
     }
 }
 
+/// Whether the cells of a column may take several lines.
+fn may_wrap(table: &Table, index: usize) -> bool {
+    let content = table.columns[index].content;
+    matches!(content, Content::Verdict | Content::Objective)
+}
+
 /// Whether a phone hides this column. The first column always stays, because it names the rows.
-fn is_minor(head: &[String], name: &str) -> bool {
-    if name == "verdict" {
+fn is_minor(table: &Table, index: usize) -> bool {
+    let column = &table.columns[index];
+    if column.content == Content::Verdict {
         // Only a sustained rate meets an objective.
-        return head.iter().any(|other| other == "objective");
+        return table.position(Content::Objective).is_some();
     }
-    MINOR_COLUMNS.contains(&name) && name != head[0]
+    match column.detail {
+        None | Some(Detail::CatchUp | Detail::Throughput) => false,
+        Some(_) => index > 0,
+    }
 }

@@ -62,7 +62,7 @@ fn a_picture_has_the_figures_and_the_marks_of_the_answer() {
     assert_has(&svg, &[">~", "uncertain (~)"]);
 
     let table = results.answer().unwrap().table;
-    assert_eq!(table.head[2..4], ["p50", "p99"]);
+    assert_eq!(table.headings()[2..4], ["p50", "p99"]);
     for cell in table.rows.iter().flat_map(|row| &row[2..4]) {
         assert_has(&svg, &[&format!(">{cell}<")]);
     }

@@ -1,7 +1,7 @@
 //! The table of a plan's answer, which has the store and Kafka beside each other.
 
 use super::PlannedRate;
-use crate::analysis::answer::table::{Row, Table};
+use crate::analysis::answer::table::{Detail, Row, Table};
 use crate::cost::{Cheaper, ClusterName};
 use crate::model::amounts::{dollars, dollars_between};
 use crate::model::variant::{GROUP_COMMIT, distinct, sort_by_variant, varied_names};
@@ -21,13 +21,17 @@ struct SideCells {
 impl SideCells {
     fn into_row(self) -> Row {
         let mut row = Row::default();
-        row.push("", self.name);
-        row.push("storage", self.storage);
-        row.push("requests", self.requests);
-        row.push("between zones", self.between_zones);
+        row.push_words("", self.name);
+        row.push_detail(Detail::StorageCost, "storage", Some(self.storage));
+        row.push_detail(Detail::RequestCost, "requests", Some(self.requests));
+        row.push_detail(
+            Detail::TrafficCost,
+            "between zones",
+            Some(self.between_zones),
+        );
         row.push("machines", self.machines);
-        row.push("a month", self.total);
-        row.push("the store is cheaper", self.break_even);
+        row.push_words("a month", self.total);
+        row.push_words("the store is cheaper", self.break_even);
         row
     }
 }
@@ -96,7 +100,7 @@ pub(super) fn of_rates(all: &[PlannedRate]) -> Table {
                 planned.plan.info.run.has_group_commit.to_string(),
             );
         }
-        row.push("rate/s", planned.rate.rate.grouped());
+        row.push_rate(planned.rate.rate);
         row.end_names();
         if has_average {
             row.push("billed/s", costs.store.rate.grouped());
@@ -116,7 +120,7 @@ pub(super) fn of_rates(all: &[PlannedRate]) -> Table {
                 cost.map(|cost| dollars(cost.usd_per_month)),
             );
         }
-        row.push("cheaper", cheaper_cell(planned).to_owned());
+        row.push_words("cheaper", cheaper_cell(planned).to_owned());
         rows.push(row);
     }
     Table::new(rows)
