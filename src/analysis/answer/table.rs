@@ -6,6 +6,7 @@ use crate::analysis::judge::figure::{Figure, latency};
 use crate::analysis::judge::lead::Theme;
 use crate::analysis::{CatchUp, Kind, ResultSet, RunContext, Sweep};
 use crate::cost::{MonthlyCost, Stored};
+use crate::measure::Percentiles;
 use crate::model::amounts::three_digits;
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;
@@ -274,6 +275,8 @@ struct Columns<'a> {
     /// What follows each amount in all of several rows, and so stands in the heading instead.
     common_prices: Option<String>,
     percentiles: Vec<f64>,
+    /// Whether an objective limits the median, or `--percentiles` names it.
+    is_median_asked_for: bool,
     /// The percentile whose confidence interval is shown: the highest that an objective limits, or
     /// else the p99.
     deciding_percentile: f64,
@@ -284,12 +287,16 @@ impl<'a> Columns<'a> {
         let mut rates: Vec<_> = steps.iter().map(|(_, step)| step.rate).collect();
         rates.dedup();
 
-        let deciding_percentile = steps
-            .iter()
-            .flat_map(|(sweep, step)| sweep.context.percentiles(step))
-            .reduce(f64::max)
-            .unwrap_or(99.0);
-        let mut percentiles = vec![50.0, 99.0, deciding_percentile];
+        let mut judged = Vec::new();
+        let mut chosen = Vec::new();
+        for (sweep, step) in steps {
+            judged.extend(sweep.context.percentiles(step));
+            chosen.extend(chosen_percentiles(step));
+        }
+        let deciding_percentile = judged.iter().copied().reduce(f64::max).unwrap_or(99.0);
+        let mut percentiles = [judged, chosen].concat();
+        let is_median_asked_for = percentiles.contains(&50.0);
+        percentiles.extend([50.0, 99.0]);
         percentiles.sort_by(f64::total_cmp);
         percentiles.dedup();
 
@@ -320,6 +327,7 @@ impl<'a> Columns<'a> {
             has_several_rates: rates.len() > 1,
             shows_dollars: steps.iter().any(|(sweep, _)| sweep.context.shows_dollars()),
             percentiles,
+            is_median_asked_for,
             deciding_percentile,
         }
     }
@@ -349,7 +357,7 @@ impl<'a> Columns<'a> {
         for &percentile in &self.percentiles {
             let heading = format!("p{percentile}");
             let text = percentile_cell(step, percentile);
-            if percentile == 50.0 {
+            if percentile == 50.0 && !self.is_median_asked_for {
                 row.push_detail(Detail::Median, &heading, Some(text));
             } else {
                 row.push(&heading, text);
@@ -396,6 +404,17 @@ impl<'a> Columns<'a> {
         };
         row.push_cell(column, cost.unwrap_or_default(), None);
     }
+}
+
+/// The percentiles that a run has measured, unless they are the default ones. Results don't record
+/// whether `--percentiles` was given, so only another list shows that the user chose it.
+fn chosen_percentiles(step: &StepReport) -> Vec<f64> {
+    let values = step.consumer.percentiles.iter();
+    let measured = values.map(|value| value.percentile);
+    if measured.clone().eq(Percentiles::default().iter()) {
+        return Vec::new();
+    }
+    measured.collect()
 }
 
 /// Adds what the owner of a store must provide for a sustained rate. With a retention, the store

@@ -784,3 +784,31 @@ fn the_clocks_are_not_blamed_if_a_narrower_interval_would_decide() {
 
     assert!(assessment.needs_longer_run());
 }
+
+/// The headings of the table of a sweep, in a terminal that is too narrow for any detail.
+fn narrow_headings(change: impl Fn(&mut RateResult), objective: &[&str]) -> Vec<String> {
+    let mut sweep = changed(&reference().sweeps[STORE_SWEEP], "store", change);
+    sweep.context.objective = objective.iter().map(|text| text.parse().unwrap()).collect();
+    let results = ResultSet::concluded(Kind::Sweep, vec![sweep], &[]);
+    let answer = results.answer().unwrap();
+    let lines = table_lines(&answer.table, 30);
+    let words = lines.iter().flat_map(|line| line.split_whitespace());
+    let percentiles = words.filter(|word| word.starts_with('p') && !word.starts_with("pr"));
+    percentiles.map(str::to_owned).collect()
+}
+
+#[test]
+fn a_narrow_table_keeps_the_percentiles_that_are_judged_or_chosen() {
+    let choose = |rate: &mut RateResult| {
+        let measured = &mut rate.result.consumer.percentiles;
+        measured.retain(|value| [50.0, 85.0].contains(&value.percentile));
+    };
+
+    assert_eq!(narrow_headings(|_| {}, &[]), ["p99"]);
+    assert_eq!(narrow_headings(|_| {}, &["p50<9s"]), ["p50", "p99"]);
+    assert_eq!(
+        narrow_headings(|_| {}, &["p75<9s", "p95<9s"]),
+        ["p75", "p95", "p99"]
+    );
+    assert_eq!(narrow_headings(choose, &[]), ["p50", "p85", "p99"]);
+}
