@@ -10,7 +10,7 @@ use super::{BenchError, Session};
 use crate::analysis::{Answer, Experiment, ResultSet};
 use crate::exit::{Exit, Failure};
 use crate::model::record::Ending;
-use crate::output::console::{eprint_warning, eprint_wrapped, print_verbatim};
+use crate::output::console::{eprint_warning, eprint_wrapped, print_styled, print_verbatim};
 use crate::output::{PartialFile, page, short_answer};
 
 impl Session {
@@ -68,10 +68,8 @@ fn print_answer(experiment: &Experiment, results: &ResultSet) -> bool {
         // error of a failed command says more.
         eprint_warning(&format!("no report: {error}"));
     }
-    print_verbatim(&format!(
-        "\n{}",
-        short_answer(&answer, results, report.ok().as_deref())
-    ));
+    print_verbatim("");
+    print_styled(&short_answer(&answer, results, report.ok().as_deref()));
     true
 }
 

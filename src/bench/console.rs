@@ -7,22 +7,23 @@ use indicatif::HumanDuration;
 use tokio::time::Instant;
 
 use super::Config;
-use crate::analysis::marked_latency;
 use crate::analysis::results::timeline::TimelineRow;
+use crate::analysis::{Tone, marked_latency};
 use crate::cost::plan::run_seconds;
 use crate::model::amounts::counted;
 use crate::model::result::{FaultCount, RunInfo, StepReport};
 use crate::model::units::grouped;
 use crate::output::console::{
-    Progress, can_redraw_stderr, eprint_wrapped, print_faults, print_wrapped,
+    Progress, Styled, can_redraw_stderr, eprint_styled, eprint_wrapped, print_faults, print_wrapped,
 };
+use crate::output::with_colour;
 
 /// Shows the progress of a bench.
 pub(crate) struct Console {
     progress: Option<Progress>,
     quiet: bool,
     /// The latest notes, which a terminal shows above the progress bar.
-    notes: Vec<String>,
+    notes: Vec<Styled>,
     remaining: Remaining,
 }
 
@@ -143,13 +144,17 @@ impl Console {
     /// Shows a line about the progress. A terminal shows it only temporarily, above the progress
     /// bars that follow.
     pub(crate) fn note(&mut self, line: &str) {
+        self.styled_note(Styled::plain(line));
+    }
+
+    fn styled_note(&mut self, line: Styled) {
         const MAX_NOTES: usize = 12;
         if can_redraw_stderr() {
-            self.notes.push(line.to_owned());
+            self.notes.push(line);
             let excess = self.notes.len().saturating_sub(MAX_NOTES);
             self.notes.drain(..excess);
         } else if !self.quiet {
-            eprint_wrapped(line);
+            eprint_styled(&line);
         }
     }
 
@@ -223,13 +228,16 @@ impl Console {
     pub(super) fn step_ended(&mut self, name: &str, step: &StepReport, timeline: &[TimelineRow]) {
         self.progress = None;
 
-        let mut line = format!("{name}: {}", step.verdict_in_words());
+        let mut line = Styled::plain(&format!("{name}: "));
+        let tone = Tone::of_verdict(step);
+        line.append(&with_colour(&step.verdict_in_words(), Some(tone)));
         if let Some(latency) = &step.consumer.latency {
             let p50 = marked_latency(step, 50.0, latency.p50_us as f64 / 1e6);
             let p99 = marked_latency(step, 99.0, latency.p99_us as f64 / 1e6);
-            line += &format!(", p50 {p50}, p99 {p99} {}", sparkline(timeline));
+            line.push_str(&format!(", p50 {p50}, p99 {p99} {}", sparkline(timeline)));
         }
-        self.note(line.trim_end());
+        line.trim_end();
+        self.styled_note(line);
         print_faults(&format!("{name}: "), &step.faults);
     }
 

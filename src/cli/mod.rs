@@ -20,7 +20,6 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 use std::sync::Once;
 
-use anstream::{AutoStream, ColorChoice};
 use clap::Parser;
 use futures::future::BoxFuture;
 
@@ -213,16 +212,11 @@ fn run_on_new_runtime(command: Work) -> Result<Exit, Failure> {
 /// Logs go to standard error. `RUST_LOG` chooses what is logged, by default the warnings of s3mq.
 fn start_logging() {
     let filter = log_filter::from_environment();
-    // Colours are used if standard error is a terminal that shows them and the user wants them
-    // (NO_COLOR, TERM=dumb, CLICOLOR).
-    let has_colours =
-        !s3mq_seam::is_simulated() && AutoStream::choice(&std::io::stderr()) != ColorChoice::Never;
-
     tracing_subscriber::fmt()
         .with_env_filter(filter)
         .fmt_fields(console::EscapedFields)
         .with_writer(|| console::WrappedStderr)
-        .with_ansi(has_colours)
+        .with_ansi(console::has_colours(&std::io::stderr()))
         .with_target(false)
         // If standard error can't be written, the subscriber would report that on standard error,
         // and panic.

@@ -1,14 +1,14 @@
 //! The details of results as text, and the rows that the terminal, Markdown and HTML share.
 
 use super::cells::UNKNOWN;
-use super::console::wrap_if_terminal;
+use super::console::{Styled, wrap_if_terminal};
 use super::cost_table::{cost_table, footprint_table};
 use super::log_age_table::log_age_table;
 use super::process_table::process_table;
 use super::rate_table::{kafka_settings, rate_table};
 use super::runs_table::runs_table;
-use super::table::{Row, text_table};
-use crate::analysis::{Comparison, Kind, ResultSet, Sweep, failed_assertions, interval_name};
+use super::table::{Row, table_of_outcomes};
+use crate::analysis::{Comparison, Kind, ResultSet, Sweep, Tone, failed_assertions, interval_name};
 use crate::model::client::Client;
 use crate::model::record::ComparedFigure;
 use crate::model::result::{RunInfo, StepReport};
@@ -104,6 +104,12 @@ pub(super) fn comparison_rows(figures: &[ComparedFigure]) -> Vec<Row> {
     rows
 }
 
+/// The tone of the finding that ends each of the [`comparison_rows`].
+pub(super) fn comparison_tones(figures: &[ComparedFigure]) -> Vec<Option<Tone>> {
+    let findings = figures.iter().map(|figure| figure.finding.as_str());
+    findings.map(Tone::of_finding).collect()
+}
+
 /// The section of a report on the comparison with a baseline.
 pub(super) struct BaselineSection<'a> {
     pub(super) title: String,
@@ -136,15 +142,15 @@ pub(super) fn baseline_sections(results: &ResultSet) -> Vec<BaselineSection<'_>>
 }
 
 /// The table of a comparison, its notes and its verdict.
-pub(crate) fn render_comparison(comparison: &Comparison) -> String {
-    let mut text = String::new();
+pub(crate) fn render_comparison(comparison: &Comparison) -> Styled {
+    let mut text = Styled::default();
     for loss in &comparison.losses {
         text.push_str(&format!("{loss}\n"));
     }
-    text.push_str(&text_table(
-        comparison_rows(&comparison.figures()),
-        &["95% CI"],
-    ));
+    let figures = comparison.figures();
+    let rows = comparison_rows(&figures);
+    let tones = comparison_tones(&figures);
+    text.append(&table_of_outcomes(&rows, &tones, &["95% CI"]));
 
     let mut sentences = comparison.notes.clone();
     sentences.push(comparison.verdict("the first set", "the second"));

@@ -4,6 +4,7 @@
 pub(crate) mod advice;
 mod answer;
 mod cells;
+mod colour;
 pub(crate) mod console;
 mod cost_table;
 mod dry_run;
@@ -28,6 +29,7 @@ mod tests;
 mod wrap;
 
 pub(crate) use answer::{plan_answer, short_answer};
+pub(crate) use colour::with_colour;
 pub(crate) use dry_run::DryRun;
 pub(crate) use hlog::{Hlog, HlogRun, HlogSum, read_run_comment};
 pub(crate) use intervals_csv::intervals_csv;

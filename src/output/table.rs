@@ -1,9 +1,14 @@
 //! Lays out tables as text that fits the width of a terminal.
 
+use super::colour::with_colour;
+use super::console::Styled;
 use super::wrap::terminal_width;
+use crate::analysis::Tone;
 
 /// The space between two columns.
 const GAP: &str = "  ";
+/// Where a reader usually finds the columns that are left out.
+const SUMMARY_FILE: &str = "summary.csv";
 
 /// A row of a table: the name and the value of each column.
 pub(crate) type Row = Vec<(&'static str, String)>;
@@ -11,7 +16,7 @@ pub(crate) type Row = Vec<(&'static str, String)>;
 /// Lays out `rows` as right-aligned columns under their names. If lines would be too long, columns
 /// are left out in the order of `optional_columns`.
 pub(crate) fn text_table(rows: impl IntoIterator<Item = Row>, optional_columns: &[&str]) -> String {
-    text_table_pointing_to("summary.csv", rows, optional_columns)
+    text_table_pointing_to(SUMMARY_FILE, rows, optional_columns)
 }
 
 /// Like [`text_table`], but points the reader to `source` for the omitted columns.
@@ -20,26 +25,37 @@ pub(crate) fn text_table_pointing_to(
     rows: impl IntoIterator<Item = Row>,
     optional_columns: &[&str],
 ) -> String {
-    let rows = rows.into_iter().collect();
+    let rows: Vec<_> = rows.into_iter().collect();
     let max_width = terminal_width(std::io::stdout());
-    aligned_within(source, rows, optional_columns, max_width)
+    aligned_within(source, &columns_of(&rows, optional_columns), max_width).to_string()
 }
 
-fn aligned_within(
-    source: &str,
-    rows: Vec<Row>,
+/// Like [`text_table`], for rows that end with an outcome. `tones` has the tone of each row.
+pub(super) fn table_of_outcomes(
+    rows: &[Row],
+    tones: &[Option<Tone>],
     optional_columns: &[&str],
-    max_width: usize,
-) -> String {
-    if rows.is_empty() {
-        return String::new();
+) -> Styled {
+    let mut columns = columns_of(rows, optional_columns);
+    if let Some(outcomes) = columns.last_mut() {
+        for (cell, &tone) in outcomes.cells.iter_mut().skip(1).zip(tones) {
+            *cell = with_colour(&cell.to_string(), tone);
+        }
+    }
+    aligned_within(SUMMARY_FILE, &columns, terminal_width(std::io::stdout()))
+}
+
+fn aligned_within(source: &str, columns: &[TextColumn], max_width: usize) -> Styled {
+    if columns.is_empty() {
+        return Styled::default();
     }
     let layout = Layout {
         name_columns: 1,
         max_width,
     };
-    let table = layout.render(&columns_of(&rows, optional_columns));
-    let mut text = table.lines.join("\n") + "\n";
+    let table = layout.render(columns);
+    let mut text = Styled::join(&table.lines, "\n");
+    text.push_str("\n");
     if !table.has_all_columns {
         text.push_str(&format!("({source} has all columns)\n"));
     }
@@ -50,8 +66,8 @@ fn aligned_within(
 fn columns_of(rows: &[Row], optional_columns: &[&str]) -> Vec<TextColumn> {
     let mut columns = Vec::new();
     for (index, &(name, _)) in rows.first().into_iter().flatten().enumerate() {
-        let mut cells = vec![name.to_owned()];
-        cells.extend(rows.iter().map(|row| row[index].1.clone()));
+        let mut cells = vec![Styled::plain(name)];
+        cells.extend(rows.iter().map(|row| Styled::plain(&row[index].1)));
         columns.push(TextColumn {
             cells,
             is_left_aligned: false,
@@ -71,7 +87,7 @@ pub(super) fn values(row: &Row) -> Vec<String> {
 
 pub(super) struct TextColumn {
     /// The heading, and then the cell of each row.
-    pub(super) cells: Vec<String>,
+    pub(super) cells: Vec<Styled>,
     pub(super) is_left_aligned: bool,
     /// While the table is too wide, the column with the lowest number is left out. A column without
     /// a number stays.
@@ -81,8 +97,7 @@ pub(super) struct TextColumn {
 impl TextColumn {
     /// The width of the widest cell.
     fn width(&self) -> usize {
-        let widths = self.cells.iter().map(|cell| cell.chars().count());
-        widths.max().unwrap_or(0)
+        self.cells.iter().map(Styled::width).max().unwrap_or(0)
     }
 }
 
@@ -94,7 +109,7 @@ pub(super) struct Layout {
 }
 
 pub(super) struct RenderedTable {
-    pub(super) lines: Vec<String>,
+    pub(super) lines: Vec<Styled>,
     has_all_columns: bool,
 }
 
@@ -112,7 +127,7 @@ impl Layout {
         let mut lines = Vec::new();
         for block in self.split_into_blocks(&columns) {
             if !lines.is_empty() {
-                lines.push(String::new());
+                lines.push(Styled::default());
             }
             lines.extend(lines_of(&block));
         }
@@ -142,29 +157,29 @@ impl Layout {
 }
 
 /// Puts columns beside each other.
-fn lines_of(columns: &[&TextColumn]) -> Vec<String> {
+fn lines_of(columns: &[&TextColumn]) -> Vec<Styled> {
     let height = columns.first().map_or(0, |column| column.cells.len());
-    let mut lines = vec![String::new(); height];
+    let mut lines = vec![Styled::default(); height];
     for (index, column) in columns.iter().enumerate() {
         let width = column.width();
         for (line, cell) in lines.iter_mut().zip(&column.cells) {
             if index > 0 {
                 line.push_str(GAP);
             }
-            let padding = " ".repeat(width - cell.chars().count());
+            let padding = " ".repeat(width - cell.width());
             if column.is_left_aligned {
-                line.push_str(cell);
+                line.append(cell);
                 line.push_str(&padding);
             } else {
                 line.push_str(&padding);
-                line.push_str(cell);
+                line.append(cell);
             }
         }
     }
+    for line in &mut lines {
+        line.trim_end();
+    }
     lines
-        .iter()
-        .map(|line| line.trim_end().to_owned())
-        .collect()
 }
 
 /// The width of these columns, with the gaps between them.
@@ -185,13 +200,14 @@ mod tests {
             ("p75 ms", "1.0".to_owned()),
             ("verdict", "sustained".to_owned()),
         ];
-        let lines = |width| aligned_within("summary.csv", vec![row.clone()], &["p75 ms"], width);
+        let columns = columns_of(&[row], &["p75 ms"]);
+        let lines = |width| aligned_within("summary.csv", &columns, width).to_string();
         let whole = "rate/s  p75 ms    verdict\n  1000     1.0  sustained\n";
         assert_eq!(lines(usize::MAX), whole);
         assert_eq!(lines(25), whole);
         let narrow = "rate/s    verdict\n  1000  sustained\n(summary.csv has all columns)\n";
         assert_eq!(lines(24), narrow);
         assert_eq!(lines(1), narrow, "the others stay");
-        assert_eq!(aligned_within("summary.csv", Vec::new(), &[], 80), "");
+        assert_eq!(text_table(Vec::new(), &[]), "");
     }
 }

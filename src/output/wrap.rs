@@ -2,6 +2,7 @@
 
 use std::os::fd::AsFd;
 
+use anstream::adapter::strip_str;
 use terminal_size::{Width, terminal_size_of};
 
 /// The width of the terminal behind `stream` or, if that is unknown, `COLUMNS`. Unlimited if
@@ -34,7 +35,7 @@ fn wrap_line(text: &str, columns: usize) -> Vec<String> {
             lines.push(piece);
             continue;
         };
-        let width_with_piece = line.chars().count() + 1 + piece.chars().count();
+        let width_with_piece = visible_width(line) + 1 + visible_width(&piece);
         if width_with_piece <= columns {
             line.push(' ');
             line.push_str(&piece);
@@ -43,6 +44,11 @@ fn wrap_line(text: &str, columns: usize) -> Vec<String> {
         }
     }
     lines
+}
+
+/// The number of characters without the codes of colours, which take no room on a terminal.
+fn visible_width(text: &str) -> usize {
+    strip_str(text).map(|part| part.chars().count()).sum()
 }
 
 /// Splits a line at the spaces where it may be broken.
@@ -82,6 +88,10 @@ mod tests {
     fn lines_break_between_words_that_do_not_belong_together() {
         for (text, expected) in [
             ("✓ twenty characters.", "✓ twenty characters."),
+            (
+                "\x1b[32m✓\x1b[0m twenty characters.",
+                "\x1b[32m✓\x1b[0m twenty characters.",
+            ),
             ("one more than twenty.", "one more than\n  twenty."),
             ("it misses p99 < 800 ms.", "it misses\n  p99 < 800 ms."),
             ("then try --duration 5m", "then try\n  --duration 5m"),

@@ -1,6 +1,6 @@
 //! What is seen on a terminal, which `script` makes.
 
-use crate::support::harness::{EARLY, Finished, S3mq, s3mq_via};
+use crate::support::harness::{EARLY, Finished, S3mq, s3mq, s3mq_via};
 use crate::support::store::Store;
 
 const SCRIPT: &str = "/usr/bin/script";
@@ -251,4 +251,91 @@ fn answers_warnings_and_errors_fit_the_terminal() {
             "more than 80 columns",
         );
     }
+}
+
+const GREEN: &str = "\u{1b}[32m";
+const RED: &str = "\u{1b}[31m";
+const YELLOW: &str = "\u{1b}[33m";
+const RESET: &str = "\u{1b}[0m";
+
+fn without_colours(text: &str) -> String {
+    let mut plain = text.replace("\r\n", "\n");
+    for code in [GREEN, RED, YELLOW, RESET] {
+        plain = plain.replace(code, "");
+    }
+    plain
+}
+
+#[test]
+#[ignore = "needs script (util-linux)"]
+fn only_a_terminal_gets_colours_and_they_move_no_word() {
+    let results = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/results/reference");
+    for (command, coloured) in [
+        (format!("report {results}"), format!("{GREEN}sustained")),
+        (
+            format!("compare {results}/delta {results}/delta"),
+            YELLOW.to_owned(),
+        ),
+        (
+            "plan --rate 100 --slo cost<1".to_owned(),
+            format!("{RED}✗{RESET} These"),
+        ),
+    ] {
+        let line = format!(
+            "stty rows 24 cols 200; {} {}",
+            env!("CARGO_BIN_EXE_s3mq"),
+            command.replace('<', "\\<")
+        );
+        let terminal = || on_a_terminal(&line).env("TERM", "xterm");
+
+        let shown = terminal().run();
+        let declined = terminal().env("NO_COLOR", "1").run();
+        let piped = s3mq(&command).env("TERM", "xterm").run();
+
+        shown
+            .exits(0)
+            .check(shown.stdout.contains(&coloured), "no colour");
+        for plain in [&declined, &piped] {
+            plain
+                .exits(0)
+                .check(!plain.stdout.contains('\u{1b}'), "an escape code");
+        }
+        assert_eq!(
+            without_colours(&shown.stdout),
+            without_colours(&declined.stdout)
+        );
+    }
+}
+
+#[test]
+#[ignore = "needs script (util-linux)"]
+fn the_line_that_ends_a_run_has_the_colour_of_its_verdict() {
+    let line = format!(
+        "stty rows 24 cols 100; {} bench --rates 100,200 --duration 1 --commit-interval 50ms",
+        env!("CARGO_BIN_EXE_s3mq")
+    );
+
+    let shown = on_a_terminal(&line).env("TERM", "xterm").run();
+
+    // The verdict of so short a run depends on the machine.
+    let starts = [GREEN, RED, YELLOW].map(|colour| format!("rate 100: {colour}"));
+    let has_colour = starts.iter().any(|start| shown.stdout.contains(start));
+    shown.exits(0).check(has_colour, "no colour");
+}
+
+#[test]
+fn a_coloured_answer_escapes_the_names_that_it_quotes() {
+    let plan = s3mq("plan --rate 100 --slo cost<1 --prices prices.toml");
+    let prices = "name = \"a\\u001b[2Jb\"\nas_of = '2027'\nput_list_per_million = 5\n\
+                  get_per_million = 1\nstorage_gb_month = 1";
+    std::fs::write(plan.path("prices.toml"), prices).unwrap();
+
+    let shown = plan.env("CLICOLOR_FORCE", "1").run();
+
+    shown
+        .exits(0)
+        .check(shown.stdout.starts_with(RED), "no colour");
+    let plain = without_colours(&shown.stdout);
+    shown.check(plain.contains(r"a\u001b[2Jb"), "the name is not shown");
+    shown.check(!plain.contains('\u{1b}'), "the screen is cleared");
 }

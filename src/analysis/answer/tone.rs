@@ -15,7 +15,7 @@ pub(crate) enum Tone {
 }
 
 impl Tone {
-    pub(super) fn of_verdict(step: &StepReport) -> Self {
+    pub(crate) fn of_verdict(step: &StepReport) -> Self {
         match step.verdict.outcome {
             Outcome::Sustained | Outcome::Degrading if step.tentative => Self::Undecided,
             Outcome::Sustained => Self::Good,

@@ -7,7 +7,7 @@ use crate::cli::flags::stored_results;
 use crate::cli::storage::StorageArgs;
 use crate::compat::formats::upgrade;
 use crate::exit::{Exit, Failure};
-use crate::output::console::{eprint_warning, eprint_wrapped, print_verbatim};
+use crate::output::console::{Styled, eprint_warning, eprint_wrapped, print_styled};
 use crate::output::{findings, markdown};
 
 /// Compare two sets of runs: which figures are better, worse, or indistinguishable
@@ -69,7 +69,7 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
     }
 
     let render = if args.markdown {
-        markdown::render_comparison
+        render_markdown
     } else {
         findings::render_comparison
     };
@@ -83,6 +83,10 @@ pub(super) async fn run(args: Args) -> Result<Exit, Failure> {
         Exit::Lossy
     };
     Err(Failure { exit, message })
+}
+
+fn render_markdown(comparison: &Comparison) -> Styled {
+    Styled::plain(&markdown::render_comparison(comparison))
 }
 
 /// Refuses runs that were made differently: the settings could be the cause of any difference.
@@ -107,13 +111,15 @@ pub(super) fn compare(
     before: &RunSet,
     after: &RunSet,
     limits: &[Limit],
-    render: fn(&Comparison) -> String,
+    render: fn(&Comparison) -> Styled,
 ) -> Result<Comparison, Failure> {
     let comparison = Comparison::new(before, after, limits).map_err(Failure::usage_from)?;
     if let Some(warning) = after.deletion_warning().or(before.deletion_warning()) {
         eprint_warning(&warning);
     }
-    print_verbatim(render(&comparison).trim_end());
+    let mut text = render(&comparison);
+    text.trim_end();
+    print_styled(&text);
     // The first failure goes into the command's error.
     for failure in comparison.failures.iter().skip(1) {
         eprint_wrapped(failure);

@@ -9,7 +9,7 @@ use crate::cli::flags::stored_results::{self, Downloads};
 use crate::cli::storage::StorageArgs;
 use crate::compat::formats::upgrade;
 use crate::exit::{Exit, Failure};
-use crate::output::console::{eprint_warning, print_verbatim};
+use crate::output::console::{eprint_warning, print_styled, print_verbatim};
 use crate::output::{PartialFile, markdown, page, short_answer};
 
 /// Draw the results of a bench, or of several, as one HTML file
@@ -73,7 +73,7 @@ fn report(args: Args, downloads: &Downloads) -> Result<Exit, Failure> {
             ));
         }
         let summary = short_answer(&answer, &results, Some(&output));
-        print_verbatim(&downloads.with_addresses(&summary));
+        print_styled(&summary.map(|text| downloads.with_addresses(text)));
     }
     Ok(Exit::Ok)
 }

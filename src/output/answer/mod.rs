@@ -5,9 +5,11 @@ mod tests;
 
 use std::path::Path;
 
+use super::colour::with_colour;
+use super::console::Styled;
 use super::table::{Layout, TextColumn};
 use super::wrap::{terminal_width, wrapped};
-use crate::analysis::{Answer, MAX_NAME_CHARS, PlanAnswer, ResultSet, Table};
+use crate::analysis::{Answer, MAX_NAME_CHARS, PlanAnswer, ResultSet, Table, Tone};
 
 /// The limits of a short answer, without the rows of its table and the line on CSV files.
 const MAX_LINES: usize = 12;
@@ -19,7 +21,7 @@ pub(super) fn text_width() -> usize {
 }
 
 /// The verdict, the table, the caveats and remarks, and where the files are.
-pub(crate) fn short_answer(answer: &Answer, results: &ResultSet, report: Option<&Path>) -> String {
+pub(crate) fn short_answer(answer: &Answer, results: &ResultSet, report: Option<&Path>) -> Styled {
     let mut files = Vec::from_iter(csv_line(results));
     files.extend(report.map(|file| format!("Report: {}", file.display())));
     render(answer, &files, text_width())
@@ -45,7 +47,7 @@ fn csv_line(results: &ResultSet) -> Option<String> {
     Some(format!("CSV: {}{others}", first.display()))
 }
 
-fn render(answer: &Answer, files: &[String], width: usize) -> String {
+fn render(answer: &Answer, files: &[String], width: usize) -> Styled {
     let verdict = format!("{} {}", answer.mark(), answer.headline());
     let sentences = answer.sentences();
     let caveats = sentences.caveats;
@@ -62,26 +64,42 @@ fn render(answer: &Answer, files: &[String], width: usize) -> String {
         closing_lines.push(wrapped(sentence, width));
     }
     closing_lines.extend_from_slice(files);
-    lay_out(&verdict, &answer.table, closing_lines, width)
+    let headline = marked_headline(&verdict, answer.tone(), width);
+    lay_out(headline, &answer.table, &closing_lines, width)
 }
 
 /// The answer of a plan. It has no report, so all of its remarks are shown.
-pub(crate) fn plan_answer(answer: &PlanAnswer) -> String {
+pub(crate) fn plan_answer(answer: &PlanAnswer) -> Styled {
     let width = text_width();
     let verdict = format!("{} {}", answer.mark(), answer.headline());
     let remarks = answer.remarks();
-    let lines = remarks.iter().map(|remark| wrapped(remark, width));
-    lay_out(&verdict, &answer.table(), lines.collect(), width)
+    let lines: Vec<_> = remarks
+        .iter()
+        .map(|remark| wrapped(remark, width))
+        .collect();
+    let headline = marked_headline(&verdict, answer.tone(), width);
+    lay_out(headline, &answer.table(), &lines, width)
 }
 
-fn lay_out(verdict: &str, table: &Table, closing_lines: Vec<String>, width: usize) -> String {
-    let mut paragraphs = vec![wrapped(verdict, width)];
-    for lines in [table_lines(table, width), closing_lines] {
-        if !lines.is_empty() {
-            paragraphs.push(lines.join("\n"));
-        }
+/// Wraps a verdict, and gives the tone to its first character, which is the mark.
+fn marked_headline(verdict: &str, tone: Option<Tone>, width: usize) -> Styled {
+    let text = wrapped(verdict, width);
+    let mark_bytes = text.chars().next().map_or(0, char::len_utf8);
+    let (mark, words) = text.split_at(mark_bytes);
+    let mut headline = with_colour(mark, tone);
+    headline.push_str(words);
+    headline
+}
+
+fn lay_out(headline: Styled, table: &Table, closing_lines: &[String], width: usize) -> Styled {
+    let mut paragraphs = vec![headline];
+    if !table.rows.is_empty() {
+        paragraphs.push(Styled::join(&table_lines(table, width), "\n"));
     }
-    paragraphs.join("\n\n")
+    if !closing_lines.is_empty() {
+        paragraphs.push(Styled::plain(&closing_lines.join("\n")));
+    }
+    Styled::join(&paragraphs, "\n\n")
 }
 
 /// Whether these sentences keep within the limits of a short answer. The blank lines around the
@@ -94,16 +112,15 @@ fn is_short(verdict: &str, caveats: &[String], remarks: &[String]) -> bool {
     text.lines().count() <= MAX_LINES
 }
 
-fn table_lines(table: &Table, max_width: usize) -> Vec<String> {
-    if table.rows.is_empty() {
-        return Vec::new();
-    }
+fn table_lines(table: &Table, max_width: usize) -> Vec<Styled> {
     let mut columns = Vec::new();
     for (index, column) in table.columns.iter().enumerate() {
-        let mut cells = vec![column.heading.clone()];
-        cells.extend(table.rows.iter().map(|row| row[index].clone()));
+        let mut cells = vec![Styled::plain(&column.heading)];
+        for (row, tones) in table.rows.iter().zip(&table.tones) {
+            cells.push(with_colour(&row[index], tones[index]));
+        }
         if index == 0 {
-            cells = cells.iter().map(|name| shortened(name)).collect();
+            cells = cells.iter().map(|name| name.map(shortened)).collect();
         }
         columns.push(TextColumn {
             cells,

@@ -65,8 +65,9 @@ fn within_limits(answer: &Answer) -> String {
         answer,
         &["Report: benchmark-results/report.html".to_owned()],
         MAX_COLUMNS,
-    );
-    let narrow = render(answer, &[], 80);
+    )
+    .to_string();
+    let narrow = render(answer, &[], 80).to_string();
     assert!(
         narrow.lines().all(|line| line.chars().count() <= 80),
         "too wide for 80 columns:\n{narrow}"
@@ -513,7 +514,9 @@ fn even_a_crowded_answer_says_what_kafkas_estimate_is_for() {
         }
     });
 
-    let text = render(&answer, &[], MAX_COLUMNS).replace("\n  ", " ");
+    let text = render(&answer, &[], MAX_COLUMNS)
+        .to_string()
+        .replace("\n  ", " ");
 
     assert!(text.contains("(tuned) to $"), "{text}");
     assert!(text.contains("uncompressed, kept for"), "{text}");
@@ -791,8 +794,8 @@ fn narrow_headings(change: impl Fn(&mut RateResult), objective: &[&str]) -> Vec<
     sweep.context.objective = objective.iter().map(|text| text.parse().unwrap()).collect();
     let results = ResultSet::concluded(Kind::Sweep, vec![sweep], &[]);
     let answer = results.answer().unwrap();
-    let lines = table_lines(&answer.table, 30);
-    let words = lines.iter().flat_map(|line| line.split_whitespace());
+    let text = Styled::join(&table_lines(&answer.table, 30), " ").to_string();
+    let words = text.split_whitespace();
     let percentiles = words.filter(|word| word.starts_with('p') && !word.starts_with("pr"));
     percentiles.map(str::to_owned).collect()
 }

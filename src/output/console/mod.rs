@@ -2,10 +2,11 @@
 //! line is written. If the reader has closed the pipe, output is dropped. Any other failure to
 //! write standard output, such as a full disk, fails the command at its end ([`check_stdout`]).
 //!
-//! Control characters in all lines are [escaped](escape).
+//! Control characters in all lines are [escaped](escape). Only [`Styled`] text has colours.
 
 mod escape;
 mod progress;
+mod styled;
 
 use std::io::{self, ErrorKind, IsTerminal, Write, stderr, stdout};
 use std::os::fd::AsFd;
@@ -18,6 +19,7 @@ pub(crate) use self::escape::EscapedFields;
 use self::escape::escaped;
 pub(crate) use self::progress::{Progress, can_redraw_stderr};
 use self::progress::{clear_bar, with_bar_hidden};
+pub(crate) use self::styled::{Styled, has_colours};
 use crate::model::events::Event;
 use crate::model::result::FaultCount;
 use crate::model::units::grouped;
@@ -53,10 +55,15 @@ pub(crate) fn reserve_stdout_for_json() {
 /// Writes a line for people to standard output, or to standard error if standard output is reserved
 /// for JSON.
 pub fn print_verbatim(line: &str) {
+    print_styled(&Styled::plain(line));
+}
+
+/// Like [`print_verbatim`], with colours if the stream gets them.
+pub(crate) fn print_styled(line: &Styled) {
     if IS_STDOUT_FOR_JSON.load(Relaxed) {
-        let _ = write_stderr(&format!("{line}\n"));
+        let _ = write_stderr_unescaped(&(line.for_stream(&stderr()) + "\n"));
     } else {
-        write_stdout_line(line);
+        write_stdout_line_unescaped(&line.for_stream(&stdout()));
     }
 }
 
@@ -85,10 +92,6 @@ pub(crate) fn is_terminal(stream: &impl IsTerminal) -> bool {
     !cfg!(test) && !s3mq_seam::is_simulated() && stream.is_terminal()
 }
 
-fn write_stderr(text: &str) -> io::Result<()> {
-    write_stderr_unescaped(&escaped(text))
-}
-
 fn write_stderr_unescaped(text: &str) -> io::Result<()> {
     if let Some(process) = s3mq_seam::process() {
         process.write_stderr(text);
@@ -110,7 +113,10 @@ pub(crate) fn print_json(value: &impl Serialize) {
 }
 
 fn write_stdout_line(line: &str) {
-    let line = escaped(line);
+    write_stdout_line_unescaped(&escaped(line));
+}
+
+fn write_stdout_line_unescaped(line: &str) {
     if let Some(process) = s3mq_seam::process() {
         process.write_stdout(&format!("{line}\n"));
         return;
@@ -175,7 +181,13 @@ impl Write for WrappedStderr {
 
 /// Writes a line to standard error. On a terminal, the line is wrapped between words.
 pub(crate) fn eprint_wrapped(line: &str) {
-    let _ = write_stderr(&wrap_if_terminal(&format!("{line}\n"), stderr()));
+    eprint_styled(&Styled::plain(line));
+}
+
+/// Like [`eprint_wrapped`], with colours if standard error gets them.
+pub(crate) fn eprint_styled(line: &Styled) {
+    let text = line.for_stream(&stderr()) + "\n";
+    let _ = write_stderr_unescaped(&wrap_if_terminal(&text, stderr()));
 }
 
 /// Writes a warning to standard error.

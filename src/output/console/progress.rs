@@ -10,7 +10,7 @@ use rustix::termios::tcgetpgrp;
 use tokio::time::Instant;
 
 use super::escape::escaped;
-use super::{eprint_wrapped, is_terminal, print_event, wrap_if_terminal};
+use super::{Styled, eprint_wrapped, is_terminal, print_event, wrap_if_terminal};
 use crate::model::events::Event;
 use crate::model::units::grouped;
 use crate::output::metrics;
@@ -54,7 +54,7 @@ impl Progress {
 
     /// Like `new`, but on a terminal the progress is shown below `notes`, which disappear with it.
     pub(crate) fn with_notes(
-        notes: &[String],
+        notes: &[Styled],
         label: &str,
         total: Option<u64>,
         unit: &'static str,
@@ -131,11 +131,11 @@ impl Drop for Progress {
 }
 
 /// Makes a bar below `notes`, or a spinner if the `total` is unknown.
-fn new_bar(notes: &[String], label: &str, total: Option<u64>) -> ProgressBar {
+fn new_bar(notes: &[Styled], label: &str, total: Option<u64>) -> ProgressBar {
     let mut template = String::new();
     for note in notes {
         // Braces are removed, because the template would read them as a placeholder.
-        let note = escaped(note).replace(['{', '}'], "");
+        let note = note.for_stream(&stderr()).replace(['{', '}'], "");
         template.push_str(&wrap_if_terminal(&note, stderr()));
         template.push('\n');
     }

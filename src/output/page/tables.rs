@@ -11,7 +11,7 @@ use crate::model::record::ComparedFigure;
 use crate::model::result::StepReport;
 use crate::model::units::grouped;
 use crate::output::cells::{Percentile, UNKNOWN, attempts_of_both_roles, percentile_ms};
-use crate::output::findings::{comparison_rows, start_row};
+use crate::output::findings::{comparison_rows, comparison_tones, start_row};
 use crate::output::table::{Row, column_names};
 
 const REQUEST_COLUMNS: [(&str, Purpose); 8] = [
@@ -27,12 +27,7 @@ const REQUEST_COLUMNS: [(&str, Purpose); 8] = [
 
 /// The figures of a comparison, each with its finding.
 pub(super) fn comparison(title: &str, figures: &[ComparedFigure]) -> Markup {
-    let rows = comparison_rows(figures);
-    let tones: Vec<_> = figures
-        .iter()
-        .map(|figure| Tone::of_finding(&figure.finding))
-        .collect();
-    table(title, &rows, &tones)
+    table(title, &comparison_rows(figures), &comparison_tones(figures))
 }
 
 /// A word for an outcome, with the colour and the mark of its tone.

@@ -6,10 +6,10 @@ mod rate;
 mod tables;
 
 use self::forecast::Forecast;
-use super::Table;
 use super::finding_list::FindingList;
 use super::money::{clusters, obstacle_clause};
 use super::wording::{mark, opening, paragraph, sentence};
+use super::{Table, Tone};
 use crate::analysis::{Assertion, Decision, latency};
 use crate::cost::plan::Plan;
 use crate::cost::{Cheaper, PriceOrigin};
@@ -79,6 +79,15 @@ impl<'a> PlanAnswer<'a> {
 
     pub(crate) fn mark(&self) -> char {
         mark(self.decision())
+    }
+
+    /// The tone of the mark. As for a bench, a met objective is no good news if the store may cost
+    /// more than Kafka.
+    pub(crate) fn tone(&self) -> Option<Tone> {
+        match self.decision()? {
+            Decision::Met if self.featured().rate.costs.may_cost_more() => None,
+            decision => Some(Tone::of_decision(decision)),
+        }
     }
 
     pub(crate) fn headline(&self) -> String {

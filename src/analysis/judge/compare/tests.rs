@@ -91,7 +91,11 @@ fn a_loss_fails_and_is_named_first() {
     let comparison = compared(&whole, &lossy, "p99>10%");
 
     assert!(comparison.failures[0].starts_with("rate 1: 5 of 5 new runs lost"));
-    assert!(render_comparison(&comparison).starts_with(&comparison.failures[0]));
+    assert!(
+        render_comparison(&comparison)
+            .to_string()
+            .starts_with(&comparison.failures[0])
+    );
     assert_eq!(
         comparison.verdict("a", "b"),
         "In b, messages were lost, duplicated or reordered."

@@ -14,7 +14,7 @@ use crate::cost::plan::{BreakEven, Plan, RatePlan};
 use crate::exit::{Exit, Failure};
 use crate::model::kafka::Property;
 use crate::model::store::StoreKind;
-use crate::output::console::{self, eprint_warning, print_verbatim, print_wrapped};
+use crate::output::console::{self, eprint_warning, print_styled, print_verbatim, print_wrapped};
 use crate::output::page::PlanChart;
 use crate::output::{DryRun, PartialFile, plan_answer};
 use s3mq_queue::DataCompression;
@@ -87,7 +87,7 @@ pub(crate) fn plan(args: PlanArgs, given: &GivenOptions) -> Result<Exit, Failure
         print_dry_run(&args, &setup, &plans, &aging_plans);
         print_verbatim("");
     }
-    print_verbatim(&plan_answer(&answer));
+    print_styled(&plan_answer(&answer));
     if let Some(file) = &chart {
         print_verbatim(&format!("Chart: {}", file.display()));
     }
