@@ -40,27 +40,9 @@ pub(crate) struct DryRun<'a> {
     pub(crate) shows_dollars: bool,
 }
 
+/// Formats what the rates would need and cost in production.
 impl fmt::Display for DryRun<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.write_production(f)?;
-        write_wrapped(f, &self.bench_sentence())?;
-        if !self.aging_plans.is_empty() {
-            write_wrapped(f, ON_AGING)?;
-        }
-        if self.all_plans().any(Plan::lacks_workers) {
-            write_wrapped(f, NEEDS_WORKERS)?;
-        }
-        Ok(())
-    }
-}
-
-impl DryRun<'_> {
-    fn all_plans(&self) -> impl Iterator<Item = &Plan> {
-        self.plans.iter().chain(self.aging_plans)
-    }
-
-    /// Writes what the rates would need and cost in production.
-    fn write_production(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Some(first) = self.plans.first() else {
             return Ok(());
         };
@@ -78,6 +60,24 @@ impl DryRun<'_> {
             self.write_notes_on_costs(f)?;
         }
         Ok(())
+    }
+}
+
+impl DryRun<'_> {
+    /// Says what the bench itself takes.
+    pub(crate) fn about_the_bench(&self) -> String {
+        let mut lines = vec![self.bench_sentence()];
+        if !self.aging_plans.is_empty() {
+            lines.push(ON_AGING.to_owned());
+        }
+        if self.all_plans().any(Plan::lacks_workers) {
+            lines.push(NEEDS_WORKERS.to_owned());
+        }
+        wrapped(&lines.join("\n"), text_width())
+    }
+
+    fn all_plans(&self) -> impl Iterator<Item = &Plan> {
+        self.plans.iter().chain(self.aging_plans)
     }
 
     fn write_notes_on_costs(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -252,7 +252,7 @@ fn bill_row(rate: &RatePlan, charges: &HashSet<&str>) -> Row {
             row.push((name, usd_cell(min_usd, max_usd)));
         }
     }
-    row.push(("minimum cost", format!("{:.0}", min_bill.floor.total())));
+    row.push(("minimum cost", whole_usd(min_bill.floor.total())));
     let total = usd_cell(min_bill.usd_per_month, max_bill.usd_per_month);
     row.push(("all", total));
     row
@@ -264,7 +264,11 @@ fn write_wrapped(f: &mut fmt::Formatter<'_>, sentence: &str) -> fmt::Result {
 
 /// A range of whole dollars, such as `12-15`.
 fn usd_cell(min_usd: f64, max_usd: f64) -> String {
-    range(format!("{min_usd:.0}"), "-", format!("{max_usd:.0}"))
+    range(whole_usd(min_usd), "-", whole_usd(max_usd))
+}
+
+fn whole_usd(usd: f64) -> String {
+    grouped(usd.round() as u64)
 }
 
 /// A range, or a single value if both ends read the same.

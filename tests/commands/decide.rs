@@ -29,6 +29,7 @@ fn a_dry_run_shows_dollars_only_if_its_bench_would() {
         plan.exits(0)
             .check(plan.stdout.contains("requests/s"), "the requests");
         plan.check(plan.stdout.contains('$') == has_dollars, "the dollars");
+        plan.check(plan.stdout.starts_with("The bench takes "), "the time");
     }
 }
 
@@ -150,8 +151,8 @@ fn a_dry_run_prints_the_parts_of_its_bill_in_one_table_before_the_answer() {
             .map(str::trim)
             .filter(|cell| !cell.is_empty())
     };
-    let headings = cells_of_line(4);
-    let amounts = cells_of_line(5);
+    let headings = cells_of_line(6);
+    let amounts = cells_of_line(7);
     let row = Vec::from_iter(headings.zip(amounts));
 
     for part in ["data", "commits", "subscriptions", "retention", "storage"] {

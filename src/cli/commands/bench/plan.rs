@@ -194,16 +194,23 @@ fn print_dry_run(args: &Args, setup: &Setup, plans: &[Plan], aging_plans: &[Plan
         keeps_data: setup.config().output.keep_data,
         shows_dollars: bench_shows_dollars(setup),
     };
-    if !setup.config().output.json {
-        print_verbatim(details.to_string().trim_end());
+    let has_details = !setup.config().output.json;
+    if has_details {
+        print_verbatim(&details.about_the_bench());
     }
     if plans.iter().any(|plan| plan.info.until_decided) {
         print_wrapped(
-            "the bench may take less: with --duration auto, a rate ends once it is decided",
+            "The bench may take less: with --duration auto, a rate ends once it is decided.",
         );
     }
     if setup.args().transport.has_kafka() {
-        print_wrapped("this plan covers only the Delta side; the runs on Kafka take as long again");
+        print_wrapped(
+            "This plan covers only the Delta side; the runs on Kafka take as long again.",
+        );
+    }
+    if has_details && !plans.is_empty() {
+        print_verbatim("");
+        print_verbatim(details.to_string().trim_end());
     }
 }
 
