@@ -4,11 +4,10 @@
 use std::time::Duration;
 
 use indicatif::HumanDuration;
-use tokio::time::Instant;
 
 use super::Config;
 use crate::analysis::results::timeline::TimelineRow;
-use crate::analysis::{Tone, marked_latency};
+use crate::analysis::{Tone, latency, marked_latency};
 use crate::cost::plan::run_seconds;
 use crate::model::amounts::counted;
 use crate::model::result::{FaultCount, RunInfo, StepReport};
@@ -36,23 +35,31 @@ struct Remaining {
     current_seconds: f64,
     /// How long each of the following runs takes, in seconds.
     later_seconds: Vec<f64>,
-    /// When the current rate began.
-    began: Option<Instant>,
 }
 
 impl Remaining {
-    /// The remaining time of the current rate and of the sweep, as text.
-    fn time_left(&self) -> String {
-        let elapsed_seconds = self
-            .began
-            .map_or(0.0, |began| began.elapsed().as_secs_f64());
-        let rate_seconds = (self.current_seconds - elapsed_seconds).max(0.0);
-        let for_rate = human_duration(rate_seconds);
-        if self.later_seconds.is_empty() {
-            return format!("{for_rate} left");
+    /// The remaining time of the current rate and of the sweep, as text. `elapsed_seconds` counts
+    /// from the start of the current rate's schedule.
+    fn time_left(&self, elapsed_seconds: f64) -> String {
+        let rate_seconds = (self.current_seconds - elapsed_seconds).ceil();
+        let later_seconds: f64 = self.later_seconds.iter().sum();
+        let is_last = self.later_seconds.is_empty();
+
+        // After the schedule, the run lasts until the consumers have caught up, which can't be
+        // foreseen.
+        if rate_seconds <= 0.0 {
+            let waiting = "waiting for the last messages";
+            if is_last {
+                return waiting.to_owned();
+            }
+            return format!("{waiting}, then {} more", human_duration(later_seconds));
         }
 
-        let for_sweep = human_duration(rate_seconds + self.later_seconds.iter().sum::<f64>());
+        let for_rate = human_duration(rate_seconds);
+        if is_last {
+            return format!("{for_rate} left");
+        }
+        let for_sweep = human_duration(rate_seconds + later_seconds);
         format!("{for_rate} left, {for_sweep} for all rates")
     }
 }
@@ -182,7 +189,6 @@ impl Console {
     /// The roles of a rate are started. They will send `messages` messages.
     pub(super) fn step_started(&mut self, name: &str, messages: u64) {
         self.remaining.messages = messages;
-        self.remaining.began = Some(Instant::now());
         self.start_progress(name, messages, "messages");
     }
 
@@ -202,17 +208,18 @@ impl Console {
     }
 
     /// Updates the progress: `received` messages so far, and the figures of `last`, the last closed
-    /// interval of the timeline.
+    /// interval of the timeline. `elapsed_seconds` is `None` until the schedule starts.
     pub(super) fn step_progress(
         &mut self,
         received: u64,
         last: Option<&TimelineRow>,
         interval_seconds: f64,
+        elapsed_seconds: Option<f64>,
     ) {
         let Some(progress) = &mut self.progress else {
             return;
         };
-        progress.set_detail(&self.remaining.time_left());
+        progress.set_detail(&self.remaining.time_left(elapsed_seconds.unwrap_or(0.0)));
         let text = match last {
             Some(row) => describe_interval(row, interval_seconds),
             None => format!(
@@ -251,13 +258,13 @@ impl Console {
 fn describe_interval(row: &TimelineRow, interval_seconds: f64) -> String {
     let sent_per_second = grouped((row.sent as f64 / interval_seconds) as u64);
     let mut text = format!("{sent_per_second}/s");
-    if let Some(latency) = &row.latency {
-        let p50_ms = latency.p50_us as f64 / 1e3;
-        let p99_ms = latency.p99_us as f64 / 1e3;
-        text += &format!(", p50 {p50_ms:.1} ms, p99 {p99_ms:.1} ms");
+    if let Some(summary) = &row.latency {
+        let p50 = latency(summary.p50_us as f64 / 1e6);
+        let p99 = latency(summary.p99_us as f64 / 1e6);
+        text += &format!(", p50 {p50}, p99 {p99}");
     }
     if let Some(lag_us) = row.lag_us {
-        text += &format!(", lag {:.2} s", lag_us as f64 / 1e6);
+        text += &format!(", lag {}", latency(lag_us as f64 / 1e6));
     }
     text
 }
@@ -308,6 +315,23 @@ mod tests {
             "{text}"
         );
         assert!(text.ends_with("up to 104 minutes"), "{text}");
+    }
+
+    #[test]
+    fn a_run_that_drains_names_no_time_of_its_own() {
+        let mut remaining = Remaining {
+            current_seconds: 30.0,
+            ..Remaining::default()
+        };
+        assert_eq!(remaining.time_left(29.5), "1s left");
+        assert_eq!(remaining.time_left(30.0), "waiting for the last messages");
+
+        remaining.later_seconds = vec![31.0];
+        assert_eq!(remaining.time_left(20.0), "10s left, 41s for all rates");
+        assert_eq!(
+            remaining.time_left(45.0),
+            "waiting for the last messages, then 31s more"
+        );
     }
 
     fn interval(p99_us: i64) -> TimelineRow {

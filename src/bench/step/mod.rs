@@ -322,12 +322,17 @@ impl Step<'_> {
         // After the end of the schedule, only the count of messages shows the progress, because the
         // timeline's last row is stale.
         let stale_after = run.duration.as_f64() + interval_seconds;
-        let last_row = match state.elapsed_seconds(anchor) {
+        let elapsed_seconds = state.elapsed_seconds(anchor);
+        let last_row = match elapsed_seconds {
             Some(seconds) if seconds >= stale_after => None,
             _ => state.timeline.last(),
         };
-        self.console
-            .step_progress(state.roles.received(), last_row, interval_seconds);
+        self.console.step_progress(
+            state.roles.received(),
+            last_row,
+            interval_seconds,
+            elapsed_seconds,
+        );
     }
 
     /// Advances the startup once all processes so far are ready. When the consumers are ready, it
