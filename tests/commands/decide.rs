@@ -56,7 +56,7 @@ fn a_plan_suggests_express_unless_it_is_for_another_store() {
         ("--store-model minio-lan", false),
         ("--prices r2", false),
     ] {
-        let plan = s3mq(&format!("plan --rate 100 {store}")).run();
+        let plan = s3mq(&format!("plan --verbose --rate 100 {store}")).run();
         plan.exits(0)
             .check(plan.stdout.contains("S3 Express (") == is_suggested, store);
     }

@@ -63,6 +63,7 @@ fn run(options: &str) -> Finished {
     for (name, text) in [
         ("tiered.toml", "[kafka]\ntiered_storage = true"),
         ("empty.toml", "[kafka]"),
+        ("one-zone.toml", "[kafka]\nzones = 1"),
         ("machines.toml", MACHINES),
         (
             "both.toml",
@@ -87,6 +88,30 @@ fn the_store_is_compared_with_two_clusters() {
         "--rate 20 --retention 1d --data-compression zstd --compression-ratio 4",
         "--rates 20,200,2k --average-rate 1k --retention 7d",
         "--rate 2k --retention 7d --subscription billing,audit --kafka-replication-factor 1",
+    ];
+    snapshot!(plans.map(transcript));
+}
+
+#[test]
+fn verbose_adds_the_clusters_the_break_evens_and_what_else_to_try() {
+    let plans = [
+        "--rate 400",
+        "--rate 20 --retention 1d --data-compression zstd --compression-ratio 4",
+        "--rate 2k --retention 7d --subscription billing,audit --kafka-replication-factor 1",
+        "--rate 5 --retention 1d --commit-interval 20ms",
+        "--rate 1500 --retention 7d --slo p99<9s",
+        "--rate 5k --retention 7d --prices both.toml",
+        "--rate 5k --retention 1h --prices one-zone.toml",
+    ];
+    snapshot!(plans.map(|options| transcript(&format!("{options} --verbose"))));
+}
+
+#[test]
+fn a_range_that_contains_the_other_amount_names_no_winner() {
+    let plans = [
+        "--rate 600 --retention 7d",
+        "--rate 115 --retention 7d --prices empty.toml",
+        "--rate 1500 --retention 7d --slo cost<55",
     ];
     snapshot!(plans.map(transcript));
 }
@@ -117,7 +142,9 @@ fn an_unfair_comparison_has_figures_only_in_its_json() {
         "--data-compression zstd",
         "--data-compression zstd --payload random",
     ] {
-        let plan = run(&format!("--rate 5k --json --chart cost.svg {options}"));
+        let plan = run(&format!(
+            "--rate 5k --json --verbose --chart cost.svg {options}"
+        ));
 
         let json = json_lines(plan.exits(0)).remove(0);
         assert_eq!(json["cheaper"], Value::Null);
@@ -169,7 +196,7 @@ fn a_chart_replaces_no_file_of_another_kind() {
 
 #[test]
 fn a_lone_producer_is_not_told_to_use_group_commit() {
-    let plan = run("--rate 10 --commit-interval 100ms --producers 2 --prices r2");
+    let plan = run("--rate 10 --commit-interval 100ms --producers 2 --prices r2 --verbose");
 
     let advice = "(--producers 1 --group-commit=false)";
     plan.exits(0).check(plan.stdout.contains(advice), advice);

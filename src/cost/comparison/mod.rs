@@ -100,6 +100,11 @@ impl CostComparison {
         self.is_fair() && self.lower_amount() != Cheaper::Store
     }
 
+    /// Whether the cheapest cluster costs less than the store, whatever the other cluster costs.
+    pub(crate) fn is_best_cluster_cheaper(&self) -> bool {
+        self.kafka_cost().range().lowest + CENT < self.store.cost.possible().lowest
+    }
+
     fn lower_amount(&self) -> Cheaper {
         let store = self.store.cost.possible();
         let kafka = self.kafka_cost().range();

@@ -137,8 +137,8 @@ impl<'a> PlanChart<'a> {
     }
 
     fn caption(&self) -> Caption {
-        let mut notes = self.answer.assumptions();
-        notes.extend(self.answer.break_evens());
+        let mut notes = self.answer.conditions();
+        notes.extend(self.answer.assumptions());
         if self.store_lines.len() < self.answer.ranked.len() {
             notes.push("Some variants are left out; plan them alone to draw them.".to_owned());
         }

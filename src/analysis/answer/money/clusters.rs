@@ -23,6 +23,15 @@ fn layout(cluster: &ClusterSetup) -> String {
     format!("{zones} and {replicas}")
 }
 
+/// How a sentence refers to a cluster.
+pub(crate) fn in_a_sentence(name: ClusterName) -> &'static str {
+    match name {
+        ClusterName::Tuned => "a tuned Kafka",
+        ClusterName::Default => "a default Kafka",
+        ClusterName::Yours => "your Kafka",
+    }
+}
+
 /// Says what a cluster's name means: `default: EC2, disks, fetching from leaders`.
 pub(crate) fn definition(cluster: &ClusterSetup) -> String {
     let prices = &cluster.prices;
@@ -31,7 +40,7 @@ pub(crate) fn definition(cluster: &ClusterSetup) -> String {
         rules => rules.name(),
     };
     let storage = if prices.tiered_storage {
-        "tiered storage (a second-hand price)"
+        "tiered storage (at an unconfirmed price)"
     } else {
         "disks"
     };

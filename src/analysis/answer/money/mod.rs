@@ -10,7 +10,9 @@ use self::basis::{storage_in_words, storage_on_kafka};
 use super::findings::Findings;
 use super::wording::paragraph;
 use crate::analysis::{RunContext, Sweep};
-use crate::cost::{Cheaper, CostComparison, KafkaCost, Obstacle, PriceOrigin, SMALL_CLUSTER_USD};
+use crate::cost::{
+    Cheaper, ClusterName, CostComparison, KafkaCost, Obstacle, PriceOrigin, SMALL_CLUSTER_USD,
+};
 use crate::model::amounts::dollars;
 use crate::model::result::{Outcome, StepReport};
 use crate::model::store::StoreKind;
@@ -84,12 +86,7 @@ impl CostFinding {
         let at_least = if has_range { "at least " } else { "" };
         let kafka = costs.kafka_cost();
         let gap = self.gap_to(kafka.range().lowest);
-        let rival = match costs.kafka.given_usd {
-            Some(_) if self.has_kafka_run => "Kafka",
-            Some(_) => "the broker",
-            None if costs.kafka.is_described() => "your Kafka",
-            None => "a tuned Kafka",
-        };
+        let rival = self.rival();
         let is_express = costs.store.deployment.priced_store == Some(StoreKind::Express);
         let zones = if is_express {
             ", but has only one zone"
@@ -119,6 +116,17 @@ impl CostFinding {
             }
             Cheaper::DependsOnCluster => "which side is cheaper depends on the cluster".to_owned(),
             Cheaper::TooClose => "the costs are too close to tell which side is cheaper".to_owned(),
+        }
+    }
+
+    /// The name of Kafka's best case, against which the store is held.
+    pub(super) fn rival(&self) -> &'static str {
+        let kafka = &self.costs.kafka;
+        match kafka.given_usd {
+            Some(_) if self.has_kafka_run => "Kafka",
+            Some(_) => "the broker",
+            None if kafka.is_described() => clusters::in_a_sentence(ClusterName::Yours),
+            None => clusters::in_a_sentence(ClusterName::Tuned),
         }
     }
 
@@ -176,13 +184,21 @@ impl CostFinding {
         notes
     }
 
-    /// Names the price of the machines; `None` if the user has described a cluster.
+    /// Names the price of the smallest machines; `None` if the user has described a cluster.
     pub(super) fn small_cluster_clause(&self) -> Option<String> {
         if self.costs.kafka.is_described() {
             return None;
         }
         let usd = dollars(SMALL_CLUSTER_USD);
-        Some(format!("if you have no cluster, a small one adds {usd}"))
+        Some(format!(
+            "a new production cluster on MSK adds at least {usd}"
+        ))
+    }
+
+    /// Whether Kafka's default retention would give another winner than a month does.
+    pub(super) fn is_changed_by_a_week(&self) -> bool {
+        let week = self.costs.for_a_week();
+        week.is_some_and(|week| week.cheaper() != self.costs.cheaper())
     }
 
     /// Gives both costs for Kafka's default retention; `None` if the user has chosen a retention.
@@ -195,7 +211,7 @@ impl CostFinding {
         if week.kafka.given_usd.is_none() {
             clause += &format!(", and Kafka {}", week.kafka_cost());
         }
-        if week.cheaper() != self.costs.cheaper() {
+        if self.is_changed_by_a_week() {
             clause += ", which changes the answer";
         }
         Some(clause)

@@ -2,7 +2,6 @@
 
 use super::*;
 use crate::analysis::Answer;
-use crate::cost::ClusterName;
 use crate::fixtures::costing;
 use crate::model::config::CommitInterval;
 use crate::model::events::Discovery;

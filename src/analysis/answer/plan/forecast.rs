@@ -12,7 +12,7 @@ pub(super) enum Reach {
     TooSlow,
     #[strum(to_string = "depends on how often consumers poll")]
     DependsOnPolls,
-    #[strum(to_string = "takes a bench to judge")]
+    #[strum(to_string = "is untested")]
     Unknown,
     #[strum(to_string = "is within reach")]
     Within,
@@ -38,11 +38,13 @@ impl Reach {
         matches!(self, Self::TooExpensive | Self::DependsOnPolls)
     }
 
-    pub(super) fn decision(self) -> Decision {
+    /// `None` if only a bench can judge the limit.
+    pub(super) fn decision(self) -> Option<Decision> {
         match self {
-            Self::TooExpensive | Self::TooSlow => Decision::Missed,
-            Self::DependsOnPolls | Self::Unknown => Decision::Undecided,
-            Self::Within => Decision::Met,
+            Self::TooExpensive | Self::TooSlow => Some(Decision::Missed),
+            Self::DependsOnPolls => Some(Decision::Undecided),
+            Self::Unknown => None,
+            Self::Within => Some(Decision::Met),
         }
     }
 }

@@ -6,8 +6,8 @@ use crate::analysis::answer::money::basis::storage_in_words;
 use crate::analysis::answer::setting::roles_in_words;
 use crate::analysis::results::workload::Workload;
 use crate::analysis::{Assertion, Decision};
-use crate::cost::plan::{Crossing, MAX_BYTES_PER_SECOND, Plan, RatePlan};
-use crate::cost::{Cheaper, ClusterSetup};
+use crate::cost::Cheaper;
+use crate::cost::plan::{Plan, RatePlan};
 use crate::model::variant::COMMIT_INTERVAL;
 
 #[derive(Clone, Copy)]
@@ -26,8 +26,8 @@ impl<'a> PlannedRate<'a> {
         for plan in plans {
             for rate in &plan.rates {
                 let mut limits = objective.iter().filter(|limit| limit.applies_to(rate.rate));
-                let misses =
-                    limits.any(|limit| Reach::new(limit, rate).decision() == Decision::Missed);
+                let misses = limits
+                    .any(|limit| Reach::new(limit, rate).decision() == Some(Decision::Missed));
                 let is_viable = !misses && rate.crowded_table.is_none();
                 all.push(Self {
                     plan,
@@ -44,45 +44,6 @@ impl<'a> PlannedRate<'a> {
             return None;
         }
         self.rate.costs.cheaper().ok()
-    }
-
-    /// The break-even with a cluster, if the answer may name it.
-    pub(crate) fn break_even(self, cluster: &ClusterSetup) -> Option<Crossing> {
-        let crossing = self.crossing(cluster)?;
-        self.flaw_of(crossing).is_none().then_some(crossing)
-    }
-
-    fn crossing(self, cluster: &ClusterSetup) -> Option<Crossing> {
-        self.cheaper()?;
-        self.plan.break_even?.with(cluster)
-    }
-
-    /// Why a plan for the rate of a break-even would name no winner.
-    fn flaw_of(self, crossing: Crossing) -> Option<&'static str> {
-        let deployment = &self.rate.costs.store.deployment;
-        let rate = crossing.high.or(crossing.low)?;
-        if deployment.crowded_table(rate).is_some() {
-            return Some("needs fewer commits");
-        }
-        deployment
-            .repeated_records(rate)
-            .map(|_| "needs more records")
-    }
-
-    /// Says when the store is cheaper than a cluster: `above 257-288/s`.
-    pub(super) fn break_even_in_words(self, cluster: &ClusterSetup) -> Option<String> {
-        let crossing = self.crossing(cluster)?;
-        if let Some(flaw) = self.flaw_of(crossing) {
-            return Some(format!("unknown ({flaw})"));
-        }
-        let Some(low) = crossing.low else {
-            return Some(format!("never, up to {} GB/s", MAX_BYTES_PER_SECOND / 1e9));
-        };
-        Some(match crossing.high {
-            None => format!("at best above {}/s", low.grouped()),
-            Some(high) if high == low => format!("above {}/s", low.grouped()),
-            Some(high) => format!("above {}-{}/s", low.grouped(), high.grouped()),
-        })
     }
 
     /// The name of the prices, without their region.
@@ -104,7 +65,7 @@ impl<'a> PlannedRate<'a> {
     }
 
     /// The rate that the amounts are for: `an average of 1,500 messages/s`.
-    pub(super) fn billed_rate(self) -> String {
+    fn billed_rate(self) -> String {
         let rate = self.rate.costs.store.rate.grouped();
         if self.is_billed_at_average() {
             return format!("an average of {rate} messages/s");
@@ -116,12 +77,17 @@ impl<'a> PlannedRate<'a> {
         CostFinding::calculated(self.rate.costs.clone(), "the store")
     }
 
-    /// The settings that the amounts are for, as a clause.
-    pub(super) fn settings(self) -> String {
-        let info = &self.plan.info;
+    /// What the amounts are for: `1,500 messages/s, uncompressed, kept for 7 d`.
+    pub(super) fn basis(self) -> String {
         let deployment = &self.rate.costs.store.deployment;
-        let workload = Workload::in_words(&[&Workload::planned(info)]);
         let storage = storage_in_words(&deployment.topic, deployment.retention_seconds());
-        format!("{workload}, {storage}; {}", roles_in_words(info))
+        format!("{}, {storage}", self.billed_rate())
+    }
+
+    /// The messages and the processes, as a clause.
+    pub(super) fn workload(self) -> String {
+        let info = &self.plan.info;
+        let workload = Workload::in_words(&[&Workload::planned(info)]);
+        format!("{workload}; {}", roles_in_words(info))
     }
 }

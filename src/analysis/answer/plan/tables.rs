@@ -15,7 +15,6 @@ struct SideCells {
     between_zones: String,
     machines: String,
     total: String,
-    break_even: String,
 }
 
 impl SideCells {
@@ -31,7 +30,6 @@ impl SideCells {
         );
         row.push("machines", self.machines);
         row.push_words("a month", self.total);
-        row.push_words("the store is cheaper", self.break_even);
         row
     }
 }
@@ -67,9 +65,6 @@ pub(super) fn of_sides(planned: PlannedRate) -> Table {
                 machines: String::new(),
                 between_zones: dollars(cost.traffic_usd_per_month),
                 total: format!("{} + machines", dollars(cost.usd_per_month)),
-                break_even: planned
-                    .break_even_in_words(&cost.cluster)
-                    .unwrap_or_default(),
             });
         }
     }

@@ -66,6 +66,7 @@ pub(crate) fn plan(args: PlanArgs, given: &GivenOptions) -> Result<Exit, Failure
             "a plan is about Delta tables; give --transport delta",
         ));
     };
+    answer.is_verbose = setup.args().verbose;
     answer.dropped_settings = &given.dropped;
     setup.warn_of_repeated_records();
     warn_of_kafkas_codec(&setup);

@@ -69,7 +69,7 @@ pub(crate) struct SetupArgs {
     #[command(flatten)]
     pub(super) faults: FaultArgs,
 
-    /// Print the command line of each process that is started
+    /// Print the command line of each process that is started, and all assumptions of a plan
     #[arg(long)]
     pub(super) verbose: bool,
 

@@ -105,7 +105,7 @@ impl Options {
     }
 
     fn plan_text(&self) -> String {
-        unwrapped(&self.command("plan").run())
+        unwrapped(&self.command("plan --verbose").run())
     }
 }
 
@@ -177,6 +177,12 @@ fn named_side(text: &str) -> Option<&'static str> {
         ("a month less than", "store"),
         ("a month more than", "kafka"),
         ("Kafka costs less if", "kafka"),
+        ("is cheaper for this topic", "store"),
+        ("run Kafka, this topic is cheaper there", "kafka"),
+        (
+            "tuned Kafka, this topic is cheaper there",
+            "depends_on_cluster",
+        ),
         ("depends on the cluster", "depends_on_cluster"),
         ("too close to tell", "too_close"),
     ];

@@ -24,12 +24,13 @@ fn seeds_the_text_the_chart_and_the_json_of_a_plan_agree() {
 
         let bill = Bill::of_plan(&json);
         for output in [&text, capture(&chart, "<desc>(.*)</desc>")] {
-            let shown = Bill::parse(capture(output, &format!("would cost {AMOUNT}")));
+            let amount = format!("(?:for this topic:|would cost|against) {AMOUNT}");
+            let shown = Bill::parse(capture(output, &amount));
             assert_rounds_to(bill.low, shown.low);
             assert_rounds_to(bill.high, shown.high);
             assert_eq!(named_side(output), json["cheaper"].as_str());
 
-            let rate = capture(output, r"([\d,]+) messages/s would cost").replace(',', "");
+            let rate = capture(output, r"This is for \D*([\d,]+) messages/s").replace(',', "");
             assert_eq!(rate.parse(), Ok(number(&json, "/billed_rate")));
         }
 

@@ -1,0 +1,213 @@
+//! The notes below the table of a plan. The short answer has those without which the amounts would
+//! mislead, and `--verbose` adds the others.
+
+use super::forecast::Reach;
+use super::{PlanAnswer, PlannedRate};
+use crate::analysis::answer::finding_list::FindingList;
+use crate::analysis::answer::money::{clusters, obstacle_clause};
+use crate::analysis::answer::wording::{listed, paragraph, sentence};
+use crate::analysis::latency;
+use crate::cost::{Cheaper, PriceOrigin};
+use crate::model::variant::distinct;
+
+const COMPRESSION_MAY_DECIDE: &str = "compression may change the winner";
+const A_WEEK_DECIDES: &str = "with --retention 7d, the answer changes";
+const MORE_NOTES: &str = "`--verbose` shows all assumptions";
+const HOW_TO_COMPRESS: &str = "to count it, give --data-compression and --compression-ratio";
+
+impl PlanAnswer<'_> {
+    /// The paragraphs below the table.
+    pub(crate) fn remarks(&self) -> Vec<String> {
+        let mut remarks = self.conditions();
+        remarks.push(self.what_is_untested());
+        if !self.shows_dollars {
+            return remarks;
+        }
+
+        if self.is_verbose {
+            remarks.extend(self.assumptions());
+            remarks.extend(self.alternatives());
+        } else {
+            remarks.push(self.closing());
+        }
+        remarks
+    }
+
+    /// The paragraphs without which the amounts would mislead.
+    pub(crate) fn conditions(&self) -> Vec<String> {
+        let featured = self.featured();
+        let subject = if self.all.len() > 1 {
+            "the headline and these notes are"
+        } else {
+            "this is"
+        };
+        let basis = format!("{subject} for {}", featured.basis());
+
+        let mut paragraphs = self.warnings();
+        paragraphs.push(sentence(&basis));
+        paragraphs.push(sentence(&featured.workload()));
+        if self.shows_dollars {
+            paragraphs.extend(self.resources());
+            paragraphs.extend(self.kafka_conditions());
+        }
+        paragraphs
+    }
+
+    /// What each variant means for the objective, and why it isn't compared with Kafka.
+    fn warnings(&self) -> Vec<String> {
+        let mut list = FindingList::<String>::default();
+        for clause in self.dropped_settings {
+            list.add(clause);
+        }
+        for forecast in &self.forecasts {
+            if forecast.reach == Reach::Unknown {
+                continue;
+            }
+            let name = forecast.plan.variant.to_string();
+            list.add_about(Some(name.as_str()), forecast.clause());
+        }
+        for planned in &self.ranked {
+            let name = planned.plan.variant.to_string();
+            if let Some(table) = planned.rate.crowded_table {
+                let clause = format!(
+                    "a table on S3 can take about {:.0} commits a second, not {:.0}, so messages \
+                     would wait longer; use a longer interval, or group commit for several producers",
+                    table.max_per_second, table.asked_per_second
+                );
+                list.add_about(Some(name.as_str()), clause);
+            }
+            if self.shows_dollars
+                && let Some(obstacle) = planned.rate.costs.obstacle()
+            {
+                list.add_about(Some(name.as_str()), obstacle_clause(obstacle));
+            }
+        }
+        let names: Vec<_> = self
+            .plans
+            .iter()
+            .map(|plan| plan.variant.to_string())
+            .collect();
+        list.sentences(&names)
+    }
+
+    /// What the user's own machines must provide, since their price doesn't grow with the topic.
+    fn resources(&self) -> Option<String> {
+        let PlannedRate { plan, rate, .. } = self.featured();
+        if plan.info.prices.machines_hour == 0.0 {
+            return None;
+        }
+        let stored = rate.stored + rate.checkpoints;
+        Some(format!(
+            "The price holds only if your machines can keep {} in {} objects, plus parity, and \
+             serve {} requests a second.",
+            stored.size(),
+            stored.count(),
+            rate.requests_in_words()
+        ))
+    }
+
+    /// Whether the table has estimates of Kafka's cost.
+    fn has_estimates(&self) -> bool {
+        let costs = &self.featured().rate.costs;
+        costs.is_fair() && costs.kafka.given_usd.is_none()
+    }
+
+    /// Says what Kafka's estimates are for, and what they leave out.
+    fn kafka_conditions(&self) -> Option<String> {
+        if !self.has_estimates() {
+            return None;
+        }
+        let featured = self.featured();
+        let costs = &featured.rate.costs;
+        let layout = clusters::layouts(&costs.kafka, &costs.kafka_cost());
+        let mut clauses = vec![format!(
+            "Kafka's prices are for {layout}, and leave out its machines and spare disk"
+        )];
+        clauses.extend(featured.finding().kafka_notes());
+        Some(paragraph(&clauses))
+    }
+
+    /// Gives the part of the latency that a plan knows, and names the limits that need a bench.
+    fn what_is_untested(&self) -> String {
+        let rate = self.featured().rate;
+        let mut clauses = Vec::new();
+        if rate.crowded_table.is_none() {
+            let wait = latency(0.99 * rate.costs.store.deployment.commit_seconds);
+            clauses.push(format!("p99 is {wait} plus the store's latency"));
+        }
+
+        let forecasts = self.forecasts.iter();
+        let untested = forecasts.filter(|forecast| forecast.reach == Reach::Unknown);
+        let limits = distinct(untested.map(|forecast| format!("{:#}", forecast.limit)));
+        clauses.push(match limits.as_slice() {
+            [] => "this is a calculation; `s3mq bench` measures it".to_owned(),
+            [limit] => format!("the limit {limit} is untested; `s3mq bench` tests it"),
+            _ => format!(
+                "the limits {} are untested; `s3mq bench` tests them",
+                listed(&limits)
+            ),
+        });
+        paragraph(&clauses)
+    }
+
+    /// The last line of a short answer, which names what else may decide.
+    fn closing(&self) -> String {
+        let featured = self.featured();
+        let mut clauses = Vec::new();
+        if self.may_compression_decide() {
+            clauses.push(COMPRESSION_MAY_DECIDE.to_owned());
+        }
+        if featured.cheaper().is_some() && featured.finding().is_changed_by_a_week() {
+            clauses.push(A_WEEK_DECIDES.to_owned());
+        }
+        clauses.push(MORE_NOTES.to_owned());
+        paragraph(&clauses)
+    }
+
+    /// Whether the store wins with uncompressed messages. Compression lowers Kafka's estimate much
+    /// more than the store's bill.
+    fn may_compression_decide(&self) -> bool {
+        let featured = self.featured();
+        let is_compressed = featured.rate.costs.kafka.topic.is_compressed();
+        featured.cheaper() == Some(Cheaper::Store) && self.has_estimates() && !is_compressed
+    }
+
+    /// The paragraphs on the prices, the clusters and their break-evens.
+    pub(crate) fn assumptions(&self) -> Vec<String> {
+        let featured = self.featured();
+        let costs = &featured.rate.costs;
+        let mut prices = format!(
+            "the store has the prices of {}",
+            featured.plan.info.prices.name
+        );
+        if costs.store.deployment.price_origin() == PriceOrigin::Aws {
+            prices += ", and is reached through a gateway VPC endpoint";
+        }
+        let mut paragraphs = vec![sentence(&prices)];
+        if !self.has_estimates() {
+            return paragraphs;
+        }
+
+        for cost in costs.kafka_cost().estimates() {
+            let mut clauses = vec![clusters::definition(&cost.cluster)];
+            clauses.extend(featured.break_even_clause(&cost.cluster));
+            paragraphs.push(paragraph(&clauses));
+        }
+        let small_cluster = featured.finding().small_cluster_clause();
+        paragraphs.extend(small_cluster.as_deref().map(sentence));
+        paragraphs
+    }
+
+    /// The paragraphs on what other options would cost.
+    fn alternatives(&self) -> Vec<String> {
+        let featured = self.featured();
+        let mut paragraphs = Vec::new();
+        paragraphs.extend(featured.finding().week_clause().as_deref().map(sentence));
+        paragraphs.extend(featured.rate.saving.map(|saving| saving.to_string()));
+        if self.may_compression_decide() {
+            let clause = format!("{COMPRESSION_MAY_DECIDE}; {HOW_TO_COMPRESS}");
+            paragraphs.push(sentence(&clause));
+        }
+        paragraphs
+    }
+}
