@@ -182,7 +182,10 @@ fn only_a_plan_can_vary_its_prices() {
     let chart = plan.exits(0).read("cost.svg");
     assert_eq!(chart.matches(r#"class="series""#).count(), 4);
     assert_eq!(chart.matches(r#"class="pin break_even""#).count(), 2);
-    assert!(chart.contains("this topic: 1 MB/s"));
+    assert!(chart.contains("this topic: 1,000/s"));
+    assert!(!chart.contains("MB/s"));
+    // Each line has a marker at its end, and one in the legend.
+    assert_eq!(chart.matches(r#"class="marker""#).count(), 8);
     snapshot!([plan.transcript(), bench.refusal()]);
 }
 

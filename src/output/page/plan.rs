@@ -1,6 +1,6 @@
 //! `plan --chart`: the monthly cost of the store and of Kafka against the throughput.
 
-use super::axis::{Scale, number};
+use super::axis::Scale;
 use super::caption::Caption;
 use super::chart::{
     AxisUnit, COLOURS, Chart, Dash, FIRST_COLOUR, Limit, Line, Pin, PinKind, Place,
@@ -80,22 +80,23 @@ impl<'a> PlanChart<'a> {
         let caption = self.caption();
         let mut chart = Chart {
             title: "Monthly cost against throughput".to_owned(),
-            x_name: "average MB/s before compression".to_owned(),
+            x_name: "average messages/s".to_owned(),
             x_scale: Scale::Log,
             y_scale: Scale::Log,
             y_unit: AxisUnit::Dollars,
+            is_calculated: true,
             lines: std::mem::take(&mut self.store_lines),
             ..Chart::default()
         };
         for &rate in &self.rates {
-            chart.places.push(Place::new(self.megabytes(rate), &rate));
+            chart.places.push(Place::new(rate.per_second(), &rate));
         }
 
         let costs = &self.answer.featured().rate.costs;
-        let own = self.megabytes(costs.store.rate);
+        let own = costs.store.rate;
         chart.limits.push(Limit {
-            name: format!("this topic: {} MB/s", number(own)),
-            at: own,
+            name: format!("this topic: {}/s", own.grouped()),
+            at: own.per_second(),
             is_vertical: true,
         });
         if costs.is_fair() {
@@ -126,11 +127,10 @@ impl<'a> PlanChart<'a> {
             chart.lines.push(line);
         }
         for point in break_evens(featured) {
-            let x = self.megabytes(point.rate);
             chart.pins.push(Pin {
-                x,
+                x: point.rate.per_second(),
                 y: Some(point.usd),
-                label: format!("{} MB/s", number(x)),
+                label: format!("{}/s", point.rate.grouped()),
                 kind: PinKind::BreakEven,
             });
         }
@@ -150,11 +150,6 @@ impl<'a> PlanChart<'a> {
             setting: vec![self.answer.headline()],
             notes,
         }
-    }
-
-    fn megabytes(&self, rate: Rate) -> f64 {
-        let topic = &self.answer.featured().rate.costs.kafka.topic;
-        rate.per_second() * topic.raw_bytes() / 1e6
     }
 }
 

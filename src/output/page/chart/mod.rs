@@ -56,6 +56,9 @@ pub(super) struct Chart {
     pub(super) ranges: Vec<Range>,
     /// Whether lines are drawn across missing values.
     pub(super) joins_gaps: bool,
+    /// Whether the values come from a formula. Markers would look like measurements, so a line has
+    /// only one, at its end, which ties it to the legend.
+    pub(super) is_calculated: bool,
     /// Events on the horizontal axis.
     pub(super) marks: Vec<Mark>,
     /// Whether lines fall from left to right, so that labels have room on their right.

@@ -256,6 +256,9 @@ impl<'a> Plot<'a> {
             let marker = marker_pen.marker(line.qualities[index]);
             markers.push(self.canvas.at(*point, marker));
         }
+        if self.chart.is_calculated {
+            markers = Vec::from_iter(markers.pop());
+        }
         let mut stride = 1;
         if !self.chart.joins_gaps {
             stride = (markers.len() / TIMELINE_MARKERS).max(1);
