@@ -98,7 +98,7 @@ impl ResultSet {
 
         let mut table = match &self.kind {
             Kind::Comparison(comparison) if lead.theme == Theme::Usual => {
-                several::comparison_table(comparison, lead.rate)
+                several::comparison_table(&self.sweeps, comparison, lead.rate)
             }
             _ => Table::of_results(self),
         };

@@ -58,8 +58,7 @@ impl Body {
         comparison: &Comparison,
         rate: Rate,
     ) -> Option<Self> {
-        let set_before = format!("“{}”", runs.first()?.set);
-        let set_after = format!("“{}”", runs.last()?.set);
+        let (set_before, set_after) = set_names(runs)?;
 
         let mut findings = Findings::default();
         for run in runs {
@@ -131,7 +130,15 @@ fn place_and_duration_at(sweeps: &[Sweep], rate: Rate) -> String {
     place_and_duration(&runs)
 }
 
-pub(super) fn comparison_table(comparison: &Comparison, rate: Rate) -> Table {
+/// The names of the first and the second set of a comparison, in quotes.
+fn set_names(runs: &[Sweep]) -> Option<(String, String)> {
+    let quoted = |run: &Sweep| format!("“{}”", run.set);
+    Some((quoted(runs.first()?), quoted(runs.last()?)))
+}
+
+/// The figures of a comparison at one rate. The columns have the names that the headline uses.
+pub(super) fn comparison_table(runs: &[Sweep], comparison: &Comparison, rate: Rate) -> Table {
+    let (set_before, set_after) = set_names(runs).unwrap_or_default();
     let mut rows = Vec::new();
     for compared in comparison.rows.iter().filter(|row| row.point.rate == rate) {
         let mut row = Row::default();
@@ -139,8 +146,8 @@ pub(super) fn comparison_table(comparison: &Comparison, rate: Rate) -> Table {
             &format!("at {}/s", rate.grouped()),
             compared.name_with_variant(),
         );
-        row.push("before", compared.before.clone());
-        row.push("after", compared.after.clone());
+        row.push(&set_before, compared.before.clone());
+        row.push(&set_after, compared.after.clone());
         row.push("change", compared.change().unwrap_or_default());
         let finding = compared.finding.to_string();
         let tone = Tone::of_finding(&finding);

@@ -217,8 +217,12 @@ impl ResultSet {
         match kind {
             Kind::Transports => arrange_transports(&mut sweeps),
             Kind::SideBySide | Kind::Comparison(_) => name_by_settings(&mut sweeps),
-            Kind::Tuning if given.len() > 1 => name_by_settings(&mut sweeps),
-            Kind::Tuning | Kind::Sweep | Kind::Capacity(_) | Kind::Runs | Kind::Variants => {}
+            Kind::Tuning => {
+                for sweep in &mut sweeps {
+                    sweep.name = sweep.context.commits_name();
+                }
+            }
+            Kind::Sweep | Kind::Capacity(_) | Kind::Runs | Kind::Variants => {}
         }
         assign_colours(&mut sweeps, &kind);
         Self::concluded(kind, sweeps, sets)
@@ -325,15 +329,19 @@ fn arrange_transports(sweeps: &mut [Sweep]) {
     }
 }
 
-/// The last component of each path if that tells them apart, and otherwise the whole paths.
+/// The shortest ends of the paths that tell them apart, such as `before/3` and `after/3`.
 fn distinct_names(directories: &[PathBuf]) -> Vec<String> {
-    let short_names: Vec<_> = directories
+    // A directory that was given as `.` has a name only in its absolute path.
+    let paths: Vec<_> = directories
         .iter()
-        .filter_map(|directory| last_component(directory))
+        .map(|directory| std::path::absolute(directory).unwrap_or_else(|_| directory.clone()))
         .collect();
-    let distinct: BTreeSet<_> = short_names.iter().collect();
-    if distinct.len() == directories.len() {
-        return short_names;
+    let depths = paths.iter().map(|path| path.iter().count());
+    for length in 1..=depths.max().unwrap_or(0) {
+        let names: Vec<_> = paths.iter().map(|path| end_of(path, length)).collect();
+        if BTreeSet::from_iter(&names).len() == names.len() {
+            return names;
+        }
     }
     directories
         .iter()
@@ -341,8 +349,23 @@ fn distinct_names(directories: &[PathBuf]) -> Vec<String> {
         .collect()
 }
 
-/// The name of a directory, even if it was given as `.`.
-fn last_component(directory: &Path) -> Option<String> {
-    let absolute = std::path::absolute(directory).ok()?;
-    Some(absolute.file_name()?.to_string_lossy().into_owned())
+/// The last `length` components of a path.
+fn end_of(path: &Path, length: usize) -> String {
+    let skipped = path.iter().count().saturating_sub(length);
+    let end: PathBuf = path.iter().skip(skipped).collect();
+    end.display().to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_run_is_named_by_as_little_of_its_path_as_tells_it_apart() {
+        let names = |paths: [&str; 2]| distinct_names(&paths.map(PathBuf::from));
+
+        assert_eq!(names(["/x/before", "/x/after"]), ["before", "after"]);
+        assert_eq!(names(["/x/a/3", "/x/b/3"]), ["a/3", "b/3"]);
+        assert_eq!(names(["a", "a"]), ["a", "a"]);
+    }
 }
