@@ -174,6 +174,15 @@ impl Settings {
         self.server = self.server.as_deref().map(comparable_header);
     }
 
+    /// Drops the backend's name from the store's description, since a worker records none.
+    fn describe_store_as_a_worker(&mut self) {
+        if self.info.kafka.is_none()
+            && let Some((_backend, address)) = self.info.store.split_once(", ")
+        {
+            self.info.store = address.to_owned();
+        }
+    }
+
     /// Rounds the warm-up up to whole commit intervals.
     fn round_warmup(&mut self) {
         let run = &mut self.info.run;
@@ -254,6 +263,7 @@ pub(crate) fn differing_settings(runs: &[Settings], retain: fn(&mut Settings)) -
     let has_older_fleet = runs
         .iter()
         .any(|run| run.info.workers.is_some() && run.info.worker_settings.is_none());
+    let has_fleet = runs.iter().any(|run| run.info.worker_settings.is_some());
 
     let mut values_by_run = Vec::new();
     for run in runs {
@@ -262,6 +272,8 @@ pub(crate) fn differing_settings(runs: &[Settings], retain: fn(&mut Settings)) -
             // Only the leaders can be compared, since the older fleet describes nothing else.
             settings.info.worker_settings = None;
             settings.info.unsigned_payload = false;
+        } else if has_fleet {
+            settings.describe_store_as_a_worker();
         }
         if any_lacks_rounded_warmup {
             settings.round_warmup();
@@ -471,6 +483,19 @@ mod tests {
             stores: [store.to_owned()].into(),
         });
         Settings::planned(&info)
+    }
+
+    #[test]
+    fn a_local_bench_and_a_fleet_can_have_the_same_store() {
+        for (address, differs) in [("bucket `a` at x", false), ("bucket `b` at x", true)] {
+            let mut local = info_of("");
+            local.store = "minio, bucket `a` at x".to_owned();
+            let runs = [Settings::planned(&local), fleet("pod", Some(address))];
+
+            let differing = differing_settings(&runs, Settings::retain_comparable);
+
+            assert_eq!(differing.contains("store"), differs, "{address}");
+        }
     }
 
     #[test]
