@@ -23,6 +23,8 @@ pub(super) struct ShortRun {
     suggested_seconds: Option<u64>,
     /// Whether `--duration auto` is allowed, and could run long enough to tell pass from fail.
     may_run_auto: bool,
+    /// Whether the run was interrupted, and its own `--duration` may have been enough.
+    is_cut_short: bool,
 }
 
 impl ShortRun {
@@ -69,6 +71,8 @@ impl ShortRun {
             return None;
         }
         run.may_run_auto = context.may_run_auto && context.can_be_decided(step, MAX_UNTIL_DECIDED);
+        let needed_seconds = run.suggested_seconds.unwrap_or(0) as f64;
+        run.is_cut_short = step.producer.interrupted && needed_seconds <= context.planned_seconds;
         Some(run)
     }
 
@@ -87,6 +91,7 @@ impl ShortRun {
         self.rough_bill = self.rough_bill.or(other.rough_bill);
         self.has_unknown_trend |= other.has_unknown_trend;
         self.may_run_auto &= other.may_run_auto;
+        self.is_cut_short &= other.is_cut_short;
     }
 
     /// The open questions, in words that continue "the run is too short".
@@ -120,6 +125,9 @@ impl ShortRun {
     }
 
     pub(super) fn remedy(&self) -> String {
+        if self.is_cut_short {
+            return "let it run to its end".to_owned();
+        }
         // Nobody can predict how long it takes to separate a percentile from its limit.
         let seconds = self.suggested_seconds.filter(|_| self.near_limit.is_none());
         match seconds {
@@ -145,6 +153,30 @@ impl RunContext {
             seconds.next_multiple_of(60)
         } else {
             seconds.next_multiple_of(10)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_interrupted_run_is_not_advised_the_duration_that_it_had() {
+        let mut step = crate::fixtures::with_p99(200, 250, None);
+        step.confidence_intervals[0].needs_seconds = 25.0;
+        step.producer.sending_seconds = 10.0;
+        step.producer.interrupted = true;
+
+        for (planned_seconds, remedy) in [
+            (30.0, "let it run to its end"),
+            (20.0, "try --duration 30s"),
+        ] {
+            let context = RunContext {
+                planned_seconds,
+                ..RunContext::default()
+            };
+            assert_eq!(ShortRun::new(&step, &context).unwrap().remedy(), remedy);
         }
     }
 }

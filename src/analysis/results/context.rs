@@ -57,6 +57,8 @@ pub(crate) struct RunContext {
     /// Whether messages come in bursts, instead of being spread over a commit interval.
     pub(crate) has_bursts: bool,
     pub(crate) warmup_seconds: f64,
+    /// How long a run sends unless it is interrupted.
+    pub(crate) planned_seconds: f64,
     /// Whether the answer may suggest `--duration auto`: it wasn't given, and no option rules it
     /// out.
     pub(crate) may_run_auto: bool,
@@ -96,6 +98,7 @@ impl RunContext {
             },
             has_bursts: info.run.arrival == Arrival::Burst,
             warmup_seconds: info.run.warmup_seconds,
+            planned_seconds: info.run.duration.as_f64(),
             may_run_auto: !info.until_decided && info.run.consumer_pause.is_none(),
             example_programs: info.kafka.is_none().then(|| ExamplePrograms::new(info)),
         }
