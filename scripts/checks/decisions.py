@@ -284,10 +284,13 @@ def compare(compared, binary, before, after):
         degrees = sum(variances) ** 2 / sum(one**2 / (len(log) - 1) for one, log in zip(variances, logs))
         difference = logs[1].mean() - logs[0].mean()
         for said, log in ((said_before, logs[0]), (said_after, logs[1])):
-            compared.close(f"{rate} {figure}", number(said.removesuffix(" ms").removesuffix(" s")), math.exp(log.mean()), 0, 0.051)
+            shown = number(said.removesuffix(" ms").removesuffix(" s"))
+            last_digit = 10.0 ** -len(re.sub(r"^[^.]*\.?|\D", "", said))
+            scale = 1000 if said.endswith(" s") else 1
+            compared.close(f"{rate} {figure}", scale * shown, math.exp(log.mean()), 0, 0.551 * scale * last_digit)
         compared.close(f"{rate} {figure} change", float(change.split()[0]), 100 * (math.exp(difference) - 1), 0, 0.051)
         reach = stats.t.ppf(0.975, degrees) * error
-        for said, end in zip(re.findall(r"[-+][0-9.]+", interval), (difference - reach, difference + reach)):
+        for said, end in zip(re.findall(r"[-+]?[0-9.]+", interval), (difference - reach, difference + reach)):
             compared.close(f"{rate} {figure} interval", float(said), 100 * (math.exp(end) - 1), 0, 0.051)
         p_values.append(min(1.0, 2 * stats.t.sf((abs(difference) - math.log(1.01)) / error, degrees)))
         findings.append((f"{rate} {figure}", finding, (difference > 0) == (figure == "achieved")))

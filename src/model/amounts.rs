@@ -51,6 +51,19 @@ pub(crate) fn three_digits(value: f64) -> String {
     }
 }
 
+/// A measured rate, without its unit: `49.9`, `190,374`.
+pub(crate) fn measured_rate(per_second: f64) -> String {
+    if per_second < 100.0 {
+        return three_digits(per_second);
+    }
+    grouped(per_second.round() as u64)
+}
+
+/// Drops the sign of each percentage in `text` that has been rounded to zero.
+pub(crate) fn without_signed_zero(text: &str) -> String {
+    text.replace("+0.0", "0.0").replace("-0.0", "0.0")
+}
+
 /// An estimated size: `429 GiB`.
 pub(crate) fn estimated_size(bytes: f64) -> String {
     const UNITS: [&str; 6] = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];

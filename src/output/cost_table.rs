@@ -3,6 +3,7 @@
 use super::cells::or_dash;
 use super::table::{Row, text_table};
 use crate::cost::{Deployment, Footprint, MonthlyCost, Stored, minimum_usd};
+use crate::model::amounts::dollars;
 use crate::model::config::DELETED_FILE_RETENTION;
 use crate::model::result::{RunInfo, StepReport};
 use crate::model::units::{Rate, Seconds};
@@ -26,7 +27,7 @@ pub(super) fn footprint_table(info: &RunInfo, steps: &[StepReport]) -> String {
 fn footprint_row(info: &RunInfo, step: &StepReport) -> Row {
     let Footprint { load, stored } = Footprint::new(step, &Deployment::new(info));
     vec![
-        ("rate/s", step.rate.to_string()),
+        ("rate/s", step.rate.grouped()),
         ("PUT/s", format!("{:.1}", load.puts)),
         ("GET/s", format!("{:.1}", load.gets)),
         ("LIST/s", format!("{:.1}", load.lists)),
@@ -39,8 +40,9 @@ fn footprint_row(info: &RunInfo, step: &StepReport) -> Row {
 pub(super) fn billed_at(average: Option<Rate>) -> String {
     match average {
         Some(rate) => format!(
-            "storage and cost assume the average of {rate} messages/s, or the row's rate if that \
-             is lower"
+            "storage and cost assume the average of {} messages/s, or the row's rate if that is \
+             lower",
+            rate.grouped()
         ),
         None => "storage and cost assume this rate all month long; if it is your peak, give \
                  --average-rate"
@@ -83,7 +85,7 @@ fn cost_heading(info: &RunInfo) -> String {
 /// has only the total, so its charges are dashes.
 fn cost_row(info: &RunInfo, step: &StepReport) -> Row {
     let has_machines = info.prices.machines_hour > 0.0;
-    let mut row = vec![("rate/s", step.rate.to_string())];
+    let mut row = vec![("rate/s", step.rate.grouped())];
     for (name, usd) in step.bill.unwrap_or_default().parts.named() {
         if name == "machines" && !has_machines {
             continue;
@@ -117,7 +119,7 @@ fn request_notes(info: &RunInfo, steps: &[StepReport]) -> String {
         if cost.high_usd() > cost.low_usd {
             text.push_str(&format!(
                 "rate {}: these are the counted requests; the bill is {cost}\n",
-                step.rate
+                step.rate.grouped()
             ));
         }
     }
@@ -126,7 +128,7 @@ fn request_notes(info: &RunInfo, steps: &[StepReport]) -> String {
         let mean_seconds = seconds / step.retention.len() as f64;
         text.push_str(&format!(
             "rate {}: a round of retention took {mean_seconds:.1} s\n",
-            step.rate
+            step.rate.grouped()
         ));
     }
     if let Some(usd) = info.kms_per_million {
@@ -169,9 +171,9 @@ fn deployment_notes(info: &RunInfo, steps: &[StepReport]) -> String {
         ));
     }
     if info.prices.machines_hour > 0.0 {
-        let usd = last_step.cost.machines_usd_per_month;
+        let usd = dollars(last_step.cost.machines_usd_per_month);
         text.push_str(&format!(
-            "the machines of the store cost {usd:.2} $/month, whatever their load\n"
+            "the machines of the store cost {usd} a month, whatever their load\n"
         ));
     }
     if info.run.producers == 1 && info.run.all_consumers() == 1 {
@@ -179,8 +181,8 @@ fn deployment_notes(info: &RunInfo, steps: &[StepReport]) -> String {
     }
     if let Some(bill) = last_step.bill {
         text.push_str(&format!(
-            "without messages, the consumers' requests cost {:.2} $/month (calculated)\n",
-            bill.idle_usd_per_month
+            "without messages, the consumers' requests cost {} a month (calculated)\n",
+            dollars(bill.idle_usd_per_month)
         ));
     }
     text

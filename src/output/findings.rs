@@ -85,7 +85,7 @@ pub(super) fn comparison_rows(figures: &[ComparedFigure]) -> Vec<Row> {
         _ => Some("variant"),
     };
     let mut rows = Vec::new();
-    for row in figures.iter().cloned() {
+    for row in figures.iter().map(ComparedFigure::for_people) {
         let mut cells = Row::new();
         if let Some(heading) = heading {
             cells.push((heading, row.variant.to_string()));

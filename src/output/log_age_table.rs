@@ -6,6 +6,7 @@ use super::cells::{marked_ms, or_dash, percentile_ms, stage_summary};
 use super::table::{Row, text_table};
 use crate::analysis::aging_clause;
 use crate::measure::Stage;
+use crate::model::amounts::without_signed_zero;
 use crate::model::events::CheckpointOutcome;
 use crate::model::result::StepReport;
 use crate::model::units::grouped;
@@ -23,7 +24,11 @@ pub(super) fn log_age_table(preload_versions: u64, steps: &[StepReport]) -> Stri
     text.push_str("`open ms` and `RSS growth` show the producer first, then the consumer\n");
     for step in steps {
         if step.client.ages() {
-            text.push_str(&format!("rate {}: {}\n", step.rate, aging_clause(step)));
+            text.push_str(&format!(
+                "rate {}: {}\n",
+                step.rate.grouped(),
+                aging_clause(step)
+            ));
         }
         text.push_str(&missing_checkpoint_notes(step));
     }
@@ -50,7 +55,7 @@ fn row(step: &StepReport) -> Row {
     let consumer_growth = or_dash(step.rss_growth.consumer.map(signed_percent));
 
     vec![
-        ("rate/s", step.rate.to_string()),
+        ("rate/s", step.rate.grouped()),
         ("versions", or_dash(versions)),
         ("commit p50 ms", or_dash(percentile_ms(commit_time, P50))),
         ("p99 ms", or_dash(percentile_ms(commit_time, P99))),
@@ -68,7 +73,7 @@ fn in_ms(seconds: f64) -> String {
 }
 
 fn signed_percent(share: f64) -> String {
-    format!("{:+.1}%", share * 100.0)
+    without_signed_zero(&format!("{:+.1}%", share * 100.0))
 }
 
 /// The mean duration of the successful checkpoints; `None` if there were none.
@@ -101,7 +106,7 @@ fn missing_checkpoint_notes(step: &StepReport) -> String {
         if count > 0 {
             text.push_str(&format!(
                 "rate {}: {} checkpoints {reason}\n",
-                step.rate,
+                step.rate.grouped(),
                 grouped(count)
             ));
         }

@@ -20,7 +20,10 @@ pub(crate) fn process_table(run: &RunSettings, steps: &[StepReport]) -> String {
             Some(_) => "the consumers of a subscription share the messages of their table",
             None => "each consumer receives all messages of its table",
         };
-        text.push_str(&format!("\nprocesses at rate {}; {delivery}:\n", step.rate));
+        text.push_str(&format!(
+            "\nprocesses at rate {}; {delivery}:\n",
+            step.rate.grouped()
+        ));
         text.push_str(&text_table(rows(run, step), &[]));
     }
     text

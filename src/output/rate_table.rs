@@ -4,6 +4,7 @@ use super::cells::{Percentile, UNSURE_MARK, latency_ms, one_decimal, or_dash, pe
 use super::table::{Row, text_table};
 use crate::analysis::notes;
 use crate::measure::LatencySummary;
+use crate::model::amounts::measured_rate;
 use crate::model::client::Client;
 use crate::model::config::CommitInterval;
 use crate::model::events::{PauseSummary, Purpose};
@@ -26,7 +27,7 @@ pub(super) fn rate_table(info: &RunInfo, steps: &[StepReport]) -> String {
 
     for step in steps {
         for note in rate_notes(info, step) {
-            text.push_str(&format!("rate {}: {note}\n", step.rate));
+            text.push_str(&format!("rate {}: {note}\n", step.rate.grouped()));
         }
     }
     // Only s3mq's own client can use notifications.
@@ -92,10 +93,10 @@ pub(super) fn kafka_settings(kafka: &KafkaInfo) -> String {
 }
 
 fn row(info: &RunInfo, step: &StepReport) -> Row {
-    let achieved_rate = step.producer.achieved_rate.map(one_decimal);
+    let achieved_rate = step.producer.achieved_rate.map(measured_rate);
     let throughput = info.megabytes_per_second(step).map(one_decimal);
     let mut row = vec![
-        ("rate/s", step.rate.to_string()),
+        ("rate/s", step.rate.grouped()),
         ("sent", grouped(step.producer.committed)),
         ("received", grouped(step.consumer.received)),
         ("achieved/s", or_dash(achieved_rate)),
@@ -167,7 +168,7 @@ fn describe_pause(pause: &PauseSummary) -> String {
         Some(seconds) => format!("it caught up in {seconds:.2} s"),
         None => "it had not caught up when the last message came".to_owned(),
     };
-    let rate = or_dash(pause.messages_per_second.map(|rate| grouped(rate as u64)));
+    let rate = or_dash(pause.messages_per_second.map(measured_rate));
     let mut text = format!(
         "a consumer paused for {:.1} s and was {} messages and {:.1} s behind; {caught_up}, \
          at {rate} messages/s",

@@ -34,7 +34,7 @@ fn row(runs: &[Vec<StepReport>], rate: Rate) -> Row {
     // The figures leave out collapsed runs, because their latencies lack the slow messages.
     steps.retain(|step| step.verdict.outcome != Outcome::Collapsed);
     vec![
-        ("rate/s", rate.to_string()),
+        ("rate/s", rate.grouped()),
         ("sustained", format!("{sustained} of {attempted}")),
         ("p50 ms", latency_cell(&steps, Percentile::P50)),
         ("p99 ms", latency_cell(&steps, Percentile::P99)),

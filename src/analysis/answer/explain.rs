@@ -399,7 +399,7 @@ fn failure_reason(step: &StepReport, context: &RunContext) -> String {
             .retain(|cause| !matches!(cause, Cause::Bandwidth { .. }));
     }
     match assessment.causes.first() {
-        Some(cause) => cause.to_string(),
+        Some(cause) => cause.for_people(),
         None => "no reason is known".to_owned(),
     }
 }

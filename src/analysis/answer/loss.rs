@@ -37,8 +37,8 @@ impl Body {
             match cause {
                 // A lost lease explains duplicates, so the short answer shows it beside their
                 // count.
-                Cause::LostLease { .. } => findings.reasons.add(cause.to_string()),
-                _ => findings.caveats.add(Caveat::Loss(cause.to_string())),
+                Cause::LostLease { .. } => findings.reasons.add(cause.for_people()),
+                _ => findings.caveats.add(Caveat::Loss(cause.for_people())),
             }
         }
         body

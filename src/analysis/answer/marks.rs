@@ -66,7 +66,7 @@ pub(crate) fn interval(bounds: &Bounds) -> String {
 
 /// A confidence interval to a tenth of a millisecond, as tables show it: `231.0 ms to 282.0 ms`.
 pub(crate) fn interval_in_words(bounds: &Bounds) -> String {
-    let time = |us: u64| Unit::Seconds.show_rounded(us as f64 / 1e6);
+    let time = |us: u64| Unit::Seconds.show_with_decimals(us as f64 / 1e6);
     match (bounds.low_us, bounds.high_us) {
         (low, Some(high)) => format!("{} to {}", time(low), time(high)),
         (0, None) => "unknown".to_owned(),

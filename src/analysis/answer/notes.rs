@@ -3,6 +3,7 @@
 use s3mq_queue::WaitReason;
 
 use crate::analysis::judge::figure::latency;
+use crate::analysis::reasons;
 use crate::model::events::ConsumerSummary;
 use crate::model::hosts::delaying_pause_seconds;
 use crate::model::result::{LatencyShift, StepReport};
@@ -10,11 +11,11 @@ use crate::model::units::grouped;
 
 /// Collects all notes on a step, beginning with the reasons for its verdict.
 pub(crate) fn notes(step: &StepReport) -> Vec<String> {
-    let mut notes = step.verdict.reasons.clone();
+    let mut notes = reasons(step);
     if let Some(seconds) = step.uncertainty_seconds() {
         notes.push(format!(
-            "latencies are ± {:.1} ms, the uncertainty of the hosts' clocks",
-            seconds * 1e3
+            "latencies are ± {}, the uncertainty of the hosts' clocks",
+            latency(seconds)
         ));
     }
     notes.extend(note_if_any(

@@ -140,18 +140,17 @@ fn set_names(runs: &[Sweep]) -> Option<(String, String)> {
 pub(super) fn comparison_table(runs: &[Sweep], comparison: &Comparison, rate: Rate) -> Table {
     let (set_before, set_after) = set_names(runs).unwrap_or_default();
     let mut rows = Vec::new();
-    for compared in comparison.rows.iter().filter(|row| row.point.rate == rate) {
+    for stored in comparison.figures().iter().filter(|row| row.rate == rate) {
+        let shown = stored.for_people();
         let mut row = Row::default();
         row.push(
             &format!("at {}/s", rate.grouped()),
-            compared.name_with_variant(),
+            shown.variant.qualify(&shown.figure),
         );
-        row.push(&set_before, compared.before.clone());
-        row.push(&set_after, compared.after.clone());
-        row.push("change", compared.change().unwrap_or_default());
-        let finding = compared.finding.to_string();
-        let tone = Tone::of_finding(&finding);
-        row.push_outcome("verdict", finding, tone);
+        row.push(&set_before, shown.before);
+        row.push(&set_after, shown.after);
+        row.push_optional("change", shown.change);
+        row.push_outcome("verdict", shown.finding, Tone::of_finding(&stored.finding));
         rows.push(row);
     }
     Table::new(rows)

@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use crate::cost::MonthlyCost;
 use crate::measure::LatencySummary;
-use crate::model::amounts::dollars;
+use crate::model::amounts::{dollars, measured_rate};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::{Rate, Seconds, grouped, parse_count, parse_number};
 
@@ -270,8 +270,18 @@ impl Unit {
         }
     }
 
-    /// The value as text, rounded for a table.
-    pub(crate) fn show_rounded(self, value: f64) -> String {
+    /// The value as text for a table.
+    pub(crate) fn show_in_table(self, value: f64) -> String {
+        match self {
+            Self::Seconds => latency(value),
+            Self::MessagesPerSecond => format!("{}/s", measured_rate(value)),
+            Self::DollarsPerMonth => dollars(value),
+            Self::Messages => self.show(value),
+        }
+    }
+
+    /// The value with a fixed number of decimals, as a record stores a comparison.
+    pub(crate) fn show_with_decimals(self, value: f64) -> String {
         match self {
             Self::Seconds if value < 10.0 => format!("{:.1} ms", value * 1e3),
             Self::Seconds => format!("{value:.2} s"),

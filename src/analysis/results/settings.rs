@@ -246,6 +246,12 @@ fn flatten_json(path: String, value: Value, leaves: &mut BTreeMap<String, String
                 leaves.insert(path, text);
             }
         }
+        Value::Number(number) if number.is_f64() => {
+            // Ten digits keep what a user has given, and drop the noise of a calculation.
+            let rounded = format!("{:.9e}", number.as_f64().unwrap_or_default());
+            let value: f64 = rounded.parse().unwrap_or_default();
+            leaves.insert(path, value.to_string());
+        }
         other => {
             leaves.insert(path, other.to_string());
         }
@@ -469,6 +475,15 @@ mod tests {
         assert_eq!(differs(&faster, Settings::retain_untuned), ["keys"]);
         faster.missing.settings.push("keys");
         assert!(differs(&faster, Settings::retain_untuned).is_empty());
+    }
+
+    #[test]
+    fn a_setting_is_shown_without_the_noise_of_its_calculation() {
+        for (seconds, shown) in [(0.1 + 0.2, "0.3"), (86_400.0, "86400"), (4e-7, "0.0000004")] {
+            let mut info = info_of("");
+            info.run.warmup_seconds = seconds;
+            assert_eq!(Settings::planned(&info).by_name()["warmup_seconds"], shown);
+        }
     }
 
     /// A fleet whose leader and workers reach the store at these addresses.

@@ -6,7 +6,7 @@ use super::caption::Caption;
 use super::chart::Chart;
 use super::prose::{list, plain, prose};
 use super::{PageError, stages, tables, timelines};
-use crate::analysis::{Answer, ExamplePrograms, Kind, ResultSet};
+use crate::analysis::{Answer, ExamplePrograms, Kind, ResultSet, reasons};
 use crate::output::cost_table::NO_NAT;
 use crate::output::findings::{details, settings_lines};
 
@@ -48,7 +48,7 @@ fn further_findings(results: &ResultSet, answer: &Answer) -> Markup {
     for sweep in sweeps {
         for step in sweep.steps() {
             let name = sweep.name_of_run(sweeps, step.rate);
-            for reason in &step.verdict.reasons {
+            for reason in reasons(step) {
                 findings.push(format!("{name}: {reason}"));
             }
         }

@@ -11,6 +11,7 @@ use super::timelines::Timelines;
 use super::variants::latency_over_option;
 use crate::analysis::{Answer, Decision, Kind, ResultSet, Sweep, latency};
 use crate::cost::{Deployment, MonthlyCost};
+use crate::model::amounts::three_digits;
 use crate::model::result::Outcome;
 use crate::model::units::Rate;
 
@@ -168,7 +169,11 @@ struct Trial<'a> {
 
 impl Trial<'_> {
     fn place(&self) -> Place {
-        let name = format!("{:.2} ({})", self.cost, self.sweep.context.commits_name());
+        let name = format!(
+            "{} ({})",
+            three_digits(self.cost),
+            self.sweep.context.commits_name()
+        );
         Place::new(self.cost, &name)
     }
 }

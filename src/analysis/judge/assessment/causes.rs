@@ -1,7 +1,8 @@
 //! The causes of a stored verdict, and whether they lie with the store at all.
 
-use crate::analysis::{Assertion, machine_limits};
+use crate::analysis::{Assertion, latency, machine_limits};
 use crate::measure::{Stage, StageSummary};
+use crate::model::amounts::measured_rate;
 use crate::model::cause::{Cause, MachineSign};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::role::Kind;
@@ -33,6 +34,14 @@ pub(super) fn causes(step: &StepReport) -> Vec<Cause> {
         restored.extend(signs.into_iter().map(Cause::Machine));
     }
 
+    let shortfall = Cause::Shortfall {
+        achieved: step.producer.achieved_rate.unwrap_or(0.0),
+        target: step.rate.per_second(),
+    };
+    if step.verdict.reasons.contains(&shortfall.to_string()) {
+        restored.push(shortfall);
+    }
+
     let mut causes = Vec::new();
     for reason in step.verdict.reasons.iter().cloned() {
         match restored
@@ -45,6 +54,34 @@ pub(super) fn causes(step: &StepReport) -> Vec<Cause> {
     }
     causes.extend(restored);
     causes
+}
+
+/// The reasons for a run's verdict, as clauses for people.
+pub(crate) fn reasons(step: &StepReport) -> Vec<String> {
+    causes(step).iter().map(Cause::for_people).collect()
+}
+
+impl Cause {
+    /// The cause as a clause, with its numbers in the forms that an answer has. `Display` gives the
+    /// form that results store.
+    pub(crate) fn for_people(&self) -> String {
+        match *self {
+            Self::Shortfall { achieved, target } => format!(
+                "sending achieved {} messages/s, {:.1} % of the target",
+                measured_rate(achieved),
+                100.0 * achieved / target
+            ),
+            Self::Lag {
+                seconds,
+                max_seconds,
+            } => format!(
+                "at the end of sending the consumer was {} behind, more than {}",
+                latency(seconds),
+                latency(max_seconds)
+            ),
+            _ => self.to_string(),
+        }
+    }
 }
 
 /// What may have limited a run, other than the store or the cluster.

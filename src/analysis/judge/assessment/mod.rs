@@ -10,6 +10,7 @@ use crate::analysis::Assertion;
 use crate::model::cause::{Cause, MachineSign};
 use crate::model::result::{Outcome, StepReport};
 
+pub(crate) use causes::reasons;
 pub(crate) use check::{Check, Decision};
 pub(crate) use doubt::{Doubt, percentile_doubt};
 
@@ -169,7 +170,7 @@ pub(crate) fn failed_assertions(objective: &[Assertion], steps: &[StepReport]) -
     for step in steps {
         for check in Assessment::new(objective, step).checks {
             if let Some(failure) = check.failure_in_words() {
-                lines.push(format!("rate {}: {failure}", step.rate));
+                lines.push(format!("rate {}: {failure}", step.rate.grouped()));
             }
         }
     }

@@ -17,6 +17,7 @@ use strum::Display;
 use crate::analysis::judge::figure::Figure;
 use crate::analysis::judge::welch::{LEVEL, LogRatio, MIN_RUNS, holm};
 use crate::cost::COMMIT_TOLERANCE;
+use crate::model::amounts::without_signed_zero;
 use crate::model::record::{ComparedFigure, ComparisonRecord};
 use crate::model::result::StepReport;
 use crate::model::units::Rate;
@@ -149,11 +150,6 @@ impl Row {
         }
     }
 
-    /// The name, followed by the variant if the comparison has several.
-    pub(crate) fn name_with_variant(&self) -> String {
-        self.point.variant.qualify(&self.name())
-    }
-
     /// The change from the first set to the second, in percent.
     pub(crate) fn change(&self) -> Option<String> {
         self.factor.map(percent)
@@ -214,7 +210,7 @@ impl Comparison {
         Ok(comparison)
     }
 
-    /// The rows as every output shows them.
+    /// The rows as a record stores them. Outputs show them [`ComparedFigure::for_people`].
     pub(crate) fn figures(&self) -> Vec<ComparedFigure> {
         let figures = self.rows.iter().map(|row| ComparedFigure {
             variant: row.point.variant.clone(),
@@ -374,11 +370,34 @@ impl Comparison {
     }
 }
 
+impl ComparedFigure {
+    /// The row with its numbers in the forms that all other tables have.
+    pub(crate) fn for_people(&self) -> Self {
+        let mean = |text: &String| self.mean_for_people(text).unwrap_or_else(|| text.clone());
+        Self {
+            before: mean(&self.before),
+            after: mean(&self.after),
+            change: self.change.as_deref().map(without_signed_zero),
+            interval: self.interval.as_deref().map(without_signed_zero),
+            ..self.clone()
+        }
+    }
+
+    /// Returns `None` if the text is no value of a figure, as in the row of sustained runs.
+    fn mean_for_people(&self, text: &str) -> Option<String> {
+        let unit = self.figure.parse::<Figure>().ok()?.unit();
+        let number = text.trim_start_matches('~');
+        let mark = text.strip_suffix(number)?;
+        let value = unit.parse(number).ok()?;
+        Some(format!("{mark}{}", unit.show_in_table(value)))
+    }
+}
+
 /// The mean of a figure's `values`, as text. It is marked if the figure is in doubt in any run.
 fn shown_mean(figure: Figure, runs: &[&StepReport], values: &[f64]) -> String {
     let mut marks = runs.iter().map(|run| figure.mark(run));
     let mark = marks.find(|mark| !mark.is_empty()).unwrap_or_default();
-    let mean = figure.unit().show_rounded(geometric_mean(values));
+    let mean = figure.unit().show_with_decimals(geometric_mean(values));
     format!("{mark}{mean}")
 }
 

@@ -449,3 +449,31 @@ fn a_regression_beyond_the_clocks_is_still_a_regression() {
     assert!(!record.is_left_open_by_clocks);
     assert!(record.failures[0].contains("p99 changed by"), "{record:?}");
 }
+
+#[test]
+fn a_stored_row_is_shown_in_the_forms_of_other_tables() {
+    for (figure, stored, shown) in [
+        ("p99", "~221.4 ms", "~221 ms"),
+        ("p50", "1234.5 ms", "1.23 s"),
+        ("achieved", "190374.1", "190,374/s"),
+        ("cost", "$1148.17", "$1,148"),
+        ("sustained", "4 of 5", "4 of 5"),
+    ] {
+        let row = ComparedFigure {
+            variant: Default::default(),
+            rate: "1k".parse().unwrap(),
+            figure: figure.to_owned(),
+            before: stored.to_owned(),
+            after: stored.to_owned(),
+            change: Some("-0.0 %".to_owned()),
+            interval: Some("-10.0 % to +0.0 %".to_owned()),
+            finding: String::new(),
+        };
+
+        let row = row.for_people();
+
+        assert_eq!([row.before, row.after], [shown, shown]);
+        assert_eq!(row.change.unwrap(), "0.0 %");
+        assert_eq!(row.interval.unwrap(), "-10.0 % to 0.0 %");
+    }
+}
