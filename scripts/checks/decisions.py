@@ -299,7 +299,7 @@ def compare(compared, binary, before, after):
         highest = max(highest, p_values[index] * (len(p_values) - rank))
         what, finding, is_better = findings[index]
         exact = ("better" if is_better else "worse") if highest < 0.05 else "indistinguishable"
-        if finding != "can't tell":
+        if finding != "undecided":
             compared.same(what, finding, exact)
 
 

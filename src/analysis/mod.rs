@@ -18,7 +18,9 @@ pub(crate) use answer::{
 pub(crate) use judge::assertion::{
     Assertion, misleading_pass, objective_in_words, parse_objective,
 };
-pub(crate) use judge::assessment::{Assessment, Check, Decision, failed_assertions, reasons};
+pub(crate) use judge::assessment::{
+    Assessment, Check, Decision, OpenReason, RunVerdict, failed_assertions, reasons,
+};
 pub(crate) use judge::catch_up::CatchUp;
 pub(crate) use judge::compare::{Comparison, Limit, RunCount, RunSet, fail_on_message};
 pub(crate) use judge::conclusion::Conclusion;

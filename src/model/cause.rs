@@ -133,17 +133,11 @@ impl StepReport {
         self.verdict = Verdict::from_causes(&self.causes);
     }
 
-    /// What a verdict calls s3mq and its machine, if they may have limited the run. Beside another
-    /// library, "slow client" would seem to mean that library.
-    fn harness_remark(&self) -> &'static str {
-        match self.client {
-            Client::S3mq => "slow client",
-            Client::Deltalake => "slow machine",
+    /// Why the rate isn't sustained, in the form that `search.csv` stores; `None` if it is.
+    pub(crate) fn stored_failure(&self) -> Option<String> {
+        if self.verdict.outcome == Outcome::Sustained {
+            return None;
         }
-    }
-
-    /// The verdict as people see it everywhere: `sustained (tentative)`.
-    pub(crate) fn verdict_in_words(&self) -> String {
         let mut remarks = Vec::new();
         if self.producer.interrupted {
             remarks.push(format!("partial, {:.0} s", self.producer.sending_seconds));
@@ -151,14 +145,21 @@ impl StepReport {
             remarks.push("tentative".to_owned());
         }
         if self.verdict.harness_bound {
-            remarks.push(self.harness_remark().to_owned());
+            let remark = match self.client {
+                Client::S3mq => "slow client",
+                Client::Deltalake => "slow machine",
+            };
+            remarks.push(remark.to_owned());
         }
 
-        let outcome: &str = self.verdict.outcome.into();
-        if remarks.is_empty() {
-            return outcome.to_owned();
+        let mut text = format!("it is {}", <&str>::from(self.verdict.outcome));
+        if !remarks.is_empty() {
+            text += &format!(" ({})", remarks.join(", "));
         }
-        format!("{outcome} ({})", remarks.join(", "))
+        if let Some(reason) = self.verdict.reasons.first() {
+            text += &format!(": {reason}");
+        }
+        Some(text)
     }
 }
 

@@ -21,7 +21,7 @@ pub(super) fn rate_table(info: &RunInfo, steps: &[StepReport]) -> String {
     if text.contains(UNSURE_MARK) {
         text.push_str(&format!(
             "{UNSURE_MARK} too few commits or messages lie beyond this percentile to be sure of \
-             it\n"
+             it, or a slow machine may have raised it\n"
         ));
     }
 

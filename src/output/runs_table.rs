@@ -4,6 +4,7 @@ use statrs::statistics::{Data, Median};
 
 use super::cells::{Percentile, UNSURE_MARK};
 use super::table::{Row, text_table};
+use crate::analysis::RunVerdict;
 use crate::cost::MonthlyCost;
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;
@@ -28,7 +29,7 @@ fn row(runs: &[Vec<StepReport>], rate: Rate) -> Row {
     let attempted = steps.len();
     let sustained = steps
         .iter()
-        .filter(|step| step.verdict.outcome == Outcome::Sustained)
+        .filter(|step| RunVerdict::of(step) == RunVerdict::Sustained)
         .count();
 
     // The figures leave out collapsed runs, because their latencies lack the slow messages.

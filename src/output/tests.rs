@@ -119,7 +119,8 @@ fn what_was_not_measured_is_empty_null_or_a_dash() {
             "-",
             "0",
             "0",
-            "collapsed"
+            "not",
+            "sustained"
         ]
     );
 

@@ -138,7 +138,11 @@ fn a_report_on_deltalake_has_nothing_that_holds_only_for_our_client() {
     ] {
         assert!(!text.contains(words), "`{words}` is in {text}");
     }
-    for words in ["slow machine", "client: deltalake", "RecordBatchWriter"] {
+    for words in [
+        "machine may be the limit",
+        "client: deltalake",
+        "RecordBatchWriter",
+    ] {
         assert!(text.contains(words), "`{words}` is not in {text}");
     }
 }
@@ -260,7 +264,7 @@ fn the_other_client_is_a_difference_in_settings() {
         then(&format!("{bench} --baseline library")).failure(2),
         then(&format!("{bench} --resume --output-dir library")).failure(2),
         then("merge older/100.hlog library/100.hlog").failure(2),
-        lines_with(&then("report older library").exits(0).stdout, "sustained ("),
+        lines_with(&then("report older library").exits(0).stdout, "undecided ("),
     ]);
 }
 

@@ -192,9 +192,10 @@ fn a_quota_that_runs_out_in_a_control_group_is_said() {
     let finished = s3mq_via(&["sh", "-c", &enter, S3MQ], command)
         .env("PATH", "/usr/bin:/bin")
         .run();
-    finished
-        .exits(0)
-        .check(finished.stdout.contains("slow client"), "the verdict");
+    finished.exits(0).check(
+        finished.said().contains("machine may be the limit"),
+        "the caveat",
+    );
     let result = finished.result(1000000);
     let consumer = &result["result"]["consumer"]["resources"];
     finished.check(consumer["cpu_quota"] == 0.2, consumer);

@@ -222,7 +222,7 @@ fn released_results_are_reported_compared_and_merged() {
 
     // From the fourth release on, the verdicts are tentative.
     let firm = report.stdout.matches("  sustained  ").count();
-    let tentative = report.stdout.matches("  sustained (tentative)").count();
+    let tentative = report.stdout.matches("  undecided (too short)").count();
     report.exits(0);
     report.check(firm == 3, "the firm answers");
     report.check(tentative == RELEASES.len() - 3, "the tentative answers");

@@ -160,5 +160,5 @@ fn a_pinned_bench_tells_of_its_full_processor_without_blaming_it() {
     let load = &result["result"]["machine_load"];
     bench.check(load["busy_share"].as_f64() > Some(0.9), load);
     bench.check(bench.stdout.contains("machine"), "the caveat");
-    bench.check(!bench.verdict().contains("slow client"), "the headline");
+    bench.check(!bench.verdict().contains("slow machine"), "the headline");
 }

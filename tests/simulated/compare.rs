@@ -148,7 +148,7 @@ fn a_repeated_bench_is_a_set_and_can_be_held_against_another() {
     bench_again("--output-dir=new").exits(0);
     let second = bench_again("--repeat=2 --output-dir=new --baseline=benchmark-results");
     texts.push(masked(
-        &lines_with(&second.exits(0).stdout, "can't tell"),
+        &lines_with(&second.exits(0).stdout, "undecided"),
         r"([a-z]\w+) .* % +",
         "$1 [FIGURES] ",
     ));

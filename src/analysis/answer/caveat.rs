@@ -84,7 +84,7 @@ impl Caveat {
                 ..
             } => "the cluster may not be the limit",
             Self::Kafka { .. } => "not all of the latency is the cluster's",
-            Self::Clocks { .. } => "the hosts' clocks leave a limit open",
+            Self::Clocks { .. } => "the hosts' clocks leave a limit undecided",
             Self::Hashing { .. } => "hashing the uploads may be the limit",
             Self::AtLeast(_) => "the capacity may be higher",
             Self::FewerCommits(_) => {
@@ -94,8 +94,8 @@ impl Caveat {
                 "the store was too slow for the commit interval, so the run made fewer commits"
             }
             Self::ShortRun(_) => "the run is too short",
-            Self::UnevenCost(_) => "the cost is uncertain (~), since the run was uneven",
-            Self::UnevenRequests => "the requests are uncertain (~), since the run was uneven",
+            Self::UnevenCost(_) => "the run is too uneven to be sure of the cost (~)",
+            Self::UnevenRequests => "the run is too uneven to be sure of the requests (~)",
             Self::Unconfirmed => "the capacity is unconfirmed",
         };
         summary.to_owned()
@@ -155,7 +155,7 @@ impl Caveat {
                 ..
             } => "give s3mq a machine of its own",
             Self::BusyMachine { .. } => "repeat the run",
-            Self::UnevenCost(_) | Self::UnevenRequests => "repeat the run",
+            Self::UnevenCost(_) | Self::UnevenRequests => "repeat it",
             Self::Clocks { .. } => "run the roles on one host to avoid that",
             Self::Hashing {
                 is_for_signature: true,

@@ -7,9 +7,10 @@ use crate::cost::MonthlyCost;
 use crate::measure::Bounds;
 use crate::model::result::StepReport;
 
-/// Returns the prefix `~` if a latency percentile is unreliable.
+/// Returns the prefix `~` if a latency percentile is unreliable, or if the measuring machine may
+/// have raised it.
 pub(crate) fn latency_mark(step: &StepReport, percentile: f64) -> &'static str {
-    if percentile_doubt(step, percentile).is_some() {
+    if percentile_doubt(step, percentile).is_some() || step.verdict.harness_bound {
         "~"
     } else {
         ""

@@ -2,9 +2,9 @@
 
 use strum::IntoStaticStr;
 
-use crate::analysis::Decision;
 use crate::analysis::judge::compare::Finding;
-use crate::model::result::{Outcome, StepReport};
+use crate::analysis::{Decision, RunVerdict};
+use crate::model::result::StepReport;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr)]
 #[strum(serialize_all = "snake_case")]
@@ -16,10 +16,10 @@ pub(crate) enum Tone {
 
 impl Tone {
     pub(crate) fn of_verdict(step: &StepReport) -> Self {
-        match step.verdict.outcome {
-            Outcome::Sustained | Outcome::Degrading if step.tentative => Self::Undecided,
-            Outcome::Sustained => Self::Good,
-            Outcome::Degrading | Outcome::Collapsed | Outcome::Lossy => Self::Bad,
+        match RunVerdict::of(step) {
+            RunVerdict::Sustained => Self::Good,
+            RunVerdict::NotSustained | RunVerdict::Lossy => Self::Bad,
+            RunVerdict::Undecided(_) => Self::Undecided,
         }
     }
 

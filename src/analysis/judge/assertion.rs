@@ -6,6 +6,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use crate::analysis::judge::figure::{Figure, SENT_NOT_CARRIED, Unit, latency};
+use crate::analysis::reasons;
 use crate::cost::{LatencyLimit, MonthlyCost};
 use crate::measure::{Bounds, Percentiles};
 use crate::model::result::{Outcome, StepReport};
@@ -115,13 +116,17 @@ impl FigureLimit {
             if has_all && consumer.has_only_duplicates() {
                 return Some("the figure includes duplicates".to_owned());
             }
+            let gap = match step.verdict.outcome {
+                Outcome::Collapsed => "a consumer never caught up",
+                _ => gap,
+            };
             return Some(format!(
                 "{gap}, so the figure covers only a part of the messages"
             ));
         }
         if figure == Figure::Cost && step.verdict.outcome == Outcome::Degrading {
             return Some(
-                "the rate isn't sustained, and a store that falls behind seems cheaper".to_owned(),
+                "the run fell behind, and a store that falls behind seems cheaper".to_owned(),
             );
         }
 
@@ -195,11 +200,8 @@ fn why_not_sustained(step: &StepReport) -> Option<String> {
     if step.verdict.outcome == Outcome::Sustained {
         return None;
     }
-    let verdict = step.verdict_in_words();
-    match step.verdict.reasons.first() {
-        Some(reason) => Some(format!("it is {verdict}: {reason}")),
-        None => Some(format!("it is {verdict}")),
-    }
+    let reason = reasons(step).into_iter().next();
+    Some(reason.unwrap_or_else(|| "no reason is known".to_owned()))
 }
 
 impl FromStr for Condition {
@@ -579,7 +581,7 @@ pub(crate) fn misleading_pass(objective: &[Assertion], step: &StepReport) -> Opt
     }
     Some(format!(
         "passes although it is {}: {SENT_NOT_CARRIED}; add --assert sustained",
-        step.verdict
+        step.verdict_in_words()
     ))
 }
 
@@ -685,9 +687,10 @@ mod tests {
         assert!(failures("sustained", &few).is_empty());
         let mut collapsed = step(1_000, 5_000);
         collapsed.verdict.outcome = Outcome::Collapsed;
+        collapsed.verdict.reasons = vec!["the consumer never caught up".to_owned()];
         for assertion in ["p99<1s", "lost=0", "cost<1000", "sustained"] {
             assert!(
-                failures(assertion, &collapsed)[0].contains("collapsed"),
+                failures(assertion, &collapsed)[0].contains("never caught up"),
                 "{assertion}"
             );
         }

@@ -143,7 +143,7 @@ impl Attempt {
             verdict: step.verdict.to_string(),
             p99_seconds: p99_seconds(step),
             usd_per_month: step.cost.usd_per_month(),
-            unmet: unmet.unwrap_or_default(),
+            unmet: step.stored_failure().or(unmet).unwrap_or_default(),
             bill_usd_per_month: step.bill.as_ref().map(|bill| bill.usd_per_month),
         }
     }

@@ -41,7 +41,7 @@ mod tests {
         attribute_busy_cores(&mut step);
 
         assert_eq!(Assessment::new(&[], &step).decision(), Decision::Missed);
-        assert_eq!(step.verdict_in_words(), "degrading");
+        assert_eq!(step.verdict_in_words(), "not sustained");
         assert!(step.verdict.reasons[1].contains("deltalake"));
     }
 }

@@ -194,7 +194,7 @@ const TROUBLES: [Trouble; 9] = [
     },
     Trouble {
         cause: grow_backlog,
-        words: "degrading",
+        words: "undecided (",
     },
     Trouble {
         cause: |rate| rate.result.verdict.outcome = Outcome::Lossy,
@@ -290,7 +290,7 @@ fn every_kind_of_answer_is_short_whatever_went_wrong() {
                     "{text}"
                 );
 
-                // A lossy rate is no longer degrading.
+                // A loss replaces any other verdict.
                 let is_lossy = study.sweeps[0].first().verdict.outcome == Outcome::Lossy;
                 assert_eq!(
                     text.contains("unconfirmed"),
@@ -299,9 +299,14 @@ fn every_kind_of_answer_is_short_whatever_went_wrong() {
                 );
 
                 for Trouble { words, .. } in troubles {
-                    if !is_of_store || (is_lossy && *words == "degrading") {
+                    if !is_of_store || (is_lossy && *words == "undecided (") {
                         continue;
                     }
+                    // A backlog is held against the store only if nothing else may explain it.
+                    let words = match *words {
+                        "undecided (" if troubles.len() == 1 => "not sustained",
+                        words => words,
+                    };
                     assert!(text.contains(words), "`{words}` is not in\n{text}");
                 }
             }
@@ -492,7 +497,7 @@ fn a_run_shorter_than_its_commit_interval_says_that_it_understates_latency() {
 #[test]
 fn the_table_agrees_with_an_undecided_headline_without_an_objective() {
     for (tentative, mark, cell) in [
-        (true, '?', "  sustained (tentative)"),
+        (true, '?', "  undecided (too short)"),
         (false, '✓', "  sustained"),
     ] {
         let text = within_limits(&first_rate(STORE_SWEEP, |rate| {
@@ -601,7 +606,10 @@ fn what_a_store_keeps_is_absent_unless_the_run_can_tell() {
     let unrecorded = for_owner(|rate| rate.result.producer.file_bytes = 0);
 
     assert!(short.contains("the requests (~)"), "{short}");
-    assert!(uneven.contains("requests are uncertain (~)"), "{uneven}");
+    assert!(
+        uneven.contains("to be sure of the requests (~)"),
+        "{uneven}"
+    );
     for text in [short, uneven, unrecorded, for_owner(grow_backlog)] {
         assert!(!text.contains("objects"), "{text}");
         assert!(!text.contains('$'), "{text}");
@@ -724,7 +732,7 @@ fn a_limit_that_is_missed_on_busy_processors_gets_a_caveat_and_no_culprit() {
         overload(rate);
     });
 
-    assert!(!answer.headline().contains("slow client"), "{answer}");
+    assert!(!answer.headline().contains("slow machine"), "{answer}");
     let caveats = answer.sentences().caveats.concat();
     assert!(caveats.contains("overloaded this machine"), "{answer}");
 }
@@ -739,7 +747,7 @@ fn no_longer_run_is_advised_for_a_limit_that_the_clocks_leave_open() {
 
     let text = within_limits(&answer);
     assert_eq!(answer.mark(), '?');
-    assert!(text.contains("clocks leave a limit open"), "{text}");
+    assert!(text.contains("clocks leave a limit undecided"), "{text}");
     assert!(!text.contains("--duration"), "{text}");
 }
 

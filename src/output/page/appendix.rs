@@ -117,7 +117,8 @@ fn method() -> Markup {
                 "Percentiles are nearest-rank, accurate to 0.1 %. A percentile with fewer \
                  than ten messages beyond it is unreliable, so it is left out or marked ~, \
                  except in the charts over time. The mark also appears if the run had too few \
-                 commits to give the percentile an upper bound."
+                 commits to give the percentile an upper bound, or if a slow machine may have \
+                 raised it."
             }
             li {
                 "Bands, and ranges labelled “95% CI”, are 95% confidence intervals. They \

@@ -1,7 +1,7 @@
 //! The caption of a chart that is exported as a standalone image. The answer explains only the
 //! message rates that decide its verdict, but a chart shows all rates, so its caption covers all.
 
-use crate::analysis::{ResultSet, Sweep, latency};
+use crate::analysis::{ResultSet, RunVerdict, Sweep, latency};
 use crate::measure::is_supported;
 use crate::model::result::{Outcome, StepReport};
 use crate::system::machine::MachineLoad;
@@ -22,17 +22,21 @@ struct Warning {
     applies: fn(&Sweep, &StepReport) -> bool,
 }
 
-const WARNINGS: [Warning; 9] = [
+const WARNINGS: [Warning; 10] = [
     Warning {
-        words: "Messages were lost, duplicated or reordered",
-        applies: |_, step| step.verdict.outcome == Outcome::Lossy,
+        words: "Lossy, since messages were lost, duplicated or reordered",
+        applies: |_, step| RunVerdict::of(step) == RunVerdict::Lossy,
     },
     Warning {
         words: "Not sustained",
-        applies: |_, step| step.verdict.outcome == Outcome::Degrading,
+        applies: |_, step| RunVerdict::of(step) == RunVerdict::NotSustained,
     },
     Warning {
-        words: "Collapsed, so the latency is unknown",
+        words: "Undecided",
+        applies: |_, step| matches!(RunVerdict::of(step), RunVerdict::Undecided(_)),
+    },
+    Warning {
+        words: "A consumer never caught up, so the latency is unknown",
         applies: |_, step| step.verdict.outcome == Outcome::Collapsed,
     },
     Warning {

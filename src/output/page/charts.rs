@@ -1,10 +1,10 @@
 //! The charts of latency.
 
 use super::axis::{Scale, percentile_x};
-use super::chart::{Chart, Dash, GREY, Line, Place, Quality, colour};
+use super::chart::{Chart, Dash, GREY, Line, Place, colour};
 use super::curves::{Curve, Curves, SOURCE, Series};
 use super::limits::{ShownRates, latency_limits};
-use crate::analysis::Sweep;
+use crate::analysis::{RunVerdict, Sweep};
 use crate::model::result::Outcome;
 use crate::model::units::Rate;
 
@@ -103,9 +103,12 @@ pub(super) fn latency_by_percentile(curves: &Curves, rate: Rate) -> Chart {
         let name = format!("{}/s", curve.rate.grouped());
         let mut line = latency_line(sweeps, sweep, &name, series.latencies);
         line.set = set_name(sweeps, sweep, curve.rate);
-        if qualities.contains(&Quality::Unsustained) {
+        if let Some(verdict) = qualities
+            .iter()
+            .find_map(|quality| quality.unsteady_verdict())
+        {
             // A cross at each percentile would take the place of all the line's markers.
-            line.name += " (not sustained)";
+            line.name += &format!(" ({})", verdict.word());
         } else {
             line.qualities = qualities;
         }
@@ -134,9 +137,10 @@ pub(super) fn set_name(sweeps: &[Sweep], sweep: &Sweep, rate: Rate) -> String {
         1 => parts.push(sweep.full_name()),
         _ => parts.push(sweep.series(sweeps)),
     }
-    let outcome = sweep.step(rate).map(|step| step.verdict.outcome);
-    if outcome != Some(Outcome::Sustained) {
-        parts.push("not sustained".to_owned());
+    if let Some(step) = sweep.step(rate)
+        && step.verdict.outcome != Outcome::Sustained
+    {
+        parts.push(RunVerdict::of(step).word().to_owned());
     }
     parts.join(", ")
 }
@@ -145,18 +149,11 @@ fn percentile_place(percentile: f64) -> Place {
     Place::new(percentile_x(percentile), &format!("{percentile}%"))
 }
 
-/// A line of latencies. Its name ends in "(slow client)" if Kafka's client held messages back at
-/// any rate.
+/// A line of latencies, which is named after its sweep if there are several.
 fn latency_line(sweeps: &[Sweep], sweep: &Sweep, name: &str, values: Vec<Option<f64>>) -> Line {
     let mut name = name.to_owned();
     if sweeps.len() > 1 {
         name = format!("{}: {name}", sweep.full_name());
-    }
-    let is_held_back = sweep
-        .steps()
-        .any(|step| step.kafka_limits.client_limit().is_some());
-    if is_held_back {
-        name.push_str(" (slow client)");
     }
     Line::solid(name, colour(sweep), values)
 }

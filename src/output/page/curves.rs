@@ -13,8 +13,8 @@ const PERCENTILES: &str = "10,25,50,75,90,95,98,99,99.5,99.8,99.9,99.95,99.99,99
 
 /// The note below each chart of these latencies.
 pub(super) const SOURCE: &str = "\
-    From the interval logs, {rate}.hlog. Rates that collapsed are left out. So are percentiles \
-    with fewer than ten messages beyond them.";
+    From the interval logs, {rate}.hlog. A run is left out if a consumer never caught up. So are \
+    percentiles with fewer than ten messages beyond them.";
 
 /// The latencies of all rates. Collapsed rates are left out, because their latencies lack the slow
 /// messages.

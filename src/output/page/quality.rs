@@ -2,7 +2,7 @@
 
 use super::chart::Quality;
 use super::curves::Curves;
-use crate::analysis::latency_mark;
+use crate::analysis::{RunVerdict, latency_mark};
 use crate::model::result::{Outcome, StepReport};
 use crate::model::units::Rate;
 
@@ -13,7 +13,7 @@ impl Curves<'_> {
         };
         let has_value = self.reading(sweep_index, rate, percentile).ms.is_some();
         if step.verdict.outcome != Outcome::Sustained {
-            Quality::Unsustained
+            Quality::Unsteady(RunVerdict::of(step))
         } else if has_value && is_rough(step, percentile) {
             Quality::Rough
         } else {

@@ -59,7 +59,7 @@ fn a_picture_has_the_figures_and_the_marks_of_the_answer() {
         bounds.high_us = None;
     }
     let svg = picture_of(&results);
-    assert_has(&svg, &[">~", "uncertain (~)"]);
+    assert_has(&svg, &[">~", "rough figure (~)"]);
 
     let table = results.answer().unwrap().table;
     assert_eq!(table.headings()[2..4], ["p50", "p99"]);
@@ -78,7 +78,7 @@ fn a_rate_that_is_not_sustained_has_a_cross_and_no_figure() {
     assert_has(
         &svg,
         &[
-            "Not sustained: 250,000/s.",
+            "Not sustained: 130,000/s, 250,000/s.",
             "unknown: 130,000/s.",
             "off-the-chart",
         ],

@@ -58,13 +58,15 @@ fn verdict_tables<'a>(text: &'a str, separator: &str) -> Vec<Vec<Vec<&'a str>>> 
     tables
 }
 
-fn verdict_of(row: &HashMap<String, String>) -> String {
-    let remark = if row["tentative"] == "true" {
-        " (tentative)"
-    } else {
-        ""
-    };
-    format!("{}{remark}", row["verdict"])
+/// The words that people see for a row of the summary, as the manual maps them.
+fn verdict_of(row: &HashMap<String, String>) -> &'static str {
+    match row["verdict"].as_str() {
+        "lossy" => "lossy",
+        "degrading" | "collapsed" if row["harness_bound"] == "true" => "undecided (slow machine)",
+        _ if row["tentative"] == "true" => "undecided (too short)",
+        "sustained" => "sustained",
+        _ => "not sustained",
+    }
 }
 
 fn judge(bench: &Finished) {
@@ -87,7 +89,7 @@ fn judge(bench: &Finished) {
         );
         let progress = format!("rate {}: {verdict},", row["rate"]);
         bench.check(bench.stderr.contains(&progress), "the progress line");
-        for word in [verdict.as_str(), &row["objective"]] {
+        for word in [verdict, &row["objective"]] {
             bench.check(html.contains(&format!(">{word}<")), "the page");
             for table in &tables {
                 bench.check(table[index].contains(&word), format!("{word} in {table:?}"));
@@ -120,7 +122,7 @@ fn judge(bench: &Finished) {
     let record = bench.json("benchmark-results/bench.record");
     let limits_percentile = record["objective"].to_string().contains("\"p");
     bench.check(
-        limits_percentile || !chart.contains(">passes<"),
+        limits_percentile || !chart.contains(">objective met<"),
         "only judged points to pass",
     );
 }

@@ -251,7 +251,7 @@ fn is_noise(line: &str) -> bool {
             "^(producer |consumer: |preload|rate ).*[0-9] (messages|versions)(, .* p50 .*)?$",
             "^rate .*[0-9][smh] (left|for all rates)$",
             "^rate .*, waiting for the last messages(, then [0-9]+[smh] more)?$",
-            "^rate .*: (sustained|degrading|collapsed|lossy)",
+            "^rate .*: (sustained|not sustained|undecided|lossy)",
         ];
         Regex::new(&patterns.join("|")).unwrap()
     });

@@ -1,5 +1,6 @@
 //! The decision on one condition of the objective.
 
+use super::OpenReason;
 use super::causes::OtherLimit;
 use crate::analysis::Assertion;
 use crate::model::result::StepReport;
@@ -20,6 +21,8 @@ pub(crate) struct Check {
     /// follow this even if the condition is undecided, since they need a yes or a no.
     pub(crate) failure: Option<String>,
     pub(crate) decision: Decision,
+    /// Why the condition is undecided; `None` if it is met or missed.
+    pub(crate) open_reason: Option<OpenReason>,
     /// Whether the run had too few messages or commits to decide the condition.
     pub(super) needs_longer_run: bool,
     pub(super) is_left_open_by_clocks: bool,
@@ -35,22 +38,35 @@ impl Check {
         let is_left_open_by_clocks = condition.is_left_open_by_clocks(step);
         let is_noisy = condition.is_undecided(step) && !is_left_open_by_clocks;
         let needs_longer_run = is_noisy || condition.lacks_messages(step);
-        let is_rough =
-            needs_longer_run || is_left_open_by_clocks || condition.is_near_rough_cost(step);
-        let is_excused = condition.may_pass_with_exact_clocks(step)
-            || other_limit.is_some_and(|limit| limit.excuses(step.verdict.outcome));
 
-        let decision = match failure {
-            Some(_) if step.is_lossy() => Decision::Missed,
-            Some(_) if is_rough || is_excused => Decision::Undecided,
-            Some(_) => Decision::Missed,
-            None if is_rough => Decision::Undecided,
+        let fails = failure.is_some();
+        let excuse = other_limit.filter(|limit| fails && limit.excuses(step.verdict.outcome));
+        let open_reason = if fails && step.is_lossy() {
+            None
+        } else if excuse == Some(OtherLimit::Kafka) {
+            Some(OpenReason::Throttled)
+        } else if excuse.is_some() {
+            Some(OpenReason::SlowMachine)
+        } else if is_left_open_by_clocks || (fails && condition.may_pass_with_exact_clocks(step)) {
+            Some(OpenReason::Clocks)
+        } else if needs_longer_run {
+            Some(OpenReason::ShortRun)
+        } else if condition.is_near_rough_cost(step) {
+            Some(OpenReason::RoughCost)
+        } else {
+            None
+        };
+
+        let decision = match open_reason {
+            Some(_) => Decision::Undecided,
+            None if fails => Decision::Missed,
             None => Decision::Met,
         };
         Self {
             condition: condition.clone(),
             failure,
             decision,
+            open_reason,
             needs_longer_run,
             is_left_open_by_clocks,
         }

@@ -4,6 +4,7 @@
 mod causes;
 mod check;
 mod doubt;
+mod verdict;
 
 use self::causes::{OtherLimit, causes, has_fallen_behind, limiting_hash_share};
 use crate::analysis::Assertion;
@@ -13,6 +14,7 @@ use crate::model::result::{Outcome, StepReport};
 pub(crate) use causes::reasons;
 pub(crate) use check::{Check, Decision};
 pub(crate) use doubt::{Doubt, percentile_doubt};
+pub(crate) use verdict::{OpenReason, RunVerdict};
 
 pub(crate) struct Assessment {
     outcome: Outcome,
@@ -67,6 +69,25 @@ impl Assessment {
     pub(crate) fn decision(&self) -> Decision {
         let decisions = self.checks.iter().map(|check| check.decision);
         decisions.fold(self.sustained.decision, Decision::min)
+    }
+
+    pub(crate) fn verdict(&self) -> RunVerdict {
+        match self.sustained.open_reason {
+            _ if self.outcome == Outcome::Lossy => RunVerdict::Lossy,
+            Some(reason) => RunVerdict::Undecided(reason),
+            None if self.sustained.fails() => RunVerdict::NotSustained,
+            None => RunVerdict::Sustained,
+        }
+    }
+
+    /// Why the run's decision is undecided; `None` if it is met or missed.
+    pub(crate) fn open_reason(&self) -> Option<OpenReason> {
+        if self.decision() != Decision::Undecided {
+            return None;
+        }
+        self.all_checks()
+            .filter_map(|check| check.open_reason)
+            .min()
     }
 
     /// The worst decision on the conditions that were given; `None` if none applies to the rate.

@@ -371,10 +371,15 @@ impl Comparison {
 }
 
 impl ComparedFigure {
-    /// The row with its numbers in the forms that all other tables have.
+    /// The row with the words and the forms of numbers that all other tables have.
     pub(crate) fn for_people(&self) -> Self {
         let mean = |text: &String| self.mean_for_people(text).unwrap_or_else(|| text.clone());
+        let finding = match self.finding.parse() {
+            Ok(Finding::TooFewRuns) => "undecided",
+            _ => &self.finding,
+        };
         Self {
+            finding: finding.to_owned(),
             before: mean(&self.before),
             after: mean(&self.after),
             change: self.change.as_deref().map(without_signed_zero),

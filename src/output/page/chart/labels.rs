@@ -6,7 +6,7 @@ use maud::{Markup, html};
 use super::canvas::{PLOT_HEIGHT, Point};
 use super::plot::Plot;
 use super::symbols::with_halo;
-use super::{Chart, Dash, Line, Quality, text};
+use super::{Chart, Dash, Line, text};
 use crate::analysis::latency;
 
 const FONT_SIZE: f64 = 13.0;
@@ -65,7 +65,7 @@ pub(super) fn latency_labels(chart: &Chart, plot: &Plot) -> Markup {
 fn label(chart: &Chart, line: &Line, index: usize) -> Option<String> {
     let ms = line.values[index]?;
     for run in &chart.lines {
-        let is_worse = run.values[index] > Some(ms) || run.qualities[index] == Quality::Unsustained;
+        let is_worse = run.values[index] > Some(ms) || run.qualities[index].is_unsteady();
         if run.legend_name() == line.legend_name() && is_worse {
             return None;
         }

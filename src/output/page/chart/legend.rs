@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 
-use super::symbols::{Pen, cross};
+use super::symbols::Pen;
 use super::{Chart, PinKind, Quality};
 use crate::output::page::palette::{Ink, SOFT_TEXT};
 
@@ -11,9 +11,9 @@ pub(super) const SYMBOL_WIDTH: f64 = 40.0;
 
 const PIN_NAMES: [(PinKind, &str); 4] = [
     (PinKind::BreakEven, "break-even"),
-    (PinKind::Chosen, "passes"),
+    (PinKind::Chosen, "objective met"),
     (PinKind::Undecided, "undecided"),
-    (PinKind::Failed, "misses the objective"),
+    (PinKind::Failed, "objective missed"),
 ];
 
 pub(super) struct Entry {
@@ -45,12 +45,14 @@ impl Chart {
     /// The entries that explain the other symbols of the chart.
     pub(super) fn symbol_entries(&self) -> Vec<Entry> {
         let mut entries = Vec::new();
-        if self.has_quality(Quality::Unsustained) {
-            add(&mut entries, cross(), "not sustained");
+        for &quality in self.lines.iter().flat_map(|line| &line.qualities) {
+            if let Some(verdict) = quality.unsteady_verdict() {
+                add(&mut entries, Pen::NEUTRAL.marker(quality), verdict.word());
+            }
         }
         if self.has_quality(Quality::Rough) {
             let hollow = Pen::NEUTRAL.marker(Quality::Rough);
-            add(&mut entries, hollow, "uncertain (~): needs a longer run");
+            add(&mut entries, hollow, "rough figure (~)");
         }
         if self.intervals().any(|interval| interval.high.is_none()) {
             add(

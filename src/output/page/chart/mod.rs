@@ -16,6 +16,7 @@ mod range;
 mod symbols;
 mod text;
 
+use crate::analysis::RunVerdict;
 use std::fmt::Display;
 
 use strum::IntoStaticStr;
@@ -154,11 +155,23 @@ pub(super) enum Quality {
     Firm,
     /// The value is imprecise, and is printed with a `~` prefix.
     Rough,
-    /// The rate was not sustained. If it collapsed, it has no value.
-    Unsustained,
+    /// The run fell behind or lost messages, and has this verdict. It has no value if a consumer
+    /// never caught up.
+    Unsteady(RunVerdict),
 }
 
 impl Quality {
+    pub(super) fn unsteady_verdict(self) -> Option<RunVerdict> {
+        match self {
+            Self::Unsteady(verdict) => Some(verdict),
+            Self::Firm | Self::Rough => None,
+        }
+    }
+
+    fn is_unsteady(self) -> bool {
+        self.unsteady_verdict().is_some()
+    }
+
     /// The prefix to print before a value of this quality.
     pub(super) fn mark(self) -> &'static str {
         if self == Self::Rough { "~" } else { "" }
@@ -203,11 +216,12 @@ impl Line {
 
     /// Whether the rate at this place was not sustained, and has no value.
     fn is_off_the_chart(&self, place_index: usize) -> bool {
-        self.values[place_index].is_none() && self.qualities[place_index] == Quality::Unsustained
+        self.values[place_index].is_none() && self.qualities[place_index].is_unsteady()
     }
 
     fn is_visible(&self) -> bool {
-        self.values.iter().any(Option::is_some) || self.qualities.contains(&Quality::Unsustained)
+        self.values.iter().any(Option::is_some)
+            || self.qualities.iter().any(|quality| quality.is_unsteady())
     }
 }
 

@@ -4,7 +4,7 @@ use maud::{Markup, html};
 
 use super::canvas::{Canvas, Point};
 use super::labels::latency_labels;
-use super::symbols::{cross, with_halo};
+use super::symbols::with_halo;
 use super::{Band, Chart, Dash, Limit, Line, Mark, Pin, Quality};
 use crate::output::page::axis::{Axis, Scale};
 use crate::output::page::palette::{GRID, LINES, SOFT_TEXT, TEXT};
@@ -298,19 +298,17 @@ impl<'a> Plot<'a> {
         path
     }
 
-    /// Draws a cross above the chart if a rate was not sustained and has no value. The cross is
-    /// preceded by the marker of each affected line.
+    /// Draws the symbol of a verdict above the chart if a run fell behind and has no value. The
+    /// symbol is preceded by the marker of each affected line.
     fn off_the_chart(&self, place_index: usize) -> Option<Markup> {
         let chart = self.chart;
         let mut lines: Vec<_> = chart.lines.iter().collect();
         lines.retain(|line| line.dash == Dash::Solid && line.is_off_the_chart(place_index));
         lines.dedup_by_key(|line| line.legend_name().to_owned());
-        if lines.is_empty() {
-            return None;
-        }
+        let first = lines.first()?;
         let symbols = html! {
             g.off-the-chart transform="translate(0 -14)" {
-                (cross())
+                (chart.pen(first).marker(first.qualities[place_index]))
                 @for (index, line) in lines.iter().enumerate() {
                     g transform={ "translate(-" (16 + 13 * index) ")" } {
                         (chart.pen(line).marker(Quality::Firm))

@@ -4,6 +4,7 @@
 use maud::{Markup, html};
 
 use super::{COLOURS, Chart, Dash, GREY, Line, PinKind, Quality};
+use crate::analysis::RunVerdict;
 use crate::output::page::palette::{BACKGROUND, BAD, GOOD, Ink, LINES, SOFT_TEXT};
 
 /// The outlines of markers: a circle, a triangle, a square, a diamond, an inverted triangle, a
@@ -92,7 +93,8 @@ impl Pen {
         let fill = match quality {
             Quality::Firm => self.ink,
             Quality::Rough => BACKGROUND,
-            Quality::Unsustained => return cross(),
+            Quality::Unsteady(RunVerdict::Undecided(_)) => return PinKind::Undecided.symbol(),
+            Quality::Unsteady(_) => return cross(),
         };
         let shrunk = (self.dash == Dash::Dotted).then_some("scale(.55)");
         html! {
@@ -103,7 +105,7 @@ impl Pen {
 }
 
 /// The symbol of a rate that was not sustained.
-pub(super) fn cross() -> Markup {
+fn cross() -> Markup {
     html! { path.cross d="M-6-6 6 6M-6 6 6-6" fill="none" stroke=(BAD.light) stroke-width="3" {} }
 }
 

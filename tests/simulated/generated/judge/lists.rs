@@ -83,7 +83,7 @@ fn files(grid: &Grid) -> Ruling {
 
 /// An item that a list has twice is run once.
 fn each_runs_once(grid: &Grid) -> Ruling {
-    let verdict = Regex::new("(?m)^rate [^:]*: (sustained|degrading|collapsed|lossy)").unwrap();
+    let verdict = Regex::new("(?m)^rate [^:]*: (sustained|not sustained|undecided|lossy)").unwrap();
     let runs = verdict.find_iter(&grid.shown.progress).count();
     let cells = grid.cells.len();
     let is_right = match grid.kind {

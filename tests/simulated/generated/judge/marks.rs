@@ -59,7 +59,11 @@ fn bill_marks(run: &Run) -> Ruling {
 
 fn p99_marks(run: &Run) -> Ruling {
     let shown = &run.shown;
-    require_mark("progress", &shown.progress, r"sustained.*, p99 (~)?\d")?;
+    require_mark(
+        "progress",
+        &shown.progress,
+        r"(?:sustained|undecided).*, p99 (~)?\d",
+    )?;
     // The answer's table has p99 after p50, which may follow the MB/s.
     let second_cell = r"p50 +p99 .*\n *(?:[\d.]+  +)?~?[\d.,]+ \S+ +(~)?\d";
     require_mark("answer", &shown.answer, second_cell)?;

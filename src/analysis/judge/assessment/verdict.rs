@@ -1,0 +1,100 @@
+//! The words for how a run did, and for why a conclusion is undecided. Results store a finer
+//! [`Outcome`](crate::model::result::Outcome), but people see only these words.
+
+use super::Assessment;
+use crate::model::result::StepReport;
+
+/// Whether a run has carried its rate. The objective has no part in this.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum RunVerdict {
+    Sustained,
+    NotSustained,
+    Undecided(OpenReason),
+    Lossy,
+}
+
+/// Why a conclusion is undecided. Of several reasons, the first in this order is given, because a
+/// longer run would remove only the later ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum OpenReason {
+    Throttled,
+    SlowMachine,
+    Clocks,
+    ShortRun,
+    RoughCost,
+    FewRuns,
+    DamagedRecord,
+}
+
+impl RunVerdict {
+    pub(crate) fn of(step: &StepReport) -> Self {
+        Assessment::new(&[], step).verdict()
+    }
+
+    pub(crate) fn word(self) -> &'static str {
+        match self {
+            Self::Sustained => "sustained",
+            Self::NotSustained => "not sustained",
+            Self::Undecided(_) => "undecided",
+            Self::Lossy => "lossy",
+        }
+    }
+}
+
+impl OpenReason {
+    /// The reason as a clause that follows "since".
+    pub(crate) fn clause(self) -> &'static str {
+        match self {
+            Self::Throttled => "Kafka's client or a quota throttled the run",
+            Self::SlowMachine => "a slow machine may be the limit",
+            Self::Clocks => "the hosts' clocks are too uncertain",
+            Self::ShortRun => "the run is too short",
+            Self::RoughCost => "the cost is too near its limit",
+            Self::FewRuns => "there are too few runs",
+            Self::DamagedRecord => "the command's record can't be read",
+        }
+    }
+}
+
+impl StepReport {
+    /// The verdict for a table or a line of progress: `undecided (too short)`.
+    pub(crate) fn verdict_in_words(&self) -> String {
+        let verdict = RunVerdict::of(self);
+        let word = verdict.word();
+        if self.producer.interrupted {
+            return format!("{word} (partial, {:.0} s)", self.producer.sending_seconds);
+        }
+        match verdict {
+            RunVerdict::Undecided(OpenReason::Throttled) => format!("{word} (throttled)"),
+            RunVerdict::Undecided(OpenReason::SlowMachine) => format!("{word} (slow machine)"),
+            RunVerdict::Undecided(_) => format!("{word} (too short)"),
+            _ => word.to_owned(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::model::result::Outcome::{Collapsed, Degrading, Lossy, Sustained};
+
+    #[test]
+    fn each_stored_verdict_has_one_word_and_at_most_one_reason() {
+        for (outcome, tentative, harness_bound, words) in [
+            (Sustained, false, false, "sustained"),
+            (Sustained, false, true, "sustained"),
+            (Sustained, true, true, "undecided (too short)"),
+            (Degrading, false, false, "not sustained"),
+            (Degrading, true, false, "undecided (too short)"),
+            (Degrading, true, true, "undecided (slow machine)"),
+            (Collapsed, false, false, "not sustained"),
+            (Collapsed, false, true, "undecided (slow machine)"),
+            (Lossy, false, true, "lossy"),
+        ] {
+            let mut step = crate::fixtures::nothing_measured();
+            step.verdict.outcome = outcome;
+            step.verdict.harness_bound = harness_bound;
+            step.tentative = tentative;
+            assert_eq!(step.verdict_in_words(), words, "{:?}", step.verdict);
+        }
+    }
+}
